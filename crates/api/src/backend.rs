@@ -8,7 +8,9 @@ use crate::{
     backend_tls_policy::WellKnownCaCertificates,
     cel::backends,
     hostname::PreciseHostname,
+    names::ObjectName,
     patterns::{FQDN, IP_ADDRESS},
+    port::PortNumber,
     references::{LocalObjectRef, SecretObjectRef},
     resource::resource,
     schema::{object, open_enum},
@@ -28,10 +30,12 @@ object! {
     /// The spec of a Backend.
     #[derive(Eq)]
     pub struct BackendSpec {
-        /// Whether the endpoints are listed or resolved dynamically.
+        /// Where its endpoints come from.
         pub backend_type as "type": BackendType = json!("Endpoints"),
         /// The endpoints.
         pub endpoints: Vec<BackendEndpoint> [.items(1, 256).rules(&[&backends::FQDN_UNMIXED])],
+        /// The Service whose endpoints it has.
+        pub kubernetes_service as "kubernetesService": Option<KubernetesServiceRef>,
         /// The protocols that the endpoints support besides HTTP/1.1.
         pub app_protocols as "appProtocols": Vec<AppProtocol>,
         /// Whether it is used only when the rule's other backends are unhealthy.
@@ -49,6 +53,19 @@ open_enum! {
         Endpoints = "Endpoints",
         /// The request's host is resolved.
         DynamicResolver = "DynamicResolver",
+        /// The endpoints are those of a Service.
+        KubernetesService = "KubernetesService",
+    }
+}
+
+object! {
+    /// A port of a Service in the Backend's namespace.
+    #[derive(Eq)]
+    pub struct KubernetesServiceRef {
+        /// The name of the Service.
+        pub name: ObjectName,
+        /// Its port.
+        pub port: PortNumber,
     }
 }
 

@@ -12,6 +12,8 @@ pub mod response_override;
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use serde_json::json;
+
 use self::{
     admission_control::AdmissionControl, bandwidth_limit::BandwidthLimit, fault_injection::FaultInjection,
     rate_limit::RateLimit, response_override::ResponseOverride,
@@ -33,26 +35,30 @@ use crate::{
     text::TextLimits,
 };
 
+/// The operators of `routeStatName`.
+pub const ROUTE_STAT_OPERATORS: [&str; 4] =
+    ["%ROUTE_KIND%", "%ROUTE_NAMESPACE%", "%ROUTE_NAME%", "%ROUTE_RULE_NAME%"];
+
 object! {
     /// The spec of a BackendTrafficPolicy.
     pub struct BackendTrafficPolicySpec {
-        /// How a route's policy is merged over its parent's. If absent, it replaces the parent's.
+        /// How the policy of a route or backend is merged over its parent's. If absent, it replaces the parent's.
         pub merge_type as "mergeType": Option<PolicyMergeType> [.rules(&[&rules::NOT_REPLACE])],
         /// Rejects a share of requests while the backend's success rate is low.
         pub admission_control as "admissionControl": Option<AdmissionControl>,
         /// Limits the transfer rate of bodies.
         pub bandwidth_limit as "bandwidthLimit": Option<BandwidthLimit>,
         /// Response compression. Deprecated in favour of `compressor`.
-        pub compression: Vec<Compression>,
+        pub compression: Vec<Compression> [.max_items(3).rules(&[&rules::DISTINCT_COMPRESSORS])],
         /// Response compression, in order of preference.
-        pub compressor: Vec<Compression>,
+        pub compressor: Vec<Compression> [.max_items(3).rules(&[&rules::DISTINCT_COMPRESSORS])],
         /// Injects delays and errors.
         pub fault_injection as "faultInjection": Option<FaultInjection>,
         /// The allowed protocol upgrades; WebSocket if there are none.
         pub http_upgrade as "httpUpgrade": Vec<HttpUpgrade>,
         /// Local and global rate limits.
         pub rate_limit as "rateLimit": Option<RateLimit>,
-        /// Buffers whole requests before they are forwarded.
+        /// Limits the buffering of request bodies, and may turn it on.
         pub request_buffer as "requestBuffer": Option<RequestBuffer>,
         /// Replaces responses. The first match applies.
         pub response_override as "responseOverride": Vec<ResponseOverride>,
@@ -107,8 +113,20 @@ object! {
     /// Request buffering.
     #[derive(Eq)]
     pub struct RequestBuffer {
-        /// The largest body, in bytes. A larger one gets 413.
+        /// The largest body that is buffered, in bytes. A larger one gets 413.
         pub limit: Option<ByteQuantity>,
+        /// Which bodies are buffered.
+        pub mode: Option<RequestBufferMode> = json!("BufferAndLimit"),
+    }
+}
+
+open_enum! {
+    /// Which request bodies are buffered.
+    pub enum RequestBufferMode {
+        /// All, before they are forwarded.
+        BufferAndLimit = "BufferAndLimit",
+        /// Only those that another filter needs whole.
+        LimitOnly = "LimitOnly",
     }
 }
 
@@ -128,7 +146,8 @@ object! {
     #[derive(Eq)]
     pub struct BackendMetrics {
         /// The name of a route's stats, with command operators such as `%ROUTE_NAME%`.
-        pub route_stat_name as "routeStatName": Option<Arc<str>>,
+        pub route_stat_name as "routeStatName":
+            Option<Arc<str>> [.max_length(1024).rules(&[&rules::STAT_NAME_OPERATORS])],
     }
 }
 

@@ -29,8 +29,12 @@ object! {
         pub dns: Option<Dns>,
         /// Active and passive health checks.
         pub health_check as "healthCheck": Option<health_check::HealthCheck>,
+        /// Upstream HTTP/1 settings. With them, HTTP/2 is not negotiated.
+        pub http1: Option<conn::BackendHttp1Settings>,
         /// Upstream HTTP/2 settings.
         pub http2: Option<conn::Http2Settings>,
+        /// Whether HTTP/3 is used.
+        pub http3: Option<conn::BackendHttp3Settings>,
         /// The load balancing policy.
         pub load_balancer as "loadBalancer": Option<load_balancer::LoadBalancer>,
         /// Whether to send the PROXY protocol to backends.

@@ -7,9 +7,10 @@ use serde_json::json;
 use crate::{
     cel::route_filters as rules,
     custom_response::CustomResponse,
+    hostname::PreciseHostname,
     http_route::ValueMatchType,
     patterns::SINGLE_LINE,
-    references::SecretObjectRef,
+    references::{LocalObjectRef, SecretObjectRef},
     resource::resource,
     schema::{object, open_enum},
     text::text,
@@ -17,9 +18,11 @@ use crate::{
 
 /// The key of a Secret that holds a credential to inject.
 pub const CREDENTIAL_KEY: &str = "credential";
+/// The key of a ConfigMap that holds a protobuf descriptor set.
+pub const DESCRIPTOR_KEY: &str = "proto-descriptor";
 
 resource! {
-    /// Rewrites, direct responses, credential injection and cookie matches for route rules.
+    /// Filters and matches for route rules and their backends, beyond those of the Gateway API.
     pub struct HttpRouteFilter: HttpRouteFilter {
         spec: HttpRouteFilterSpec,
     }
@@ -35,6 +38,12 @@ object! {
         pub direct_response as "directResponse": Option<CustomResponse>,
         /// Adds a credential to requests.
         pub credential_injection as "credentialInjection": Option<CredentialInjection>,
+        /// Changes the copies that the rule's RequestMirror filters send.
+        pub request_mirror as "requestMirror": Option<MirrorModifier>,
+        /// Converts JSON requests to gRPC calls, and their responses back.
+        pub grpc_json_transcoder as "grpcJSONTranscoder": Option<GrpcJsonTranscoder>,
+        /// The failover priority of a backendRef. 0 is the highest.
+        pub backend_priority as "backendPriority": Option<u32> [.range(0, 128)],
         /// Further matches, of which one must hold as well as one of the rule's.
         pub matches: Vec<FilterMatch> [.route_scope().max_items(8).min_properties(1)],
     }
@@ -147,6 +156,77 @@ object! {
     pub struct InjectedCredential {
         /// The Secret that holds it, under [`CREDENTIAL_KEY`].
         pub value_ref as "valueRef": SecretObjectRef,
+    }
+}
+
+object! {
+    /// Changes mirrored requests.
+    #[derive(Eq)]
+    pub struct MirrorModifier {
+        /// Their host.
+        pub hostname: Option<MirrorHostname>,
+    }
+}
+
+object! {
+    /// The host of mirrored requests.
+    #[derive(Eq)]
+    pub struct MirrorHostname {
+        /// Where it comes from.
+        pub hostname_type as "type": MirrorHostnameType,
+        /// A fixed name.
+        pub literal: Option<PreciseHostname>,
+    }
+    rules rules::MIRROR_HOSTNAME
+}
+
+open_enum! {
+    /// The sources of a mirrored request's host.
+    pub enum MirrorHostnameType {
+        /// The DNS name of the mirror's backend.
+        Backend = "Backend",
+        /// A fixed name.
+        Literal = "Literal",
+    }
+}
+
+object! {
+    /// gRPC-JSON transcoding.
+    #[derive(Eq)]
+    pub struct GrpcJsonTranscoder {
+        /// The definitions of the services.
+        pub proto_descriptor as "protoDescriptor": ProtoDescriptor,
+        /// The full names of the services. If absent, all except those of imported files.
+        pub services: Vec<Arc<str>> [.unique_items()],
+        /// How responses are written.
+        pub print_options as "printOptions": Option<JsonPrintOptions>,
+        /// Whether query parameters that match no field are ignored. Otherwise the request is forwarded as it is.
+        pub ignore_unknown_query_parameters as "ignoreUnknownQueryParameters": Option<bool>,
+        /// Whether a gRPC error becomes a JSON body.
+        pub convert_grpc_status as "convertGRPCStatus": Option<bool>,
+    }
+}
+
+object! {
+    /// A protobuf descriptor set.
+    #[derive(Eq)]
+    pub struct ProtoDescriptor {
+        /// The ConfigMap that holds it, under [`DESCRIPTOR_KEY`].
+        pub value_ref as "valueRef": LocalObjectRef,
+    }
+    rules &[&rules::DESCRIPTOR_FROM_CONFIG_MAP]
+}
+
+object! {
+    /// How a message is written as JSON.
+    #[derive(Eq, Default)]
+    pub struct JsonPrintOptions {
+        /// Whether it is indented.
+        pub add_whitespace as "addWhitespace": Option<bool>,
+        /// Whether fields that have their default value are written.
+        pub always_print_primitive_fields as "alwaysPrintPrimitiveFields": Option<bool>,
+        /// Whether fields keep their names instead of getting lowerCamelCase.
+        pub preserve_proto_field_names as "preserveProtoFieldNames": Option<bool>,
     }
 }
 

@@ -66,7 +66,8 @@ impl HttpFilter for CompressionFilter {
         headers.remove_known(Known::AcceptEncoding);
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
-        let body = coding.map(|coding| Box::new(BodyEncoder::new(coding, host.budgets(), &self.namespace)));
+        let body = selected
+            .map(|it| Box::new(BodyEncoder::new(it.coding, it.options, host.budgets(), &self.namespace)));
         Ok(Next::ContinueWith(Compressor {
             body,
             min_length: min_length.into(),

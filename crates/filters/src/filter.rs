@@ -107,6 +107,8 @@ pub struct ResponseContext<'r> {
     pub reason: Reason,
     /// Expands command operators for the request.
     pub formatter: &'r dyn Formatter,
+    /// The request's headers, as the filters have left them.
+    pub request_headers: &'r Fields,
 }
 
 /// A response head on its way to the client.

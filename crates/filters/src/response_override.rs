@@ -57,6 +57,7 @@ pub(crate) struct PendingOverride {
 struct CompiledOverride {
     statuses: Vec<RangeInclusive<u16>>,
     headers: Vec<(HeaderName, StringMatch)>,
+    request_headers: Vec<(HeaderName, StringMatch)>,
     source: ResponseSource,
     replacement: Replacement,
 }
@@ -80,7 +81,8 @@ impl HttpFilter for ResponseOverrideFilter {
     type State = PendingOverride;
 
     fn compile(config: &ResponseOverride, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        let matches_headers = config.rules.iter().any(|rule| !rule.headers.is_empty());
+        let matches_headers =
+            config.rules.iter().any(|rule| !rule.headers.is_empty() || !rule.request_headers.is_empty());
         Ok(ResponseOverrideFilter {
             rules: config.rules.iter().map(CompiledOverride::new).collect::<Result<_, _>>()?,
             metered_namespace: matches_headers.then(|| context.scope.namespace()),
@@ -154,8 +156,13 @@ impl CompiledOverride {
             OverrideAction::Respond(response) => Replacement::Respond(CompiledResponse::compile(response)?),
             OverrideAction::Redirect(redirect) => Replacement::Redirect(redirect.clone()),
         };
-        let (statuses, headers) = (rule.statuses.clone(), rule.headers.clone());
-        Ok(CompiledOverride { statuses, headers, source: rule.source, replacement })
+        Ok(CompiledOverride {
+            statuses: rule.statuses.clone(),
+            headers: rule.headers.clone(),
+            request_headers: rule.request_headers.clone(),
+            source: rule.source,
+            replacement,
+        })
     }
 
     fn matches(&self, response: &Response<'_>) -> bool {
@@ -164,15 +171,20 @@ impl CompiledOverride {
             ResponseSource::Local => response.context.is_local,
             ResponseSource::Backend => !response.context.is_local,
         };
-        let has_header = |(name, expected): &(HeaderName, StringMatch)| {
-            let values: Vec<&[u8]> = response.head.fields.get_all(name.as_str().as_bytes()).collect();
-            !values.is_empty() && expected.matches(&values.join(&b','))
-        };
         let status = response.head.status();
         is_source
             && (self.statuses.is_empty() || self.statuses.iter().any(|range| range.contains(&status)))
-            && self.headers.iter().all(has_header)
+            && all_hold(&self.headers, &response.head.fields)
+            && all_hold(&self.request_headers, response.context.request_headers)
     }
+}
+
+/// The values of a repeated header are joined by commas.
+fn all_hold(conditions: &[(HeaderName, StringMatch)], headers: &Fields) -> bool {
+    conditions.iter().all(|(name, expected)| {
+        let values: Vec<&[u8]> = headers.get_all(name.as_str().as_bytes()).collect();
+        !values.is_empty() && expected.matches(&values.join(&b','))
+    })
 }
 
 impl InternalRedirect {

@@ -9,7 +9,7 @@ mod rewrite;
 
 use portcullis_http1::{Known, Method, RequestHead, ResponseHead};
 use portcullis_model::{
-    CpuLimit, CredentialInjection, DynamicRewrite, Filter, HostSource, MirrorShare, RewriteUrl,
+    CpuLimit, CredentialInjection, DynamicRewrite, Filter, HostSource, Hostname, MirrorShare, RewriteUrl,
 };
 
 pub use self::dynamic_rewrite::{InvalidRewrite, replace_host};
@@ -31,6 +31,8 @@ pub struct RouterStep {
     dynamic_rewrites: Vec<DynamicRewrite>,
     credentials: Vec<CredentialInjection>,
     mirrors: Vec<(ServiceId, MirrorShare)>,
+    /// The Host of the copies, for the mirrors that have their own.
+    mirror_hosts: Vec<(ServiceId, Hostname)>,
 }
 
 impl RouterStep {
@@ -41,7 +43,11 @@ impl RouterStep {
             Filter::ResponseHeaders(modifier) => self.response.extend(modifier),
             Filter::Rewrite(rewrite) => self.rewrite = rewrite.clone(),
             Filter::DynamicRewrite(rewrite) => self.dynamic_rewrites.push(DynamicRewrite::clone(rewrite)),
-            Filter::Mirror(mirror) => self.mirrors.push((services.add(&mirror.cluster), mirror.share)),
+            Filter::Mirror(mirror) => {
+                let service = services.add(&mirror.cluster);
+                self.mirrors.push((service, mirror.share));
+                self.mirror_hosts.extend(mirror.host.clone().map(|host| (service, host)));
+            }
             Filter::Credential(injection) => self.credentials.push(injection.clone()),
             Filter::Session(_) => {} // the proxy applies it when it selects an endpoint
             _ => return Err(CompileError::NotForBackends(filter.kind())),
@@ -135,6 +141,12 @@ impl RouterStep {
             mirrors => mirrors,
         };
         mirrors.iter().filter(move |(_, share)| share.samples(random())).map(|(service, _)| *service)
+    }
+
+    /// The Host of the copies for a mirror, if it is not the request's.
+    #[must_use]
+    pub fn mirror_host(&self, mirror: ServiceId) -> Option<&Hostname> {
+        self.mirror_hosts.iter().find(|(service, _)| *service == mirror).map(|(_, host)| host)
     }
 
     /// The head of a mirrored request: the client's, as modified by this step.

@@ -83,7 +83,9 @@ impl Formatter for Verbatim {
 fn poll_head(active: &mut ActiveFilters, status: u16, framing: &mut Framing) -> Poll<Result<(), Stop>> {
     let mut head = ResponseHead::new();
     head.start(Version::Http11, status);
-    let context = ResponseContext { is_local: false, reason: Reason::Ok, formatter: &Verbatim };
+    let request_headers = &portcullis_http1::Fields::new();
+    let context =
+        ResponseContext { is_local: false, reason: Reason::Ok, formatter: &Verbatim, request_headers };
     active.poll_response_head(&mut Context::from_waker(Waker::noop()), &mut head, framing, context)
 }
 

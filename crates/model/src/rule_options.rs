@@ -22,6 +22,9 @@ pub struct RuleOptions {
     /// The maximum duration of a request, including an upgraded connection. Overrides the listener's; zero disables it.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub max_stream_duration: Option<Duration>,
+    /// The most bytes of a body that a filter may buffer. Overrides the listener's buffer limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub body_buffer_bytes: Option<u32>,
     /// The upgrades that are allowed. Others get 403. `None` allows every `Upgrade`, but not CONNECT.
     #[serde(skip_serializing_if = "is_default")]
     pub upgrades: Option<Vec<Upgrade>>,

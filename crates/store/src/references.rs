@@ -70,10 +70,15 @@ pub(crate) fn default_namespace(referrer: &ObjectKey) -> &str {
     if referrer.kind == Kind::GatewayClass { PARAMETERS_NAMESPACE } else { &referrer.namespace }
 }
 
-/// The references that are not an [`IndexedValue`], because annotations and Kubernetes' own kinds have no schema here.
+/// The references that are not an [`IndexedValue`], because annotations and Kubernetes' own kinds have no schema here, or they name no kind.
 pub(crate) fn visit_references_by_kind(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     match object {
         Object::Gateway(gateway) => gateway.host_owners().into_iter().for_each(visit),
+        Object::Backend(backend) => {
+            if let Some(service) = &backend.spec.kubernetes_service {
+                visit(ObjectKey::new(Kind::Service, &object.key().namespace, service.name.shared()));
+            }
+        }
         Object::Ingress(ingress) => ingress.references().for_each(visit),
         Object::IngressClass(class) => {
             class_config_map(class).into_iter().chain(class_default_backend(class)).for_each(visit);

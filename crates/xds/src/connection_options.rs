@@ -34,6 +34,14 @@ impl Http1Format {
         }
     }
 
+    /// A listener's format with the settings that a cluster has.
+    pub(crate) fn overridden_by(self, options: portcullis_model::UpstreamHttp1Options) -> Http1Format {
+        Http1Format {
+            preserves_case: options.preserve_header_case.unwrap_or(self.preserves_case),
+            drops_trailers: options.trailers.map_or(self.drops_trailers, |is_forwarded| !is_forwarded),
+        }
+    }
+
     pub(crate) fn protocol_options(self) -> Http1ProtocolOptions {
         let preserve_case = || {
             let formatter = extension("preserve_case", &PreserveCaseFormatterConfig::default());

@@ -73,3 +73,19 @@ cases:
   at: .tls
   bad: {maxVersion: "1.0"}
   good: {minVersion: "1.3", maxVersion: Auto}
+- rule: "endpoints must be specified when type is Endpoints"
+  bad: {}
+  good: {endpoints: [*ip]}
+- rule: "kubernetesService must be specified if and only if type is KubernetesService"
+  bad: {type: KubernetesService}
+  good: {type: KubernetesService, kubernetesService: &service {name: a, port: 80}}
+- rule: "kubernetesService must be specified if and only if type is KubernetesService"
+  bad: {endpoints: [*ip], kubernetesService: *service}
+  good: {endpoints: [*ip]}
+- rule: "KubernetesService type cannot have endpoints specified"
+  bad: {kubernetesService: *service, type: KubernetesService, endpoints: [*ip]}
+  good: {kubernetesService: *service, type: KubernetesService}
+- rule: "KubernetesService type cannot use autoSNIFromEndpointHostname"
+  besides: [""]
+  bad: {kubernetesService: *service, type: KubernetesService, tls: *auto-sni}
+  good: {kubernetesService: *service, type: KubernetesService, tls: {autoSNIFromEndpointHostname: false}}

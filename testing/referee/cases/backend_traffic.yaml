@@ -2,10 +2,10 @@ sites:
   BackendTrafficPolicy:
   - spec
 cases:
-- rule: mergeType can only be used with xRoute targets
+- rule: mergeType can only be used with xRoute or backend targets
   bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}], mergeType: JSONMerge}
   good: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], mergeType: JSONMerge}
-- rule: mergeType can only be used with xRoute targets
+- rule: mergeType can only be used with xRoute or backend targets
   bad: {targetSelectors: [{kind: Gateway}], mergeType: JSONMerge}
   good: {targetRef: {group: gateway.networking.k8s.io, kind: TCPRoute, name: a}, mergeType: JSONMerge}
 - rule: Replace is not a valid MergeType for BackendTrafficPolicySpec
@@ -15,10 +15,10 @@ cases:
 - rule: either compression or compressor can be set, not both
   bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], compression: [{type: Gzip}], compressor: []}
   good: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], compressor: [{type: Gzip}]}
-- rule: requestBuffer cannot be used together with httpUpgrade
+- rule: requestBuffer with mode BufferAndLimit cannot be used together with httpUpgrade
   bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], requestBuffer: {}, httpUpgrade: [{type: a}]}
   good: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], requestBuffer: {}, httpUpgrade: []}
-- rule: admissionControl can only be used with HTTPRoute, GRPCRoute, Gateway, or ListenerSet targets
+- rule: admissionControl can only be used with HTTPRoute, GRPCRoute, Gateway, or ListenerSet targets, or with Service, ServiceImport, or Backend targets via targetRef/targetRefs (targetSelectors is not supported for those kinds)
   bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: TCPRoute, name: a}], admissionControl: {}}
   good: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], admissionControl: {}}
 - rule: predictivePercent in preconnect policy only works with RoundRobin or Random load balancers
@@ -75,7 +75,7 @@ cases:
   at: .responseOverride[0]
   bad: {match: {statusCodes: [{value: 404}]}, response: {}, redirect: {}}
   good: {match: {statusCodes: [{value: 404}]}, redirect: {}}
-- rule: at least one of statusCodes or responseHeaders must be specified
+- rule: at least one of statusCodes, requestHeaders or responseHeaders must be specified
   at: .responseOverride[0].match
   bad: {}
   good: {responseHeaders: [{name: a, value: {value: a}}]}
@@ -175,3 +175,131 @@ cases:
   cause: .denominator
   bad: {numerator: 0, denominator: 0}
   good: {numerator: 0, denominator: 1}
+---
+sites:
+  BackendTrafficPolicy:
+  - spec
+cases:
+- rule: "mergeType is required when targeting a backend"
+  bad: {targetRefs: &service [{group: '', kind: Service, name: a}]}
+  good: {targetRefs: *service, mergeType: JSONMerge}
+- rule: "invalid targetRef group/kind combination"
+  bad: {targetRef: {group: '', kind: Backend, name: a}, mergeType: JSONMerge}
+  good: {targetRef: {group: gateway.envoyproxy.io, kind: Backend, name: a}, mergeType: JSONMerge}
+- rule: "invalid targetRefs group/kind combination"
+  bad: {targetRefs: [{group: '', kind: Gateway, name: a}]}
+  good: {targetRefs: [{group: multicluster.x-k8s.io, kind: ServiceImport, name: a}], mergeType: JSONMerge}
+- rule: "useClientProtocol cannot be used together with http3"
+  bad: {targetRefs: &route [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], http3: {}, useClientProtocol: true}
+  good: {targetRefs: *route, http3: {}, useClientProtocol: false}
+- rule: "proxyProtocol cannot be used together with http3"
+  bad: {targetRefs: *route, http3: {}, proxyProtocol: {version: V1}}
+  good: {targetRefs: *route, proxyProtocol: {version: V1}}
+- rule: "requestBuffer with mode BufferAndLimit cannot be used together with httpUpgrade"
+  bad: {targetRefs: *route, requestBuffer: {mode: BufferAndLimit}, httpUpgrade: [{type: a}]}
+  good: {targetRefs: *route, requestBuffer: {mode: LimitOnly}, httpUpgrade: [{type: a}]}
+- rule: "rateLimit is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, rateLimit: {}}
+  good: {targetRefs: *route, rateLimit: {}}
+- rule: "faultInjection is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, faultInjection: {abort: {httpStatus: 500}}}
+  good: {targetRefs: *route, faultInjection: {abort: {httpStatus: 500}}}
+- rule: "compression is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, compression: []}
+  good: {targetRefs: *route, compression: []}
+- rule: "compressor is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, compressor: []}
+  good: {targetRefs: *route, compressor: []}
+- rule: "responseOverride is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, responseOverride: []}
+  good: {targetRefs: *route, responseOverride: []}
+- rule: "httpUpgrade is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, httpUpgrade: []}
+  good: {targetRefs: *route, httpUpgrade: []}
+- rule: "requestBuffer is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, requestBuffer: {}}
+  good: {targetRefs: *route, requestBuffer: {}}
+- rule: "telemetry is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, telemetry: {}}
+  good: {targetRefs: *route, telemetry: {}}
+- rule: "routingType is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, routingType: Service}
+  good: {targetRefs: *route, routingType: Service}
+- rule: "retry is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, retry: {}}
+  good: {targetRefs: *route, retry: {}}
+- rule: "bandwidthLimit is not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, bandwidthLimit: {request: {limit: {unit: Second, value: 1Mi}}}}
+  good: {targetRefs: *route, bandwidthLimit: {request: {limit: {unit: Second, value: 1Mi}}}}
+- rule: "ConsistentHash load balancing is not allowed when targeting a backend (ambiguous hash input across a weighted route's backends)"
+  bad: {targetRefs: *service, mergeType: JSONMerge, loadBalancer: {type: ConsistentHash, consistentHash: {type: SourceIP}}}
+  good: {targetRefs: *service, mergeType: JSONMerge, loadBalancer: {type: Random}}
+- rule: "timeout.http.requestTimeout and timeout.http.streamIdleTimeout are not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, timeout: {http: {requestTimeout: 1s}}}
+  good: {targetRefs: *service, mergeType: JSONMerge, timeout: {http: {connectionIdleTimeout: 1s}}}
+- rule: "timeout.http.requestTimeout and timeout.http.streamIdleTimeout are not allowed when targeting a backend"
+  bad: {targetRefs: *service, mergeType: JSONMerge, timeout: {http: {streamIdleTimeout: 1s}}}
+  good: {targetRefs: *service, mergeType: JSONMerge, timeout: {http: {connectionIdleTimeout: 1s}}}
+- rule: "sectionName is not supported when targeting a backend"
+  bad: {targetRef: {group: '', kind: Service, name: a, sectionName: a}, mergeType: JSONMerge}
+  good: {targetRef: {group: '', kind: Service, name: a}, mergeType: JSONMerge}
+- rule: "sectionName is not supported when targeting a backend"
+  bad: {targetRefs: [{group: '', kind: Service, name: a, sectionName: a}], mergeType: JSONMerge}
+  good: {targetRefs: [{group: '', kind: Service, name: a}], mergeType: JSONMerge}
+- rule: "compression types must be unique"
+  cause: .compression
+  bad: {targetRefs: *route, compression: [{type: Gzip}, {type: Gzip}]}
+  good: {targetRefs: *route, compression: [{type: Gzip}, {type: Zstd}]}
+- limit: MaxItems(3)
+  cause: .compression
+  besides: [.compression]
+  bad: {targetRefs: *route, compression: [{type: Gzip}, {type: Brotli}, {type: Zstd}, {type: Gzip}]}
+  good: {targetRefs: *route, compression: [{type: Gzip}, {type: Brotli}, {type: Zstd}]}
+- rule: "The brotli configuration is only allowed when the type is Brotli."
+  cause: .compression[0]
+  bad: {targetRefs: *route, compression: [{type: Gzip, brotli: {}}]}
+  good: {targetRefs: *route, compression: [{type: Brotli, brotli: {}}]}
+- rule: "The gzip configuration is only allowed when the type is Gzip."
+  cause: .compression[0]
+  bad: {targetRefs: *route, compression: [{type: Zstd, gzip: {}}]}
+  good: {targetRefs: *route, compression: [{type: Gzip, gzip: {}}]}
+- rule: "The zstd configuration is only allowed when the type is Zstd."
+  cause: .compression[0]
+  bad: {targetRefs: *route, compression: [{type: Gzip, zstd: {}}]}
+  good: {targetRefs: *route, compression: [{type: Zstd, zstd: {}}]}
+- rule: "compressor types must be unique"
+  cause: .compressor
+  bad: {targetRefs: *route, compressor: [{type: Gzip}, {type: Gzip}]}
+  good: {targetRefs: *route, compressor: [{type: Gzip}, {type: Zstd}]}
+- limit: MaxItems(3)
+  cause: .compressor
+  besides: [.compressor]
+  bad: {targetRefs: *route, compressor: [{type: Gzip}, {type: Brotli}, {type: Zstd}, {type: Gzip}]}
+  good: {targetRefs: *route, compressor: [{type: Gzip}, {type: Brotli}, {type: Zstd}]}
+- rule: "The brotli configuration is only allowed when the type is Brotli."
+  cause: .compressor[0]
+  bad: {targetRefs: *route, compressor: [{type: Gzip, brotli: {}}]}
+  good: {targetRefs: *route, compressor: [{type: Brotli, brotli: {}}]}
+- rule: "The gzip configuration is only allowed when the type is Gzip."
+  cause: .compressor[0]
+  bad: {targetRefs: *route, compressor: [{type: Zstd, gzip: {}}]}
+  good: {targetRefs: *route, compressor: [{type: Gzip, gzip: {}}]}
+- rule: "The zstd configuration is only allowed when the type is Zstd."
+  cause: .compressor[0]
+  bad: {targetRefs: *route, compressor: [{type: Gzip, zstd: {}}]}
+  good: {targetRefs: *route, compressor: [{type: Zstd, zstd: {}}]}
+- rule: "routeStatName contains an unsupported or unterminated operator; supported operators are %ROUTE_NAME%, %ROUTE_NAMESPACE%, %ROUTE_KIND% and %ROUTE_RULE_NAME%"
+  at: .telemetry
+  cause: .metrics.routeStatName
+  bad: {metrics: {routeStatName: '%ROUTE%'}}
+  good: {metrics: {routeStatName: 'a%ROUTE_KIND%%ROUTE_NAME%'}}
+- rule: "routeStatName contains an unsupported or unterminated operator; supported operators are %ROUTE_NAME%, %ROUTE_NAMESPACE%, %ROUTE_KIND% and %ROUTE_RULE_NAME%"
+  at: .telemetry
+  cause: .metrics.routeStatName
+  bad: {metrics: {routeStatName: 'a%'}}
+  good: {metrics: {routeStatName: 'a%ROUTE_KIND%%ROUTE_NAME%'}}
+- rule: "routeStatName contains an unsupported or unterminated operator; supported operators are %ROUTE_NAME%, %ROUTE_NAMESPACE%, %ROUTE_KIND% and %ROUTE_RULE_NAME%"
+  at: .telemetry
+  cause: .metrics.routeStatName
+  bad: {metrics: {routeStatName: '%%'}}
+  good: {metrics: {routeStatName: 'a%ROUTE_KIND%%ROUTE_NAME%'}}

@@ -29,6 +29,26 @@ cases:
   at: .circuitBreaker.retryBudget.percent
   bad: {numerator: 101}
   good: {numerator: 100}
+- rule: interval must be greater than 0
+  at: .healthCheck.active
+  cause: .interval
+  bad: {type: GRPC, interval: 0s}
+  good: {type: GRPC, interval: 1ms}
+- rule: timeout must be greater than 0
+  at: .healthCheck.active
+  cause: .timeout
+  bad: {type: GRPC, timeout: 0s}
+  good: {type: GRPC, timeout: 1ms}
+- rule: interval must be greater than 0
+  at: .healthCheck.passive
+  cause: .interval
+  bad: {interval: 0s}
+  good: {interval: 1ms}
+- rule: baseEjectionTime must be greater than 0
+  at: .healthCheck.passive
+  cause: .baseEjectionTime
+  bad: {baseEjectionTime: 0s}
+  good: {baseEjectionTime: 1ms}
 - rule: If Health Checker type is HTTP, http field needs to be set.
   at: .healthCheck.active
   bad: {type: HTTP}

@@ -62,3 +62,28 @@ cases:
   at: .path
   bad: {type: ReplaceRegexMatch}
   good: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: a, substitution: ''}}
+---
+sites:
+  HTTPRouteFilter:
+  - spec
+cases:
+- rule: "literal must be nil if the type is not Literal"
+  at: .requestMirror
+  cause: .hostname
+  bad: {hostname: {type: Backend, literal: a.test}}
+  good: {hostname: {type: Backend}}
+- rule: "literal must be specified for Literal type"
+  at: .requestMirror
+  cause: .hostname
+  bad: {hostname: {type: Literal}}
+  good: {hostname: {type: Literal, literal: a.test}}
+- rule: "valueRef must refer to a core ConfigMap"
+  at: .grpcJSONTranscoder
+  cause: .protoDescriptor
+  bad: {protoDescriptor: {valueRef: {group: '', kind: Secret, name: a}}}
+  good: {protoDescriptor: {valueRef: {group: '', kind: ConfigMap, name: a}}}
+- rule: "valueRef must refer to a core ConfigMap"
+  at: .grpcJSONTranscoder
+  cause: .protoDescriptor
+  bad: {protoDescriptor: {valueRef: {group: a, kind: ConfigMap, name: a}}}
+  good: {protoDescriptor: {valueRef: {group: '', kind: ConfigMap, name: a}}}

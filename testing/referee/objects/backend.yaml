@@ -32,3 +32,10 @@ spec:
   endpoints:
   - {fqdn: {hostname: backend.example.com, port: 443}}
   tls: {wellKnownCACertificates: System}
+---
+kind: Backend
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  type: KubernetesService
+  kubernetesService: {name: a, port: 80}

@@ -110,21 +110,49 @@ apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
-  compression: [{brotli: {}, gzip: {}, minContentLength: '10', type: Gzip, zstd: {}}]
+  compression: [{type: Gzip, minContentLength: '10', gzip: {chunkSize: 4096, compressionLevel: 1, compressionStrategy: RLE, memoryLevel: 1, windowBits: 9}}]
 ---
 kind: BackendTrafficPolicy
 apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
-  compressor: [{brotli: {}, gzip: {}, minContentLength: '10', type: Gzip, zstd: {}}]
+  compression: [{type: Brotli, brotli: {chunkSize: 4096, disableLiteralContextModeling: true, encoderMode: Text, inputBlockBits: 16, quality: 1, windowBits: 10}}]
 ---
 kind: BackendTrafficPolicy
 apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
-  requestBuffer: {limit: '10'}
+  compression: [{type: Zstd, zstd: {chunkSize: 4096, compressionLevel: 1, enableChecksum: true, strategy: Fast}}]
+---
+kind: BackendTrafficPolicy
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+  compressor: [{type: Gzip, minContentLength: '10', gzip: {chunkSize: 4096, compressionLevel: 1, compressionStrategy: RLE, memoryLevel: 1, windowBits: 9}}]
+---
+kind: BackendTrafficPolicy
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+  compressor: [{type: Brotli, brotli: {chunkSize: 4096, disableLiteralContextModeling: true, encoderMode: Text, inputBlockBits: 16, quality: 1, windowBits: 10}}]
+---
+kind: BackendTrafficPolicy
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+  compressor: [{type: Zstd, zstd: {chunkSize: 4096, compressionLevel: 1, enableChecksum: true, strategy: Fast}}]
+---
+kind: BackendTrafficPolicy
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+  requestBuffer: {limit: '10', mode: LimitOnly}
 ---
 kind: BackendTrafficPolicy
 apiVersion: gateway.envoyproxy.io/v1alpha1
@@ -261,6 +289,7 @@ spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
   responseOverride:
   - match:
+      requestHeaders: [{name: a, value: {type: Exact, value: a}}]
       responseHeaders: [{name: a, value: {type: Exact, value: a}}]
       statusCodes: [{range: {start: 400, end: 499}, type: Value, value: 1}]
     response:
@@ -273,7 +302,7 @@ spec:
         add: [{name: a, value: a}]
         remove: []
         set: [{name: a, value: a}]
-      statusCode: 1
+      statusCode: 200
     source: All
 ---
 kind: BackendTrafficPolicy
@@ -327,7 +356,7 @@ apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
-  healthCheck: {active: {type: GRPC, grpc: {service: a}}}
+  healthCheck: {active: {type: GRPC, disableConnectionReuse: true, grpc: {hostname: a.test, service: a}}}
 ---
 kind: BackendTrafficPolicy
 apiVersion: gateway.envoyproxy.io/v1alpha1
@@ -441,6 +470,7 @@ spec:
         hostname: a.test
         method: POST
         path: /
+        protocol: HTTP1
         requestBody: {type: Binary, binary: YQ==}
         retriableStatuses: [100]
     panicThreshold: 1
@@ -517,6 +547,7 @@ spec:
     endpointOverride: {extractFrom: [{header: a}]}
     zoneAware:
       preferLocal:
+        failTrafficOnPanic: true
         force: {minEndpointsInZoneThreshold: 1}
         minEndpointsThreshold: 1
         percentageEnabled: 1
@@ -531,3 +562,18 @@ spec:
     preconnect: {perEndpointPercent: 100, predictivePercent: 100}
     socketBufferLimit: '10'
   loadBalancer: {type: RoundRobin}
+---
+kind: BackendTrafficPolicy
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+  http1: {enableTrailers: true, preserveHeaderCase: true}
+  http3: {mode: Auto}
+---
+kind: BackendTrafficPolicy
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  targetRefs: [{group: '', kind: Service, name: a}]
+  mergeType: JSONMerge

@@ -28,3 +28,16 @@ apiVersion: gateway.envoyproxy.io/v1alpha1
 metadata: {name: rich, namespace: default}
 spec:
   urlRewrite: {hostname: {pathRegex: {pattern: a, substitution: a}, type: PathRegex}}
+---
+kind: HTTPRouteFilter
+apiVersion: gateway.envoyproxy.io/v1alpha1
+metadata: {name: rich, namespace: default}
+spec:
+  backendPriority: 1
+  requestMirror: {hostname: {type: Literal, literal: a.test}}
+  grpcJSONTranscoder:
+    convertGRPCStatus: true
+    ignoreUnknownQueryParameters: true
+    printOptions: {addWhitespace: true, alwaysPrintPrimitiveFields: true, preserveProtoFieldNames: true}
+    protoDescriptor: {valueRef: {group: '', kind: ConfigMap, name: a}}
+    services: [a]

@@ -95,6 +95,7 @@ const RELAXED_FIELDS: &[&str] = &[
     ".source.local.path",
     ".cookieNames.accessToken",
     ".cookieNames.idToken",
+    ".wasm[0].name",
 ];
 
 /// Files and clusters are read by `admit`, which also accepts the schemas of earlier releases. It must give the

@@ -21,7 +21,7 @@ object! {
         /// Whose responses are replaced; all if absent.
         pub source: Option<ResponseSource>,
         /// The replacement.
-        pub response: Option<CustomResponse>,
+        pub response: Option<CustomResponse> [.with_field("statusCode", |status| status.range(200, 599))],
         /// A redirect as the replacement.
         pub redirect: Option<CustomRedirect>,
     }
@@ -46,7 +46,9 @@ object! {
     pub struct ResponseMatch {
         /// Statuses, of which one must match.
         pub status_codes as "statusCodes": Vec<StatusCodeMatch> [.items(1, 50)],
-        /// Headers, all of which must match.
+        /// Headers of the request, all of which must match.
+        pub request_headers as "requestHeaders": Vec<ResponseHeaderMatch> [.items(1, 16)],
+        /// Headers of the response, all of which must match.
         pub response_headers as "responseHeaders": Vec<ResponseHeaderMatch> [.items(1, 16)],
     }
     rules &[&rules::SOME_RESPONSE_MATCH]
@@ -89,7 +91,7 @@ object! {
 }
 
 object! {
-    /// A condition on a response header.
+    /// A condition on a header of the response or its request.
     #[derive(Eq)]
     pub struct ResponseHeaderMatch {
         /// Its name.

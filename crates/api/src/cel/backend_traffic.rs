@@ -3,13 +3,14 @@
 //! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{
-    CelRule,
-    cluster_settings::{DURATIONS, PRECONNECT_NEEDS_PREDICTABLE_BALANCER, duration},
+    CelRule, all_distinct, backend_targets as targets,
+    cluster_settings::{DURATIONS, HTTP3_OR_PROXY_PROTOCOL, PRECONNECT_NEEDS_PREDICTABLE_BALANCER, duration},
     filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, MUTUALLY_EXCLUSIVE},
-    policy_targets::{BACKEND_REF_GROUP, BACKEND_REFS_GROUP, SOME_TARGET, TARGET_KIND, kinds_within},
+    policy_targets::{SOME_TARGET, TARGET_KIND, kinds_within},
 };
 use crate::{
     admission::rules::{OUT_OF_RANGE, REQUIRED_TOGETHER},
+    backend_traffic_policy::ROUTE_STAT_OPERATORS,
     diagnostic::{Rule, Severity},
 };
 
@@ -20,11 +21,10 @@ pub(crate) static NOT_ALLOWED_HERE: Rule = Rule {
     hint: "it depends on the fields beside it, and is not ignored: the policy is rejected until one of them changes",
 };
 
-const TARGET_FIELDS: &[&str] = &["targetRef", "targetRefs", "targetSelectors"];
-const ALL_KINDS: &[&str] =
+pub(super) const TARGET_FIELDS: &[&str] = &["targetRef", "targetRefs", "targetSelectors"];
+pub(super) const ALL_KINDS: &[&str] =
     &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
-const ROUTE_KINDS: &[&str] = &["HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
-const HTTP_KINDS: &[&str] = &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute"];
+pub(super) const ROUTE_KINDS: &[&str] = &["HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
 
 pub(super) static REF_KIND: CelRule = CelRule {
     rule: &TARGET_KIND,
@@ -47,13 +47,6 @@ pub(super) static ONLY_ROUTES_MERGE: CelRule = CelRule {
     holds: |spec| !spec.has("mergeType") || kinds_within(spec, TARGET_FIELDS, ROUTE_KINDS),
 };
 
-static ADMISSION_CONTROL_NEEDS_HTTP: CelRule = CelRule {
-    rule: &TARGET_KIND,
-    message: "admissionControl needs all targets to be Gateways, ListenerSets, HTTPRoutes or GRPCRoutes",
-    expression_hash: "0b517088",
-    holds: |spec| !spec.has("admissionControl") || kinds_within(spec, TARGET_FIELDS, HTTP_KINDS),
-};
-
 static ONE_COMPRESSION_LIST: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
     message: "compression and compressor are mutually exclusive",
@@ -63,24 +56,62 @@ static ONE_COMPRESSION_LIST: CelRule = CelRule {
 
 static BUFFER_OR_UPGRADE: CelRule = CelRule {
     rule: &MUTUALLY_EXCLUSIVE,
-    message: "requestBuffer and httpUpgrade are mutually exclusive",
-    expression_hash: "a4af93cc",
-    holds: |spec| !spec.has("requestBuffer") || spec.size_of("httpUpgrade") == 0,
+    message: "requestBuffer and httpUpgrade are mutually exclusive, unless the mode is LimitOnly",
+    expression_hash: "25e8a128",
+    holds: |spec| {
+        let streams = spec.get("requestBuffer").is_none_or(|buffer| buffer.text_of("mode") == "LimitOnly");
+        streams || spec.size_of("httpUpgrade") == 0
+    },
+};
+
+static HTTP3_OR_CLIENT_PROTOCOL: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "http3 and useClientProtocol are mutually exclusive",
+    expression_hash: "51b544d0",
+    holds: |spec| !(spec.has("http3") && spec.is_set("useClientProtocol")),
 };
 
 /// The rules of the whole spec.
 pub(crate) static BACKEND_TRAFFIC_POLICY: &[&CelRule] = &[
     &SOME_TARGET,
-    &BACKEND_REF_GROUP,
-    &REF_KIND,
-    &BACKEND_REFS_GROUP,
-    &REFS_KIND,
-    &ONLY_ROUTES_MERGE,
+    &targets::REF_KIND,
+    &targets::REFS_KIND,
+    &targets::ROUTES_AND_BACKENDS_MERGE,
+    &targets::BACKENDS_MUST_MERGE,
+    &targets::NO_RATE_LIMIT,
+    &targets::NO_FAULT_INJECTION,
+    &targets::NO_COMPRESSION,
+    &targets::NO_COMPRESSOR,
+    &targets::NO_RESPONSE_OVERRIDE,
+    &targets::NO_HTTP_UPGRADE,
+    &targets::NO_REQUEST_BUFFER,
+    &targets::NO_TELEMETRY,
+    &targets::NO_ROUTING_TYPE,
+    &targets::NO_RETRY,
+    &targets::NO_BANDWIDTH_LIMIT,
+    &targets::NO_CONSISTENT_HASH,
+    &targets::NO_REF_SECTION,
+    &targets::NO_REFS_SECTION,
     &ONE_COMPRESSION_LIST,
+    &HTTP3_OR_CLIENT_PROTOCOL,
     &BUFFER_OR_UPGRADE,
-    &ADMISSION_CONTROL_NEEDS_HTTP,
+    &targets::ADMISSION_CONTROL_NEEDS_HTTP,
+    &targets::NO_REQUEST_TIMEOUTS,
     &PRECONNECT_NEEDS_PREDICTABLE_BALANCER,
+    &HTTP3_OR_PROXY_PROTOCOL,
 ];
+
+/// Each `%` of a statistics name belongs to a known operator.
+pub(crate) static STAT_NAME_OPERATORS: CelRule = CelRule {
+    rule: &OUT_OF_RANGE,
+    message: "the operators are %ROUTE_KIND%, %ROUTE_NAMESPACE%, %ROUTE_NAME% and %ROUTE_RULE_NAME%",
+    expression_hash: "0dd384ff",
+    holds: |name| {
+        let is_operator = |word| ROUTE_STAT_OPERATORS.iter().any(|known| known.trim_matches('%') == word);
+        let is_terminated = name.text().matches('%').count().is_multiple_of(2);
+        is_terminated && name.text().split('%').skip(1).step_by(2).all(is_operator)
+    },
+};
 
 /// Replacing is expressed by the absence of `mergeType`.
 pub(crate) static NOT_REPLACE: CelRule = CelRule {
@@ -206,9 +237,11 @@ pub(crate) static RESPONSE_OR_REDIRECT: CelRule = CelRule {
 /// A response override has a condition.
 pub(crate) static SOME_RESPONSE_MATCH: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
-    message: "one of statusCodes and responseHeaders is required",
-    expression_hash: "ef38ff16",
-    holds: |conditions| conditions.has("statusCodes") || conditions.has("responseHeaders"),
+    message: "one of statusCodes, requestHeaders and responseHeaders is required",
+    expression_hash: "22868fc6",
+    holds: |conditions| {
+        ["statusCodes", "requestHeaders", "responseHeaders"].iter().any(|field| conditions.has(field))
+    },
 };
 
 static STATUS_VALUE: CelRule = CelRule {
@@ -243,3 +276,31 @@ pub(crate) static FULL_PATH_ONLY: CelRule = CelRule {
     expression_hash: "521faa61",
     holds: |path| path.text_of("type") == "ReplaceFullPath",
 };
+
+/// A compressor is listed once.
+pub(crate) static DISTINCT_COMPRESSORS: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "each type may be listed only once",
+    expression_hash: "0fb4de8a",
+    holds: |list| all_distinct(&list.items(), |one, other| one.text_of("type") == other.text_of("type")),
+};
+
+/// Defines the rule that a compressor's settings need its type. Arguments: the field, that type, and the rule's name with
+/// its `expression_hash`.
+macro_rules! settings_need_type {
+    ($field:literal, $type:literal, $name:ident $hash:literal) => {
+        static $name: CelRule = CelRule {
+            rule: &FIELD_OF_OTHER_TYPE,
+            message: concat!($field, " needs type ", $type),
+            expression_hash: $hash,
+            holds: |this| !this.has($field) || this.text_of("type") == $type,
+        };
+    };
+}
+
+settings_need_type!("brotli", "Brotli", BROTLI_SETTINGS "d812c549");
+settings_need_type!("gzip", "Gzip", GZIP_SETTINGS "de09f09c");
+settings_need_type!("zstd", "Zstd", ZSTD_SETTINGS "79d5afa7");
+
+/// The rules of a compressor.
+pub(crate) static COMPRESSOR: &[&CelRule] = &[&BROTLI_SETTINGS, &GZIP_SETTINGS, &ZSTD_SETTINGS];

@@ -2,7 +2,7 @@
 //!
 //! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
-use super::{CelRule, node::Node};
+use super::{CelRule, cluster_settings::field_iff_type, node::Node};
 use crate::diagnostic::{Rule, Severity};
 
 pub(crate) static ENDPOINTS: Rule = Rule {
@@ -52,9 +52,44 @@ static ENDPOINT_SNI_HAS_HOSTNAMES: CelRule = CelRule {
     },
 };
 
+/// A Backend lists its endpoints, unless its type supplies them.
+pub(crate) static SOME_ENDPOINTS: CelRule = CelRule {
+    rule: &ENDPOINTS,
+    message: "type Endpoints needs endpoints",
+    expression_hash: "ad65379b",
+    holds: |spec| spec.text_of("type") != "Endpoints" || spec.has("endpoints"),
+};
+
+fn is_service(spec: Node<'_>) -> bool {
+    spec.text_of("type") == "KubernetesService"
+}
+
+static SERVICE_WITHOUT_ENDPOINTS: CelRule = CelRule {
+    rule: &ENDPOINTS,
+    message: "type KubernetesService has the endpoints of its Service, and lists none",
+    expression_hash: "80c18c27",
+    holds: |spec| !is_service(spec) || !spec.has("endpoints"),
+};
+
+static SERVICE_WITHOUT_ENDPOINT_SNI: CelRule = CelRule {
+    rule: &TLS,
+    message: "type KubernetesService has no hostnames to take autoSNIFromEndpointHostname from",
+    expression_hash: "822cc0a5",
+    holds: |spec| !is_service(spec) || !takes_sni_from_endpoint(spec),
+};
+
+field_iff_type!("kubernetesService", "KubernetesService", SERVICE_FIELD "9b05d933");
+
 /// The rules of a Backend.
-pub(crate) static BACKEND: &[&CelRule] =
-    &[&DYNAMIC_WITHOUT_ENDPOINTS, &DYNAMIC_WITHOUT_ENDPOINT_SNI, &ENDPOINT_SNI_HAS_HOSTNAMES];
+pub(crate) static BACKEND: &[&CelRule] = &[
+    &DYNAMIC_WITHOUT_ENDPOINTS,
+    &SOME_ENDPOINTS,
+    &DYNAMIC_WITHOUT_ENDPOINT_SNI,
+    &SERVICE_WITHOUT_ENDPOINTS,
+    &SERVICE_WITHOUT_ENDPOINT_SNI,
+    &SERVICE_FIELD,
+    &ENDPOINT_SNI_HAS_HOSTNAMES,
+];
 
 /// FQDN endpoints cannot be mixed with addresses or sockets.
 pub(crate) static FQDN_UNMIXED: CelRule = CelRule {

@@ -62,8 +62,16 @@ pub(super) static PRECONNECT_NEEDS_PREDICTABLE_BALANCER: CelRule = CelRule {
     },
 };
 
+pub(super) static HTTP3_OR_PROXY_PROTOCOL: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "http3 and proxyProtocol are mutually exclusive",
+    expression_hash: "73d51822",
+    holds: |settings| !(settings.has("http3") && settings.has("proxyProtocol")),
+};
+
 /// The rules of the whole block.
-pub(crate) static CLUSTER_SETTINGS: &[&CelRule] = &[&PRECONNECT_NEEDS_PREDICTABLE_BALANCER];
+pub(crate) static CLUSTER_SETTINGS: &[&CelRule] =
+    &[&PRECONNECT_NEEDS_PREDICTABLE_BALANCER, &HTTP3_OR_PROXY_PROTOCOL];
 
 field_iff_type!("http", "HTTP", HTTP_PROBE "2f60d7c9");
 field_iff_type!("tcp", "TCP", TCP_PROBE "8763e9b4");
@@ -158,10 +166,10 @@ static TIMEOUT_BELOW_INTERVAL: CelRule = CelRule {
 /// The rules of HTTP/2 keepalive.
 pub(crate) static HTTP2_KEEPALIVE: &[&CelRule] = &[&TIMEOUT_BELOW_INTERVAL];
 
-/// The reporting period must be positive.
+/// An interval or a timeout is positive.
 pub(crate) static PERIOD_ABOVE_ZERO: CelRule = CelRule {
     rule: &DURATIONS,
-    message: "reportingPeriod must be greater than 0",
+    message: "must be greater than 0",
     expression_hash: "817362c4",
     holds: |period| duration(period).is_some_and(|period| period > 0.0),
 };

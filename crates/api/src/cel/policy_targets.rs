@@ -60,7 +60,6 @@ macro_rules! target_refs_group {
     };
 }
 
-target_ref_group!(BACKEND_REF_GROUP "8e3316c0");
 target_ref_group!(CLIENT_REF_GROUP "4d8632f6");
 target_refs_group!(BACKEND_REFS_GROUP "8676d50d");
 target_refs_group!(CLIENT_REFS_GROUP "f23fbdcd");

@@ -51,3 +51,19 @@ pub(crate) static HOST_REWRITE: &[&CelRule] =
     &[&HEADER_TYPE, &HEADER_FIELD, &PATH_REGEX_TYPE, &PATH_REGEX_FIELD];
 
 field_iff_type!("replaceRegexMatch", "ReplaceRegexMatch", REGEX_REPLACEMENT "af0e38ad");
+
+field_of_type!("literal", "Literal", LITERAL_TYPE "55ba5d4f", LITERAL_FIELD "385759c5");
+
+/// The rules of a mirrored request's host.
+pub(crate) static MIRROR_HOSTNAME: &[&CelRule] = &[&LITERAL_TYPE, &LITERAL_FIELD];
+
+/// A descriptor set is in a ConfigMap.
+pub(crate) static DESCRIPTOR_FROM_CONFIG_MAP: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "valueRef must be a ConfigMap of the core group",
+    expression_hash: "ed373bab",
+    holds: |descriptor| {
+        let reference = descriptor.get("valueRef");
+        reference.is_some_and(|it| it.text_of("group").is_empty() && it.text_of("kind") == "ConfigMap")
+    },
+};

@@ -1,4 +1,4 @@
-//! Upstream connections: buffers, HTTP/2, keepalive and the PROXY protocol.
+//! Upstream connections: buffers, HTTP versions, keepalive and the PROXY protocol.
 
 use std::sync::Arc;
 
@@ -30,6 +30,36 @@ object! {
         pub per_endpoint_percent as "perEndpointPercent": Option<u32> [.range(100, 300)],
         /// For the endpoints that the load balancer would pick next.
         pub predictive_percent as "predictivePercent": Option<u32> [.min(100)],
+    }
+}
+
+object! {
+    /// Upstream HTTP/1 settings.
+    #[derive(Eq)]
+    pub struct BackendHttp1Settings {
+        /// Whether trailers are forwarded.
+        pub enable_trailers as "enableTrailers": Option<bool>,
+        /// Whether header names keep their case.
+        pub preserve_header_case as "preserveHeaderCase": Option<bool>,
+    }
+}
+
+object! {
+    /// Upstream HTTP/3 settings.
+    #[derive(Eq)]
+    pub struct BackendHttp3Settings {
+        /// When it is used; `Auto` if absent.
+        pub mode: Option<BackendHttp3Mode>,
+    }
+}
+
+open_enum! {
+    /// When a backend is reached over HTTP/3.
+    pub enum BackendHttp3Mode {
+        /// Once it has advertised that with `Alt-Svc`.
+        Auto = "Auto",
+        /// Always, without falling back to TCP.
+        Always = "Always",
     }
 }
 

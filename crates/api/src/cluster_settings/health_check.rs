@@ -38,15 +38,17 @@ object! {
         /// gRPC probe settings.
         pub grpc: Option<GrpcProbe>,
         /// The time allowed for a response.
-        pub timeout: Option<Duration> = json!("1s"),
+        pub timeout: Option<Duration> [.rules(&[&rules::PERIOD_ABOVE_ZERO])] = json!("1s"),
         /// The time between probes.
-        pub interval: Option<Duration> = json!("3s"),
+        pub interval: Option<Duration> [.rules(&[&rules::PERIOD_ABOVE_ZERO])] = json!("3s"),
         /// The maximum random delay before the first probe.
         pub initial_jitter as "initialJitter": Option<Duration>,
         /// The number of consecutive failures after which an endpoint is unhealthy.
         pub unhealthy_threshold as "unhealthyThreshold": Option<u32> [.min(1)] = json!(3),
         /// The number of consecutive successes after which it is healthy again.
         pub healthy_threshold as "healthyThreshold": Option<u32> [.min(1)] = json!(1),
+        /// Whether each probe has a connection of its own.
+        pub disable_connection_reuse as "disableConnectionReuse": Option<bool>,
         /// Overrides where probes are sent.
         pub overrides: Option<ProbeOverrides>,
         /// The health check event log.
@@ -77,6 +79,8 @@ object! {
         pub method: Option<Arc<str>> [.max_length(16)],
         /// The `Host` header.
         pub hostname: Option<PreciseHostname>,
+        /// The HTTP version.
+        pub protocol: Option<ProbeProtocol> = json!("Auto"),
         /// The statuses that count as healthy; 200 if absent.
         pub expected_statuses as "expectedStatuses": Vec<u16> [.range(100, 599).without_format()],
         /// The statuses that count towards `unhealthyThreshold`. Any other failing status marks the endpoint
@@ -88,6 +92,18 @@ object! {
         pub expected_response as "expectedResponse": Option<Payload>,
     }
     rules &[&rules::BODY_NEEDS_METHOD]
+}
+
+open_enum! {
+    /// The HTTP version of a probe.
+    pub enum ProbeProtocol {
+        /// That of requests to the backend.
+        Auto = "Auto",
+        /// HTTP/1.1.
+        Http1 = "HTTP1",
+        /// HTTP/2.
+        Http2 = "HTTP2",
+    }
 }
 
 object! {
@@ -107,6 +123,8 @@ object! {
     pub struct GrpcProbe {
         /// The service to check; the whole server if absent.
         pub service: Option<Arc<str>>,
+        /// The `:authority` header.
+        pub hostname: Option<PreciseHostname>,
     }
 }
 
@@ -150,7 +168,8 @@ object! {
         /// Whether one endpoint may be ejected even beyond `maxEjectionPercent`.
         pub always_eject_one_endpoint as "alwaysEjectOneEndpoint": Option<bool> = json!(false),
         /// The ejection time, which is multiplied by the number of ejections.
-        pub base_ejection_time as "baseEjectionTime": Option<Duration> = json!("30s"),
+        pub base_ejection_time as "baseEjectionTime":
+            Option<Duration> [.rules(&[&rules::PERIOD_ABOVE_ZERO])] = json!("30s"),
         /// The number of consecutive 5xx responses that cause an ejection.
         pub consecutive_5xx_errors as "consecutive5XxErrors": Option<i32> = json!(5),
         /// The number of consecutive 502, 503 or 504 responses that cause an ejection.
@@ -160,7 +179,7 @@ object! {
         /// The percentage of failures that causes an ejection.
         pub failure_percentage_threshold as "failurePercentageThreshold": Option<u32> [.range(0, 100)],
         /// The interval between ejection sweeps.
-        pub interval: Option<Duration> = json!("3s"),
+        pub interval: Option<Duration> [.rules(&[&rules::PERIOD_ABOVE_ZERO])] = json!("3s"),
         /// The maximum percentage of endpoints that may be ejected at once.
         pub max_ejection_percent as "maxEjectionPercent": Option<u32> [.range(0, 100)] = json!(10),
         /// Whether local-origin failures are counted separately.

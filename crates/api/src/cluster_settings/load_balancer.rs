@@ -211,6 +211,8 @@ object! {
     pub struct PreferLocal {
         /// Uses the local zone regardless of how endpoints are distributed.
         pub force: Option<ForceLocal>,
+        /// Whether requests fail in panic mode, instead of going to all endpoints.
+        pub fail_traffic_on_panic as "failTrafficOnPanic": Option<bool>,
         /// The minimum total number of endpoints.
         pub min_endpoints_threshold as "minEndpointsThreshold": Option<i64>,
         /// The percentage of requests that it applies to.

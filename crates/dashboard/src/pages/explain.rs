@@ -174,8 +174,8 @@ fn result<'a>(context: &PageContext<'a>, explanation: &'a Explanation) -> Reques
 }
 
 fn backend_result<'a>(overview: &'a Overview, backend: &BackendView) -> BackendResult<'a> {
-    let share = if backend.fallback {
-        "fallback".to_owned()
+    let share = if let Some(label) = backend.fallback_label() {
+        label
     } else {
         format!("{}%", (backend.share * 10.0).round() / 10.0)
     };

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, ready};
 
-use portcullis_model::ContentCoding;
+use portcullis_model::{ContentCoding, EncoderOptions};
 
 use super::encoder::Encoder;
 use crate::budget::{CpuShare, FilterBudgets, Reservation};
@@ -11,6 +11,7 @@ use crate::limits::MAX_COMPRESSION_STEP_BYTES;
 
 pub(super) struct BodyEncoder {
     coding: ContentCoding,
+    options: EncoderOptions,
     cpu: CpuShare,
     /// The encoder's memory, from the head to the end of the body.
     memory: Reservation,
@@ -23,10 +24,15 @@ pub(super) struct BodyEncoder {
 }
 
 impl BodyEncoder {
-    pub(super) fn new(coding: ContentCoding, budgets: &FilterBudgets, namespace: &str) -> BodyEncoder {
+    pub(super) fn new(
+        coding: ContentCoding,
+        options: EncoderOptions,
+        budgets: &FilterBudgets,
+        namespace: &str,
+    ) -> BodyEncoder {
         let (cpu, memory) =
             (budgets.cpu.share(namespace), Reservation::new(&budgets.encoders.share(namespace)));
-        BodyEncoder { coding, cpu, memory, length: None, encoder: None, output: Vec::new() }
+        BodyEncoder { coding, options, cpu, memory, length: None, encoder: None, output: Vec::new() }
     }
 
     /// Prepares for a body. Returns its coding, or `None` if there is no memory for an encoder.
@@ -40,7 +46,9 @@ impl BodyEncoder {
         ready!(self.cpu.poll_ready(cx));
         self.memory.set(0); // an error response may replace one that had been started
         (self.length, self.encoder, self.output) = (length, None, Vec::new());
-        Poll::Ready(self.memory.grow(Encoder::memory(self.coding, length)).then_some(self.coding))
+        Poll::Ready(
+            self.memory.grow(Encoder::memory(self.coding, self.options, length)).then_some(self.coding),
+        )
     }
 
     /// Compresses a chunk in place. After `Pending` the chunk has only what is left to do. `None` if the encoder fails.
@@ -63,7 +71,8 @@ impl BodyEncoder {
 
     fn step(&mut self, data: &[u8], is_last: bool) -> Option<()> {
         let compressed = self.cpu.run(|| {
-            let mut encoder = self.encoder.take().or_else(|| Encoder::new(self.coding, self.length).ok())?;
+            let mut encoder =
+                self.encoder.take().or_else(|| Encoder::new(self.coding, self.options, self.length).ok())?;
             if is_last {
                 self.memory.set(0);
                 return encoder.finish(data).ok();

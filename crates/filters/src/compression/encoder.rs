@@ -4,11 +4,12 @@ use std::cell::RefCell;
 use std::io;
 
 use brotli::enc::StandardAlloc;
+use brotli::enc::backward_references::BrotliEncoderMode;
 use brotli::enc::encode::{BrotliEncoderOperation, BrotliEncoderStateStruct};
 use flate2::{FlushCompress, Status};
-use portcullis_model::ContentCoding;
+use portcullis_model::{ContentCoding, EncoderOptions, EncoderStrategy};
 use zstd::zstd_safe::zstd_sys::ZSTD_EndDirective;
-use zstd::zstd_safe::{CCtx, CParameter, ErrorCode, InBuffer, OutBuffer};
+use zstd::zstd_safe::{CCtx, CParameter, ErrorCode, InBuffer, OutBuffer, Strategy};
 
 use crate::limits::MAX_IDLE_ENCODERS;
 
@@ -17,9 +18,9 @@ const GZIP_LEVEL: u32 = 5;
 /// 32 KiB, the most that the format allows.
 const GZIP_WINDOW_BITS: u8 = 15;
 // Envoy's defaults, which favour speed over size.
-const BROTLI_QUALITY: i32 = 3;
+const BROTLI_QUALITY: u8 = 3;
 const BROTLI_WINDOW_BITS: u32 = 18;
-const ZSTD_LEVEL: i32 = 3;
+const ZSTD_LEVEL: u8 = 3;
 /// 256 KiB, like Brotli's. The level's default of 2 MiB would be allocated for every open response.
 const ZSTD_WINDOW_BITS: u32 = 18;
 /// RFC 7932 §9.1: a window has at least 10 bits, and is 16 bytes smaller than they say.
@@ -31,6 +32,8 @@ const MIN_OUTPUT_BYTES: usize = 256;
 const MIN_MEMORY_BYTES: usize = 400 << 10;
 /// The memory of a Brotli or Zstandard encoder with the full window.
 const MAX_MEMORY_BYTES: usize = 1280 << 10;
+/// At most that of one whose settings are the highest that [`EncoderOptions`] allows.
+const MAX_TUNED_MEMORY_BYTES: usize = 6 << 20;
 
 type BrotliState = BrotliEncoderStateStruct<StandardAlloc>;
 
@@ -40,7 +43,13 @@ thread_local! {
     static IDLE_ZSTD: RefCell<Vec<CCtx<'static>>> = const { RefCell::new(Vec::new()) };
 }
 
-pub(super) enum Encoder {
+pub(super) struct Encoder {
+    codec: Codec,
+    /// Only encoders with the default settings are kept for later responses.
+    is_reusable: bool,
+}
+
+enum Codec {
     Gzip(flate2::Compress),
     Brotli(Box<BrotliState>),
     Zstd(CCtx<'static>),
@@ -48,19 +57,37 @@ pub(super) enum Encoder {
 
 impl Encoder {
     /// `length` is that of the whole body, if it is known. A short body needs a smaller window and smaller tables.
-    pub(super) fn new(coding: ContentCoding, length: Option<u64>) -> io::Result<Encoder> {
-        Ok(match coding {
-            ContentCoding::Gzip => Encoder::Gzip(new_gzip()),
-            ContentCoding::Brotli => Encoder::Brotli(new_brotli(length)),
-            ContentCoding::Zstd => Encoder::Zstd(new_zstd(length)?),
-        })
+    pub(super) fn new(
+        coding: ContentCoding,
+        options: EncoderOptions,
+        length: Option<u64>,
+    ) -> io::Result<Encoder> {
+        let is_reusable = options == EncoderOptions::default();
+        let codec = match coding {
+            ContentCoding::Gzip if is_reusable => {
+                Codec::Gzip(idle_gzip().unwrap_or_else(|| new_gzip(options)))
+            }
+            ContentCoding::Gzip => Codec::Gzip(new_gzip(options)),
+            ContentCoding::Brotli => Codec::Brotli(new_brotli(options, length)),
+            ContentCoding::Zstd => {
+                let idle = if is_reusable { IDLE_ZSTD.with_borrow_mut(Vec::pop) } else { None };
+                let mut encoder = idle.or_else(CCtx::try_create).ok_or(io::ErrorKind::OutOfMemory)?;
+                configure_zstd(&mut encoder, options, length).map_err(zstd_error)?;
+                Codec::Zstd(encoder)
+            }
+        };
+        Ok(Encoder { codec, is_reusable })
     }
 
     /// About the most memory that an encoder from [`new`](Encoder::new) takes, in bytes.
-    pub(super) fn memory(coding: ContentCoding, length: Option<u64>) -> usize {
+    pub(super) fn memory(coding: ContentCoding, options: EncoderOptions, length: Option<u64>) -> usize {
         let length = length.and_then(|length| usize::try_from(length).ok()).unwrap_or(usize::MAX);
+        let has_larger_tables = options.level > Some(BROTLI_QUALITY.min(ZSTD_LEVEL))
+            || options.window_bits.map(u32::from) > Some(BROTLI_WINDOW_BITS)
+            || options.strategy.is_some();
         match coding {
             ContentCoding::Gzip => MIN_MEMORY_BYTES,
+            ContentCoding::Brotli | ContentCoding::Zstd if has_larger_tables => MAX_TUNED_MEMORY_BYTES,
             ContentCoding::Brotli | ContentCoding::Zstd => {
                 length.saturating_mul(4).saturating_add(MIN_MEMORY_BYTES).min(MAX_MEMORY_BYTES)
             }
@@ -75,10 +102,10 @@ impl Encoder {
     /// Compresses the last chunk and ends the stream.
     pub(super) fn finish(mut self, data: &[u8]) -> io::Result<Vec<u8>> {
         let output = self.encode(data, true)?;
-        match self {
-            Encoder::Gzip(encoder) => IDLE_GZIP.with_borrow_mut(|idle| keep(idle, encoder)),
-            Encoder::Brotli(_) => {}
-            Encoder::Zstd(encoder) => IDLE_ZSTD.with_borrow_mut(|idle| keep(idle, encoder)),
+        match self.codec {
+            Codec::Gzip(encoder) if self.is_reusable => IDLE_GZIP.with_borrow_mut(|idle| keep(idle, encoder)),
+            Codec::Zstd(encoder) if self.is_reusable => IDLE_ZSTD.with_borrow_mut(|idle| keep(idle, encoder)),
+            Codec::Gzip(_) | Codec::Brotli(_) | Codec::Zstd(_) => {}
         }
         Ok(output)
     }
@@ -87,10 +114,10 @@ impl Encoder {
         // Text shrinks to less than half.
         let mut output = Vec::with_capacity(data.len() / 2 + MIN_OUTPUT_BYTES);
         loop {
-            let is_done = match self {
-                Encoder::Gzip(encoder) => step_gzip(encoder, &mut data, &mut output, is_last)?,
-                Encoder::Brotli(encoder) => step_brotli(encoder, &mut data, &mut output, is_last)?,
-                Encoder::Zstd(encoder) => step_zstd(encoder, &mut data, &mut output, is_last)?,
+            let is_done = match &mut self.codec {
+                Codec::Gzip(encoder) => step_gzip(encoder, &mut data, &mut output, is_last)?,
+                Codec::Brotli(encoder) => step_brotli(encoder, &mut data, &mut output, is_last)?,
+                Codec::Zstd(encoder) => step_zstd(encoder, &mut data, &mut output, is_last)?,
             };
             if is_done {
                 return Ok(output);
@@ -106,30 +133,61 @@ fn keep<T>(idle: &mut Vec<T>, encoder: T) {
     }
 }
 
-fn new_gzip() -> flate2::Compress {
-    let Some(mut encoder) = IDLE_GZIP.with_borrow_mut(Vec::pop) else {
-        return flate2::Compress::new_gzip(flate2::Compression::new(GZIP_LEVEL), GZIP_WINDOW_BITS);
-    };
+fn idle_gzip() -> Option<flate2::Compress> {
+    let mut encoder = IDLE_GZIP.with_borrow_mut(Vec::pop)?;
     encoder.reset();
-    encoder
+    Some(encoder)
 }
 
-fn new_brotli(length: Option<u64>) -> Box<BrotliState> {
+/// The ranges are those beyond which the library panics.
+fn new_gzip(options: EncoderOptions) -> flate2::Compress {
+    let level = options.level.map_or(GZIP_LEVEL, |level| level.min(9).into());
+    let window_bits = options.window_bits.unwrap_or(GZIP_WINDOW_BITS).clamp(9, GZIP_WINDOW_BITS);
+    flate2::Compress::new_gzip(flate2::Compression::new(level), window_bits)
+}
+
+fn new_brotli(options: EncoderOptions, length: Option<u64>) -> Box<BrotliState> {
+    let most_bits = options.window_bits.map_or(BROTLI_WINDOW_BITS, u32::from);
     let needed = length.and_then(|length| length.checked_add(BROTLI_WINDOW_GAP)?.checked_next_power_of_two());
-    let bits =
-        needed.map_or(BROTLI_WINDOW_BITS, u64::ilog2).clamp(BROTLI_MIN_WINDOW_BITS, BROTLI_WINDOW_BITS);
+    let bits = needed.map_or(most_bits, u64::ilog2).min(most_bits).max(BROTLI_MIN_WINDOW_BITS);
     let mut encoder = Box::new(BrotliState::new(StandardAlloc::default()));
-    (encoder.params.quality, encoder.params.lgwin) = (BROTLI_QUALITY, bits.cast_signed());
+    let params = &mut encoder.params;
+    params.quality = options.level.unwrap_or(BROTLI_QUALITY).into();
+    params.lgwin = bits.cast_signed();
+    params.lgblock = options.input_block_bits.map_or(0, i32::from);
+    params.disable_literal_context_modeling = options.omits_context_modeling.into();
+    params.mode = match options.strategy {
+        Some(EncoderStrategy::Text) => BrotliEncoderMode::BROTLI_MODE_TEXT,
+        Some(EncoderStrategy::Font) => BrotliEncoderMode::BROTLI_MODE_FONT,
+        _ => BrotliEncoderMode::BROTLI_MODE_GENERIC,
+    };
     encoder
 }
 
-fn new_zstd(length: Option<u64>) -> io::Result<CCtx<'static>> {
-    let idle = IDLE_ZSTD.with_borrow_mut(Vec::pop);
-    let mut encoder = idle.or_else(CCtx::try_create).ok_or(io::ErrorKind::OutOfMemory)?;
-    encoder.set_parameter(CParameter::CompressionLevel(ZSTD_LEVEL)).map_err(zstd_error)?;
-    encoder.set_parameter(CParameter::WindowLog(ZSTD_WINDOW_BITS)).map_err(zstd_error)?;
-    encoder.set_pledged_src_size(length).map_err(zstd_error)?;
-    Ok(encoder)
+fn configure_zstd(
+    encoder: &mut CCtx<'_>,
+    options: EncoderOptions,
+    length: Option<u64>,
+) -> Result<(), ErrorCode> {
+    encoder.set_parameter(CParameter::CompressionLevel(options.level.unwrap_or(ZSTD_LEVEL).into()))?;
+    encoder.set_parameter(CParameter::WindowLog(ZSTD_WINDOW_BITS))?;
+    encoder.set_parameter(CParameter::ChecksumFlag(options.has_checksum))?;
+    if let Some(strategy) = options.strategy.and_then(zstd_strategy) {
+        encoder.set_parameter(CParameter::Strategy(strategy))?;
+    }
+    encoder.set_pledged_src_size(length)?;
+    Ok(())
+}
+
+fn zstd_strategy(strategy: EncoderStrategy) -> Option<Strategy> {
+    match strategy {
+        EncoderStrategy::Fast => Some(Strategy::ZSTD_fast),
+        EncoderStrategy::DoubleFast => Some(Strategy::ZSTD_dfast),
+        EncoderStrategy::Greedy => Some(Strategy::ZSTD_greedy),
+        EncoderStrategy::Lazy => Some(Strategy::ZSTD_lazy),
+        EncoderStrategy::Lazy2 => Some(Strategy::ZSTD_lazy2),
+        _ => None,
+    }
 }
 
 fn zstd_error(code: ErrorCode) -> io::Error {
@@ -235,7 +293,9 @@ mod tests {
             for (lengths, is_known) in cases.iter().flat_map(|lengths| [(lengths, true), (lengths, false)]) {
                 let chunks: Vec<_> = lengths.iter().copied().map(noise).collect();
                 let (body, (last, others)) = (chunks.concat(), chunks.split_last().unwrap());
-                let mut encoder = Encoder::new(coding, is_known.then_some(body.len() as u64)).unwrap();
+                let mut encoder =
+                    Encoder::new(coding, EncoderOptions::default(), is_known.then_some(body.len() as u64))
+                        .unwrap();
                 let mut encoded: Vec<u8> =
                     others.iter().flat_map(|chunk| encoder.compress(chunk).unwrap()).collect();
                 encoded.extend(encoder.finish(last).unwrap());
@@ -245,16 +305,46 @@ mod tests {
     }
 
     #[test]
+    fn a_tuned_encoder_round_trips_and_is_not_kept() {
+        let highest = EncoderOptions { level: Some(EncoderOptions::MAX_LEVEL), ..EncoderOptions::default() };
+        let lowest = |level| EncoderOptions { level: Some(level), window_bits: Some(10), ..highest };
+        let body = b"the same words, the same words".repeat(5000);
+        for (coding, options) in [
+            (Gzip, highest),
+            (Gzip, lowest(1)),
+            (Brotli, lowest(0)),
+            (Brotli, lowest(1)),
+            (Brotli, EncoderOptions { window_bits: Some(20), input_block_bits: Some(18), ..highest }),
+            (Brotli, EncoderOptions { strategy: Some(EncoderStrategy::Font), ..highest }),
+            (Zstd, EncoderOptions { strategy: Some(EncoderStrategy::Lazy2), has_checksum: true, ..highest }),
+        ] {
+            let mut encoder = Encoder::new(coding, options, None).unwrap();
+            let mut encoded = encoder.compress(&body).unwrap();
+            if let Codec::Zstd(context) = &encoder.codec {
+                assert!(context.sizeof() <= Encoder::memory(coding, options, None), "{}", context.sizeof());
+            }
+            encoded.extend(encoder.finish(&noise(3000)).unwrap());
+            assert!(
+                decode(coding, &encoded) == [body.clone(), noise(3000)].concat(),
+                "{coding:?} {options:?}"
+            );
+        }
+        assert_eq!([IDLE_GZIP.with_borrow(Vec::len), IDLE_ZSTD.with_borrow(Vec::len)], [0, 0]);
+    }
+
+    #[test]
     fn a_response_does_not_depend_on_earlier_ones_and_few_encoders_are_kept() {
         let body = b"the same secret, the same secret".repeat(20);
         for coding in [Gzip, Zstd] {
-            let encode = || Encoder::new(coding, None).unwrap().finish(&body).unwrap();
+            let encode =
+                || Encoder::new(coding, EncoderOptions::default(), None).unwrap().finish(&body).unwrap();
             let first = encode();
             assert_eq!(encode(), first, "{coding:?} after a finished response");
-            Encoder::new(coding, None).unwrap().compress(&body).unwrap();
+            Encoder::new(coding, EncoderOptions::default(), None).unwrap().compress(&body).unwrap();
             assert_eq!(encode(), first, "{coding:?} after an abandoned response");
 
-            let open = [(); MAX_IDLE_ENCODERS + 1].map(|()| Encoder::new(coding, None).unwrap());
+            let open = [(); MAX_IDLE_ENCODERS + 1]
+                .map(|()| Encoder::new(coding, EncoderOptions::default(), None).unwrap());
             assert_eq!(
                 open.map(|encoder| encoder.finish(&body).unwrap() == first),
                 [true; MAX_IDLE_ENCODERS + 1]

@@ -82,6 +82,7 @@ fn backend(service: &str, weight: u32) -> WeightedBackend {
         target,
         filters: vec![],
         is_fallback: false,
+        fallback_level: 0,
     }
 }
 

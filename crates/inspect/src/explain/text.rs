@@ -158,7 +158,7 @@ fn backend(backend: &BackendView) -> Vec<String> {
     let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
     let share = (backend.share * 10.0).round() / 10.0;
     let target = format!("as {}{}", backend.host, backend.path);
-    let share = if backend.fallback { "fallback".to_owned() } else { format!("{share}%") };
+    let share = backend.fallback_label().unwrap_or_else(|| format!("{share}%"));
     let mut lines = vec![format!("{share} {}{port} {target}", object(&backend.object))];
     lines.extend(backend.filters.iter().map(|one| format!("  {}", filter(one))));
     for endpoint in &backend.endpoints {

@@ -29,10 +29,11 @@ pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
 
 /// The policy that sets a rule's limit, and that limit in bytes.
 fn limit(rule: &Rule) -> Option<(&Origin, usize)> {
-    let bytes = rule.filters.iter().find_map(|filter| match filter {
-        Filter::RequestBuffer(buffer) => usize::try_from(buffer.limit).ok(),
+    let of_filter = rule.filters.iter().find_map(|filter| match filter {
+        Filter::RequestBuffer(buffer) => Some(buffer.limit),
         _ => None,
-    })?;
+    });
+    let bytes = usize::try_from(of_filter.or(rule.options.as_ref()?.body_buffer_bytes)?).ok()?;
     let mut fields = rule.options.as_ref()?.effective_policies().flat_map(|policy| &policy.fields);
     let field = fields.find(|field| field.path.starts_with("requestBuffer"))?;
     Some((&field.origin, bytes))

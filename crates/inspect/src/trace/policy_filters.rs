@@ -1,11 +1,12 @@
 //! Describes the filters that come from policies and HTTPRouteFilters. The effective policy lists their settings in full.
 
 use portcullis_model::{
-    AbortStatus, BandwidthLimit, CredentialInjection, FaultInjection, RateLimitRule, ResponseOverride,
-    SessionCarrier, SessionPersistence,
+    AbortStatus, BandwidthLimit, CredentialInjection, FaultInjection, GrpcJsonTranscoder, RateLimitRule,
+    ResponseOverride, SessionCarrier, SessionPersistence,
 };
 
 use super::action::duration;
+use super::explanation::FilterView;
 
 pub(super) fn response_override(filter: &ResponseOverride) -> String {
     let rules = filter.rules.iter().map(|rule| {
@@ -18,9 +19,18 @@ pub(super) fn response_override(filter: &ResponseOverride) -> String {
         } else {
             ranges.collect::<Vec<_>>().join(", ")
         };
-        if rule.headers.is_empty() { statuses } else { format!("{statuses} with certain headers") }
+        if rule.headers.is_empty() && rule.request_headers.is_empty() {
+            statuses
+        } else {
+            format!("{statuses} with certain headers")
+        }
     });
     format!("replace responses: {}", rules.collect::<Vec<_>>().join("; "))
+}
+
+pub(super) fn transcoder(filter: &GrpcJsonTranscoder) -> FilterView {
+    let summary = format!("transcode JSON to gRPC for {}", filter.services.join(", "));
+    FilterView::GrpcJsonTranscoder { summary }
 }
 
 pub(super) fn fault(filter: &FaultInjection) -> String {

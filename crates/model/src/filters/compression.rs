@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::serial::is_default;
+
 /// Compresses response bodies for clients that accept it.
 ///
 /// Source: `BackendTrafficPolicy.spec.compressor` of Envoy Gateway; the behaviour is that of Envoy's compressor filter.
@@ -47,7 +49,7 @@ impl Compression {
     /// These codings, all with one minimum length.
     #[must_use]
     pub fn new(codings: &[ContentCoding], min_length: u32) -> Compression {
-        codings.iter().map(|&coding| Compressor { coding, min_length }).collect::<Vec<_>>().into()
+        codings.iter().map(|&coding| Compressor::new(coding, min_length)).collect::<Vec<_>>().into()
     }
 }
 
@@ -66,6 +68,84 @@ pub struct Compressor {
     pub coding: ContentCoding,
     /// If it is selected, responses with a smaller Content-Length, in bytes, are not compressed.
     pub min_length: u32,
+    /// The settings of its encoder.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: EncoderOptions,
+}
+
+impl Compressor {
+    /// A coding with the engine's default settings.
+    #[must_use]
+    pub fn new(coding: ContentCoding, min_length: u32) -> Compressor {
+        Compressor { coding, min_length, options: EncoderOptions::default() }
+    }
+}
+
+/// The settings of an encoder. Whatever is unset keeps the engine's default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct EncoderOptions {
+    /// The level of gzip or Zstandard, or the quality of Brotli.
+    #[serde(skip_serializing_if = "is_default")]
+    pub level: Option<u8>,
+    /// gzip and Brotli: the base 2 logarithm of the window's size in bytes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub window_bits: Option<u8>,
+    /// The strategy of gzip or Zstandard, or the mode of Brotli.
+    #[serde(skip_serializing_if = "is_default")]
+    pub strategy: Option<EncoderStrategy>,
+    /// The size of an output buffer, in bytes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub chunk_bytes: Option<u32>,
+    /// gzip: zlib's memory level.
+    #[serde(skip_serializing_if = "is_default")]
+    pub memory_level: Option<u8>,
+    /// Brotli: the base 2 logarithm of an input block's size in bytes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub input_block_bits: Option<u8>,
+    /// Brotli: whether literal context modeling is off.
+    #[serde(skip_serializing_if = "is_default")]
+    pub omits_context_modeling: bool,
+    /// Zstandard: whether a frame ends with a checksum.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_checksum: bool,
+}
+
+impl EncoderOptions {
+    /// The highest level of Brotli and Zstandard. Their tables double with each further one.
+    pub const MAX_LEVEL: u8 = 6;
+    /// Brotli's largest window: 1 MiB.
+    pub const MAX_WINDOW_BITS: u8 = 20;
+    /// Brotli's largest input block: 256 KiB.
+    pub const MAX_INPUT_BLOCK_BITS: u8 = 18;
+}
+
+/// How an encoder models its input, by the names of its library.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum EncoderStrategy {
+    /// gzip: for the output of a predictor.
+    Filtered,
+    /// gzip: without matching strings.
+    HuffmanOnly,
+    /// gzip: run-length encoding.
+    Rle,
+    /// gzip: without dynamic Huffman codes.
+    Fixed,
+    /// Brotli: for UTF-8 text.
+    Text,
+    /// Brotli: for WOFF 2.0 fonts.
+    Font,
+    /// Zstandard: one hash table.
+    Fast,
+    /// Zstandard: two hash tables.
+    DoubleFast,
+    /// Zstandard: the first match of a hash chain.
+    Greedy,
+    /// Zstandard: looks one position ahead.
+    Lazy,
+    /// Zstandard: looks two positions ahead.
+    Lazy2,
 }
 
 /// A compression algorithm (RFC 9110 §8.4.1).

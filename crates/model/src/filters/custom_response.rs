@@ -50,6 +50,9 @@ pub struct OverrideRule {
     pub statuses: Vec<RangeInclusive<u16>>,
     /// Conditions on response headers, all of which must hold.
     pub headers: Vec<(HeaderName, StringMatch)>,
+    /// Conditions on the request's headers, as the filters have left them. All must hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub request_headers: Vec<(HeaderName, StringMatch)>,
     /// Who must have generated the response.
     pub source: ResponseSource,
     /// The replacement.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterKey, Origin};
+use crate::{ClusterKey, Hostname, Origin};
 
 /// A backend that receives copies of requests. Its responses are discarded.
 ///
@@ -18,6 +18,9 @@ pub struct Mirror {
     pub cluster: ClusterKey,
     /// The fraction of requests that are mirrored.
     pub share: MirrorShare,
+    /// The Host of the copies, if it is not the request's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<Hostname>,
 }
 
 /// A fraction of requests, from none to all.

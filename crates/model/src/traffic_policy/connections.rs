@@ -37,6 +37,18 @@ pub struct UpstreamConnectionOptions {
     pub proxy_protocol: Option<ProxyProtocolVersion>,
 }
 
+/// HTTP/1 settings towards endpoints. Whatever is unset is as the listener has it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct UpstreamHttp1Options {
+    /// Whether trailers are forwarded.
+    #[serde(skip_serializing_if = "is_default")]
+    pub trailers: Option<bool>,
+    /// Whether header names keep their case.
+    #[serde(skip_serializing_if = "is_default")]
+    pub preserve_header_case: Option<bool>,
+}
+
 /// How many connections are kept open, in percent of those that active requests need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]

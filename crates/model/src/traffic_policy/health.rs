@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::serial::is_default;
+
 /// An active health check of each endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -28,6 +30,9 @@ pub struct HealthCheck {
     pub port: Option<u16>,
     /// Where results are logged.
     pub log: Option<HealthCheckLog>,
+    /// Whether each check must have a connection of its own.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub closes_connections: bool,
 }
 
 /// The protocol of a health check.
@@ -47,6 +52,9 @@ pub enum Probe {
     Grpc {
         /// The service to ask about. Empty means the whole server.
         service: Arc<str>,
+        /// The `:authority`, if it is not the engine's default.
+        #[serde(default, skip_serializing_if = "is_default")]
+        authority: Option<Arc<str>>,
     },
 }
 
@@ -70,6 +78,19 @@ pub struct HttpProbe {
     pub retriable_statuses: Vec<u16>,
     /// The bytes that the response body must contain, possibly none.
     pub expected_body: Vec<u8>,
+    /// The HTTP version, if it is not the cluster's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub version: Option<ProbeVersion>,
+}
+
+/// The HTTP version of a health check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ProbeVersion {
+    /// HTTP/1.1.
+    Http1,
+    /// HTTP/2.
+    Http2,
 }
 
 /// A log of health check results.

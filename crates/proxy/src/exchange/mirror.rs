@@ -36,9 +36,8 @@ pub(super) fn spawn_all(
 ) {
     let (worker, router) = (ctx.worker, bound.chain.router());
     let has_body = matched.entry.rule().proxying().is_none_or(|proxying| proxying.mirrors_bodies);
-    for mirror in
-        router.sample_mirrors(&scratch.request, || worker.random()).filter_map(|id| bound.service(id))
-    {
+    for service in router.sample_mirrors(&scratch.request, || worker.random()) {
+        let Some(mirror) = bound.service(service) else { continue };
         let Some(permit) = Reservation::of(&worker.mirror_limit.share(matched.namespace()), 1) else {
             worker.metrics.mirrors_lost.add(1);
             continue;
@@ -50,6 +49,9 @@ pub(super) fn spawn_all(
         else {
             return;
         };
+        if let Some(host) = router.mirror_host(service) {
+            let _ = head.set_authority(host.as_str().as_bytes()); // a hostname is a valid authority
+        }
         if !has_body {
             head.remove_body();
         }

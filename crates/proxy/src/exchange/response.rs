@@ -58,7 +58,12 @@ impl<D: Downstream> Exchange<'_, D> {
         }
         if !filters.active.is_empty() {
             let formatter = &RequestFormatter::new(ctx.client, &scratch.request, record);
-            let context = ResponseContext { is_local: options.is_local, reason: record.reason, formatter };
+            let context = ResponseContext {
+                is_local: options.is_local,
+                reason: record.reason,
+                formatter,
+                request_headers: &scratch.request.fields,
+            };
             ready!(filters.active.poll_response_head(cx, head, &mut options.framing, context))
                 .map_err(|stop| filters.stop(stop))?;
         }

@@ -21,7 +21,7 @@ pub(crate) struct BackendOptions {
     pub(crate) session: Option<SessionPersistence>,
     /// A rewrite of the Host to the hostname of each attempt's endpoint.
     pub(crate) host_rewrite: Option<DynamicRewrite>,
-    /// The rule's fallback backends, unless this is one of them.
+    /// The rule's backends of the next priority, if there are any.
     pub(crate) fallback: Option<Arc<WeightedBackends>>,
 }
 

@@ -1,6 +1,6 @@
 //! Fallback backends: they get the share of requests that a rule's other backends lack healthy endpoints for.
 //!
-//! Source: Envoy's priority levels. There are two here: the primary backends, and the fallbacks. A level's capacity is
+//! Source: Envoy's priority levels. The first has the primary backends, and the others the fallbacks. A level's capacity is
 //! the share of requests that it can take, from 0 to 1.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::upstream;
 /// 2^32 divided by the golden ratio. Its multiples are evenly spread.
 const GOLDEN: u32 = 0x9e37_79b9;
 
-/// The fallback backends of a rule.
+/// The backends of the next priority.
 #[derive(Debug)]
 pub(super) struct Failover {
     pub(super) fallback: Arc<WeightedBackends>,
@@ -33,17 +33,21 @@ impl Failover {
         if primaries.iter().all(|(_, health)| health.is_full) {
             return None;
         }
-        let fallbacks = effective_weights(&self.fallback);
-        let (primary_capacity, fallback_capacity) = (capacity(&primaries), capacity(&fallbacks));
-        // Each request gets a position within the total capacity. The primaries take the lower part.
+        let fallbacks: SmallVec<[_; 2]> = self.fallback.levels().map(effective_weights).collect();
+        let levels = || [&primaries].into_iter().chain(&fallbacks);
+        // Each request gets a position within the total capacity. Higher priorities take the lower parts.
         let step = self.requests.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN);
-        let total = (primary_capacity + fallback_capacity).min(1.0);
-        let position = f64::from(step) / (f64::from(u32::MAX) + 1.0) * total;
-        if position < primary_capacity {
-            pick(&primaries, position / primary_capacity)
-        } else {
-            pick(&fallbacks, (position - primary_capacity) / (total - primary_capacity))
+        let mut remaining = levels().map(|level| capacity(level)).sum::<f64>().min(1.0);
+        let mut position = f64::from(step) / (f64::from(u32::MAX) + 1.0) * remaining;
+        for level in levels() {
+            let share = capacity(level).min(remaining);
+            if position < share {
+                return pick(level, position / share);
+            }
+            position -= share;
+            remaining -= share;
         }
+        None
     }
 }
 

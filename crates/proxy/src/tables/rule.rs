@@ -1,5 +1,6 @@
 //! Compiled rules, and weighted backend selection.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -75,6 +76,9 @@ pub(crate) enum CompiledTarget {
 /// Request n takes the slot `n * stride mod total`, and each backend owns as many slots as its weight. Stride and
 /// total are coprime, so `total` requests take each slot once. Their ratio is near the golden ratio, so each
 /// backend's requests are spread evenly.
+///
+/// A rule with an endpoint picker takes a random slot instead, as Envoy does. The Inference Extension's conformance suite
+/// relies on that: it waits until the smaller pool has served several requests in a row.
 #[derive(Debug)]
 pub(crate) struct WeightedBackends {
     /// A single backend is stored inline, which avoids a cache miss.
@@ -89,6 +93,7 @@ struct RoundRobin {
     ends: Box<[u64]>,
     total: u64,
     stride: u64,
+    is_random: bool,
     /// Each worker's request count.
     counts: Box<[Count]>,
     failover: Option<Failover>,
@@ -235,26 +240,24 @@ impl WeightedBackends {
         gateway: &GatewayTls,
         round_robin: RoundRobinOptions,
     ) -> WeightedBackends {
-        let level = |is_fallback| {
-            (0..).zip(backends).filter(move |(_, one)| one.weight > 0 && one.is_fallback == is_fallback)
-        };
-        let compile = |is_fallback, options: &BackendOptions| {
-            let compiled = |(index, one)| {
+        let compile = |level: &[(u32, &WeightedBackend)], options: &BackendOptions| {
+            let compiled = |&(index, one): &(u32, &WeightedBackend)| {
                 (Backend::compile((index, one), options, clusters, gateway), u64::from(one.weight))
             };
-            let (backends, weights): (Vec<Backend>, Vec<u64>) = level(is_fallback).map(compiled).unzip();
-            WeightedBackends::new(
-                backends,
-                &weights,
-                options.fallback.clone().map(Failover::new),
-                round_robin,
-            )
+            let (backends, weights): (Vec<Backend>, Vec<u64>) = level.iter().map(compiled).unzip();
+            let failover = options.fallback.clone().map(Failover::new);
+            let mut compiled = WeightedBackends::new(backends, &weights, failover, round_robin);
+            if level.iter().any(|(_, backend)| has_picker(backend)) {
+                compiled.choose_randomly();
+            }
+            compiled
         };
-        let has_primary = level(false).next().is_some();
-        if has_primary && level(true).next().is_some() {
-            options.fallback = Some(Arc::new(compile(true, &options)));
+        let levels = WeightedBackend::levels(backends);
+        // Each level refers to the next, so the last is compiled first.
+        for level in levels.iter().skip(1).rev() {
+            options.fallback = Some(Arc::new(compile(level, &options)));
         }
-        compile(!has_primary, &options)
+        compile(levels.first().map_or(&[], Vec::as_slice), &options)
     }
 
     fn new(
@@ -275,11 +278,18 @@ impl WeightedBackends {
         let counts = (0..workers).map(|worker| Count(AtomicU32::new(first(worker))));
         let has_choice = backends.len() > 1 || failover.is_some();
         let round_robin = || {
-            Box::new(RoundRobin { ends, total, stride: stride(total), counts: counts.collect(), failover })
+            let counts = counts.collect();
+            Box::new(RoundRobin { ends, total, stride: stride(total), is_random: false, counts, failover })
         };
         WeightedBackends {
             round_robin: has_choice.then(round_robin),
             backends: backends.into_iter().collect(),
+        }
+    }
+
+    fn choose_randomly(&mut self) {
+        if let Some(round_robin) = &mut self.round_robin {
+            round_robin.is_random = true;
         }
     }
 
@@ -294,10 +304,14 @@ impl WeightedBackends {
         self.round_robin.as_ref()?.failover.as_ref()
     }
 
+    /// These backends, and then each level of their fallbacks.
+    pub(super) fn levels(&self) -> impl Iterator<Item = &WeightedBackends> {
+        std::iter::successors(Some(self), |level| Some(&*level.failover()?.fallback))
+    }
+
     /// Whether this cluster is a backend with a weight above 0.
     pub(crate) fn routes_to(&self, cluster: &Arc<Cluster>) -> bool {
-        let fallbacks = self.failover().into_iter().flat_map(|failover| &failover.fallback.backends);
-        self.backends.iter().chain(fallbacks).any(|backend| match &backend.target {
+        self.levels().flat_map(|level| &level.backends).any(|backend| match &backend.target {
             CompiledTarget::Cluster(backend_cluster) => Arc::ptr_eq(backend_cluster, cluster),
             CompiledTarget::Fail(_) => false,
         })
@@ -328,15 +342,25 @@ impl WeightedBackends {
 
 impl RoundRobin {
     fn next(&self, worker: usize) -> usize {
+        let position = if self.is_random { RandomState::new().hash_one(()) } else { self.advance(worker) };
+        let slot = position % self.total.max(1);
+        self.ends.partition_point(|end| *end <= slot)
+    }
+
+    /// Counts a worker's request, and returns its number times the stride.
+    fn advance(&self, worker: usize) -> u64 {
         let Some(Count(count)) = self.counts.get(worker) else { return 0 };
         let number = u64::from(count.load(Ordering::Relaxed));
         let following = number + 1;
         // Wrap at the total: an overflow of the counter would repeat some slots.
         let following = if following >= self.total { 0 } else { following };
         count.store(u32::try_from(following).unwrap_or(0), Ordering::Relaxed); // no other worker writes it
-        let slot = number * self.stride % self.total.max(1);
-        self.ends.partition_point(|end| *end <= slot)
+        number * self.stride
     }
+}
+
+fn has_picker(backend: &WeightedBackend) -> bool {
+    backend.filters.iter().any(|filter| filter.kind() == FilterKind::EndpointPicker)
 }
 
 /// A number that is coprime to `total` and near its golden section.
@@ -402,6 +426,17 @@ mod tests {
                 assert_eq!(seen, expected);
             }
         }
+    }
+
+    /// The bounds are seven standard deviations from the mean.
+    #[test]
+    fn a_random_choice_keeps_the_shares_and_repeats_the_smaller_backend() {
+        let mut backends = backends(&[70, 30]);
+        backends.choose_randomly();
+        let choices: Vec<usize> = (0..10_000).map(|_| backends.next_index(0)).collect();
+        let smaller: usize = choices.iter().sum();
+        assert!((2680..=3320).contains(&smaller), "{smaller}");
+        assert!(choices.windows(3).any(|window| window == [1, 1, 1]));
     }
 
     #[test]

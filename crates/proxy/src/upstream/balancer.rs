@@ -62,8 +62,11 @@ impl Balancer {
         Balancer { all, zones: policy.zones.as_ref().map(|config| Zones::new(config, targets, local_zone)) }
     }
 
-    /// The index of a target. `None` if none is healthy and panic mode is disabled.
+    /// The index of a target. `None` if none is healthy and panic mode is disabled, or if panic mode fails requests.
     pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<usize> {
+        if ctx.policy.fails_on_panic && self.is_panicking(ctx.policy, ctx.has_fallback, ctx.clock.now()) {
+            return None;
+        }
         let group = self.zones.as_ref().and_then(|zones| zones.pick(ctx)).unwrap_or(&self.all);
         let position = match (&ctx.policy.load_balancer, ctx.key) {
             (LoadBalancer::ConsistentHash(_), Some(key)) => self.by_hash(group, key, ctx),

@@ -204,7 +204,13 @@ fn a_forwarded_body_also_reaches_the_backend() {
     let web = echo_backend();
     let with_body = ExternalAuth { body_limit: 5, request_headers: names(&["x-a"]), ..auth() };
     let cluster = cluster_key("copy", protocol_of("copy"));
-    let copy = Mirror { origin: origin("Service", "copy"), port: None, cluster, share: MirrorShare::ALL };
+    let copy = Mirror {
+        host: None,
+        origin: origin("Service", "copy"),
+        port: None,
+        cluster,
+        share: MirrorShare::ALL,
+    };
     let copied = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
         assert_eq!(header_values(&head, "content-length"), ["5"]);

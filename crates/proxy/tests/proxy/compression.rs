@@ -349,7 +349,7 @@ fn the_backend_is_not_asked_to_compress() {
 fn each_coding_has_its_own_minimum_length() {
     let backend = Backend::named("forty bytes of text, no more and no less");
     let compressors =
-        [(Gzip, 40), (Brotli, 41)].map(|(coding, min_length)| Compressor { coding, min_length });
+        [(Gzip, 40), (Brotli, 41)].map(|(coding, min_length)| Compressor::new(coding, min_length));
     let rules = Rules::new()
         .to("/", "web")
         .filters(vec![Filter::Compression(Compression::from(Vec::from(compressors)))]);

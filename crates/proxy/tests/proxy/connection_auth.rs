@@ -143,7 +143,8 @@ fn the_connection_to_an_authorization_service_is_pinned_too() {
 fn the_connection_to_a_mirror_closes_after_its_request() {
     let (copies, web) = (ntlm_backend(), Backend::named("web"));
     let (origin, cluster) = (origin("Service", "copies"), cluster_key("copies", protocol_of("copies")));
-    let mirror = Filter::Mirror(Mirror { origin, port: Some(80), cluster, share: MirrorShare::ALL });
+    let mirror =
+        Filter::Mirror(Mirror { host: None, origin, port: Some(80), cluster, share: MirrorShare::ALL });
     let gateway = Gateway::new().http("", Rules::new().to("/", "web").filters(vec![mirror]));
     let running = start(&gateway.backend("web", &[web.address]).backend("copies", &[copies.backend.address]));
     let mut alice = running.client();

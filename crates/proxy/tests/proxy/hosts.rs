@@ -38,7 +38,7 @@ fn received_hosts(host: &str, filters: &[Filter]) -> Vec<String> {
     let (copy2, copy2_hosts) = http2_backend();
     let mirror = |name: &str| {
         let (origin, cluster) = (origin("Service", name), cluster_key(name, protocol_of(name)));
-        Filter::Mirror(Mirror { origin, port: Some(80), cluster, share: MirrorShare::ALL })
+        Filter::Mirror(Mirror { host: None, origin, port: Some(80), cluster, share: MirrorShare::ALL })
     };
     let filters = [filters, &[mirror("copy"), mirror("copy-h2c")]].concat();
     let rules = Rules::new().to("/1", "web").filters(filters.clone()).to("/2", "web-h2c").filters(filters);

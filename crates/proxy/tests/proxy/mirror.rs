@@ -17,7 +17,7 @@ use crate::support::{Backend, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventuall
 
 pub(crate) fn mirror(name: &str, share: MirrorShare) -> Filter {
     let cluster = cluster_key(name, protocol_of(name));
-    Filter::Mirror(Mirror { origin: origin("Service", name), port: Some(80), cluster, share })
+    Filter::Mirror(Mirror { host: None, origin: origin("Service", name), port: Some(80), cluster, share })
 }
 
 fn gateway_with(filters: Vec<Filter>, web: &Backend) -> Gateway {

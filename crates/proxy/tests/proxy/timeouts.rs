@@ -31,6 +31,7 @@ fn a_request_timeout_is_504_and_the_connection_lives() {
 /// Rules with a request timeout of 100 ms, each combined with another feature.
 fn timed_rules() -> Rules {
     let mirror = Mirror {
+        host: None,
         origin: origin("Service", "web"),
         port: Some(80),
         cluster: cluster_key("web", protocol_of("web")),

@@ -339,7 +339,13 @@ fn mirrors_and_check_requests_use_tls() {
     let copy = TlsBackend::named("copy", &ca.server(&["copy.test"]));
     let auth_service = TlsBackend::named("asked", &ca.server(&["asked.test"]));
     let cluster = cluster_key("copy", protocol_of("copy"));
-    let mirror = Mirror { origin: origin("Service", "copy"), port: None, cluster, share: MirrorShare::ALL };
+    let mirror = Mirror {
+        host: None,
+        origin: origin("Service", "copy"),
+        port: None,
+        cluster,
+        share: MirrorShare::ALL,
+    };
     let filters = vec![Filter::Auth(auth()), Filter::Mirror(mirror)];
     let gateway = |trusted: &Ca| {
         Gateway::new()

@@ -114,6 +114,7 @@ impl Reader<'_> {
                 target,
                 filters,
                 is_fallback: is_fallback && !is_udp,
+                fallback_level: 0,
             });
         }
         backends::promote_sole_fallbacks(&mut backends);

@@ -97,11 +97,20 @@ impl Query for ListenerPolicies {
     type Value = Vec<AttachedPolicy>;
 
     fn compute(&self, view: &View<'_>) -> Vec<AttachedPolicy> {
+        // A policy on a Service is about it as a backend, not as the parent of routes.
+        if self.owner.kind == Kind::Service {
+            return Vec::new();
+        }
         let mut policies = section_policies(view, self.kind, &self.owner, Some(&self.name));
         let gateway = parent_of(view, &self.owner).filter(|gateway| *gateway != self.owner);
         policies.extend(gateway.and_then(|gateway| attached(view, self.kind, Target::new(gateway, None))));
         policies
     }
+}
+
+/// The policy of a kind on a whole Gateway. `None` for a Service parent.
+pub(crate) fn gateway_policy(view: &View<'_>, kind: Kind, gateway: &ObjectKey) -> Option<ObjectKey> {
+    if gateway.kind == Kind::Gateway { winner(view, kind, Target::new(gateway.clone(), None)) } else { None }
 }
 
 /// The policies of a kind on a section of an object, such as a route's rule, and then on the whole object.

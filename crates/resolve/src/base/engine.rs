@@ -233,7 +233,10 @@ impl Capabilities {
                 Protocol::Udp,
             ]),
             route_kinds: RouteKind::ALL.map(RouteKind::kind).into(),
-            filters: FilterKinds::ALL.without(FilterKind::Wasm).without(FilterKind::DynamicModule),
+            filters: FilterKinds::ALL
+                .without(FilterKind::Wasm)
+                .without(FilterKind::DynamicModule)
+                .without(FilterKind::GrpcJsonTranscoder),
             tls_versions: BTreeSet::from([TlsVersion::V1_2, TlsVersion::V1_3]),
             cipher_suites: tls.cipher_suites.into_iter().collect(),
             curves: Curve::NAMES.iter().map(|(_, curve)| *curve).collect(),

@@ -16,7 +16,7 @@ use portcullis_model::{TrafficPolicy, UpstreamConnectionOptions, UpstreamProtoco
 
 use crate::base::validator::Validator;
 
-pub(crate) use connections::{http2, tcp_keepalive};
+pub(crate) use connections::{http2, tcp_keepalive, tls_for};
 pub(crate) use health_checks::{health_check_log, set_default_host};
 pub(crate) use overload::admission_control;
 pub(crate) use retry::{PolicyRetry, retry, service_retry};
@@ -28,13 +28,15 @@ pub(crate) fn traffic_policy(
     path: &FieldPath,
     source: &ClusterSettings,
 ) -> TrafficPolicy {
-    // `connections::options` reads the skipped fields, except `retry`.
+    // `connections::options` reads the skipped fields, except `retry`, and `http3`, which no engine has.
     let ClusterSettings {
         circuit_breaker,
         connection: _,
         dns,
         health_check,
+        http1,
         http2,
+        http3: _,
         load_balancer,
         proxy_protocol: _,
         retry: _,
@@ -45,10 +47,13 @@ pub(crate) fn traffic_policy(
     let mut policy = TrafficPolicy {
         connect_timeout: validator.period(&path.fields("timeout.tcp.connectTimeout"), connect_timeout),
         connection: connections::options(validator, path, source),
+        http1: http1.as_ref().map(connections::http1),
         ..TrafficPolicy::default()
     };
     if let Some(load_balancer) = load_balancer {
         load_balancing::apply(validator, &path.field("loadBalancer"), load_balancer, &mut policy);
+        let local = load_balancer.zone_aware.as_ref().and_then(|zones| zones.prefer_local.as_ref());
+        policy.fails_on_panic = local.is_some_and(|local| local.fail_traffic_on_panic == Some(true));
     }
     if let Some(health_check) = health_check {
         health_checks::apply(validator, &path.field("healthCheck"), health_check, &mut policy);
@@ -83,6 +88,7 @@ pub(crate) fn for_protocol(policy: &TrafficPolicy, protocol: UpstreamProtocol) -
             health_check: policy.health_check.clone(),
             outlier_detection: policy.outlier_detection,
             panic_threshold: policy.panic_threshold,
+            fails_on_panic: policy.fails_on_panic,
             circuit_breaker: policy.circuit_breaker,
             connection: UpstreamConnectionOptions {
                 idle_timeout: None,

@@ -26,7 +26,7 @@ use crate::base::engine::Capabilities;
 use crate::base::finding::Finding;
 use crate::base::view::View;
 use crate::references::backends::UnresolvedBackend;
-use crate::references::http_route_filter::RouteFilter;
+use crate::references::http_route_filter::{MirrorHost, RouteFilter};
 pub(crate) use combination::rewrite_conflict;
 
 /// Where in a route a list of filters is.
@@ -143,6 +143,10 @@ pub(crate) struct Filters {
     pub(crate) responses: Vec<CustomResponse>,
     /// The `matches` of each HTTPRouteFilter that has any. A valid rule has at most one such filter.
     pub(crate) cookie_matches: Vec<Vec<Vec<CookieMatch>>>,
+    /// The hosts that HTTPRouteFilters give the mirrors. A valid rule has at most one.
+    mirror_hosts: Vec<MirrorHost>,
+    /// The priorities that HTTPRouteFilters give a backendRef. A valid one has at most one.
+    pub(crate) priorities: Vec<u32>,
     /// Errors that make the rule invalid.
     pub(crate) invalid: Vec<Finding>,
     /// Filters that refer to an object that cannot be resolved.
@@ -173,6 +177,7 @@ impl Filters {
             let Context { path, field, .. } = ctx;
             resolved.record(result, path, field);
         }
+        mirror::set_hosts(view, &mut resolved, path);
         let conflicts = combination::conflicts(&resolved);
         resolved
             .invalid
@@ -224,7 +229,10 @@ impl Filters {
     fn add_route_filter(&mut self, filter: &RouteFilter) {
         self.filters.extend(filter.rewrite.clone().map(Box::new).map(Filter::DynamicRewrite));
         self.filters.extend(filter.credential.clone().map(Filter::Credential));
+        self.filters.extend(filter.transcoder.clone().map(Filter::GrpcJsonTranscoder));
         self.responses.extend(filter.response.clone());
+        self.mirror_hosts.extend(filter.mirror_host.clone());
+        self.priorities.extend(filter.priority);
         if !filter.matches.is_empty() {
             self.cookie_matches.push(filter.matches.clone());
         }

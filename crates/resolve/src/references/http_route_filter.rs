@@ -1,18 +1,21 @@
-//! Envoy Gateway's HTTPRouteFilter: rewrites, direct responses, credential injection and cookie matches.
+//! Envoy Gateway's HTTPRouteFilter: rewrites, direct responses, credential injection, cookie matches, the host of
+//! mirrors, backend priorities and gRPC-JSON transcoding.
 //!
 //! A filter is resolved once, for all rules that refer to it. [`gateway_api_filters`](crate::references::gateway_api_filters) adds its parts to a rule.
+
+mod transcoder;
 
 use std::sync::Arc;
 
 use portcullis_api::http_route::ValueMatchType;
 use portcullis_api::http_route_filter::{
-    self as api, CREDENTIAL_KEY, DynamicUrlRewrite, HostRewriteType, PathRewriteType,
+    self as api, CREDENTIAL_KEY, DynamicUrlRewrite, HostRewriteType, MirrorHostnameType, PathRewriteType,
 };
 use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    CookieMatch, Credential, CredentialInjection, CustomResponse, DynamicRewrite, HostSource, Substitution,
-    ValueMatch,
+    CookieMatch, Credential, CredentialInjection, CustomResponse, DynamicRewrite, GrpcJsonTranscoder,
+    HostSource, Hostname, Substitution, ValueMatch,
 };
 
 use crate::base::causes::{CREDENTIAL_NOT_REDACTED, ROUTE_FILTER_FIELD_IGNORED, ROUTE_FILTER_INVALID};
@@ -40,6 +43,18 @@ pub(crate) struct RouteFilter {
     pub(crate) credential: Option<CredentialInjection>,
     /// Alternatives, of which one must hold if there are any. All cookies of an alternative must match.
     pub(crate) matches: Vec<Vec<CookieMatch>>,
+    pub(crate) mirror_host: Option<MirrorHost>,
+    /// The failover priority of a backendRef. 0 is the highest.
+    pub(crate) priority: Option<u32>,
+    pub(crate) transcoder: Option<Arc<GrpcJsonTranscoder>>,
+}
+
+/// The Host of the copies that a rule's mirrors send.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum MirrorHost {
+    Literal(Hostname),
+    /// The DNS name of each mirror's backend.
+    OfBackend,
 }
 
 /// Query: an HTTPRouteFilter. `None` if it does not exist, or admission rejected it.
@@ -78,7 +93,15 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 }
 
 fn read(validator: &mut Validator<'_>, key: &ObjectKey, spec: &api::HttpRouteFilterSpec) -> RouteFilter {
-    let api::HttpRouteFilterSpec { url_rewrite, direct_response, credential_injection, matches } = spec;
+    let api::HttpRouteFilterSpec {
+        url_rewrite,
+        direct_response,
+        credential_injection,
+        request_mirror,
+        grpc_json_transcoder,
+        backend_priority,
+        matches,
+    } = spec;
     let path = |field| FieldPath::of("spec").field(field);
     RouteFilter {
         rewrite: url_rewrite.as_ref().and_then(|source| rewrite(validator, &path("urlRewrite"), source)),
@@ -90,6 +113,27 @@ fn read(validator: &mut Validator<'_>, key: &ObjectKey, spec: &api::HttpRouteFil
         matches: validator.each(&path("matches"), matches, |validator, path, source| {
             Some(validator.each(&path.field("cookies"), &source.cookies, cookie_match))
         }),
+        mirror_host: (request_mirror.as_ref().and_then(|mirror| mirror.hostname.as_ref()))
+            .and_then(|source| mirror_host(validator, &path("requestMirror").field("hostname"), source)),
+        priority: *backend_priority,
+        transcoder: (grpc_json_transcoder.as_ref())
+            .and_then(|source| transcoder::read(validator, &path("grpcJSONTranscoder"), key, source))
+            .map(Arc::new),
+    }
+}
+
+fn mirror_host(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::MirrorHostname,
+) -> Option<MirrorHost> {
+    match &source.hostname_type {
+        MirrorHostnameType::Backend => Some(MirrorHost::OfBackend),
+        MirrorHostnameType::Literal => {
+            let hostname = source.literal.as_ref().and_then(|name| Hostname::new(name.as_str()));
+            validator.required(&path.field("literal"), hostname).map(MirrorHost::Literal)
+        }
+        MirrorHostnameType::Other(other) => validator.unknown(&path.field("type"), other),
     }
 }
 

@@ -114,3 +114,28 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, ResolvedRefs: False/UnsupportedValue}], findings: [PC0475]}
   TCPRoute/t: {findings: [PC0475]}
   model: {rules: {r: ["500 backend_invalid 1, app:80 1", 500 backend_invalid, "app:80 1"]}, filters: {r: [[], [], []]}, backend settings: {}}
+---
+name: a Backend of type KubernetesService has the endpoints and the protocol of a Service in its own namespace
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [{port: 80, appProtocol: kubernetes.io/h2c}], endpoints: ["10.1.0.1:8080"]}
+  - {Service: other/absent, ports: [80], endpoints: ["10.1.0.9:8080"]}
+  - {Backend: plain, type: KubernetesService, kubernetesService: &app {name: app, port: 80}}
+  - {Backend: ws, type: KubernetesService, kubernetesService: *app, appProtocols: [gateway.envoyproxy.io/ws]}
+  - {Backend: no-port, type: KubernetesService, kubernetesService: {name: app, port: 81}}
+  - {Backend: no-service, type: KubernetesService, kubernetesService: {name: absent, port: 80}}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: plain}]
+      - backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: ws}]
+      - backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: no-port}]
+      - backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: no-service}]
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound ~ no TCP port 81 ~ default/absent does not exist}]}
+  model:
+    rules: {r: [plain http2 1, ws 1, 500 backend_invalid 1, 500 backend_invalid 1]}
+    endpoints: {plain: ["10.1.0.1:8080"], ws: ["10.1.0.1:8080"]}
+then:
+  - given: [{Service: app, ports: [80], endpoints: ["10.1.0.2:8080"]}]
+    expect: {model: {endpoints: {plain: ["10.1.0.2:8080"], ws: ["10.1.0.2:8080"]}}}

@@ -256,3 +256,24 @@ then:
         targetRefs: *gw
         responseOverride: [{match: *match, response: {header: {set: [{name: x-a, value: '%COALESCE({"operators":["PROTOCOL"]})%'}]}}}]
     expect: *invalid
+---
+name: compressor settings beyond the limits are lowered
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - BackendTrafficPolicy: p
+    targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]
+    compressor:
+      - {type: Brotli, brotli: {quality: 11, windowBits: 24, inputBlockBits: 24}}
+      - {type: Zstd, zstd: {compressionLevel: 22, strategy: BTUltra2}}
+expect:
+  BackendTrafficPolicy/p: {findings: [PC0454, PC0454, PC0454, PC0454, PC0454]}
+  model:
+    rule settings:
+      r:
+        filters:
+          - compression:
+              compressors:
+                - {coding: brotli, minLength: 30, options: {level: 6, windowBits: 20, inputBlockBits: 18}}
+                - {coding: zstd, minLength: 30, options: {level: 6, strategy: lazy2}}

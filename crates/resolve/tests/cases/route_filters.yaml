@@ -141,3 +141,69 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, ResolvedRefs: False/UnsupportedValue ~ has no group 1 ~ between 200 and 599 ~ the object is invalid}]}
   HTTPRouteFilter/idle: {findings: [PC0473]}
   model: {rules: {r: [500 filter_unresolved, 500 filter_unresolved, 500 filter_unresolved, "app:80 1"]}}
+---
+name: backendPriority orders the backends that have a weight, overrides a Backend's fallback, and belongs on a backendRef
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: a, ports: [80]}
+  - {Service: b, ports: [80]}
+  - {Backend: spare, fallback: true, endpoints: [{ip: {address: 10.2.0.1, port: 80}}]}
+  - {HTTPRouteFilter: first, backendPriority: 0}
+  - {HTTPRouteFilter: last, backendPriority: 100}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - backendRefs: [{name: a, port: 80, filters: &last [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: last}}]}, {group: gateway.envoyproxy.io, kind: Backend, name: spare}, {name: b, port: 80}]
+      - backendRefs: [{name: a, port: 80}, {group: gateway.envoyproxy.io, kind: Backend, name: spare, filters: [&first {type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: first}}]}]
+      - backendRefs: [{name: a, port: 80, filters: *last}, {name: b, port: 80, weight: 0}]
+      - {filters: *last, backendRefs: [{name: a, port: 80}]}
+      - backendRefs: [{name: a, port: 80, filters: [*first, *first]}]
+expect:
+  model:
+    rules: {r: ["a:80 fallback fallback 1, spare fallback 1, b:80 1", "a:80 1, spare 1", "a:80 1, b:80 0", 500 rule_invalid, 500 rule_invalid]}
+---
+name: a mirror takes the host of its backend only from a Backend with one fqdn
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: a, ports: [80]}
+  - {Backend: named, endpoints: [{fqdn: {hostname: copy.test, port: 80}}]}
+  - {HTTPRouteFilter: host, requestMirror: {hostname: {type: Backend}}}
+  - HTTPRoute: r
+    parentRefs: &gw [{name: gw}]
+    rules:
+      - filters: [&host {type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: host}}, {type: RequestMirror, requestMirror: {backendRef: {group: gateway.envoyproxy.io, kind: Backend, name: named}}}]
+        backendRefs: &a [{name: a, port: 80}]
+      - {filters: [*host, {type: RequestMirror, requestMirror: {backendRef: {name: a, port: 80}}}], backendRefs: *a}
+  - {HTTPRoute: unmirrored, hostnames: [b.test], parentRefs: *gw, rules: [{filters: [*host], backendRefs: *a}]}
+expect:
+  HTTPRoute/unmirrored: {messages: ["an HTTPRouteFilter's requestMirror has no effect without a RequestMirror filter"]}
+  model: {rules: {r: ["a:80 1", 500 rule_invalid], unmirrored: ["a:80 1"]}, filters: {r: [[mirror 1/1 to named as copy.test], [mirror 1/1 to a]]}}
+---
+name: a transcoder needs a complete descriptor set that has its services, and no other rewrite of the path
+engine: [envoy]
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: a, ports: [80]}
+  # shop.proto has shop.Cart and shop.Cartx, and imports base.proto, which has shop.Admin.
+  - {ConfigMap: whole, binaryData: {any-key: "ChsKCmJhc2UucHJvdG8SBHNob3AyBwoFQWRtaW4KLwoKc2hvcC5wcm90bxIEc2hvcBoKYmFzZS5wcm90bzIGCgRDYXJ0MgcKBUNhcnR4"}}
+  - {ConfigMap: partial, data: {proto-descriptor: "CiYKCnNob3AucHJvdG8SBHNob3AaCmJhc2UucHJvdG8yBgoEQ2FydA=="}}
+  - {ConfigMap: text, data: {proto-descriptor: "syntax = proto3"}}
+  - {HTTPRouteFilter: good, grpcJSONTranscoder: {protoDescriptor: {valueRef: {group: "", kind: ConfigMap, name: whole}}}}
+  - {HTTPRouteFilter: unknown, grpcJSONTranscoder: {protoDescriptor: {valueRef: {group: "", kind: ConfigMap, name: whole}}, services: [shop.Admin, shop.Other]}}
+  - {HTTPRouteFilter: partial, grpcJSONTranscoder: {protoDescriptor: {valueRef: {group: "", kind: ConfigMap, name: partial}}}}
+  - {HTTPRouteFilter: text, grpcJSONTranscoder: {protoDescriptor: {valueRef: {group: "", kind: ConfigMap, name: text}}}}
+  - {HTTPRouteFilter: absent, grpcJSONTranscoder: {protoDescriptor: {valueRef: {group: "", kind: ConfigMap, name: absent}}}}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - {filters: [&good {type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: good}}], backendRefs: &a [{name: a, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: text}}], backendRefs: *a}
+      - {filters: [*good, {type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /a}}}], backendRefs: *a}
+      - {backendRefs: [{name: a, port: 80, filters: [*good]}]}
+expect:
+  HTTPRouteFilter/good: {findings: []}
+  HTTPRouteFilter/unknown: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/whole defines no service "shop.Other"']}
+  HTTPRouteFilter/partial: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/partial lacks the imported file "base.proto": run protoc with --include_imports']}
+  HTTPRouteFilter/text: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/text does not hold a descriptor set, as protoc --descriptor_set_out writes it']}
+  HTTPRouteFilter/absent: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/absent does not exist']}
+  model: {rules: {r: ["a:80 1", 500 filter_unresolved, 500 rule_invalid, 500 rule_invalid]}}

@@ -9,9 +9,6 @@ given_on_envoy:
 - {GatewayClass: portcullis, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
 - {EnvoyProxy: p, dynamicModules: [{name: lb, source: {local: {path: /lb.so}}}, {name: lbx, source: {local: {path: /lbx.so}}}]}
 exceptions:
-  compression[].brotli: It has no settings, and in the deprecated list the type alone enables a coding.
-  compression[].gzip: The same.
-  compression[].zstd: The same.
   healthCheck.active.type: Admission ties it to the settings beside it.
   healthCheck.active.healthCheckLog.sinks[].type: It has one value.
   healthCheck.active.http.expectedResponse.type: Admission ties it to the field beside it.
@@ -45,8 +42,13 @@ samples:
     {maxConnections: 1, maxParallelRequests: 2, maxParallelRetries: 3, maxPendingRequests: 4, maxRequestsPerConnection: 5,
      perEndpoint: {maxConnections: 6}}
 - circuitBreaker: {retryBudget: {minRetryConcurrency: 1, percent: {numerator: 1, denominator: 10}}}
-- compression: [{type: Gzip, gzip: {}, minContentLength: 50}, {type: Brotli, brotli: {}}, {type: Zstd, zstd: {}}]
-- compressor: [{type: Gzip, gzip: {}, minContentLength: 50}, {type: Brotli, brotli: {}}, {type: Zstd, zstd: {}}]
+- compression: &compressors
+  - {type: Gzip, minContentLength: 50, gzip: {chunkSize: 4096, compressionLevel: 1, compressionStrategy: RLE, memoryLevel: 1, windowBits: 9}}
+  - {type: Brotli, brotli: {chunkSize: 4096, disableLiteralContextModeling: true, encoderMode: Text, inputBlockBits: 16, quality: 1, windowBits: 10}}
+  - {type: Zstd, zstd: {chunkSize: 4096, compressionLevel: 1, enableChecksum: true, strategy: Fast}}
+- compressor: *compressors
+- {compression: &untuned [{type: Gzip, gzip: {}}, {type: Brotli, brotli: {}}, {type: Zstd, zstd: {}}]}
+- {compressor: *untuned}
 - connection: {bufferLimit: 1Mi, socketBufferLimit: 1Mi, preconnect: {perEndpointPercent: 110, predictivePercent: 120}}
   loadBalancer: {type: RoundRobin, slowStart: {window: 5s}, endpointOverride: {extractFrom: [{header: a}]}}
 - dns: {dnsRefreshRate: 5s, lookupFamily: IPv4, respectDnsTtl: true}
@@ -68,15 +70,17 @@ samples:
          requestBody: {type: Text, text: a}, expectedResponse: {type: Text, text: a}}
 - healthCheck:
     active: {type: HTTP, http: {path: /, method: PUT, requestBody: &binary {type: Binary, binary: YWJj}, expectedResponse: *binary}}
-- healthCheck: {active: {type: HTTP, http: {path: /, method: HEAD}}}
+- healthCheck: {active: {type: HTTP, http: {path: /, method: HEAD, protocol: HTTP2}}}
 - healthCheck: {active: {type: TCP, tcp: {send: {type: Text, text: a}, receive: {type: Text, text: a}}}}
 - healthCheck: {active: {type: TCP, tcp: {send: *binary, receive: *binary}}}
-- healthCheck: {active: {type: GRPC, grpc: {service: a}}}
+- healthCheck: {active: {type: GRPC, disableConnectionReuse: true, grpc: {service: a, hostname: a.test}}}
 - healthCheck:
     passive:
       {alwaysEjectOneEndpoint: true, baseEjectionTime: 5s, consecutive5XxErrors: 1, consecutiveGatewayErrors: 1,
        consecutiveLocalOriginFailures: 1, failurePercentageThreshold: 50, interval: 5s, maxEjectionPercent: 50,
        splitExternalLocalOriginErrors: true}
+- http1: {enableTrailers: true, preserveHeaderCase: true}
+- http3: {mode: Always}
 - http2:
     connectionKeepalive: {idleInterval: 5s, interval: 5s, intervalJitter: 1, timeout: 1s}
     initialConnectionWindowSize: 1Mi
@@ -96,9 +100,10 @@ samples:
 - loadBalancer: {type: DynamicModule, dynamicModule: {name: lb, lbPolicyName: a, config: {a: 1}}}
 - loadBalancer:
     type: Random
-    zoneAware: {preferLocal: {force: {minEndpointsInZoneThreshold: 2}, minEndpointsThreshold: 2, percentageEnabled: 50}}
+    zoneAware: {preferLocal: {force: {minEndpointsInZoneThreshold: 2}, minEndpointsThreshold: 2, percentageEnabled: 50, failTrafficOnPanic: true}}
 - loadBalancer: {type: Random, zoneAware: {weightedZones: [{zone: a, weight: 2}]}}
 - {proxyProtocol: {version: V1}, routingType: Service, useClientProtocol: true, requestBuffer: {limit: 1Mi}}
+- requestBuffer: {limit: 1Mi, mode: LimitOnly}
 - rateLimit:
     type: Global
     local: {rules: [{limit: {requests: 1, unit: Second}}]}
@@ -131,6 +136,7 @@ samples:
 - responseOverride:
   - match:
       statusCodes: [{type: Value, value: 404}, {type: Range, range: {start: 500, end: 510}}]
+      requestHeaders: [{name: a, value: {type: Exact, value: a}}]
       responseHeaders: [{name: a, value: {type: Exact, value: a}}]
     source: Local
     response:

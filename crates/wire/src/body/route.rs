@@ -109,6 +109,7 @@ mod tests {
             target: Target::Fail(failure()),
             filters: Vec::new(),
             is_fallback: false,
+            fallback_level: 0,
         };
         let rule = AuthorizationRule {
             client_networks: Some(ClientNetworks::from(vec!["192.0.2.0/24".parse().unwrap()])),

@@ -22,7 +22,7 @@ fn auth(listed: &[&str]) -> ExternalAuth {
 }
 
 /// The proxies of the first release, of 0.2.0 and of this one.
-fn proxies() -> [ProxySupport; 3] {
+pub(super) fn proxies() -> [ProxySupport; 3] {
     let filters = FilterKinds::ALL.iter().map(|kind| format!("portcullis.dev/filter/{kind}"));
     let features = ["trafficPolicies", "securityPolicies", "ingresses"]
         .map(|name| format!("portcullis.dev/feature/{name}"));

@@ -9,23 +9,26 @@ use envoy_types::pb::envoy::config::core::v3::{HealthCheck as EnvoyHealthCheck, 
 use envoy_types::pb::envoy::extensions::health_check::event_sinks::file::v3::HealthCheckEventFileSink;
 use envoy_types::pb::envoy::r#type::v3::{CodecClientType, Int64Range};
 use envoy_types::pb::google::protobuf::{StringValue, UInt64Value};
-use portcullis_model::{Cluster, HealthCheck, HealthEvent, HttpProbe, Probe, UpstreamProtocol};
+use portcullis_model::{Cluster, HealthCheck, HealthEvent, HttpProbe, Probe, ProbeVersion, UpstreamProtocol};
 use prost::Message;
 
 use crate::routes::header_with_operators;
-use crate::values::{duration, extension, hex, number, positive_duration};
+use crate::values::{boolean, duration, extension, hex, number, positive_duration};
 
 /// How much of a response is searched for the expected body, in bytes.
 const SEARCHED_BODY_BYTES: u64 = 64 * 1024;
 
 /// The health check of a cluster's endpoints.
 pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealthCheck {
-    let is_http2 = cluster.key.protocol == UpstreamProtocol::Http2;
     let (checker, alpn) = match &check.probe {
-        Probe::Http(probe) => (
-            HealthChecker::HttpHealthCheck(http(probe, is_http2)),
-            Some(if is_http2 { "h2" } else { "http/1.1" }),
-        ),
+        Probe::Http(probe) => {
+            let is_http2 = match probe.version {
+                Some(version) => version == ProbeVersion::Http2,
+                None => cluster.key.protocol == UpstreamProtocol::Http2,
+            };
+            let alpn = if is_http2 { "h2" } else { "http/1.1" };
+            (HealthChecker::HttpHealthCheck(http(probe, is_http2)), Some(alpn))
+        }
         Probe::Tcp { send, receive } => {
             let (send, receive) = (payload_of(send), payload_of(receive).into_iter().collect());
             (
@@ -33,7 +36,7 @@ pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealt
                 None,
             )
         }
-        Probe::Grpc { service } => (grpc(service, cluster), Some("h2")),
+        Probe::Grpc { service, authority } => (grpc(service, authority.as_deref(), cluster), Some("h2")),
     };
     let logs = |event| check.log.as_ref().is_some_and(|log| log.events.contains(&event));
     let sink = |path: &Arc<str>| {
@@ -48,6 +51,7 @@ pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealt
         initial_jitter: check.initial_jitter.map(duration),
         healthy_threshold: Some(number(check.healthy_threshold)),
         unhealthy_threshold: Some(number(check.unhealthy_threshold)),
+        reuse_connection: check.closes_connections.then(|| boolean(false)),
         event_logger: check.log.iter().flat_map(|log| &log.files).map(sink).collect(),
         always_log_health_check_failures: logs(HealthEvent::Failure),
         always_log_health_check_success: logs(HealthEvent::Success),
@@ -83,12 +87,13 @@ fn http(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
 }
 
 /// Envoy rejects its gRPC checker on a cluster that is not HTTP/2. There, an HTTP/2 check makes the same call.
-fn grpc(service: &str, cluster: &Cluster) -> HealthChecker {
+fn grpc(service: &str, authority: Option<&str>, cluster: &Cluster) -> HealthChecker {
     /// A `HealthCheckResponse` with the status SERVING.
     const SERVING: &[u8] = &[0x08, 0x01];
     // Envoy's default is the cluster's name, which is not a valid authority.
     let backend = &cluster.key.endpoints.origin;
-    let authority = format!("{}.{}", backend.name, backend.namespace);
+    let authority =
+        authority.map_or_else(|| format!("{}.{}", backend.name, backend.namespace), str::to_owned);
     if cluster.key.protocol == UpstreamProtocol::Http2 {
         let service_name = service.to_owned();
         return HealthChecker::GrpcHealthCheck(GrpcHealthCheck {

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
-use envoy_types::pb::envoy::extensions::compression::brotli::compressor::v3::Brotli;
-use envoy_types::pb::envoy::extensions::compression::gzip::compressor::v3::Gzip;
-use envoy_types::pb::envoy::extensions::compression::zstd::compressor::v3::Zstd;
+use envoy_types::pb::envoy::extensions::compression::brotli::compressor::v3::{Brotli, brotli};
+use envoy_types::pb::envoy::extensions::compression::gzip::compressor::v3::{Gzip, gzip};
+use envoy_types::pb::envoy::extensions::compression::zstd::compressor::v3::{Zstd, zstd};
 use envoy_types::pb::envoy::extensions::filters::http::compressor::v3::compressor::{
     CommonDirectionConfig, ResponseDirectionConfig,
 };
@@ -16,7 +16,7 @@ use envoy_types::pb::envoy::extensions::filters::http::compressor::v3::{
     Compressor, CompressorOverrides, CompressorPerRoute, ResponseDirectionOverrides,
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
-use portcullis_model::{Compression, ContentCoding, Rule};
+use portcullis_model::{Compression, ContentCoding, EncoderOptions, EncoderStrategy, Rule};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
@@ -37,7 +37,7 @@ impl Translate for &Compression {
             // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
             scope: Scope::Route,
             config: SwitchedConfig {
-                config: any(&compressor(self, offer.coding, offer.min_length, rank)),
+                config: any(&compressor(self, *offer, rank)),
                 per_route: Some(per_route(Override::Overrides(enabled.clone()))),
                 per_host: Some(per_route(Override::Disabled(true))),
             },
@@ -47,11 +47,12 @@ impl Translate for &Compression {
 }
 
 /// The filter at position `rank`, from 0, of a rule's compressors.
-fn compressor(all: &Compression, coding: ContentCoding, min_length: u32, rank: usize) -> Compressor {
+fn compressor(all: &Compression, offer: portcullis_model::Compressor, rank: usize) -> Compressor {
+    let portcullis_model::Compressor { coding, min_length, options } = offer;
     let (name, library) = match coding {
-        ContentCoding::Gzip => ("gzip", any(&Gzip::default())),
-        ContentCoding::Brotli => ("brotli", any(&Brotli::default())),
-        ContentCoding::Zstd => ("zstd", any(&Zstd::default())),
+        ContentCoding::Gzip => ("gzip", any(&gzip_library(options))),
+        ContentCoding::Brotli => ("brotli", any(&brotli_library(options))),
+        ContentCoding::Zstd => ("zstd", any(&zstd_library(options))),
     };
     let in_any_case = |name: &Arc<str>| StringMatcher { ignore_case: true, ..exact(name) };
     let common = CommonDirectionConfig {
@@ -75,5 +76,59 @@ fn compressor(all: &Compression, coding: ContentCoding, min_length: u32, rank: u
         }),
         choose_first: rank == 0,
         ..Compressor::default()
+    }
+}
+
+fn gzip_library(options: EncoderOptions) -> Gzip {
+    let strategy = match options.strategy {
+        Some(EncoderStrategy::Filtered) => gzip::CompressionStrategy::Filtered,
+        Some(EncoderStrategy::HuffmanOnly) => gzip::CompressionStrategy::HuffmanOnly,
+        Some(EncoderStrategy::Rle) => gzip::CompressionStrategy::Rle,
+        Some(EncoderStrategy::Fixed) => gzip::CompressionStrategy::Fixed,
+        _ => gzip::CompressionStrategy::DefaultStrategy,
+    };
+    Gzip {
+        // The numbers of the enum are the levels, and 0 is the default.
+        compression_level: options.level.map_or(0, i32::from),
+        compression_strategy: strategy.into(),
+        memory_level: options.memory_level.map(u32::from).map(number),
+        window_bits: options.window_bits.map(u32::from).map(number),
+        chunk_size: options.chunk_bytes.map(number),
+    }
+}
+
+fn brotli_library(options: EncoderOptions) -> Brotli {
+    let mode = match options.strategy {
+        Some(EncoderStrategy::Text) => brotli::EncoderMode::Text,
+        Some(EncoderStrategy::Font) => brotli::EncoderMode::Font,
+        _ => brotli::EncoderMode::Default,
+    };
+    // Envoy's default is a block of 16 MiB, for which Brotli allocates twice that from quality 4 on.
+    let default_block_bits = options.level.map(|_| EncoderOptions::MAX_INPUT_BLOCK_BITS);
+    Brotli {
+        quality: options.level.map(u32::from).map(number),
+        encoder_mode: mode.into(),
+        window_bits: options.window_bits.map(u32::from).map(number),
+        input_block_bits: options.input_block_bits.or(default_block_bits).map(u32::from).map(number),
+        chunk_size: options.chunk_bytes.map(number),
+        disable_literal_context_modeling: options.omits_context_modeling,
+    }
+}
+
+fn zstd_library(options: EncoderOptions) -> Zstd {
+    let strategy = match options.strategy {
+        Some(EncoderStrategy::Fast) => zstd::Strategy::Fast,
+        Some(EncoderStrategy::DoubleFast) => zstd::Strategy::Dfast,
+        Some(EncoderStrategy::Greedy) => zstd::Strategy::Greedy,
+        Some(EncoderStrategy::Lazy) => zstd::Strategy::Lazy,
+        Some(EncoderStrategy::Lazy2) => zstd::Strategy::Lazy2,
+        _ => zstd::Strategy::Default,
+    };
+    Zstd {
+        compression_level: options.level.map(u32::from).map(number),
+        enable_checksum: options.has_checksum,
+        strategy: strategy.into(),
+        chunk_size: options.chunk_bytes.map(number),
+        dictionary: None,
     }
 }

@@ -41,8 +41,9 @@ fn policy(mirror: &Mirror, context: &RuleContext<'_>) -> RequestMirrorPolicy {
     RequestMirrorPolicy {
         cluster: context.mirror_cluster(&mirror.cluster),
         runtime_fraction: Some(fraction(numerator, DenominatorType::Million)),
-        // The copy keeps the request's Host.
+        // The copy keeps the request's Host, unless the mirror has its own.
         disable_shadow_host_suffix_append: true,
+        host_rewrite_literal: mirror.host.as_ref().map(|host| host.as_str().to_owned()).unwrap_or_default(),
         request_headers_mutations: copy(FORWARDED_FOR, SAVED_FORWARDED_FOR)
             .into_iter()
             .chain(redactions)

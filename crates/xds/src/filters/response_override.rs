@@ -18,7 +18,8 @@ use envoy_types::pb::envoy::extensions::http::custom_response::local_response_po
 use envoy_types::pb::envoy::extensions::http::custom_response::redirect_policy::v3::RedirectPolicy;
 use envoy_types::pb::envoy::extensions::http::custom_response::redirect_policy::v3::redirect_policy::RedirectActionSpecifier;
 use envoy_types::pb::envoy::r#type::matcher::v3::{
-    HttpResponseHeaderMatchInput, HttpResponseLocalReplyMatchInput, HttpResponseStatusCodeMatchInput,
+    HttpRequestHeaderMatchInput, HttpResponseHeaderMatchInput, HttpResponseLocalReplyMatchInput,
+    HttpResponseStatusCodeMatchInput,
 };
 use envoy_types::pb::google::protobuf::Any;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
@@ -88,6 +89,9 @@ fn predicate(rule: &OverrideRule) -> Predicate {
     let headers = rule.headers.iter().map(|(name, value)| {
         single(any(&HttpResponseHeaderMatchInput { header_name: name.as_str().to_owned() }), pattern(value))
     });
+    let request_headers = rule.request_headers.iter().map(|(name, value)| {
+        single(any(&HttpRequestHeaderMatchInput { header_name: name.as_str().to_owned() }), pattern(value))
+    });
     let is_local = match rule.source {
         ResponseSource::All => None,
         ResponseSource::Local => Some(true),
@@ -96,7 +100,7 @@ fn predicate(rule: &OverrideRule) -> Predicate {
     let source = is_local.map(|is_local| {
         single(any(&HttpResponseLocalReplyMatchInput {}), MatchPattern::Exact(is_local.to_string()))
     });
-    let mut predicate: Vec<Predicate> = headers.chain(source).collect();
+    let mut predicate: Vec<Predicate> = headers.chain(request_headers).chain(source).collect();
     if predicate.is_empty() {
         return status; // Envoy requires at least two predicates in a list
     }

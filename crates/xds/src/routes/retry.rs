@@ -58,11 +58,19 @@ pub(super) fn host_buffer_limit(listener: &Listener) -> Option<UInt64Value> {
         .then_some(UInt64Value { value: RETRY_BUFFER_BYTES })
 }
 
-/// Restores the default for a rule with extensions, because the same limit bounds the bodies that they get.
+/// Restores the default for a rule with extensions, because the same limit bounds the bodies that they get. A rule's own
+/// limit can only raise it.
 pub(super) fn route_buffer_limit(rule: &Rule, listener: &Listener) -> Option<UInt64Value> {
     let has_extension =
         rule.filters.iter().any(|filter| matches!(filter, Filter::Lua(_) | Filter::ExtProc(_)));
-    host_buffer_limit(listener).and(has_extension.then_some(UInt64Value { value: DEFAULT_BUFFER_BYTES }))
+    let of_host = host_buffer_limit(listener);
+    let restored = of_host.and(has_extension.then_some(UInt64Value { value: DEFAULT_BUFFER_BYTES }));
+    let Some(own) = rule.options.as_ref().and_then(|options| options.body_buffer_bytes) else {
+        return restored;
+    };
+    let of_connection = listener.client.socket.buffer_bytes.map_or(DEFAULT_BUFFER_BYTES, u64::from);
+    let inherited = restored.or(of_host).map_or(of_connection, |limit| limit.value);
+    Some(UInt64Value { value: inherited.max(own.into()) })
 }
 
 /// Whether a rule has the default policy.

@@ -38,6 +38,7 @@ fn route(number: u16, path: &str) -> Arc<Route> {
         target: Target::Cluster(cluster(number)),
         filters: Vec::new(),
         is_fallback: false,
+        fallback_level: 0,
     };
     let path = PathMatch::Prefix(path.into());
     let rule = Rule {

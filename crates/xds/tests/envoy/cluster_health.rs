@@ -57,6 +57,7 @@ fn check(probe: Probe) -> HealthCheck {
         unhealthy_threshold: 1,
         port: None,
         log: None,
+        closes_connections: false,
     }
 }
 
@@ -69,6 +70,7 @@ fn http_probe(expected_body: &str) -> HttpProbe {
         body: Vec::new(),
         expected_statuses: vec![200],
         retriable_statuses: vec![599],
+        version: None,
         expected_body: expected_body.into(),
     }
 }
@@ -168,8 +170,10 @@ async fn a_grpc_check_works_whatever_the_protocol_of_requests() {
     let mut cases = Vec::new();
     for (protocol, endpoint) in [(UpstreamProtocol::Http1, app.address), (UpstreamProtocol::Http2, health)] {
         for (service, status) in [("up", 200), ("down", 503)] {
-            let check =
-                HealthCheck { port: Some(health.port()), ..check(Probe::Grpc { service: service.into() }) };
+            let check = HealthCheck {
+                port: Some(health.port()),
+                ..check(Probe::Grpc { authority: None, service: service.into() })
+            };
             cases
                 .push((serve_endpoints(&mut model, protocol, checked(check), vec![ready(endpoint)]), status));
         }

@@ -21,6 +21,7 @@ fn replace(statuses: RangeInclusive<u16>, source: ResponseSource, with: CustomRe
     OverrideRule {
         statuses: vec![statuses],
         headers: Vec::new(),
+        request_headers: Vec::new(),
         source,
         action: OverrideAction::Respond(with),
     }

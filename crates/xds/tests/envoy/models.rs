@@ -21,7 +21,15 @@ pub(crate) fn key(service: &str, protocol: UpstreamProtocol) -> ClusterKey {
 
 pub(crate) fn backend(key: &ClusterKey) -> WeightedBackend {
     let (origin, target) = (key.endpoints.origin.clone(), Target::Cluster(key.clone()));
-    WeightedBackend { origin, port: Some(80), weight: 1, target, filters: Vec::new(), is_fallback: false }
+    WeightedBackend {
+        origin,
+        port: Some(80),
+        weight: 1,
+        target,
+        filters: Vec::new(),
+        is_fallback: false,
+        fallback_level: 0,
+    }
 }
 
 /// A route with one rule, which forwards a path prefix.

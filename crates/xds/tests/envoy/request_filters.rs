@@ -88,7 +88,7 @@ async fn bandwidth_limits_slow_bodies_down() {
 async fn each_compressor_has_its_own_minimum_length() {
     let Some(mut gateway) = Gateway::start().await else { return };
     let compressors = [(ContentCoding::Gzip, 100), (ContentCoding::Brotli, 101)]
-        .map(|(coding, min_length)| Compressor { coding, min_length });
+        .map(|(coding, min_length)| Compressor::new(coding, min_length));
     let response = CustomResponse {
         status: None,
         content_type: HeaderValue::new(b"text/plain"),

@@ -39,6 +39,7 @@ fn backend(name: &str, weight: u32) -> WeightedBackend {
         target: Target::Cluster(ClusterKey { endpoints, protocol: UpstreamProtocol::Http1, variant: None }),
         filters: Vec::new(),
         is_fallback: false,
+        fallback_level: 0,
     }
 }
 

@@ -30,6 +30,7 @@ struct Backend<'m> {
     share: Option<f64>,
     /// It divides the requests among several fallbacks.
     fallback_share: f64,
+    fallback_level: u8,
     filters: Vec<&'m Filter>,
     /// The host and path that it gets, if they are not the request's.
     rewrite: Option<(&'m str, &'m str)>,
@@ -73,7 +74,9 @@ impl Comparison<'_, '_> {
 
     fn backend(&mut self, pair: Both<Option<&Backend<'_>>>) {
         let upstreams = pair.map(|backend| backend.map(|it| it.upstream));
-        let shares = pair.map(|backend| backend.map(|it| (it.share, it.fallback_share, it.upstream.failure)));
+        let shares = pair.map(|backend| {
+            backend.map(|it| (it.share, it.fallback_share, it.fallback_level, it.upstream.failure))
+        });
         if shares.old != shares.new || !self.is_same_upstream(upstreams) {
             for (side, backend) in pair.sides() {
                 backend.iter().for_each(|backend| self.state(side, "backend", backend.words()));
@@ -240,8 +243,9 @@ impl<'m> Backend<'m> {
     }
 
     fn new(index: usize, backend: &'m WeightedBackend, treatment: &Treatment<'m>) -> Backend<'m> {
-        let WeightedBackend { origin, port, weight, target, filters: _, is_fallback } = backend;
-        let peers = treatment.backends().iter().filter(|other| other.is_fallback == *is_fallback);
+        let WeightedBackend { origin, port, weight, target, filters: _, is_fallback, fallback_level } =
+            backend;
+        let peers = treatment.backends().iter().filter(|other| other.priority() == backend.priority());
         let share = f64::from(*weight) * 100.0 / peers.map(|peer| f64::from(peer.weight)).sum::<f64>();
         let failure = match target {
             Target::Cluster(_) => None,
@@ -253,6 +257,7 @@ impl<'m> Backend<'m> {
             upstream: Upstream { failure, ..Upstream::new(origin, *port, backend.cluster(), treatment) },
             share: (!is_fallback).then_some(share),
             fallback_share: if *is_fallback { share } else { 0.0 },
+            fallback_level: *fallback_level,
             filters: chain.map(|chain| chain.backend).unwrap_or_default(),
             rewrite: rewrite(index, treatment),
         }
@@ -265,7 +270,10 @@ impl<'m> Backend<'m> {
             None if self.fallback_share < 100.0 => format!("{}% of fallback", rounded(self.fallback_share)),
             None => "fallback".to_owned(),
         };
-        format!("{share} {}", self.upstream.words())
+        match self.fallback_level {
+            0 => format!("{share} {}", self.upstream.words()),
+            level => format!("{share} {} {}", u16::from(level) + 1, self.upstream.words()),
+        }
     }
 }
 

@@ -41,6 +41,10 @@ pub(super) struct SimulatedHost<'t> {
 }
 
 impl<'t> SimulatedHost<'t> {
+    pub(super) fn request_headers(&self) -> &portcullis_http1::Fields {
+        &self.head.fields
+    }
+
     pub(super) fn new(arrival: Arrival<'t>, rule: RuleMatch<'t>) -> Result<Self, Rejection> {
         Ok(SimulatedHost {
             arrival,

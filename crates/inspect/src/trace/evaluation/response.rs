@@ -180,7 +180,12 @@ impl Evaluation<'_> {
     fn run_response_hooks(&mut self, status: u16, explanation: &mut Explanation) {
         let mut head = response_head(status, explanation);
         let reason = recorded_reason(explanation);
-        let context = ResponseContext { is_local: true, reason, formatter: &self.host };
+        let context = ResponseContext {
+            is_local: true,
+            reason,
+            formatter: &self.host,
+            request_headers: self.host.request_headers(),
+        };
         let mut task = Context::from_waker(Waker::noop());
         match self.active.poll_response_head(&mut task, &mut head, &mut Framing::None, context) {
             Poll::Ready(Err(stop)) => {

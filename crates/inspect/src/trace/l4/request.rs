@@ -62,6 +62,7 @@ fn copy_route(found: &ConnectionExplanation, explanation: &mut Explanation) {
         port: backend.port,
         weight: backend.weight,
         fallback: backend.fallback,
+        fallback_level: 0,
         share: backend.share,
         filters: Vec::new(),
         host: request.host.clone(),

@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn health_changes_after_consecutive_results() {
         let config = HealthCheck {
-            probe: Probe::Grpc { service: "".into() },
+            probe: Probe::Grpc { authority: None, service: "".into() },
             interval: Duration::ZERO,
             timeout: Duration::ZERO,
             initial_jitter: None,
@@ -70,6 +70,7 @@ mod tests {
             unhealthy_threshold: 3,
             port: None,
             log: None,
+            closes_connections: false,
         };
         for (results, expected) in [("+--+---", "HHHHHHu"), ("-+-++", "uuuuH"), ("+!++", "HuuH")] {
             let mut history = CheckHistory::default();

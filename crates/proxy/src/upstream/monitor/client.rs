@@ -66,8 +66,12 @@ impl ProbeError {
 }
 
 impl ProbeClient {
-    pub(super) async fn connect(&self, target: &Target) -> Result<UpstreamStream, ProbeError> {
-        let request = ConnectRequest { requirement: ProtocolRequirement::Any, client: None, permit: None };
+    pub(super) async fn connect(
+        &self,
+        target: &Target,
+        requirement: ProtocolRequirement,
+    ) -> Result<UpstreamStream, ProbeError> {
+        let request = ConnectRequest { requirement, client: None, permit: None };
         let connected = connect::connect(target, request, &self.dns, &self.addresses).await;
         connected.map_err(|error| ProbeError::Connect(error.reason))
     }

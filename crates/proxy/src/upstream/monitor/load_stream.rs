@@ -13,6 +13,7 @@ use super::client::{self, MAX_RESPONSE_BYTES, ProbeClient, ProbeError};
 use crate::clock::Clock;
 use crate::upstream::cluster::Target;
 use crate::upstream::load_report::LoadReport;
+use crate::upstream::pool::ProtocolRequirement;
 
 const PATH: &str = "/xds.service.orca.v3.OpenRcaService/StreamCoreMetrics";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,8 +63,9 @@ async fn receive(
     max_silence: Duration,
     record: impl Fn(&LoadReport),
 ) -> Result<(), ProbeError> {
-    let stream =
-        timeout(CONNECT_TIMEOUT, client.connect(target)).await.map_err(|_| ProbeError::Timeout)??;
+    let stream = timeout(CONNECT_TIMEOUT, client.connect(target, ProtocolRequirement::Any))
+        .await
+        .map_err(|_| ProbeError::Timeout)??;
     let interval = ProtoDuration { seconds: reports.period.as_secs(), nanos: reports.period.subsec_nanos() };
     let message = LoadReportRequest { report_interval: Some(interval) };
     let request = client::grpc_call(target, reports.authority.as_deref(), PATH, &message)?;

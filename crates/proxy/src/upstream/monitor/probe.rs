@@ -4,13 +4,14 @@ use bytes::Bytes;
 use portcullis_http1::{
     BodyDecoder, ChunkLimits, Exchange, HeadLimits, Method, Piece, ResponseHead, ResponseParser,
 };
-use portcullis_model::{Hostname, HttpProbe, Probe, UpstreamProtocol};
+use portcullis_model::{Hostname, HttpProbe, Probe, ProbeVersion, UpstreamProtocol};
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::client::{self, GRPC_PREFIX, MAX_RESPONSE_BYTES, ProbeClient, ProbeError, USER_AGENT};
 use crate::upstream::cluster::Target;
 use crate::upstream::connection::UpstreamStream;
+use crate::upstream::pool::ProtocolRequirement;
 
 /// `grpc.health.v1.HealthCheckRequest`.
 #[derive(Message)]
@@ -31,18 +32,22 @@ const SERVING: i32 = 1;
 
 /// Succeeds if the endpoint is healthy.
 pub(super) async fn probe(client: &ProbeClient, target: &Target, probe: &Probe) -> Result<(), ProbeError> {
-    let stream = client.connect(target).await?;
+    let requirement = match probe {
+        Probe::Http(HttpProbe { version: Some(ProbeVersion::Http1), .. }) => ProtocolRequirement::Http1,
+        Probe::Http(_) | Probe::Tcp { .. } | Probe::Grpc { .. } => ProtocolRequirement::Any,
+    };
+    let stream = client.connect(target, requirement).await?;
     match probe {
         Probe::Tcp { send, receive } => tcp(stream, send, receive).await,
-        Probe::Grpc { service } => grpc(stream, target, service).await,
+        Probe::Grpc { service, authority } => grpc(stream, target, service, authority.as_deref()).await,
         Probe::Http(probe) => {
             let hostname = target.hostname.as_ref().map(Hostname::as_str);
             let host = probe.host.as_deref().or(hostname).unwrap_or(&probe.default_host);
-            if target.protocol == UpstreamProtocol::Http2 || stream.chose_http2() {
-                http2(stream, target, probe, host).await
-            } else {
-                http1(stream, probe, host).await
-            }
+            let is_http2 = match probe.version {
+                Some(version) => version == ProbeVersion::Http2,
+                None => target.protocol == UpstreamProtocol::Http2 || stream.chose_http2(),
+            };
+            if is_http2 { http2(stream, target, probe, host).await } else { http1(stream, probe, host).await }
         }
     }
 }
@@ -136,9 +141,14 @@ async fn http2(
     .await
 }
 
-async fn grpc(stream: UpstreamStream, target: &Target, service: &str) -> Result<(), ProbeError> {
+async fn grpc(
+    stream: UpstreamStream,
+    target: &Target,
+    service: &str,
+    authority: Option<&str>,
+) -> Result<(), ProbeError> {
     let message = HealthCheckRequest { service: service.to_owned() };
-    let request = client::grpc_call(target, None, "/grpc.health.v1.Health/Check", &message)?;
+    let request = client::grpc_call(target, authority, "/grpc.health.v1.Health/Check", &message)?;
     client::send_http2(stream, request, async |mut response| {
         let mut body = Vec::new();
         while response.read_data(&mut body).await? {

@@ -30,7 +30,13 @@ fn status_backend() -> Backend {
 
 pub(super) fn on(statuses: RangeInclusive<u16>, response: CustomResponse) -> OverrideRule {
     let action = OverrideAction::Respond(response);
-    OverrideRule { statuses: vec![statuses], headers: Vec::new(), source: ResponseSource::All, action }
+    OverrideRule {
+        statuses: vec![statuses],
+        headers: Vec::new(),
+        request_headers: Vec::new(),
+        source: ResponseSource::All,
+        action,
+    }
 }
 
 pub(super) fn overriding(rules: Vec<OverrideRule>) -> Filter {

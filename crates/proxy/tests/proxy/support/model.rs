@@ -79,6 +79,7 @@ fn weighted((name, weight): &(&str, u32), protocol: UpstreamProtocol) -> Weighte
         target: Target::Cluster(cluster_key(name, protocol)),
         filters: Vec::new(),
         is_fallback: false,
+        fallback_level: 0,
     }
 }
 

@@ -19,6 +19,7 @@ fn http_probe() -> HttpProbe {
         body: Vec::new(),
         expected_statuses: vec![200],
         retriable_statuses: Vec::new(),
+        version: None,
         expected_body: Vec::new(),
     }
 }
@@ -33,6 +34,7 @@ fn check(probe: Probe) -> HealthCheck {
         unhealthy_threshold: 1,
         port: None,
         log: None,
+        closes_connections: false,
     }
 }
 
@@ -228,8 +230,9 @@ fn a_grpc_check_asks_whether_the_service_is_serving() {
         let ok = (::http::HeaderName::from_static("grpc-status"), ::http::HeaderValue::from(0));
         response.send_trailers([ok].into_iter().collect()).unwrap();
     });
-    let error_for =
-        |service: &str| first_error(backend.address, check(Probe::Grpc { service: service.into() }));
+    let error_for = |service: &str| {
+        first_error(backend.address, check(Probe::Grpc { authority: None, service: service.into() }))
+    };
     assert_eq!((error_for("up"), error_for("down")), (None, Some("the gRPC service is not serving".into())));
 }
 

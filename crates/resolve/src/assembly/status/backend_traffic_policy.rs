@@ -1,5 +1,6 @@
 //! The status and diagnostics of a BackendTrafficPolicy.
 
+mod backend_target;
 mod skipped_checks;
 
 use portcullis_api::{FieldPath, Kind, ObjectKey};
@@ -26,7 +27,11 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         if let (Ok(settings), Some(gateway)) = (&resolved.settings, parent_of(view, ancestor)) {
             findings.extend(module_error(view, &settings.traffic, &gateway));
         }
-        findings.extend(unused_fields(view, key, target));
+        if target.is_backend() {
+            findings.extend(backend_target::findings(view, &target.object));
+        } else {
+            findings.extend(unused_fields(view, key, target));
+        }
         if ancestor.kind == Kind::Service {
             findings.extend(ignored(
                 view,
@@ -52,7 +57,8 @@ fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Fi
     let unused = match RouteKind::of(target.object.kind).map(RouteKind::protocol) {
         Some(protocol) if protocol.is_http() => view
             .get(&OnlyResolvesDynamically { route: target.object.clone() })
-            .then_some((&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own")),
+            .then_some((&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own"))
+            .or_else(|| unused_by(protocol)),
         Some(protocol) => unused_by(protocol),
         None => l4_protocol(view, target).and_then(unused_by),
     };

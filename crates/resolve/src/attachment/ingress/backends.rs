@@ -203,7 +203,15 @@ fn weighted(
             Target::Fail(Failure { status, reason, message })
         }
     };
-    WeightedBackend { origin, port, weight: 1, target, filters: Vec::new(), is_fallback: false }
+    WeightedBackend {
+        origin,
+        port,
+        weight: 1,
+        target,
+        filters: Vec::new(),
+        is_fallback: false,
+        fallback_level: 0,
+    }
 }
 
 fn service_endpoints(

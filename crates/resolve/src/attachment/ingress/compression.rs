@@ -97,9 +97,8 @@ impl CompressionSettings {
         }
         let compressors = codings
             .iter()
-            .map(|&(coding, settings, default)| Compressor {
-                coding,
-                min_length: settings.min_length.unwrap_or(default),
+            .map(|&(coding, settings, default)| {
+                Compressor::new(coding, settings.min_length.unwrap_or(default))
             })
             .collect();
         let compression = Compression { compressors, media_types: media_types.into_iter().collect() };

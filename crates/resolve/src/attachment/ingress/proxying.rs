@@ -104,5 +104,5 @@ pub(super) fn mirror(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     };
     let ServiceCluster { cluster, origin, port, .. } =
         ServiceCluster::of_url(&mut reader.validator, &value.path, url)?;
-    Some(Filter::Mirror(Mirror { origin, port, cluster, share: MirrorShare::ALL }))
+    Some(Filter::Mirror(Mirror { host: None, origin, port, cluster, share: MirrorShare::ALL }))
 }

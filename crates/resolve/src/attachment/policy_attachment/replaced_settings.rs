@@ -30,7 +30,8 @@ const REPEAT_HINT: &str = "to keep both, repeat these settings in this policy; m
 pub(super) fn warnings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec<Finding> {
     let PolicyUse { target, merged_into, .. } = *policy_use;
     let is_widest = target.object.kind == Kind::Gateway && target.section.is_none();
-    let listeners = if is_widest { Vec::new() } else { covered_listeners(view, key, policy_use) };
+    let listeners =
+        if is_widest || target.is_backend() { Vec::new() } else { covered_listeners(view, key, policy_use) };
     let mut replacements = BTreeSet::new();
     for listener in &listeners {
         let replaced = replaced_policies(view, key, policy_use, listener);

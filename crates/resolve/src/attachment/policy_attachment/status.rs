@@ -21,7 +21,7 @@ use crate::base::finding::{Conditions, Finding, admission_message, condition, me
 use crate::base::outcome::{Outcome, Status};
 use crate::base::validator::ignored_fields;
 use crate::base::view::View;
-use crate::references::policy_targets::{Target, all_targets, selector_warnings};
+use crate::references::policy_targets::{Target, all_targets, selector_warnings, unsupported_targets};
 
 /// One place where a policy is in effect.
 pub(crate) struct PolicyUse<'a> {
@@ -54,7 +54,7 @@ pub(crate) fn policy_outcome(
         findings.into_iter().chain(warnings.iter().cloned()).collect()
     };
     let (mut entries, mut findings) = (Entries::default(), Vec::new());
-    let selectors = selector_warnings(view, key);
+    let selectors = [selector_warnings(view, key), unsupported_targets(view, key)].concat();
     let targets = all_targets(view, key);
     for target in &targets {
         let state = TargetStateOf { policy: key.clone(), target: target.clone() }.get(view, targets.len());

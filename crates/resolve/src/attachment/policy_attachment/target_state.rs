@@ -8,7 +8,9 @@ use portcullis_api::{FieldPath, ObjectKey};
 
 use super::ancestors::{Ancestor, ancestors_of};
 use super::overrides::Overrides;
-use crate::attachment::policy_hierarchy::{AttachedPolicy, has_merge_type, listener_policies};
+use crate::attachment::policy_hierarchy::{
+    AttachedPolicy, gateway_policy, has_merge_type, listener_policies,
+};
 use crate::attachment::route_attachment::Attachments;
 use crate::base::causes::{POLICY_CONFLICTED, POLICY_NO_TARGET, POLICY_SECTION_NOT_FOUND};
 use crate::base::finding::Finding;
@@ -36,7 +38,7 @@ pub(super) struct TargetState {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TargetAttachment {
     pub(super) overrides: Overrides,
-    /// If it has a `mergeType`: each listener of the route, and the policy that it is merged into there.
+    /// If it has a `mergeType`: each listener of the route or Gateway of the backend, and the policy that it is merged into there.
     pub(super) merges: Vec<(Ancestor, Option<ObjectKey>)>,
 }
 
@@ -77,6 +79,13 @@ impl TargetStateOf {
         }
         if let Some(winner) = winner(view, policy.kind, target.clone()).filter(|winner| winner != policy) {
             return Err(error(&POLICY_CONFLICTED, format!("{winner} takes precedence for {target}")));
+        }
+        if target.is_backend() {
+            let merges = ancestors_of(view, target).into_iter().map(|ancestor| {
+                let parent = gateway_policy(view, policy.kind, &ancestor.object);
+                (ancestor, parent)
+            });
+            return Ok(TargetAttachment { overrides: Overrides::default(), merges: merges.collect() });
         }
         let merges = key.kind.is_route() && has_merge_type(view, policy);
         Ok(TargetAttachment {

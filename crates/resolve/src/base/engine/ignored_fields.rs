@@ -34,6 +34,12 @@ const CLIENT_IDLE_PING: IgnoredField = IgnoredField::new(
     "only connections to backends are checked before reuse",
 );
 
+const BACKEND_HTTP3: IgnoredField =
+    IgnoredField::new(BACKEND_TRAFFIC, "http3", "backends are reached over TCP, with HTTP/1.1 or HTTP/2");
+
+const NO_CHUNKS: &str = "the native proxy sizes its output by the input";
+const FIXED_IN_GZIP: &str = "the native proxy's gzip library has no such setting";
+
 /// The fields that the native proxy ignores.
 pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
     IgnoredField::new(
@@ -47,6 +53,33 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
         "the native proxy uses rendezvous hashing, which has no table",
     )
     .except("65537"),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].brotli.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].gzip.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].zstd.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].gzip.compressionStrategy", FIXED_IN_GZIP)
+        .except("\"Default\""),
+    IgnoredField::new(BACKEND_TRAFFIC, "compression[].gzip.memoryLevel", FIXED_IN_GZIP),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].brotli.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].gzip.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].zstd.chunkSize", NO_CHUNKS),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].gzip.compressionStrategy", FIXED_IN_GZIP)
+        .except("\"Default\""),
+    IgnoredField::new(BACKEND_TRAFFIC, "compressor[].gzip.memoryLevel", FIXED_IN_GZIP),
+    IgnoredField::new(
+        BACKEND_TRAFFIC,
+        "healthCheck.active.disableConnectionReuse",
+        "the native proxy opens a connection for each check",
+    )
+    .except("true"),
+    IgnoredField::new(
+        BACKEND_TRAFFIC,
+        "http1.enableTrailers",
+        "the native proxy always exchanges trailers with backends",
+    )
+    .except("true"),
+    IgnoredField::new(BACKEND_TRAFFIC, "http1.preserveHeaderCase", "the native proxy always keeps the case")
+        .except("true"),
+    BACKEND_HTTP3,
     CLIENT_IDLE_PING,
     IgnoredField::new(CLIENT_TRAFFIC, "http1.preserveHeaderCase", "the native proxy always keeps the case")
         .except("true"),
@@ -66,6 +99,8 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
 
 /// The fields that Envoy ignores.
 pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[
+    BACKEND_HTTP3,
+    IgnoredField::new(BACKEND_TRAFFIC, "loadBalancer.zoneAware.preferLocal.failTrafficOnPanic", "zones are weighted localities on Envoy, which lack it; healthCheck.panicThreshold: 0 avoids unhealthy endpoints").except("false"),
     CLIENT_IDLE_PING,
     IgnoredField::new(
         Kind::XBackendTrafficPolicy,

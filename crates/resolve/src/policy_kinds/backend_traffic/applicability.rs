@@ -14,7 +14,9 @@ const HTTP_FIELDS: &[&str] = &[
     "compression",
     "compressor",
     "faultInjection",
+    "http1",
     "http2",
+    "http3",
     "httpUpgrade",
     "loadBalancer.endpointOverride",
     "rateLimit",
@@ -41,7 +43,8 @@ pub(crate) fn unused_by(
         RouteProtocol::Datagrams => {
             Some((&[HTTP_FIELDS, TCP_FIELDS], "UDP routes carry neither requests nor connections"))
         }
-        RouteProtocol::Http | RouteProtocol::Grpc => None,
+        RouteProtocol::Grpc => Some((&[&["http1"]], "gRPC uses HTTP/2")),
+        RouteProtocol::Http => None,
     }
 }
 

@@ -4,7 +4,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::backend_traffic_policy::bandwidth_limit::{
     self as bandwidth, BandwidthRate, BandwidthUnit,
 };
-use portcullis_api::backend_traffic_policy::{self as api, fault_injection};
+use portcullis_api::backend_traffic_policy::{self as api, RequestBufferMode, fault_injection};
 use portcullis_api::envoy_proxy::telemetry::metrics::CompressionType;
 use portcullis_model::{
     AbortStatus, BandwidthLimit, Compression, Compressor, ContentCoding, FaultAbort, FaultDelay,
@@ -12,6 +12,7 @@ use portcullis_model::{
 };
 
 use super::combined_spec::CombinedSpec;
+use super::encoder_options::encoder_options;
 use crate::base::validator::Validator;
 
 pub(super) fn fault(
@@ -50,14 +51,38 @@ fn share(validator: &mut Validator<'_>, path: &FieldPath, percentage: f64) -> Op
     SamplingFraction::new((percentage * 10_000.0).round() as u32, 1_000_000)
 }
 
+/// The filter of the mode `BufferAndLimit`.
 pub(super) fn request_buffer(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     source: &api::RequestBuffer,
 ) -> Option<Filter> {
+    match &source.mode {
+        None | Some(RequestBufferMode::BufferAndLimit) => {
+            buffer_limit(validator, path, source).map(|limit| Filter::RequestBuffer(RequestBuffer { limit }))
+        }
+        Some(RequestBufferMode::LimitOnly) => None,
+        Some(RequestBufferMode::Other(other)) => validator.unknown(&path.field("mode"), other),
+    }
+}
+
+/// The limit of the mode `LimitOnly`, in bytes.
+pub(super) fn limit_only(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::RequestBuffer,
+) -> Option<u32> {
+    if source.mode == Some(RequestBufferMode::LimitOnly) {
+        buffer_limit(validator, path, source)
+    } else {
+        None
+    }
+}
+
+fn buffer_limit(validator: &mut Validator<'_>, path: &FieldPath, source: &api::RequestBuffer) -> Option<u32> {
     let path = path.field("limit");
     let limit = validator.required(&path, source.limit.as_ref());
-    validator.bytes(&path, limit, 1..=u32::MAX).map(|limit| Filter::RequestBuffer(RequestBuffer { limit }))
+    validator.bytes(&path, limit, 1..=u32::MAX)
 }
 
 pub(super) fn bandwidth_limit(
@@ -114,13 +139,13 @@ pub(super) fn compression(
         if is_deprecated { ("compression", &spec.compression) } else { ("compressor", &spec.compressor) };
     let mut codings = Vec::new();
     let compressors = validator.each(&path.field(field), entries, |validator, path, entry| {
-        let (coding, block, settings) = match &entry.compression_type {
-            CompressionType::Gzip => (ContentCoding::Gzip, "gzip", &entry.gzip),
-            CompressionType::Brotli => (ContentCoding::Brotli, "brotli", &entry.brotli),
-            CompressionType::Zstd => (ContentCoding::Zstd, "zstd", &entry.zstd),
+        let (coding, block, has_settings) = match &entry.compression_type {
+            CompressionType::Gzip => (ContentCoding::Gzip, "gzip", entry.gzip.is_some()),
+            CompressionType::Brotli => (ContentCoding::Brotli, "brotli", entry.brotli.is_some()),
+            CompressionType::Zstd => (ContentCoding::Zstd, "zstd", entry.zstd.is_some()),
             CompressionType::Other(other) => return validator.unknown(&path.field("type"), other),
         };
-        if settings.is_none() && !is_deprecated {
+        if !has_settings && !is_deprecated {
             let mut inherited = combined.parent.iter().flat_map(|(_, parent)| &parent.spec.compressor);
             if !inherited.any(|other| other.compression_type == entry.compression_type) {
                 validator.ignored(path, format_args!("the entry is off unless it has `{block}: {{}}`"));
@@ -134,7 +159,12 @@ pub(super) fn compression(
         codings.push(coding);
         let min_length =
             validator.bytes(&path.field("minContentLength"), entry.min_content_length.as_ref(), 0..=u32::MAX);
-        Some(Compressor { coding, min_length: min_length.unwrap_or(Compression::DEFAULT_MIN_LENGTH) })
+        let options = encoder_options(validator, path, coding, entry);
+        Some(Compressor {
+            coding,
+            min_length: min_length.unwrap_or(Compression::DEFAULT_MIN_LENGTH),
+            options,
+        })
     });
     (!compressors.is_empty()).then(|| Filter::Compression(Compression::from(compressors)))
 }

@@ -7,8 +7,8 @@ use portcullis_api::FieldPath;
 use portcullis_api::backend_traffic_policy::response_override::{self as api, StatusMatchType};
 use portcullis_api::http_filter::Scheme;
 use portcullis_model::{
-    Filter, Hostname, OverrideAction, OverrideRule, PathRewrite, Redirect, ReplacementPath, ResponseOverride,
-    ResponseSource,
+    Filter, HeaderName, Hostname, OverrideAction, OverrideRule, PathRewrite, Redirect, ReplacementPath,
+    ResponseOverride, ResponseSource, Rule, StringMatch,
 };
 
 use super::combined_spec::CombinedSpec;
@@ -35,13 +35,10 @@ fn rule(
     namespace: &Arc<str>,
     source: &api::ResponseOverride,
 ) -> Option<OverrideRule> {
-    let api::ResponseMatch { status_codes, response_headers } = &source.response_match;
+    let api::ResponseMatch { status_codes, request_headers, response_headers } = &source.response_match;
     let statuses = validator.each(&path.fields("match.statusCodes"), status_codes, statuses);
-    let headers =
-        validator.each(&path.fields("match.responseHeaders"), response_headers, |validator, path, header| {
-            let name = validator.header_name(&path.field("name"), header.name.as_str())?;
-            Some((name, validator.string_match(&path.field("value"), &header.value)?))
-        });
+    let request_headers = validator.each(&path.fields("match.requestHeaders"), request_headers, header);
+    let headers = validator.each(&path.fields("match.responseHeaders"), response_headers, header);
     let action = match &source.redirect {
         Some(source) => OverrideAction::Redirect(redirect(validator, &path.field("redirect"), source)?),
         None => {
@@ -56,7 +53,28 @@ fn rule(
         Some(api::ResponseSource::Backend) => ResponseSource::Backend,
         Some(api::ResponseSource::Other(other)) => return validator.unknown(&path.field("source"), other),
     };
-    Some(OverrideRule { statuses, headers, source, action })
+    Some(OverrideRule { statuses, headers, request_headers, source, action })
+}
+
+fn header(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    source: &api::ResponseHeaderMatch,
+) -> Option<(HeaderName, StringMatch)> {
+    let name = validator.header_name(&path.field("name"), source.name.as_str())?;
+    Some((name, validator.string_match(&path.field("value"), &source.value)?))
+}
+
+/// Removes the overrides that test a header into which the rule puts a credential or a token. Whether they match would
+/// reveal it, byte by byte.
+pub(super) fn hide_secret_headers(rule: &mut Rule) {
+    let secret: Vec<String> = rule.secret_headers().map(str::to_owned).collect();
+    let is_secret = |(name, _): &(HeaderName, StringMatch)| secret.iter().any(|it| it == name.as_str());
+    for filter in &mut rule.filters {
+        if let Filter::ResponseOverride(overrides) = filter {
+            overrides.rules.retain(|one| !one.request_headers.iter().any(is_secret));
+        }
+    }
 }
 
 fn statuses(

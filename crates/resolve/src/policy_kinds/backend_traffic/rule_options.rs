@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
-use portcullis_api::backend_traffic_policy::{BackendTracing, BackendTrafficPolicySpec, HttpUpgrade};
+use portcullis_api::backend_traffic_policy::{
+    BackendTracing, BackendTrafficPolicySpec, HttpUpgrade, ROUTE_STAT_OPERATORS,
+};
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_model::{RuleId, RuleOptions, RuleTracing, SpanNames, Tag, Upgrade};
 
+use super::filters;
 use crate::base::validator::Validator;
 use crate::references::envoy_proxy::{custom_tag, sampling_fraction_of};
-
-/// The operators of `routeStatName`.
-const STAT_OPERATORS: [&str; 4] = ["%ROUTE_KIND%", "%ROUTE_NAMESPACE%", "%ROUTE_NAME%", "%ROUTE_RULE_NAME%"];
 
 pub(super) fn rule_options(
     validator: &mut Validator<'_>,
@@ -21,14 +21,12 @@ pub(super) fn rule_options(
     let timeouts = spec.cluster.timeout.as_ref().and_then(|timeout| timeout.http.as_ref());
     let telemetry = spec.telemetry.as_ref();
     let stat_name = telemetry.and_then(|telemetry| telemetry.metrics.as_ref()?.route_stat_name.clone());
-    if stat_name.as_ref().is_some_and(|name| expand(name, [""; 4]).contains('%')) {
-        let problem = format!("the operators are {}", STAT_OPERATORS.join(", "));
-        validator.invalid::<()>(&path.fields("telemetry.metrics.routeStatName"), problem);
-    }
     let upgrades = validator.each(&path.field("httpUpgrade"), &spec.http_upgrade, upgrade);
     let tracing_source = telemetry.and_then(|telemetry| telemetry.tracing.as_ref());
     RuleOptions {
         expands_header_operators: false,
+        body_buffer_bytes: (spec.request_buffer.as_ref())
+            .and_then(|source| filters::limit_only(validator, &path.field("requestBuffer"), source)),
         stream_idle_timeout: timeouts.and_then(|timeouts| timeouts.stream_idle_timeout).map(ApiDuration::get),
         max_stream_duration: timeouts.and_then(|timeouts| timeouts.max_stream_duration).map(ApiDuration::get),
         upgrades: (!upgrades.is_empty()).then(|| without_duplicates(upgrades)),
@@ -53,7 +51,7 @@ pub(super) fn stat_name(pattern: &str, RuleId { route, name, .. }: &RuleId) -> A
 }
 
 fn expand(pattern: &str, values: [&str; 4]) -> String {
-    STAT_OPERATORS
+    ROUTE_STAT_OPERATORS
         .iter()
         .zip(values)
         .fold(pattern.to_owned(), |text, (operator, value)| text.replace(operator, value))

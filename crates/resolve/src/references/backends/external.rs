@@ -5,7 +5,7 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{EndpointAddress, UpstreamName, UpstreamProtocol};
 
 use super::endpoints::is_address_allowed;
-use super::{UnresolvedBackend, missing, protocols};
+use super::{UnresolvedBackend, missing, protocols, services};
 use crate::base::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, DYNAMIC_RESOLVER_MISUSED, UNSUPPORTED_BACKEND_PROTOCOL,
 };
@@ -46,6 +46,21 @@ pub(super) fn resolve(
         let message = format!("{name} has only blocked addresses");
         return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
     }
+    if let Some((service, port)) = service_of(key, &backend) {
+        let (_, service_port) =
+            services::service_port(view, &service, Some(port), route_protocol.transport())?;
+        let app_protocol = service_port.app_protocol.unwrap_or_default();
+        if backend.spec.app_protocols.is_empty() {
+            return protocols::for_service_port(&app_protocol, route_protocol, tls.is_some()).ok_or_else(
+                || {
+                    let message = format!(
+                        "port {port} of {service} has appProtocol {app_protocol}, which this route cannot use"
+                    );
+                    UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
+                },
+            );
+        }
+    }
     protocols::for_backend(&backend.spec.app_protocols, route_protocol, tls.is_some()).map_err(|protocol| {
         let lacks_tls = *protocol == AppProtocol::Wss && route_protocol == RouteProtocol::Http;
         let remedy = if lacks_tls {
@@ -56,6 +71,12 @@ pub(super) fn resolve(
         let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
         UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
     })
+}
+
+/// The Service and the port that a Backend of type `KubernetesService` stands for.
+pub(super) fn service_of(key: &ObjectKey, backend: &Backend) -> Option<(ObjectKey, u16)> {
+    let service = backend.spec.kubernetes_service.as_ref()?;
+    Some((ObjectKey::new(Kind::Service, &key.namespace, service.name.shared()), service.port.get()))
 }
 
 /// Fails for a Backend whose certificate is verified for the host of each request.

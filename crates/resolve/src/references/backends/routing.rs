@@ -25,7 +25,7 @@ pub(crate) enum Routing {
 
 impl Routing {
     /// The routing that the EnvoyProxies agree on.
-    fn of_process(view: &View<'_>) -> Routing {
+    pub(super) fn of_process(view: &View<'_>) -> Routing {
         if *view.get(&UsesClusterIps) { Routing::ClusterIp } else { Routing::EndpointSlice }
     }
 

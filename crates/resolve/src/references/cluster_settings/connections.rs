@@ -1,13 +1,15 @@
 //! Connection settings: buffers, keepalive, HTTP/2, the PROXY protocol and DNS.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use portcullis_api::FieldPath;
 use portcullis_api::cluster_settings::{ClusterSettings, Dns, DnsLookupFamily, connections as api};
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_model::{
-    DnsFamily, DnsOptions, Http2Keepalive, Http2Options, Preconnect, ProxyProtocolVersion, TcpKeepalive,
-    UpstreamConnectionOptions,
+    Alpn, Cluster, DnsFamily, DnsOptions, Http2Keepalive, Http2Options, Preconnect, ProxyProtocolVersion,
+    TcpKeepalive, TrafficPolicy, UpstreamConnectionOptions, UpstreamHttp1Options, UpstreamProtocol,
+    UpstreamTls,
 };
 
 use crate::base::validator::Validator;
@@ -62,6 +64,25 @@ pub(crate) fn tcp_keepalive(
         interval: source.interval.map(ApiDuration::get),
         probes: validator.count(&path.field("probes"), source.probes),
     }
+}
+
+pub(super) fn http1(source: &api::BackendHttp1Settings) -> UpstreamHttp1Options {
+    UpstreamHttp1Options {
+        trailers: source.enable_trailers,
+        preserve_header_case: source.preserve_header_case,
+    }
+}
+
+/// The TLS settings of a cluster under a policy. With HTTP/1 settings, HTTP/2 is not offered unless something requires it.
+pub(crate) fn tls_for(plain: &Cluster, policy: &TrafficPolicy) -> Option<Arc<UpstreamTls>> {
+    let tls = plain.tls.as_ref()?;
+    let could_negotiate = plain.key.protocol == UpstreamProtocol::Http1
+        && !policy.use_client_protocol
+        && tls.alpn.as_ref().is_none_or(|offered| !offered.is_empty());
+    if policy.http1.is_some() && could_negotiate {
+        return Some(Arc::new(UpstreamTls { alpn: Some(vec![Alpn::Http11]), ..UpstreamTls::clone(tls) }));
+    }
+    Some(Arc::clone(tls))
 }
 
 pub(crate) fn http2(

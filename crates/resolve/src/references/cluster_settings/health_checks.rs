@@ -7,11 +7,11 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use portcullis_api::FieldPath;
-use portcullis_api::cluster_settings::health_check::{self as api, PayloadType, ProbeType};
+use portcullis_api::cluster_settings::health_check::{self as api, PayloadType, ProbeProtocol, ProbeType};
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::port::PortNumber;
 use portcullis_model::{
-    HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, OutlierDetection, Probe, TrafficPolicy,
+    HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, OutlierDetection, Probe, ProbeVersion, TrafficPolicy,
 };
 
 use super::percent;
@@ -66,6 +66,7 @@ fn active(
         }
         ProbeType::Grpc => Probe::Grpc {
             service: source.grpc.as_ref().and_then(|grpc| grpc.service.clone()).unwrap_or_default(),
+            authority: source.grpc.as_ref().and_then(|grpc| Some(grpc.hostname.as_ref()?.as_str().into())),
         },
         ProbeType::Other(other) => return validator.unknown(&path.field("type"), other),
     };
@@ -79,6 +80,7 @@ fn active(
         healthy_threshold: source.healthy_threshold.unwrap_or(1),
         unhealthy_threshold: source.unhealthy_threshold.unwrap_or(3),
         port: source.overrides.as_ref().and_then(|overrides| overrides.port).map(PortNumber::get),
+        closes_connections: source.disable_connection_reuse == Some(true),
         log: source
             .health_check_log
             .as_ref()
@@ -114,6 +116,12 @@ fn http_probe(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Htt
         },
         retriable_statuses: statuses(&source.retriable_statuses),
         expected_body: payload(validator, &path.field("expectedResponse"), source.expected_response.as_ref()),
+        version: match &source.protocol {
+            None | Some(ProbeProtocol::Auto) => None,
+            Some(ProbeProtocol::Http1) => Some(ProbeVersion::Http1),
+            Some(ProbeProtocol::Http2) => Some(ProbeVersion::Http2),
+            Some(ProbeProtocol::Other(other)) => validator.unknown(&path.field("protocol"), other),
+        },
     }
 }
 

@@ -10,7 +10,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, LoadBalancer, TrafficPolicy};
 use serde_json::Value;
 
-use super::{set_default_host, traffic_policy};
+use super::{set_default_host, tls_for, traffic_policy};
 use crate::base::json_paths::matching_values;
 use crate::base::memo::Query;
 use crate::base::validator::{Validator, ignored_fields};
@@ -72,7 +72,11 @@ impl Query for ClusterWithSettings {
             return Arc::clone(&plain);
         }
         set_default_host(&mut policy, Arc::clone(&self.key.endpoints.origin.name));
-        Arc::new(Cluster { policy: Arc::new(policy), ..Cluster::clone(&plain) })
+        Arc::new(Cluster {
+            tls: tls_for(&plain, &policy),
+            policy: Arc::new(policy),
+            ..Cluster::clone(&plain)
+        })
     }
 }
 

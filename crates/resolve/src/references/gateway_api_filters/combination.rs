@@ -14,6 +14,8 @@ pub(super) fn conflicts(list: &Filters) -> impl Iterator<Item = &'static str> + 
         (count(|filter| filter.host().is_some()) > 1, "URLRewrite and RequestHeaderModifier both set Host"),
         (responses > 1, "a directResponse cannot be combined with another, or with RequestRedirect"),
         (list.cookie_matches.len() > 1, "only one HTTPRouteFilter of a rule may have matches"),
+        (list.mirror_hosts.len() > 1, "only one HTTPRouteFilter of a rule may have requestMirror"),
+        (list.priorities.len() > 1, "only one HTTPRouteFilter of a backendRef may have backendPriority"),
         (
             count(|filter| matches!(filter, Filter::Credential(_))) > 1,
             "only one HTTPRouteFilter of a list may have credentialInjection",
@@ -34,6 +36,7 @@ pub(crate) fn rewrite_conflict(rule: &[Filter], backend: &[Filter]) -> Option<&'
                 hosts.dynamic += usize::from(rewrite.host.is_some());
                 paths.dynamic += usize::from(rewrite.path.is_some());
             }
+            Filter::GrpcJsonTranscoder(_) => paths.dynamic += 1,
             _ => {}
         }
     }

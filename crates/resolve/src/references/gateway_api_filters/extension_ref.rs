@@ -20,16 +20,33 @@ fn resolve(ctx: &mut Context<'_>, reference: &LocalObjectRef) -> Result<Step, Fi
     }
     let key = ObjectKey::new(Kind::HttpRouteFilter, &ctx.owner.namespace, reference.name.shared());
     let filter = route_filter(ctx.view, &key)?;
-    if ctx.scope == Scope::Backend && (filter.response.is_some() || !filter.matches.is_empty()) {
-        let message = format!("{key} has directResponse or matches, which are not supported on a backend");
-        return Err(FilterError::value(message));
+    if let Some(problem) = misplaced_part(ctx, &filter) {
+        return Err(FilterError::value(format!("{key} has {problem}")));
     }
     let rewrite = filter.rewrite.as_ref().map(|_| FilterKind::DynamicRewrite);
     let credential = filter.credential.as_ref().map(|_| FilterKind::Credential);
-    for kind in rewrite.into_iter().chain(credential) {
+    let transcoder = filter.transcoder.as_ref().map(|_| FilterKind::GrpcJsonTranscoder);
+    for kind in rewrite.into_iter().chain(credential).chain(transcoder) {
         check_supported(&ctx.view.engine().capabilities, kind, &key)?;
     }
     Ok(Step::RouteFilter(filter))
+}
+
+/// A part of the filter that cannot be used where it is referred to.
+fn misplaced_part(ctx: &Context<'_>, filter: &RouteFilter) -> Option<&'static str> {
+    match ctx.scope {
+        Scope::Backend if filter.response.is_some() || !filter.matches.is_empty() => {
+            Some("directResponse or matches, which are not supported on a backend")
+        }
+        Scope::Backend if filter.mirror_host.is_some() || filter.transcoder.is_some() => {
+            Some("requestMirror or grpcJSONTranscoder, which are not supported on a backend")
+        }
+        Scope::Rule if filter.priority.is_some() => Some("backendPriority, which only a backendRef can use"),
+        Scope::Rule if filter.transcoder.is_some() && ctx.owner.kind != Kind::HttpRoute => {
+            Some("grpcJSONTranscoder, which only an HTTPRoute can use")
+        }
+        Scope::Rule | Scope::Backend => None,
+    }
 }
 
 fn route_filter(view: &View<'_>, key: &ObjectKey) -> Result<Arc<RouteFilter>, FilterError> {

@@ -2,10 +2,15 @@
 
 use portcullis_api::http_filter::RequestMirror;
 use portcullis_api::port::PortNumber;
-use portcullis_model::{Filter, Mirror, MirrorShare};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{Filter, Hostname, Mirror, MirrorShare, Origin};
 
-use super::{Context, FilterDefinition, FilterError, Scope, Step};
+use super::{Context, FilterDefinition, FilterError, Filters, Scope, Step};
+use crate::base::causes::{ROUTE_FILTER_FIELD_IGNORED, UNSUPPORTED_RULE_VALUE};
+use crate::base::finding::Finding;
+use crate::base::view::View;
 use crate::references::backends;
+use crate::references::http_route_filter::MirrorHost;
 
 pub(super) const FILTER: FilterDefinition<RequestMirror> =
     FilterDefinition { field: "requestMirror", scopes: &[Scope::Rule], resolve };
@@ -22,5 +27,37 @@ fn resolve(ctx: &mut Context<'_>, source: &RequestMirror) -> Result<Step, Filter
         (None, None) => MirrorShare::ALL,
     };
     let port = source.backend_ref.port.map(PortNumber::get);
-    Ok(Step::Filter(Filter::Mirror(Mirror { origin, port, cluster, share })))
+    Ok(Step::Filter(Filter::Mirror(Mirror { host: None, origin, port, cluster, share })))
+}
+
+/// Gives the mirrors of the list at `path` the host that an HTTPRouteFilter of it names.
+pub(super) fn set_hosts(view: &View<'_>, list: &mut Filters, path: &FieldPath) {
+    let Some(source) = list.mirror_hosts.first() else { return };
+    if list.dropped.is_empty() && !list.filters.iter().any(|filter| matches!(filter, Filter::Mirror(_))) {
+        let message = "an HTTPRouteFilter's requestMirror has no effect without a RequestMirror filter";
+        list.notes.push(Finding::new(&ROUTE_FILTER_FIELD_IGNORED, path.clone(), message));
+    }
+    for filter in &mut list.filters {
+        let Filter::Mirror(mirror) = filter else { continue };
+        mirror.host = match source {
+            MirrorHost::Literal(hostname) => Some(hostname.clone()),
+            MirrorHost::OfBackend => only_dns_name(view, &mirror.origin),
+        };
+        if mirror.host.is_none() {
+            let message = format!(
+                "requestMirror.hostname of type Backend needs a Backend with one fqdn, and {} is none",
+                mirror.origin
+            );
+            list.invalid.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path.clone(), message));
+        }
+    }
+}
+
+fn only_dns_name(view: &View<'_>, backend: &Origin) -> Option<Hostname> {
+    if *backend.kind != *Kind::Backend.as_str() {
+        return None;
+    }
+    let backend = view.backend(&ObjectKey::new(Kind::Backend, &backend.namespace, &*backend.name))?;
+    let [endpoint] = backend.spec.endpoints.as_slice() else { return None };
+    Hostname::new(endpoint.fqdn.as_ref()?.hostname.as_str())
 }

@@ -31,7 +31,8 @@ pub(super) struct Selector {
 impl Selector {
     /// `None` if the policy cannot target the selected kind.
     pub(super) fn read(policy: &ObjectKey, index: usize, configured: &TargetSelector) -> Option<Selector> {
-        let kind = policy.kind.intended_target(configured.group.as_str(), configured.kind.as_str())?;
+        let kind = policy.kind.intended_target(configured.group.as_str(), configured.kind.as_str());
+        let kind = kind.filter(|kind| !super::is_backend(*kind))?;
         let namespaces = match &configured.namespaces {
             None => AllowedNamespaces::Namespace(Arc::clone(&policy.namespace)),
             Some(configured) => {

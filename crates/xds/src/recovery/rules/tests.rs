@@ -118,6 +118,7 @@ fn rule(position: usize, kind: RuleKind) -> Option<Arc<Rule>> {
                 target,
                 filters: Vec::new(),
                 is_fallback: false,
+                fallback_level: 0,
             };
             Action::Forward(Forward { backends: vec![backend] })
         }

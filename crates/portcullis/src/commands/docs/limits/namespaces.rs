@@ -1,7 +1,7 @@
 //! The limits that keep one namespace from taking what others need.
 
 use portcullis_api::diagnostic::with_separators;
-use portcullis_model::{CpuLimit, FormatString, Retry};
+use portcullis_model::{CpuLimit, EncoderOptions, FormatString, GrpcJsonTranscoder, Retry};
 use portcullis_proxy::{
     FILTER_TIME_SLICE, LimitValue, MAX_CLAIM_HEADER_BYTES, MAX_PROCESSOR_FIELD_BYTES, NAMESPACE_BUCKETS,
     TaskLimit,
@@ -41,6 +41,8 @@ fn fixed_limits() -> String {
         "\nThese limits are fixed, and apply to both engines.\n\n| what | limit | when exceeded |\n|---|---|---|\n\
          | Command operators in one format: a body, a header value, a log format or a span tag | {} | The object is invalid. |\n\
          | What operators add to one response, set of header changes, log line or trace | {} | Values are cut, but not below {}. |\n\
+         | [Brotli and Zstandard](../tasks/compression.md#levels-and-memory) | Level {}; Brotli's window {} | The limit applies, with a warning (PC0454). |\n\
+         | The descriptor set of a [gRPC-JSON transcoder](../tasks/grpc.md#grpc-json-transcoding) | {} | The HTTPRouteFilter is invalid. |\n\
          | Retries of one request | {} | The limit applies, with a warning (PC0560, or PC0454 for a policy). |\n\
          | Shortest `interval` of health checks and outlier detection, and `dnsRefreshRate` | {} | The limit applies, with a warning (PC0454). |\n\n\
          Envoy cannot limit an expansion as a whole. In a body or a header value, each `%REQ()%` and `%RESP()%` is cut to an\n\
@@ -48,6 +50,9 @@ fn fixed_limits() -> String {
         FormatString::MAX_OPERATORS,
         bytes(FormatString::MAX_EXPANSION_BYTES),
         bytes(FormatString::MIN_VALUE_BYTES),
+        EncoderOptions::MAX_LEVEL,
+        bytes(1 << EncoderOptions::MAX_WINDOW_BITS),
+        bytes(GrpcJsonTranscoder::MAX_DESCRIPTOR_BYTES),
         Retry::MAX_ATTEMPTS,
         value(LimitValue::Time(MIN_INTERVAL)),
     )

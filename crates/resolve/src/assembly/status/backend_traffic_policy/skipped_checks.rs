@@ -28,6 +28,12 @@ pub(super) fn findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> 
     let route = if target.object.kind.is_route() {
         let skipped = view.get(&SkippedChecksOf { route: target.object.clone() });
         skipped.iter().any(|check| check.policy == *policy).then(|| target.object.clone())
+    } else if target.is_backend() {
+        let kinds = &view.engine().capabilities.route_kinds;
+        let mut routes = kinds.iter().flat_map(|kind| view.referring(*kind, &target.object));
+        routes.find(|route| {
+            view.get(&SkippedChecksOf { route: route.clone() }).iter().any(|it| it.policy == *policy)
+        })
     } else {
         let as_default = is_default_gateway(view, &target.object).then(any_default_gateway);
         listener_owners(view, target).chain(as_default).find_map(|parent| {

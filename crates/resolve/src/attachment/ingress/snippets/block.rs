@@ -296,8 +296,15 @@ impl BlockReader<'_, '_> {
         let ServiceCluster { cluster, origin, port, .. } =
             ServiceCluster::of_url(&mut self.reader.validator, &self.at.path, url)?;
         let target = Target::Cluster(cluster);
-        let backend =
-            WeightedBackend { origin, port, weight: 1, target, filters: Vec::new(), is_fallback: false };
+        let backend = WeightedBackend {
+            origin,
+            port,
+            weight: 1,
+            target,
+            filters: Vec::new(),
+            is_fallback: false,
+            fallback_level: 0,
+        };
         self.snippet.action = Some(Action::Forward(Forward { backends: vec![backend] }));
         self.snippet.headers.host.get_or_insert(BackendHost::Fixed(HeaderValue::new(authority.as_bytes())?));
         Some(())

@@ -15,17 +15,22 @@ use crate::parity::{ENGINES, Engines, TO_BACKEND, http_listener, route};
 const CREDENTIAL: &str = "kept-from-every-output";
 
 /// An HTTPRouteFilter. `spec` is the content of a YAML flow mapping.
-fn filter(name: &str, spec: &str) -> String {
+pub(super) fn filter(name: &str, spec: &str) -> String {
     format!(
         "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: HTTPRouteFilter\nmetadata: {{name: {name}}}\n\
          spec: {{{spec}}}\n"
     )
 }
 
+/// An entry of `filters` that refers to an HTTPRouteFilter.
+pub(super) fn extension_ref(name: &str) -> String {
+    let reference = format!("{{group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: {name}}}");
+    format!("{{type: ExtensionRef, extensionRef: {reference}}}")
+}
+
 /// The content of a rule that has this HTTPRouteFilter and the backend `a`.
 fn rule_with(name: &str) -> String {
-    let reference = format!("{{group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: {name}}}");
-    format!("filters: [{{type: ExtensionRef, extensionRef: {reference}}}], {TO_BACKEND}")
+    format!("filters: [{}], {TO_BACKEND}", extension_ref(name))
 }
 
 /// An HTTPRouteFilter, and a route of the same name that has it.
@@ -146,5 +151,59 @@ fn a_credential_is_in_no_log_and_in_no_commands_output() {
         let output = program::output([command, &[file][..]].concat());
         assert_eq!(output.status.code(), Some(0), "{command:?}");
         assert_hidden(command, &[output.stdout, output.stderr].concat());
+    }
+}
+
+#[test]
+fn only_the_mirrored_request_gets_the_mirrors_host() {
+    let (sender, hosts) = std::sync::mpsc::channel();
+    let copy = super::spawn_backend(move |head| {
+        sender.send(header(head, "host").unwrap().to_owned()).unwrap();
+        super::response(200, "", "")
+    });
+    let mirror = "{type: RequestMirror, requestMirror: {backendRef: {name: copy, port: 80}}}";
+    let manifests = [
+        portcullis_e2e::manifests::service("copy", copy),
+        filter("host", "requestMirror: {hostname: {type: Literal, literal: copy.test}}"),
+        named_route("mirrored", &format!("filters: [{}, {mirror}], {TO_BACKEND}", extension_ref("host"))),
+    ];
+    let Some(engines) = Engines::with_policies(&manifests.concat()) else { return };
+    for engine in ENGINES {
+        let received = engines.request(engine, "GET /", &select_route("mirrored")).text();
+        assert_eq!(header(&received, "host"), Some("a.test"), "{engine}");
+        assert_eq!(hosts.recv_timeout(crate::parity::TIMEOUT).unwrap(), "copy.test", "{engine}");
+    }
+}
+
+#[test]
+fn an_override_tests_request_headers_as_they_were_forwarded_but_never_a_credential() {
+    let on = |name: &str, prefix: &str, status: u16| {
+        let header = format!("{{name: {name}, value: {{type: Prefix, value: {prefix}}}}}");
+        format!("{{match: {{requestHeaders: [{header}]}}, response: {{statusCode: {status}}}}}")
+    };
+    let overrides = [on("authorization", "kept", 401), on("accept", "text/", 402), on("x-added", "a", 403)];
+    let policy = |route| {
+        super::backend_policy("HTTPRoute", route, &format!("responseOverride: [{}]", overrides.join(", ")))
+    };
+    let modifier = "{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: x-added, value: a}]}}";
+    let manifests = [
+        secret(),
+        filtered_route("injected", INJECTION),
+        policy("injected"),
+        named_route("modified", &format!("filters: [{modifier}], {TO_BACKEND}")),
+        policy("modified"),
+    ];
+    let Some(engines) = Engines::with_policies(&manifests.concat()) else { return };
+    for engine in ENGINES {
+        for (route, headers, expected) in [
+            ("injected", "", 200),
+            ("injected", "accept: image/png\r\n", 200),
+            ("injected", "accept: text/html\r\n", 402),
+            ("modified", "", 403),
+            ("modified", "authorization: kept\r\n", 401),
+        ] {
+            let status = engines.request(engine, "GET /", &(select_route(route) + headers)).status;
+            assert_eq!(status, expected, "{engine} {route} {headers}");
+        }
     }
 }

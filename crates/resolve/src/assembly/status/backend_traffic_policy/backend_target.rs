@@ -1,0 +1,31 @@
+//! Reports where a BackendTrafficPolicy on a backend is not in effect.
+
+use portcullis_api::{FieldPath, ObjectKey};
+
+use crate::assembly::attached_routes::AttachedRouteOf;
+use crate::base::causes::BACKEND_POLICY_NOT_MERGED;
+use crate::base::finding::Finding;
+use crate::base::origin::origin;
+use crate::base::view::View;
+
+/// The warning for the policy on this backend, unless all rules that forward to it use the policy.
+pub(super) fn findings(view: &View<'_>, backend: &ObjectKey) -> Option<Finding> {
+    let (backend_origin, mut is_used, mut overriding) = (origin(backend), false, None);
+    let kinds = &view.engine().capabilities.route_kinds;
+    for route in kinds.iter().flat_map(|kind| view.referring(*kind, backend)) {
+        let attached = view.get(&AttachedRouteOf { route: route.clone() });
+        let uses = attached.variants.iter().flat_map(|variants| &variants.backend_policies);
+        for policy_use in uses.filter(|policy_use| policy_use.backend == backend_origin) {
+            is_used = true;
+            if policy_use.is_overridden && overriding.as_ref().is_none_or(|first| route < *first) {
+                overriding = Some(route.clone());
+            }
+        }
+    }
+    let message = match overriding {
+        Some(route) => format!("{route} has its own cluster settings for {backend}, which take precedence"),
+        None if is_used => return None,
+        None => format!("no rule forwards to {backend}; a filter's service takes backendSettings instead"),
+    };
+    Some(Finding::new(&BACKEND_POLICY_NOT_MERGED, FieldPath::of("spec").field("targetRefs"), message))
+}
