@@ -86,7 +86,7 @@
     resources: [ingresses/status]
     verbs: [update]
   {{- /* The value is absent after an upgrade with --reuse-values. */}}
-  {{- if ne (toString .Values.inferencePools) "false" }}
+  {{- if ne (toString (get .Values "inferencePools")) "false" }}
   # InferencePools. Pods are watched only in the namespaces that have one.
   - apiGroups: [inference.networking.k8s.io]
     resources: [inferencepools]

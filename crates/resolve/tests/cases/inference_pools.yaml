@@ -151,6 +151,7 @@ then:
       model: {rules: {r: ["pool 1"]}, backend filters: {r: [[]]}, clusters: {"http1:InferencePool/pool": {}}}
 ---
 name: a picker has TLS without verification, none with appProtocol h2c, and that of a BackendTLSPolicy if there is one
+engine: [cluster]
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: picker, ports: [{port: 9002, appProtocol: http2}], endpoints: ["10.1.0.9:9002"]}
@@ -172,6 +173,10 @@ then:
       InferencePool/pool: {findings: []}
       BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
       model: {tls: {"picker:9002": [picker.test, from ca]}}
+  - reports:
+      p ancestors: [{ancestorRef: {name: f0}, controllerName: acme.io/controller}, {ancestorRef: {name: f1}, controllerName: acme.io/controller}, {ancestorRef: {name: f2}, controllerName: acme.io/controller}, {ancestorRef: {name: f3}, controllerName: acme.io/controller}, {ancestorRef: {name: f4}, controllerName: acme.io/controller}, {ancestorRef: {name: f5}, controllerName: acme.io/controller}, {ancestorRef: {name: f6}, controllerName: acme.io/controller}, {ancestorRef: {name: f7}, controllerName: acme.io/controller}, {ancestorRef: {name: f8}, controllerName: acme.io/controller}, {ancestorRef: {name: f9}, controllerName: acme.io/controller}, {ancestorRef: {name: f10}, controllerName: acme.io/controller}, {ancestorRef: {name: f11}, controllerName: acme.io/controller}, {ancestorRef: {name: f12}, controllerName: acme.io/controller}, {ancestorRef: {name: f13}, controllerName: acme.io/controller}, {ancestorRef: {name: f14}, controllerName: acme.io/controller}, {ancestorRef: {name: f15}, controllerName: acme.io/controller}]
+    expect:
+      model: {rules: {r: ["500 backend_guarded 1"]}}
   - remove: [ConfigMap/ca]
     expect:
       InferencePool/pool: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/InvalidExtensionRef ~ requires TLS}], findings: [PC0540]}

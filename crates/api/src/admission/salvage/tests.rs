@@ -65,7 +65,7 @@ fn a_policy_keeps_the_targets_that_can_be_read() {
     assert_eq!(targets(Kind::SecurityPolicy, json!({"targetRefz": admin})), ["HTTPRoute/default/admin -"]);
     assert_eq!(
         targets(Kind::BackendTlsPolicy, json!({"targetRef": {"name": "app", "sectionName": "https"}})),
-        ["Service/default/app https", "Backend/default/app https", "XBackend/default/app https"]
+        ["Service", "Backend", "XBackend", "InferencePool"].map(|kind| format!("{kind}/default/app https"))
     );
     assert_eq!(targets(Kind::SecurityPolicy, json!({"targetRefs": [{"kind": "Gateway"}]})), [""; 0]);
 }

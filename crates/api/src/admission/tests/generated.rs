@@ -154,6 +154,7 @@ fn written(object: &Object) -> Option<Value> {
         Object::XBackend(object) => serde_json::to_value(&**object),
         Object::XBackendTrafficPolicy(object) => serde_json::to_value(&**object),
         Object::XTelemetryPolicy(object) => serde_json::to_value(&**object),
+        Object::InferencePool(object) => serde_json::to_value(&**object),
         _ => return None,
     }
     .ok()

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_model::{
     Action, ClusterKey, Failure, FailureReason, Filter, Forward, L4Route, ListenerFilters, Route, Rule,
-    SharedList, Target,
+    SharedList, Target, WeightedBackend,
 };
 
 use crate::base::causes::POLICY_ANCESTORS_FULL;
@@ -40,7 +40,7 @@ impl BlockedBackends<'_> {
         }
         let block = |route: Arc<L4Route>| {
             let mut route = (*route).clone();
-            route.backends.iter_mut().for_each(|backend| self.block_target(&mut backend.target));
+            route.backends.iter_mut().for_each(|backend| self.block_backend(backend));
             Arc::new(route)
         };
         routes.into_iter().map(block).collect()
@@ -60,13 +60,15 @@ impl BlockedBackends<'_> {
             return Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() });
         }
         let Action::Forward(Forward { mut backends }) = rule.action.clone() else { return Arc::clone(rule) };
-        backends.iter_mut().for_each(|backend| self.block_target(&mut backend.target));
+        backends.iter_mut().for_each(|backend| self.block_backend(backend));
         Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() })
     }
 
-    fn block_target(&self, target: &mut Target) {
-        if matches!(target, Target::Cluster(cluster) if self.is_blocked(cluster)) {
-            *target = Target::Fail(failure());
+    /// A pool is also blocked with its endpoint picker.
+    fn block_backend(&self, backend: &mut WeightedBackend) {
+        let of_filters = backend.filters.iter().flat_map(Filter::clusters);
+        if backend.cluster().into_iter().chain(of_filters).any(|cluster| self.is_blocked(cluster)) {
+            backend.target = Target::Fail(failure());
         }
     }
 
