@@ -22,6 +22,84 @@
 - kind: BackendTrafficPolicy
   reason: The input misspells backOff as backoff. Go's parser ignores case, but an API server prunes the field.
   files: [backendtrafficpolicy-with-retries]
+- kind: BackendTrafficPolicy
+  reason: We also warn that compressor settings are lowered, and several warnings have the reason Warnings.
+  files:
+  - backendtrafficpolicy-compressor-custom-settings
+- kind: BackendTrafficPolicy
+  reason: A policy that is conflicted, or whose section does not exist, gets no warning about a deprecated field here.
+  files:
+  - backendtrafficpolicy-invalid-no-section
+  - backendtrafficpolicy-status-conditions
+- kind: BackendTrafficPolicy
+  reason: As in Envoy Gateway v1.9, a merged policy has an ancestor for each listener.
+  files:
+  - backendtrafficpolicy-listenerset-merge
+  - backendtrafficpolicy-strategic-merge-section
+  - backendtrafficpolicy-with-response-override-merged-diff-namespace
+  - backendtrafficpolicy-with-routing-type-mergetype-unset
+  - mergebackends-http-routingtype-mergetype-unset
+- kind: BackendTrafficPolicy
+  reason: HTTP/3 to backends is ignored for every backend, with the reason IgnoredField.
+  files:
+  - backendtrafficpolicy-with-http3-alpn
+  - backendtrafficpolicy-with-http3-gateway
+  - backendtrafficpolicy-with-http3-gateway-mergebackends
+  - backendtrafficpolicy-with-http3-service-mergebackends
+  - backendtrafficpolicy-with-http3-unresolved-backend
+- kind: BackendTrafficPolicy
+  reason: A policy on a backend needs no mergeBackends here, and applies to fallbacks and dynamic resolvers too.
+  files:
+  - mergebackends-btp-backend-target-disabled-scoping
+  - mergebackends-btp-backend-target-mergebackends-disabled
+  - mergebackends-btp-backend-target-not-merged-dynamic-resolver
+  - mergebackends-btp-backend-target-not-merged-fallback
+  - mergebackends-btp-backend-target-not-merged-multi-target-merged-first
+  - mergebackends-btp-backend-target-not-merged-multi-target-unmerged-first
+- kind: BackendTrafficPolicy
+  reason: A policy on a backend that no rule uses is accepted here, with the warning NotMerged.
+  files:
+  - mergebackends-btp-backend-target-not-merged-mirror-only-no-status
+  - mergebackends-btp-backend-target-not-merged-route-btp
+  - mergebackends-btp-backend-target-not-merged-scoped-ancestors
+- kind: BackendTrafficPolicy
+  reason: A policy may target backends beside other objects here. A selector of backends selects nothing, with a warning.
+  files:
+  - mergebackends-btp-backend-target-backend-ref-and-selector-rejected
+  - mergebackends-btp-backend-target-mixed-backend-selector
+  - mergebackends-btp-backend-target-mixed-route
+  - mergebackends-btp-backend-target-mixed-selector
+  - mergebackends-btp-backend-target-per-gateway-statuses
+  - mergebackends-btp-backend-target-selectors-rejected
+  - mergebackends-btp-backend-target-targetref-and-targetrefs-rejected
+- kind: Backend
+  reason: An unusable Backend is Accepted=False/Invalid here. Envoy Gateway swaps the type and the reason.
+  files:
+  - httproute-with-kubernetes-service-backend-missing-service
+- kind: Backend
+  reason: The client certificate is no certificate. Envoy Gateway leaves it to Envoy to reject it.
+  files: [httproute-with-kubernetes-service-backend-settings]
+- kind: ClientTrafficPolicy
+  reason: Envoy Gateway warns (BehaviorChange) that http1 will cease to apply to backends. It keeps applying here.
+  files:
+  - clienttrafficpolicy-preserve-case
+  - clienttrafficpolicy-preserve-case-multiple-targets
+  - clienttrafficpolicy-resolve-http1
+  - clienttrafficpolicy-trailers
+  - ctp-flat-http1-and-btp-http1-ir-propagation
+  - ctp-gateway-http1-btp-route-override
+  - mergebackends-btp-backend-target-http1-ctp-client-scope
+  - mergebackends-grpc-demerge-listener-ctp-divergence-no-sectionname
+  - mergebackends-http-demerge-ctp-flat-http1-btp-override
+  - mergebackends-http-demerge-listener-ctp-divergence-no-sectionname
+  - mergebackends-http-demerge-listener-http1-divergence
+  - mergebackends-http-demerge-listenerset-http1
+  - mergebackends-http-merge-ctp-both-http1-fields
+  - mergebackends-http-merge-ctp-flat-http1-btp-override-ctp-client-scope
+  - mergebackends-http-merge-gateway-wide-ctp-http1
+  - mergebackends-http-merge-listener-ctp-divergence-no-sectionname-ctp-client-scope
+  - mergebackends-http-merge-listener-http1-divergence-ctp-client-scope
+  - mergebackends-http-merge-listenerset-http1-ctp-client-scope
 - kind: ClientTrafficPolicy
   reason: We also warn of fields without effect (a keepalive's idleInterval, a TLS timeout without TLS), and several warnings have the reason Warnings.
   files: [clienttrafficpolicy-http2-keepalive, clienttrafficpolicy-timeout]
@@ -76,6 +154,26 @@
 - kind: SecurityPolicy
   reason: Pseudo-headers in denyRedirect are not supported.
   files: [securitypolicy-with-oidc-deny-redirect]
+- kind: SecurityPolicy
+  reason: &unapplied A policy that is conflicted, or whose section does not exist, gets no warning about a deprecated field here.
+  files:
+  - securitypolicy-invalid-no-section-name-listener
+  - securitypolicy-invalid-no-section-name-route-rule
+  - securitypolicy-status-conditions
+  - securitypolicy-status-conditions-route-rule
+  - tcproute-securitypolicy-with-authorization-client-cidr
+  - udproute-securitypolicy-with-authorization-client-cidr
+- kind: SecurityPolicy
+  reason: >-
+    As in Envoy Gateway v1.9, a merged policy has an ancestor for each listener. Its parent is Merged, and not Overridden, also
+    if the result is invalid.
+  files: [securitypolicy-listenerset-merge, securitypolicy-with-merge-invalid, securitypolicy-with-merge-jwt-provider]
+- kind: EnvoyExtensionPolicy
+  reason: *unapplied
+  files: [envoyextensionpolicy-invalid-no-section, envoyextensionpolicy-status-conditions]
+- kind: EnvoyExtensionPolicy
+  reason: The backends of extensions are not supported.
+  files: [envoyextensionpolicy-with-dynamicmodule, envoyextensionpolicy-with-lua]
 - kind: EnvoyExtensionPolicy
   reason: When it truncates the ancestors, Envoy Gateway's output has no Accepted condition in the overridden entry.
   files: [envoyextensionpolicy-status-conditions-truncated]

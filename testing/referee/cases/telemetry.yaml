@@ -326,3 +326,28 @@ cases:
   at: .metrics.clusterStatName
   bad: "%ROUTE_NAME%/%ROUTE"
   good: "%ROUTE_NAME%/%BACKEND_REFS%"
+# A collector may not have http3 at all.
+- rule: &proxy proxyProtocol cannot be used together with http3
+  at: .accessLog.settings[0].sinks[0].als
+  cause: .backendSettings
+  besides: [""]
+  bad: {type: TCP, backendRefs: *refs, backendSettings: &both {http3: {}, proxyProtocol: {version: V1}}}
+  good: {type: TCP, backendRefs: *refs, backendSettings: &one {proxyProtocol: {version: V1}}}
+- rule: *proxy
+  at: .accessLog.settings[0].sinks[1].openTelemetry
+  cause: .backendSettings
+  besides: [""]
+  bad: {host: a, backendSettings: *both}
+  good: {host: a, backendSettings: *one}
+- rule: *proxy
+  at: .metrics.sinks[0].openTelemetry
+  cause: .backendSettings
+  besides: [""]
+  bad: {host: a, backendSettings: *both}
+  good: {host: a, backendSettings: *one}
+- rule: *proxy
+  at: .tracing.provider
+  cause: .backendSettings
+  besides: [""]
+  bad: {host: a, backendSettings: *both}
+  good: {host: a, backendSettings: *one}

@@ -76,7 +76,7 @@ spec:
           loadBalancer:
             type: ConsistentHash
             consistentHash: {type: Headers, tableSize: 65537, headers: [{name: a}]}
-          healthCheck: {active: {type: GRPC, grpc: {service: a}}}
+          healthCheck: {active: {type: GRPC, grpc: {hostname: a, service: a}, disableConnectionReuse: true}}
       samplingFraction: {numerator: 1, denominator: 100}
 ---
 apiVersion: gateway.envoyproxy.io/v1alpha1
@@ -130,6 +130,7 @@ spec:
               type: HTTP
               http:
                 path: /
+                protocol: HTTP1
                 method: PUT
                 requestBody: {type: Text, text: ok}
                 expectedResponse: {type: Binary, binary: "YQ=="}
@@ -227,6 +228,7 @@ spec:
                 hostname: a.test
                 method: POST
                 path: /
+                protocol: HTTP1
                 requestBody: {type: Binary, binary: "YQ=="}
                 retriableStatuses: [100]
             panicThreshold: 1
@@ -267,6 +269,7 @@ spec:
             endpointOverride: {extractFrom: [{header: a}]}
             zoneAware:
               preferLocal:
+                failTrafficOnPanic: true
                 force: {minEndpointsInZoneThreshold: 1}
                 minEndpointsThreshold: 1
                 percentageEnabled: 1
@@ -368,7 +371,7 @@ spec:
       prometheus:
         compression:
           type: Gzip
-          minContentLength: "10"
+          minContentLength: "30"
           gzip: {chunkSize: 4096, compressionLevel: 1, compressionStrategy: RLE, memoryLevel: 1, windowBits: 9}
         disable: true
       sinks:
@@ -465,6 +468,7 @@ spec:
                     hostname: a.test
                     method: POST
                     path: /
+                    protocol: HTTP1
                     requestBody: {type: Binary, binary: "YQ=="}
                     retriableStatuses: [100]
                 panicThreshold: 1
@@ -505,6 +509,7 @@ spec:
                 endpointOverride: {extractFrom: [{header: a}]}
                 zoneAware:
                   preferLocal:
+                    failTrafficOnPanic: true
                     force: {minEndpointsInZoneThreshold: 1}
                     minEndpointsThreshold: 1
                     percentageEnabled: 1
@@ -527,7 +532,7 @@ spec:
               loadBalancer:
                 type: ConsistentHash
                 consistentHash: {type: Headers, tableSize: 65537, headers: [{name: a}]}
-              healthCheck: {active: {type: GRPC, grpc: {service: a}}}
+              healthCheck: {active: {type: GRPC, grpc: {hostname: a, service: a}, disableConnectionReuse: true}}
         - type: OpenTelemetry
           openTelemetry:
             host: a
@@ -554,6 +559,7 @@ spec:
                   type: HTTP
                   http:
                     path: /
+                    protocol: HTTP1
                     method: PUT
                     requestBody: {type: Text, text: ok}
                     expectedResponse: {type: Binary, binary: "YQ=="}

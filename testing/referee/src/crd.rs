@@ -179,11 +179,13 @@ fn is_at_or_below(path: &str, other: &str) -> bool {
 }
 
 /// Rules that reject a property in other words than `!has(self.name)`, each with that property's relative path.
-const FORBIDDING_RULES: [(&str, &str); 4] = [
+const FORBIDDING_RULES: [(&str, &str); 6] = [
     ("self.all(r, !has(r.cost) || !has(r.cost.response))", "[].cost.response"),
     ("self.all(r, !has(r.limit.fromMetadata))", "[].limit.fromMetadata"),
     ("!has(self.remove) || size(self.remove) == 0", ".remove"),
     ("self.type == 'ReplaceFullPath'", ".replacePrefixMatch"),
+    ("!has(self.backendSettings) || !has(self.backendSettings.http1)", ".backendSettings.http1"),
+    ("!has(self.backendSettings) || !has(self.backendSettings.http3)", ".backendSettings.http3"),
 ];
 
 /// The properties that a rule always rejects. No constraint below them can be satisfied.
