@@ -87,3 +87,22 @@ cases:
   cause: .protoDescriptor
   bad: {protoDescriptor: {valueRef: {group: a, kind: ConfigMap, name: a}}}
   good: {protoDescriptor: {valueRef: {group: '', kind: ConfigMap, name: a}}}
+# A value beyond these limits violates the CEL rule too.
+- limit: Pattern
+  at: .grpcJSONTranscoder.protoDescriptor
+  cause: .valueRef.group
+  besides: [""]
+  bad: {valueRef: {group: A, kind: ConfigMap, name: a}}
+  good: {valueRef: {group: '', kind: ConfigMap, name: a}}
+- limit: Pattern
+  at: .grpcJSONTranscoder.protoDescriptor
+  cause: .valueRef.kind
+  besides: [""]
+  bad: {valueRef: {group: '', kind: a_, name: a}}
+  good: {valueRef: {group: '', kind: ConfigMap, name: a}}
+- limit: MinLength(1)
+  at: .grpcJSONTranscoder.protoDescriptor
+  cause: .valueRef.kind
+  besides: ["", .valueRef.kind]
+  bad: {valueRef: {group: '', kind: '', name: a}}
+  good: {valueRef: {group: '', kind: ConfigMap, name: a}}

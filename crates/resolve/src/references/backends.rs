@@ -36,7 +36,7 @@ use crate::references::backend_tls::BackendTls;
 use crate::references::grants::{Referrer, is_exempt, is_waived_in_mesh, permits};
 
 pub(crate) use endpoints::{EndpointsOf, is_address_allowed, may_reach_blocked_addresses};
-pub(crate) use external::{describe_address, has_only_blocked_addresses};
+pub(crate) use external::{describe_address, has_only_blocked_addresses, is_dynamic_resolver, service_error};
 pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use inference_pool::{BlockedMembers, PickerOf};
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
@@ -220,7 +220,7 @@ impl Query for ResolvedBackendOf {
         Ok(ResolvedBackend {
             cluster: ClusterKey::new(endpoints, protocol),
             is_fallback: view.backend(object).is_some_and(|backend| backend.spec.fallback == Some(true)),
-            is_dynamic_resolver: external::is_dynamic_resolver(view, object),
+            is_dynamic_resolver: is_dynamic_resolver(view, object),
             session: session.or_else(|| traffic_policy::policy_of(view, object)?.session.clone()),
             picker: picker_of(view, object).map(Box::new),
         })
@@ -259,7 +259,7 @@ impl Query for ClusterOf {
         let mut cluster = Cluster::new(self.key.clone(), url_hosts::tls(&self.key.endpoints.origin));
         let Some(backend) = backend_key(&self.key.endpoints.origin) else { return Arc::new(cluster) };
         cluster.tls = tls(view, &self.key, backend.clone());
-        cluster.is_dynamic_resolver = external::is_dynamic_resolver(view, &backend);
+        cluster.is_dynamic_resolver = is_dynamic_resolver(view, &backend);
         if matches!(self.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2)
             && let Some(budget) =
                 traffic_policy::policy_of(view, &backend).and_then(|policy| policy.retry_budget)

@@ -133,6 +133,8 @@ given:
       - backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: no-service}]
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound ~ no TCP port 81 ~ default/absent does not exist}]}
+  Backend/plain: {Accepted: True/Accepted}
+  Backend/no-port: {Accepted: False/Invalid ~ no TCP port 81}
   model:
     rules: {r: [plain http2 1, ws 1, 500 backend_invalid 1, 500 backend_invalid 1]}
     endpoints: {plain: ["10.1.0.1:8080"], ws: ["10.1.0.1:8080"]}

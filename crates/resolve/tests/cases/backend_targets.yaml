@@ -21,7 +21,7 @@ then:
     expect:
       BackendTrafficPolicy/own: {ancestors: [{ref: gw, Accepted: True/Accepted, Merged: True/Merged ~ default/wide}]}
       model:
-        provenance: {r: ["circuitBreaker.maxConnections = 7 from own", 'loadBalancer.type = "Random" from wide']}
+        provenance: {r: &fields ["circuitBreaker.maxConnections = 7 from own", 'loadBalancer.type = "Random" from wide'], s: *fields}
         clusters:
           "http1:Service/app:80@own+wide": &merged {circuitBreaker: *breaker, loadBalancer: random}
           "tcp:Service/app:80@own+wide": *merged

@@ -139,7 +139,6 @@ given:
     loadBalancer: {type: ConsistentHash, consistentHash: {type: SourceIP, tableSize: 9}}
     retry: {perRetry: {backOff: {baseInterval: 2s, maxInterval: 1s}}}
     bandwidthLimit: {request: {limit: {value: 1Ki, unit: Hour}}}
-    telemetry: {metrics: {routeStatName: "%ROUTE%"}}
     responseOverride:
       - {match: &match {statusCodes: [{value: 404}]}, response: {body: {type: ValueRef, valueRef: {group: "", kind: ConfigMap, name: page}}}}
       - {match: *match, redirect: {scheme: https}}
@@ -154,7 +153,7 @@ expect:
     ancestors:
       - ref: gw
         Accepted: >-
-          False/Invalid ~ 9 is not a prime ~ must not be less than baseInterval ~ at least 1 KiB per second ~ routeStatName
+          False/Invalid ~ 9 is not a prime ~ must not be less than baseInterval ~ at least 1 KiB per second
           ~ ConfigMap/default/page does not exist ~ needs a hostname or a path ~ headers[0].value ~ at most one rule
 then:
   - given: [{BackendTrafficPolicy: p, targetRefs: *gw, rateLimit: {global: {rules: [{limit: *limit}]}}}]
@@ -268,7 +267,7 @@ given:
       - {type: Brotli, brotli: {quality: 11, windowBits: 24, inputBlockBits: 24}}
       - {type: Zstd, zstd: {compressionLevel: 22, strategy: BTUltra2}}
 expect:
-  BackendTrafficPolicy/p: {findings: [PC0454, PC0454, PC0454, PC0454, PC0454]}
+  BackendTrafficPolicy/p: {findings: [PC0454]}
   model:
     rule settings:
       r:

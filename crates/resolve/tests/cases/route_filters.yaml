@@ -177,7 +177,7 @@ given:
   - {HTTPRoute: unmirrored, hostnames: [b.test], parentRefs: *gw, rules: [{filters: [*host], backendRefs: *a}]}
 expect:
   HTTPRoute/unmirrored: {messages: ["an HTTPRouteFilter's requestMirror has no effect without a RequestMirror filter"]}
-  model: {rules: {r: ["a:80 1", 500 rule_invalid], unmirrored: ["a:80 1"]}, filters: {r: [[mirror 1/1 to named as copy.test], [mirror 1/1 to a]]}}
+  model: {rules: {r: ["a:80 1", 500 rule_invalid], unmirrored: ["a:80 1"]}, filters: {r: [[mirror 1/1 to named as copy.test], [mirror 1/1 to a]], unmirrored: [[]]}}
 ---
 name: a transcoder needs a complete descriptor set that has its services, and no other rewrite of the path
 engine: [envoy]
@@ -202,8 +202,8 @@ given:
       - {backendRefs: [{name: a, port: 80, filters: [*good]}]}
 expect:
   HTTPRouteFilter/good: {findings: []}
-  HTTPRouteFilter/unknown: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/whole defines no service "shop.Other"']}
-  HTTPRouteFilter/partial: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/partial lacks the imported file "base.proto": run protoc with --include_imports']}
-  HTTPRouteFilter/text: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/text does not hold a descriptor set, as protoc --descriptor_set_out writes it']}
-  HTTPRouteFilter/absent: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap default/absent does not exist']}
+  HTTPRouteFilter/unknown: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap/default/whole defines no service "shop.Other"']}
+  HTTPRouteFilter/partial: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap/default/partial lacks the imported file "base.proto": run protoc with --include_imports']}
+  HTTPRouteFilter/text: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap/default/text does not hold a descriptor set, as protoc --descriptor_set_out writes it']}
+  HTTPRouteFilter/absent: {messages: ['spec.grpcJSONTranscoder.protoDescriptor.valueRef: ConfigMap/default/absent does not exist']}
   model: {rules: {r: ["a:80 1", 500 filter_unresolved, 500 rule_invalid, 500 rule_invalid]}}

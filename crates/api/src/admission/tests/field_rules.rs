@@ -331,13 +331,14 @@ fn traffic_policies() -> Vec<Case> {
     ]
 }
 
-/// A removed field, a policy of another implementation and a removed version of IngressClass.
+/// A removed field, a policy of another implementation, a removed version of IngressClass, and what only earlier CRDs accept.
 fn check_unsupported(codes: &mut BTreeSet<&'static str>) {
     let session = rule(&json!({"sessionPersistence": {"idleTimeout": "1m"}}));
     for (api_version, kind, spec, code) in [
         ("gateway.networking.k8s.io/v1", "HTTPRoute", session, "PC0260"),
         ("example.com/v1", "Auth", json!({"targetRef": {"kind": "Gateway", "name": "web"}}), "PC0261"),
         ("networking.k8s.io/v1beta1", "IngressClass", json!({}), "PC0262"),
+        ("gateway.envoyproxy.io/v1alpha1", "Backend", json!({}), "PC0263"),
     ] {
         let object =
             json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "x"}, "spec": spec});

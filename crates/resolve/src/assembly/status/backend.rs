@@ -6,15 +6,17 @@ use portcullis_model::EndpointAddress;
 
 use crate::attachment::policy_attachment::is_backend_used;
 use crate::base::causes::{
-    BACKEND_ADDRESS_BLOCKED, BACKEND_ENDPOINT_IGNORED, BACKEND_LOOPBACK, BACKEND_TLS_INVALID,
-    BACKEND_WSS_NO_EFFECT, DYNAMIC_RESOLVER_UNRESTRICTED,
+    BACKEND_ADDRESS_BLOCKED, BACKEND_ENDPOINT_IGNORED, BACKEND_LOOPBACK, BACKEND_NOT_FOUND,
+    BACKEND_TLS_INVALID, BACKEND_WSS_NO_EFFECT, DYNAMIC_RESOLVER_UNRESTRICTED,
 };
 use crate::base::finding::{Conditions, Finding, condition, messages};
 use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
 use crate::references::backend_addresses::address;
 use crate::references::backend_tls::{BackendTls, InlineTlsOf};
-use crate::references::backends::{describe_address, has_only_blocked_addresses, is_address_allowed};
+use crate::references::backends::{
+    describe_address, has_only_blocked_addresses, is_address_allowed, service_error,
+};
 
 /// The diagnostics of a Backend. It has a status only while a managed Gateway uses it, because the status does not say
 /// which controller wrote it.
@@ -26,6 +28,9 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         findings.push(Finding::from_cause(&DYNAMIC_RESOLVER_UNRESTRICTED, spec.field("type")));
     }
     findings.extend(endpoint_findings(view, &backend, &spec.field("endpoints")));
+    if let Some(error) = service_error(view, key, &backend) {
+        findings.push(Finding::new(&BACKEND_NOT_FOUND, spec.field("kubernetesService"), error.message));
+    }
     if backend.spec.app_protocols.contains(&AppProtocol::Wss)
         && backend.spec.app_protocols.iter().any(|protocol| *protocol != AppProtocol::Wss)
         && view.get(&BackendTls { backend: key.clone(), port: None }).is_none()
@@ -38,11 +43,12 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, status, &findings)
 }
 
-/// A Backend is accepted unless its TLS settings cannot be used, or all of its addresses are blocked.
+/// A Backend is accepted unless its TLS settings or its Service cannot be used, or all of its addresses are blocked.
 fn status(view: &View<'_>, backend: &Backend, findings: &[Finding]) -> BackendStatus {
     let is_blocked = has_only_blocked_addresses(view, backend);
     let is_fatal = |finding: &&Finding| {
-        finding.cause == &BACKEND_TLS_INVALID || is_blocked && finding.cause == &BACKEND_ADDRESS_BLOCKED
+        [&BACKEND_TLS_INVALID, &BACKEND_NOT_FOUND].contains(&finding.cause)
+            || is_blocked && finding.cause == &BACKEND_ADDRESS_BLOCKED
     };
     let mut conditions = Conditions::for_generation(backend.metadata.generation.unwrap_or(1));
     match messages(findings.iter().filter(is_fatal)) {

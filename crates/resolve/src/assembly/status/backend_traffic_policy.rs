@@ -16,6 +16,7 @@ use crate::base::route_kinds::RouteKind;
 use crate::base::validator::Validator;
 use crate::base::view::View;
 use crate::policy_kinds::backend_traffic::{SettingsOf, module_error, unused_by};
+use crate::references::backends::is_dynamic_resolver;
 use crate::references::policy_targets::Target;
 
 /// The status and diagnostics of a policy.
@@ -29,9 +30,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         }
         if target.is_backend() {
             findings.extend(backend_target::findings(view, &target.object));
-        } else {
-            findings.extend(unused_fields(view, key, target));
         }
+        findings.extend(unused_fields(view, key, target));
         if ancestor.kind == Kind::Service {
             findings.extend(ignored(
                 view,
@@ -54,12 +54,14 @@ const NOT_IN_MESH: &[&str] = &["healthCheck.active", "rateLimit.global"];
 /// Warns about fields that cannot apply to a target. A policy on a Gateway or listener gets a warning only if none of its
 /// listeners can carry a route that uses the field.
 fn unused_fields(view: &View<'_>, policy: &ObjectKey, target: &Target) -> Vec<Finding> {
+    let resolver = (&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own");
     let unused = match RouteKind::of(target.object.kind).map(RouteKind::protocol) {
         Some(protocol) if protocol.is_http() => view
             .get(&OnlyResolvesDynamically { route: target.object.clone() })
-            .then_some((&[ENDPOINT_FIELDS][..], "a dynamic resolver has no endpoints of its own"))
+            .then_some(resolver)
             .or_else(|| unused_by(protocol)),
         Some(protocol) => unused_by(protocol),
+        None if target.is_backend() => is_dynamic_resolver(view, &target.object).then_some(resolver),
         None => l4_protocol(view, target).and_then(unused_by),
     };
     unused.map_or_else(Vec::new, |(lists, reason)| ignored(view, policy, lists, reason))

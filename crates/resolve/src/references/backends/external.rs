@@ -2,7 +2,7 @@
 
 use portcullis_api::backend::{AppProtocol, Backend, BackendType};
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{EndpointAddress, UpstreamName, UpstreamProtocol};
+use portcullis_model::{EndpointAddress, Transport, UpstreamName, UpstreamProtocol};
 
 use super::endpoints::is_address_allowed;
 use super::{UnresolvedBackend, missing, protocols, services};
@@ -79,6 +79,17 @@ pub(super) fn service_of(key: &ObjectKey, backend: &Backend) -> Option<(ObjectKe
     Some((ObjectKey::new(Kind::Service, &key.namespace, service.name.shared()), service.port.get()))
 }
 
+/// Why no route can use the Service of a Backend, if it has one.
+pub(crate) fn service_error(
+    view: &View<'_>,
+    key: &ObjectKey,
+    backend: &Backend,
+) -> Option<UnresolvedBackend> {
+    let (service, port) = service_of(key, backend)?;
+    let over = |transport| services::service_port(view, &service, Some(port), transport);
+    over(Transport::Udp).or_else(|_| over(Transport::Tcp)).err()
+}
+
 /// Fails for a Backend whose certificate is verified for the host of each request.
 pub(super) fn require_server_name(view: &View<'_>, key: &ObjectKey) -> Result<(), UnresolvedBackend> {
     if key.kind != Kind::Backend {
@@ -94,7 +105,7 @@ pub(super) fn require_server_name(view: &View<'_>, key: &ObjectKey) -> Result<()
     Ok(())
 }
 
-pub(super) fn is_dynamic_resolver(view: &View<'_>, key: &ObjectKey) -> bool {
+pub(crate) fn is_dynamic_resolver(view: &View<'_>, key: &ObjectKey) -> bool {
     key.kind == Kind::Backend
         && view.backend(key).is_some_and(|backend| backend.spec.backend_type == BackendType::DynamicResolver)
 }
