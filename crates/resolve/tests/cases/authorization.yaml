@@ -55,7 +55,7 @@ then:
   - given: [{SecurityPolicy: p, targetRefs: *u, authorization: {rules: [{action: Allow, principal: {headers: [{name: a, values: [b]}]}}]}}]
     expect:
       SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ a UDPRoute can only be authorized by clientCIDRs}]}
-      model: {rules: {u: ["500 policy_invalid 1"]}}
+      model: {shares: {gw/dns: {u: 500 filter_unresolved 1}}}
 ---
 name: a merged policy's rules may name a JWT provider of its parent
 given:

@@ -198,11 +198,13 @@ expect:
   SecurityPolicy/p:
     ancestors:
       - ref: gw
-        Accepted: 'False/Invalid ~ allowOriginRegexes[1]: unclosed ~ allowOriginRegexes[2]: must not match "*" !~ allowOriginRegexes[0]'
+        Accepted: 'False/Invalid !~ allowOriginRegexes[0] ~ allowOriginRegexes[1]: unclosed ~ allowOriginRegexes[2]: must not match "*"'
 ---
 name: the redirect after a logout needs an end-session endpoint and a URL, and cookies need distinct names
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
   - {Secret: client, stringData: {client-secret: a}}
   - SecurityPolicy: p
     targetRefs: &gw [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]

@@ -57,4 +57,4 @@ given:
     lua: [{inline: "function envoy_on_request(request) end"}]
 expect:
   EnvoyExtensionPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ spec.backends ~ extensions cannot call backends}]}
-  model: {rules: {r: ["500 policy_invalid"]}}
+  model: {rules: {r: [500 filter_unresolved]}}

@@ -52,10 +52,25 @@ impl Comparison<'_, '_> {
             return;
         };
         self.policy_field = filters.new.policy_field();
-        self.fields(aspect(kind), "", &filters.map(|filter| comparable(filter)));
+        let old = self.comparable(Side::Old, filters.old);
+        let new = self.comparable(Side::New, filters.new);
+        self.fields(aspect(kind), "", &Both { old, new });
         self.policy_field = None;
         let services = filters.map(|filter| filter.clusters());
         self.services(aspect(kind), &format!("the service of {kind}"), &services);
+    }
+
+    /// The filter without what differs between a file and the same object in a cluster.
+    fn comparable<'f>(&self, side: Side, filter: &'f Filter) -> Cow<'f, Filter> {
+        let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
+        let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
+        let written: Vec<&str> =
+            fields.filter_map(|field| field.path.strip_prefix("oidc.cookieNames.")).collect();
+        let mut oidc = OidcAuthentication::clone(oidc);
+        if !written.contains(&"suffix") {
+            mask_generated_names(&mut oidc.cookies.names, &written);
+        }
+        Cow::Owned(Filter::Oidc(Arc::new(oidc)))
     }
 
     /// States a filter that only one side has, and the fields of the policy that configure it.
@@ -100,21 +115,20 @@ fn aspect(kind: FilterKind) -> &'static str {
     }
 }
 
-/// The filter without what differs between a file and the same object in a cluster.
-fn comparable(filter: &Filter) -> Cow<'_, Filter> {
-    let Filter::Oidc(oidc) = filter else { return Cow::Borrowed(filter) };
-    let mut oidc = OidcAuthentication::clone(oidc);
-    // The default names of its cookies end in a hash of the policy's UID.
-    let written = oidc.cookies.names;
-    let suffix = written.hmac.rsplit('-').next().unwrap_or_default();
-    let defaults = OidcCookieNames::with_suffix(suffix);
-    let mut names = OidcCookieNames::with_suffix("HASH");
-    if written.access_token != defaults.access_token {
-        names.access_token = written.access_token;
+/// The default names of cookies end in a hash of the policy's UID. `written` has the fields of `cookieNames` that are set.
+fn mask_generated_names(names: &mut OidcCookieNames, written: &[&str]) {
+    let masked = OidcCookieNames::with_suffix("HASH");
+    for (field, name, mask) in [
+        ("accessToken", &mut names.access_token, masked.access_token),
+        ("idToken", &mut names.id_token, masked.id_token),
+        ("refreshToken", &mut names.refresh_token, masked.refresh_token),
+        ("oauthExpires", &mut names.expires, masked.expires),
+        ("oauthHmac", &mut names.hmac, masked.hmac),
+        ("oauthNonce", &mut names.nonce, masked.nonce),
+        ("codeVerifier", &mut names.code_verifier, masked.code_verifier),
+    ] {
+        if !written.contains(&field) {
+            *name = mask;
+        }
     }
-    if written.id_token != defaults.id_token {
-        names.id_token = written.id_token;
-    }
-    oidc.cookies.names = names;
-    Cow::Owned(Filter::Oidc(Arc::new(oidc)))
 }

@@ -16,6 +16,10 @@
   - "SecurityPolicy spec.oidc.provider.backendSettings.retry.perRetry.timeout"
   - "SecurityPolicy spec.oidc.provider.backendSettings.retry.retryOn.httpStatusCodes[]"
   - "EnvoyExtensionPolicy spec.extProc[].backendRef.*"
+  - "EnvoyExtensionPolicy spec.extProc[].backendSettings.http1.*"
+  - "SecurityPolicy spec.extAuth.grpc.backendSettings.http1.*"
+  - "EnvoyProxy spec.telemetry.*.backendSettings.http1.*"
+  - "* spec.*.backendSettings.http3.*"
   - "BackendTrafficPolicy spec.rateLimit.local.rules[].cost.response.*"
   - "BackendTrafficPolicy spec.rateLimit.local.rules[].limit.fromMetadata.*"
   - "BackendTrafficPolicy spec.responseOverride[].redirect.path.replacePrefixMatch"
@@ -31,8 +35,7 @@
   - "Ingress spec.*ackend.resource.*"
   - "EnvoyExtensionPolicy spec.backends[].*"
 - reason: It only names or describes something.
-  fields: ["GatewayClass spec.description", "*Route spec.rules[].name", "SecurityPolicy spec.authorization.rules[].name",
-           "EnvoyExtensionPolicy spec.wasm[].name"]
+  fields: ["GatewayClass spec.description", "*Route spec.rules[].name", "SecurityPolicy spec.authorization.rules[].name"]
 - reason: It has no settings, or its only supported value is the default.
   fields:
   - "ClientTrafficPolicy spec.clientIPDetection.directSourceIP"
