@@ -608,7 +608,8 @@ groups:
          ecdhCurves: [X25519], fingerprints: [JA3], maxVersion: "1.3", minVersion: "1.2", signatureAlgorithms: [ecdsa_secp256r1_sha256], sni: b.test}
     - {Backend: d, endpoints: [{hostname: c.test, fqdn: {hostname: a.test, port: 443}}], tls: {wellKnownCACertificates: System, autoSNIFromEndpointHostname: true}}
     - {Backend: e, endpoints: [{fqdn: {hostname: a.test, port: 443}}], tls: {insecureSkipVerify: true}}
-    - {Backend: f, type: KubernetesService, kubernetesService: {name: app, port: 80}}
+    - {Service: pods, ports: [80], endpoints: ["10.1.0.1:8080"]}
+    - {Backend: f, type: KubernetesService, kubernetesService: {name: pods, port: 80}}
     - HTTPRoute: r
       parentRefs: [{name: gw}]
       rules:
