@@ -244,7 +244,6 @@ cases:
   bad: {targetRef: {group: '', kind: Service, name: a, sectionName: a}, mergeType: JSONMerge}
   good: {targetRef: {group: '', kind: Service, name: a}, mergeType: JSONMerge}
 - rule: "sectionName is not supported when targeting a backend"
-  skip: 1
   bad: {targetRefs: [{group: '', kind: Service, name: a, sectionName: a}], mergeType: JSONMerge}
   good: {targetRefs: [{group: '', kind: Service, name: a}], mergeType: JSONMerge}
 - rule: "compression types must be unique"

@@ -32,9 +32,6 @@ struct Case {
     /// The constraint under test: a CEL rule's message, or a limit as the coverage report prints it.
     #[serde(alias = "limit")]
     rule: String,
-    /// The number of earlier rules of the same field that have the same message.
-    #[serde(default)]
-    skip: usize,
     /// Set if another constraint always rejects the object first, so that this rule cannot be violated; gives the
     /// reason.
     shadowed: Option<String>,
@@ -117,8 +114,6 @@ impl Case {
             Limit::Rule(message) => *message == self.rule,
             limit => format!("{limit:?}") == self.rule,
         };
-        let sites = version.sites.iter().enumerate();
-        let mut matching = sites.filter(|(_, site)| site.path == path && is_under_test(&site.limit));
-        matching.nth(self.skip).map(|(index, _)| index)
+        version.sites.iter().position(|site| site.path == path && is_under_test(&site.limit))
     }
 }

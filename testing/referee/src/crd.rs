@@ -240,7 +240,10 @@ fn limits_of(schema: &Value) -> Vec<Limit> {
     limits.extend(format_of(schema).map(|format| Limit::Format(format.to_owned())));
     limits.extend(unique_in(schema).map(Limit::Unique));
     limits.extend(schema["oneOf"].is_array().then_some(Limit::OneOf));
-    limits.extend(rules_of(schema).map(|rule| Limit::Rule(rule["message"].as_str().unwrap().to_owned())));
+    // A violation names only the message, so neighbouring rules that share one count as one.
+    let mut messages: Vec<&str> = rules_of(schema).map(|rule| rule["message"].as_str().unwrap()).collect();
+    messages.dedup();
+    limits.extend(messages.into_iter().map(|message| Limit::Rule(message.to_owned())));
     limits
 }
 
