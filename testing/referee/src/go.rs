@@ -5,7 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub use portcullis_golang::{CONFORMANCE, ENVOY_GATEWAY, GATEWAY_API, INFERENCE_EXTENSION, Module, is_usable};
+pub use portcullis_golang::{
+    CONFORMANCE, ENVOY_GATEWAY, GATEWAY_API, INFERENCE_EXTENSION, Module, is_usable,
+};
 use portcullis_golang::{Output, Program};
 
 /// Builds the referee in `testing/admission`, a Go program that runs the API server's validation code.
