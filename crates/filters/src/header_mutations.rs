@@ -66,7 +66,7 @@ impl<'m> ExpandedMutations<'m> {
                 }
             }
             HeaderMutation::Remove(name) if is_mutable(name) => {
-                expanded.edits.remove(name.as_str().as_bytes())
+                expanded.edits.remove(name.as_str().as_bytes());
             }
             HeaderMutation::RemoveMatching(names) => expanded.remove_matching = std::slice::from_ref(names),
             HeaderMutation::Write(_) | HeaderMutation::Remove(_) => {}

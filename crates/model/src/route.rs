@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 use crate::{
-    Age, CatchAll, ClusterKey, Cors, CustomResponse, ExternalAuth, Filter, FilterKinds, HostPattern,
-    IngressProxying, Match, Mirror, Origin, PathRank, Redirect, Retry, RuleId, RuleOptions,
+    Age, CatchAll, ClusterKey, Cors, CustomResponse, EndpointPicker, ExternalAuth, Filter, FilterKinds,
+    HostPattern, IngressProxying, Match, Mirror, Origin, PathRank, Redirect, Retry, RuleId, RuleOptions,
 };
 
 /// A route as attached to one listener.
@@ -219,6 +219,15 @@ impl WeightedBackend {
             levels.entry(backend.priority()).or_default().push((index, backend));
         }
         levels.into_values().collect()
+    }
+
+    /// The endpoint picker of its InferencePool, which is always its last filter.
+    #[must_use]
+    pub fn picker(&self) -> Option<&EndpointPicker> {
+        match self.filters.last() {
+            Some(Filter::EndpointPicker(picker)) => Some(picker),
+            _ => None,
+        }
     }
 
     /// The cluster that its requests go to.

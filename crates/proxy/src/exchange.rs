@@ -64,7 +64,7 @@ use crate::error::{ProxyError, Stage};
 use crate::overload::{Admission, ClientSocket, cancellable};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::rule::{CompiledAction, CompiledTarget, DirectResponse};
+use crate::tables::rule::{Backend, CompiledAction, CompiledTarget, DirectResponse, WeightedBackends};
 use crate::tables::{BoundChain, CompiledRule, ServedPort};
 use crate::telemetry::{LogContext, Record, RequestSummary};
 use crate::timer::Timer;
@@ -292,11 +292,10 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             return Ok(ExchangeOutcome::Responded);
         }
         // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
-        if let Some(bound) = self.listener_chain()? {
-            let hooks = RequestHooks { bound, matched: None };
-            if let HooksOutcome::Replied = Box::pin(self.run_request_hooks(hooks)).await? {
-                return Ok(ExchangeOutcome::Responded);
-            }
+        if let Some(hooks) = self.listener_chain()?.map(|bound| RequestHooks { bound, matched: None })
+            && let HooksOutcome::Replied = Box::pin(self.run_request_hooks(hooks)).await?
+        {
+            return Ok(ExchangeOutcome::Responded);
         }
         let mut routed = route::route(self.ctx, &mut self.scratch.request, self.record, CpuLimit::Quick);
         if matches!(routed, Err(ProxyError { reason: Reason::CpuLimit, .. })) {
@@ -321,18 +320,15 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 if let Some(hooks) = self.hooks_before_forwarding(matched) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
-                let ctx @ ConnectionContext { client, worker, .. } = self.ctx;
-                let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
-                let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
-                if backend.filters.request_hooks().is_some()
-                    && Box::pin(self.run_picker(backend, *matched)).await?.is_break()
-                {
+                let ctx = self.ctx;
+                let backend = self.choose_backend(backends)?;
+                if backend.has_picker() && Box::pin(self.run_picker(backend, *matched)).await?.is_break() {
                     return Ok(ExchangeOutcome::Responded);
                 }
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
                     let mut spawn = || mirror::spawn_all(ctx, self.scratch, self.record, bound, *matched);
                     match bound.chain.router().has_substitutions() {
-                        true => Box::pin(worker.run_limited(self.namespace, spawn)).await?,
+                        true => Box::pin(ctx.worker.run_limited(self.namespace, spawn)).await?,
                         false => spawn(),
                     }
                 }
@@ -348,6 +344,13 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         };
         cancellable(self.cancelled(), pin!(self.send_local(local))).await?;
         Ok(ExchangeOutcome::Responded)
+    }
+
+    #[inline]
+    fn choose_backend(&self, backends: &'a WeightedBackends) -> Result<&'a Backend, ProxyError> {
+        let ConnectionContext { client, worker, .. } = self.ctx;
+        let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
+        backend.ok_or(ProxyError::internal(Stage::Route))
     }
 
     /// While they run, the request is counted for its route again.

@@ -320,20 +320,7 @@ fn fill(
             spec.insert("ports".to_owned(), ports.into_iter().map(port).collect());
         }
         Kind::Secret => {
-            if let Some(names) = spec.remove("certificate") {
-                let until = spec.remove("until").and_then(|date| Some(date.as_str()?.to_owned()));
-                let key =
-                    if spec.remove("ed25519").is_some() { KeyAlgorithm::Ed25519 } else { KeyAlgorithm::P256 };
-                let (chain, mut secret) = certificate_with_key(&names.to_string(), until.as_deref(), key);
-                if let Some(names) = spec.remove("keyOf") {
-                    secret = certificate(&names.to_string(), None).1;
-                }
-                object["type"] = json!("kubernetes.io/tls");
-                object["stringData"] = json!({"tls.crt": chain, "tls.key": secret});
-            }
-            if let Some(names) = spec.remove("authority") {
-                object["stringData"]["ca.crt"] = json!(certificate(&names.to_string(), None).0);
-            }
+            fill_secret(spec, object);
             merge(object, std::mem::take(spec));
         }
         Kind::ConfigMap => {
@@ -360,6 +347,22 @@ fn fill(
         object["spec"] = Value::Object(std::mem::take(spec));
     }
     Ok(())
+}
+
+fn fill_secret(spec: &mut Map<String, Value>, object: &mut Value) {
+    if let Some(names) = spec.remove("certificate") {
+        let until = spec.remove("until").and_then(|date| Some(date.as_str()?.to_owned()));
+        let key = if spec.remove("ed25519").is_some() { KeyAlgorithm::Ed25519 } else { KeyAlgorithm::P256 };
+        let (chain, mut secret) = certificate_with_key(&names.to_string(), until.as_deref(), key);
+        if let Some(names) = spec.remove("keyOf") {
+            secret = certificate(&names.to_string(), None).1;
+        }
+        object["type"] = json!("kubernetes.io/tls");
+        object["stringData"] = json!({"tls.crt": chain, "tls.key": secret});
+    }
+    if let Some(names) = spec.remove("authority") {
+        object["stringData"]["ca.crt"] = json!(certificate(&names.to_string(), None).0);
+    }
 }
 
 fn merge(object: &mut Value, fields: Map<String, Value>) {

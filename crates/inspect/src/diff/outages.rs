@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
-use portcullis_model::{Action, ClusterKey, FailureReason, Filter, Model, Origin, Target, WeightedBackend};
+use portcullis_model::{Action, ClusterKey, FailureReason, Model, Origin, Target, WeightedBackend};
 use serde::Serialize;
 
 use super::renames::{Reference, ServiceChange, is_equivalent};
@@ -147,10 +147,8 @@ impl Failures {
 
 /// The Service and cluster of an endpoint picker without which a backend's requests fail.
 fn required_picker(backend: &WeightedBackend) -> Option<(&Origin, &ClusterKey)> {
-    match backend.filters.last() {
-        Some(Filter::EndpointPicker(picker)) if !picker.fail_open => Some((&picker.origin, &picker.cluster)),
-        _ => None,
-    }
+    let picker = backend.picker().filter(|picker| !picker.fail_open)?;
+    Some((&picker.origin, &picker.cluster))
 }
 
 fn lacks_endpoints(

@@ -68,7 +68,7 @@ fn mutate(mutations: &HeaderMutations, headers: &mut Vec<(HeaderName, HeaderValu
             HeaderMutation::Write(write) => apply_write(write, headers),
             HeaderMutation::Remove(removed) => headers.retain(|(name, _)| name != removed),
             HeaderMutation::RemoveMatching(names) => {
-                headers.retain(|(name, _)| !names.matches(name.as_str().as_bytes()))
+                headers.retain(|(name, _)| !names.matches(name.as_str().as_bytes()));
             }
         }
     }
@@ -92,7 +92,7 @@ fn apply_write(write: &HeaderWrite, headers: &mut Vec<(HeaderName, HeaderValue)>
     match (write.action, exists) {
         (HeaderWriteAction::AddIfAbsent, true) | (HeaderWriteAction::SetIfExists, false) => return,
         (HeaderWriteAction::Set | HeaderWriteAction::SetIfExists, _) => {
-            headers.retain(|(name, _)| *name != write.name)
+            headers.retain(|(name, _)| *name != write.name);
         }
         (HeaderWriteAction::Add | HeaderWriteAction::AddIfAbsent, _) => {}
     }

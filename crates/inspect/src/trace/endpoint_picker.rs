@@ -1,6 +1,6 @@
 //! Describes the endpoint picker of an InferencePool.
 
-use portcullis_model::{EndpointPicker, Filter, Model, Reason, Trust, WeightedBackend};
+use portcullis_model::{EndpointPicker, Model, Reason, Trust, WeightedBackend};
 
 use super::explanation::{Object, PickerTls, PickerView};
 
@@ -26,7 +26,7 @@ pub(super) fn view_in(model: &Model, picker: &EndpointPicker) -> PickerView {
 
 /// The status, reason and message of the local reply if a backend needs a picker that has no endpoints.
 pub(super) fn failure(model: &Model, backend: &WeightedBackend) -> Option<(u16, &'static str, String)> {
-    let Some(Filter::EndpointPicker(picker)) = backend.filters.last() else { return None };
+    let picker = backend.picker()?;
     let has_endpoints =
         model.endpoints.get(&picker.cluster.endpoints).is_some_and(|all| !all.endpoints.is_empty());
     if picker.fail_open || has_endpoints {

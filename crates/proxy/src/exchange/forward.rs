@@ -96,12 +96,17 @@ impl<D: Downstream> Exchange<'_, D> {
                     let cancelled = self.cancelled();
                     let waited = cancellable(cancelled, pin!(attempts.backoff(self.ctx, self.down))).await;
                     waited.map_err(|error| attempts.final_error(error))?;
-                    if attempts.fail_over(self.ctx, &self.scratch.request, self.record).is_some() {
-                        self.set_backend(matched, attempts.backend.index);
-                        self.record.set_cluster(attempts.cluster);
-                    }
+                    self.fail_over(&mut attempts, matched);
                 }
             }
+        }
+    }
+
+    /// Moves a retry to a fallback backend, if its rule says so.
+    fn fail_over(&mut self, attempts: &mut Attempts<'_>, matched: Option<&RouteMatch<'_>>) {
+        if attempts.fail_over(self.ctx, &self.scratch.request, self.record).is_some() {
+            self.set_backend(matched, attempts.backend.index);
+            self.record.set_cluster(attempts.cluster);
         }
     }
 

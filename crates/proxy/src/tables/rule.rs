@@ -206,6 +206,12 @@ impl Backend {
         }
     }
 
+    /// Whether an endpoint picker chooses its endpoint. No other filter of a backend has request hooks.
+    #[inline]
+    pub(crate) fn has_picker(&self) -> bool {
+        self.filters.request_hooks().is_some()
+    }
+
     fn compile(
         (index, backend): (u32, &WeightedBackend),
         options: &BackendOptions,
@@ -247,7 +253,7 @@ impl WeightedBackends {
             let (backends, weights): (Vec<Backend>, Vec<u64>) = level.iter().map(compiled).unzip();
             let failover = options.fallback.clone().map(Failover::new);
             let mut compiled = WeightedBackends::new(backends, &weights, failover, round_robin);
-            if level.iter().any(|(_, backend)| has_picker(backend)) {
+            if level.iter().any(|(_, backend)| backend.picker().is_some()) {
                 compiled.choose_randomly();
             }
             compiled
@@ -357,10 +363,6 @@ impl RoundRobin {
         count.store(u32::try_from(following).unwrap_or(0), Ordering::Relaxed); // no other worker writes it
         number * self.stride
     }
-}
-
-fn has_picker(backend: &WeightedBackend) -> bool {
-    backend.filters.iter().any(|filter| filter.kind() == FilterKind::EndpointPicker)
 }
 
 /// A number that is coprime to `total` and near its golden section.

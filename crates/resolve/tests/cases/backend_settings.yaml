@@ -115,6 +115,22 @@ expect:
   TCPRoute/t: {findings: [PC0475]}
   model: {rules: {r: ["500 backend_invalid 1, app:80 1", 500 backend_invalid, "app:80 1"]}, filters: {r: [[], [], []]}, backend settings: {}}
 ---
+name: a Backend of type KubernetesService without TLS of its own has that of its Service's BackendTLSPolicy
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:8080"]}
+  - {ConfigMap: ca, authority: [ca.test]}
+  - BackendTLSPolicy: p
+    targetRefs: [{group: "", kind: Service, name: app}]
+    validation: {hostname: app.test, caCertificateRefs: [{group: "", kind: ConfigMap, name: ca}]}
+  - {Backend: b, type: KubernetesService, kubernetesService: {name: app, port: 80}}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: b}]}]}
+expect:
+  model: {tls: {b: [app.test, from ca]}}
+then:
+  - remove: [ConfigMap/ca]
+    expect: {model: {rules: {r: ["500 backend_guarded 1"]}}}
+---
 name: a Backend of type KubernetesService has the endpoints and the protocol of a Service in its own namespace
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}

@@ -148,16 +148,21 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Mi
     Ok(Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() }))
 }
 
-/// The backends, with 500 in place of those whose cluster is unusable.
+/// The backends, with 500 in place of those whose cluster, or that of one of their filters, is unusable.
 fn fail_unusable_backends(
     backends: &[WeightedBackend],
     upstreams: &mut Upstreams<'_>,
 ) -> Result<Vec<WeightedBackend>, MissingResource> {
     let mut usable = backends.to_vec();
     for backend in &mut usable {
-        let Some(cluster) = backend.cluster() else { continue };
-        if upstreams.cluster(cluster)?.is_none() {
+        let services = backend.filters.iter().flat_map(Filter::clusters);
+        let mut is_usable = true;
+        for cluster in backend.cluster().into_iter().chain(services) {
+            is_usable &= upstreams.cluster(cluster)?.is_some();
+        }
+        if !is_usable {
             backend.target = Target::Fail(failure());
+            backend.filters.clear();
         }
     }
     Ok(usable)

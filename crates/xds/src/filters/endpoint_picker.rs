@@ -9,7 +9,7 @@
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{ClusterKey, EndpointPicker, Filter, Rule, WeightedBackend};
+use portcullis_model::{ClusterKey, EndpointPicker, Rule, WeightedBackend};
 
 use super::{Translate, ext_proc};
 use crate::listeners::header_mutations;
@@ -22,10 +22,7 @@ impl Translate for &EndpointPicker {}
 
 /// The picker of a valid backend.
 pub(crate) fn picker_of(backend: &WeightedBackend) -> Option<&EndpointPicker> {
-    match backend.filters.last() {
-        Some(Filter::EndpointPicker(picker)) if backend.cluster().is_some() => Some(picker),
-        _ => None,
-    }
+    backend.cluster().and(backend.picker())
 }
 
 /// Whether the rule's requests to this cluster may go only to the endpoints that a picker lists.

@@ -134,8 +134,7 @@ impl BackendReader<'_> {
 
 /// Whether an endpoint picker chooses the endpoint for some requests of a rule.
 pub(super) fn has_picker(backends: &[WeightedBackend]) -> bool {
-    let mut used = backends.iter().filter(|backend| backend.weight > 0);
-    used.any(|backend| matches!(backend.filters.last(), Some(Filter::EndpointPicker(_))))
+    backends.iter().any(|backend| backend.weight > 0 && backend.picker().is_some())
 }
 
 /// The backends of the highest priority that has any weight are the primaries. Each further priority is a level of fallbacks.

@@ -63,6 +63,7 @@ impl Query for ClientSettingsOf {
         } = spec;
         let mut validator = Validator::for_objects(view, std::slice::from_ref(&self.policy));
         let v = &mut validator;
+        let advertised_port = http3.as_ref().and_then(|http3| http3.advertised_port);
         let options = ClientOptions {
             socket: connections::socket(v, &root, spec),
             proxy_protocol_peers: None,
@@ -81,9 +82,7 @@ impl Query for ClientSettingsOf {
             path: convert(v, &root.field("path"), path.as_ref(), http::path),
             http1: convert(v, &root.field("http1"), http1.as_ref(), http::http1),
             http2: convert(v, &root.field("http2"), http2.as_ref(), cluster_settings::http2),
-            http3_advertised_port: http3
-                .as_ref()
-                .and_then(|http3| u16::try_from(http3.advertised_port?).ok()),
+            http3_advertised_port: advertised_port.and_then(|port| u16::try_from(port).ok()),
             health_check_path: convert(
                 v,
                 &root.field("healthCheck"),

@@ -67,11 +67,9 @@ pub(super) fn filter(
     let provider = provider::provider(cx, &path.field("provider"), provider);
     let cookies = client_id.as_ref().and_then(|client_id| cookies::cookies(cx, path, source, client_id));
     let redirect = redirect(cx, &path.field("redirectURL"), redirect_url.as_deref());
-    let logout_path = self::logout_path(cx, &path.field("logoutPath"), logout_path.as_deref());
+    let callback_path = redirect.as_ref().map(|(_, callback_path)| &**callback_path);
+    let logout_path = distinct_logout_path(cx, path, logout_path.as_deref(), callback_path);
     let ((redirect_url, callback_path), logout_path) = redirect.zip(logout_path)?;
-    if callback_path == logout_path {
-        return cx.invalid(&path.field("logoutPath"), "must differ from the path of redirectURL");
-    }
     let id_token_header = id_token_header(cx, &path.fields("forwardIDToken.header"), source);
     let pass_through = match *pass_through_auth_header {
         Some(true) => pass_through(cx, &path.field("passThroughAuthHeader"), jwt, id_token_header.as_ref())?,
@@ -99,6 +97,20 @@ pub(super) fn filter(
         client_secret: Credential::new(client_secret?),
         cookies: cookies?,
     })))
+}
+
+fn distinct_logout_path(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: Option<&str>,
+    callback_path: Option<&str>,
+) -> Option<Arc<str>> {
+    let path = path.field("logoutPath");
+    let logout_path = logout_path(cx, &path, source)?;
+    if callback_path == Some(&logout_path) {
+        return cx.invalid(&path, "must differ from the path of redirectURL");
+    }
+    Some(logout_path)
 }
 
 fn client_id(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Oidc) -> Option<Arc<str>> {

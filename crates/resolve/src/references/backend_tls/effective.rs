@@ -30,7 +30,7 @@ impl Query for BackendTls {
         {
             return Some(inline.tls.clone().ok_or_else(|| unusable(backend)));
         }
-        let of_policy = self.of_policy(view);
+        let of_policy = self.of_policy(view).or_else(|| (*view.get(&self.of_service(view)?)).clone());
         if backend.kind != Kind::XBackend {
             return of_policy;
         }
@@ -43,6 +43,24 @@ impl Query for BackendTls {
 }
 
 impl BackendTls {
+    /// The query for the Service's port that a Backend of type `KubernetesService` stands for. Without it, such a Backend
+    /// would reach in plaintext a Service that requires TLS.
+    fn of_service(&self, view: &View<'_>) -> Option<BackendTls> {
+        if self.backend.kind != Kind::Backend {
+            return None;
+        }
+        let backend = view.backend(&self.backend)?;
+        let reference = backend.spec.kubernetes_service.as_ref()?;
+        let key = ObjectKey::new(Kind::Service, &self.backend.namespace, reference.name.shared());
+        let service = view.service(&key)?;
+        let mut ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+        let port = ports.find(|port| {
+            port.port == i32::from(reference.port.get())
+                && port.protocol.as_deref().is_none_or(|name| name == "TCP")
+        })?;
+        Some(BackendTls { backend: key, port: Some(port.name.as_deref().unwrap_or_default().into()) })
+    }
+
     /// The settings of the BackendTLSPolicy that applies.
     fn of_policy(&self, view: &View<'_>) -> <Self as Query>::Value {
         let backend = &self.backend;

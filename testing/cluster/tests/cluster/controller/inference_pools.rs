@@ -15,6 +15,7 @@ use kube::{
 use portcullis_cluster_testing::{
     conformance::Engine,
     inference::{self, NAMESPACE, Pool, TARGET_PORTS},
+    rights,
 };
 use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
@@ -291,4 +292,12 @@ async fn the_example_is_served_when_the_crd_is_installed_after_the_controller() 
     })
     .await;
     wait_for_parents(&fixture, "llm", &[("models", "True", "True")]).await;
+
+    // `list` and `get` are only needed without streaming lists, and when a watch lags.
+    let mut unused = rights::unused(rights::CONTROLLER, &fixture.cluster.log("audit").unwrap()).unwrap();
+    unused.retain(|permission| {
+        permission.resource == "pods" || permission.resource.starts_with("inferencepools")
+    });
+    unused.retain(|permission| !["list", "get"].contains(&&*permission.verb));
+    assert_eq!(unused, BTreeSet::new());
 }

@@ -88,7 +88,7 @@ async fn every_permission_is_used_and_reported_when_missing() {
 /// The permissions that this test cannot exercise. A namespace is only read in a race, when its watch event arrives
 /// after that of its first route. A traffic policy is only read when its ConfigMap or Secret is deleted, which cannot be
 /// seen without `get`. Route kinds that are not served get no status. `oidc_key` tests the creation of Secrets,
-/// and `releases` XListenerSet. This cluster has no CRD of InferencePools, without which no Pods are read.
+/// and `releases` XListenerSet. `inference_pools` tests the permissions for InferencePools and Pods.
 async fn exempt(fixture: &Fixture) -> impl Fn(&Permission) -> bool + use<> {
     let class = fixture.objects("v1", "GatewayClass", "").get(PORTCULLIS).await.unwrap();
     let features = status(&class)["supportedFeatures"].as_array().unwrap();
