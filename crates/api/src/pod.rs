@@ -22,11 +22,11 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// Reads a manifest. `None` unless it is that of a Pod with a name and a `status.podIP`.
+    /// Reads a manifest. `None` unless it is that of a Pod with a name, and an IP address in `status.podIP`.
     pub fn from_manifest(manifest: &Value) -> Option<Pod> {
         let is_pod = text(manifest, "/kind") == Some("Pod") && text(manifest, "/apiVersion") == Some("v1");
-        let has_address = primary_address(manifest).is_some();
-        (is_pod && has_address && text(manifest, "/metadata/name").is_some()).then(|| Pod::read(manifest))
+        let pod = is_pod.then(|| Pod::read(manifest))?;
+        (pod.address.is_some() && pod.metadata.name.is_some()).then_some(pod)
     }
 
     /// Reads an object that is known to be a Pod. One without any conditions counts as ready, as in a hand-written file.

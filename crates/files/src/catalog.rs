@@ -9,7 +9,6 @@ use crate::positions::Source;
 use crate::rules::DUPLICATE;
 use crate::sources::SourceMap;
 use portcullis_api::admission::rules::KIND_NOT_READ;
-use portcullis_api::diagnostic::Document;
 use portcullis_api::ingress::named_gateway;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_store::Change;
@@ -299,23 +298,37 @@ impl Catalog {
         });
         // Pods are read only for pools.
         let has_pools = LazyCell::new(|| self.served.keys().any(|key| key.kind == Kind::InferencePool));
-        let file_diagnostics = file_diagnostics.filter(|found| !(says_pod_is_not_read(found) && *has_pools));
+        let read_pods = LazyCell::new(|| self.pod_names());
+        let file_diagnostics = file_diagnostics.filter_map(|found| match unread_pod(found) {
+            Some(name) if *has_pools => {
+                (!read_pods.contains(name)).then(|| found.clone().with_hint(POD_HINT))
+            }
+            _ => Some(found.clone()),
+        });
         let counts = |key: &ObjectKey| match key.kind {
             Kind::Ingress | Kind::IngressClass => *serves_ingresses,
             Kind::Pod => *has_pools,
             _ => true,
         };
         let duplicates = self.duplicates.iter().filter(|(key, _)| counts(key)).flat_map(|(_, found)| found);
-        let mut all: Vec<Diagnostic> = file_diagnostics.chain(duplicates).cloned().collect();
+        let mut all: Vec<Diagnostic> = file_diagnostics.chain(duplicates.cloned()).collect();
         portcullis_api::unsupported::check_targets(&mut all, self.served.iter());
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all
     }
+
+    fn pod_names(&self) -> BTreeSet<&str> {
+        self.served.keys().filter(|key| key.kind == Kind::Pod).map(|key| &*key.name).collect()
+    }
 }
 
-fn says_pod_is_not_read(diagnostic: &Diagnostic) -> bool {
-    let is_pod = |document: &Document| {
-        document.kind.as_deref() == Some(Kind::Pod.as_str()) && document.api_version.as_deref() == Some("v1")
-    };
-    diagnostic.rule == &KIND_NOT_READ && diagnostic.document.as_deref().is_some_and(is_pod)
+const POD_HINT: &str =
+    "to be a member of an InferencePool, it needs an IP address, without a port, in status.podIP";
+
+/// The name of the Pod of which a diagnostic says that its kind is not read.
+fn unread_pod(diagnostic: &Diagnostic) -> Option<&str> {
+    let document = diagnostic.document.as_deref().filter(|_| diagnostic.rule == &KIND_NOT_READ)?;
+    let is_pod =
+        document.kind.as_deref() == Some(Kind::Pod.as_str()) && document.api_version.as_deref() == Some("v1");
+    document.name.as_deref().filter(|_| is_pod)
 }

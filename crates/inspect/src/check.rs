@@ -184,6 +184,18 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_without_a_valid_address_is_named_beside_a_pool() {
+        for status in ["podIP: localhost", "podIP: '10.1.0.1:8000'", "podIp: 10.1.0.1"] {
+            let (offline, _) = Offline::of(&sample::pool().replace("podIP: 10.1.0.1", status));
+            let found = findings(&offline, 0).into_iter().find(|found| found.rule.code == "PC0201").unwrap();
+            assert!(
+                found.hint.is_some_and(|hint| hint.ends_with("without a port, in status.podIP")),
+                "{status}"
+            );
+        }
+    }
+
+    #[test]
     fn a_pool_without_members_names_its_labels() {
         let (offline, _) = Offline::of(&sample::pool().replace("status: {podIP: 10.1.0.1}", ""));
         let found = findings(&offline, 0).into_iter().find(|found| found.rule.code == "PC0723").unwrap();

@@ -12,6 +12,7 @@ mod tests;
 
 use std::collections::{BTreeSet, HashMap};
 
+use portcullis_api::Kind;
 use portcullis_telemetry::{
     MissingFigure, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport, UnmatchedRequests, UnreadProxy,
 };
@@ -23,7 +24,7 @@ use super::limits::{MAX_COUNT, MAX_SERIES};
 use super::scope::FleetScope;
 use super::source::ReadError;
 use super::totals::series_of;
-use flags::{AUTH_FAILED, LOCAL_REPLY, Reason, ResponseFlags};
+use flags::{AUTH_FAILED, LOCAL_REPLY, POOL_OVERLOADED, Reason, ResponseFlags};
 use histogram::Histogram;
 use names::ClusterSeries;
 use sample::Sample;
@@ -117,6 +118,11 @@ impl Statistics {
         let mut reason = flags.reason(is_5xx);
         if is_5xx && key.backend.is_none() {
             reason = reason.or(Some(Reason::Failure(LOCAL_REPLY)));
+        }
+        if status == 429
+            && key.backend.as_ref().is_some_and(|(backend, _)| *backend.kind == *Kind::InferencePool.as_str())
+        {
+            reason = reason.or(Some(Reason::Refusal(POOL_OVERLOADED)));
         }
         if flags.precedes_backend() {
             key.backend = None;

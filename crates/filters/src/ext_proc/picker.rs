@@ -76,7 +76,8 @@ impl HttpFilter for EndpointPickerFilter {
 
 /// The list in the picker's metadata, or else in the header that it has set. The endpoint receives it in that header.
 fn destinations(host: &mut impl Host, metadata: &DynamicMetadata) -> Vec<SocketAddr> {
-    let (fields, name) = (&mut host.request().fields, EndpointPicker::DESTINATION);
+    let fields = &mut host.request().fields;
+    let name = EndpointPicker::DESTINATION;
     let written = metadata.read_entry(NAMESPACE, name, |list| HeaderValue::new(list.as_str()?.as_bytes()));
     if let Some(list) = written.flatten().filter(|list| !list.as_bytes().is_empty()) {
         fields.set(name.as_bytes(), list.as_bytes());

@@ -56,6 +56,17 @@ pub(super) fn uses(listeners: &ServedListeners<'_>) -> BackendUses {
     uses.collect()
 }
 
+/// The endpoint pickers without which a pool's requests fail, by pool.
+pub(super) fn required_pickers(listeners: &ServedListeners<'_>) -> HashMap<BackendId, BackendId> {
+    let routes = listeners.values().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
+    let backends = routes.flat_map(|route| &route.rules).flat_map(|rule| rule.backends());
+    let with_picker = |backend: &WeightedBackend| {
+        let picker = backend.picker().filter(|picker| !picker.fail_open)?;
+        Some((BackendId::from(&backend.cluster()?.endpoints), BackendId::from(&picker.cluster.endpoints)))
+    };
+    backends.filter_map(with_picker).collect()
+}
+
 /// The backends of a model, sorted. A backend's TCP and UDP endpoints are merged.
 pub(super) fn summaries(
     model: &Model,

@@ -1,6 +1,6 @@
 //! The part of an overview that is kept until the configuration changes, or a certificate's health does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -10,8 +10,8 @@ use portcullis_resolve::Source;
 
 use super::backends::{self, BackendUses};
 use super::{
-    CertificateSummary, GatewaySummary, PolicyUse, Problem, RouteSummary, certificates, gateways, problems,
-    routes,
+    BackendId, CertificateSummary, GatewaySummary, PolicyUse, Problem, RouteSummary, certificates, gateways,
+    problems, routes,
 };
 use crate::trace::Explainer;
 use crate::{EffectivePolicies, lint, offline};
@@ -26,6 +26,8 @@ pub(super) struct Configuration {
     pub(super) routes: Arc<[RouteSummary]>,
     pub(super) policies: Vec<PolicyUse>,
     pub(super) backend_uses: BackendUses,
+    /// By their pools.
+    pub(super) required_pickers: HashMap<BackendId, BackendId>,
     pub(super) certificates: Vec<CertificateSummary>,
     /// What `check` reports, and what only a running engine does, such as a port that cannot be bound.
     pub(super) problems: Vec<Problem>,
@@ -53,6 +55,7 @@ impl Configuration {
             routes: routes::summaries(&snapshot, &listeners, &policies).into(),
             policies: super::policies::summaries(&snapshot, &policies),
             backend_uses: backends::uses(&listeners),
+            required_pickers: backends::required_pickers(&listeners),
             certificates: certificates::summaries(&listeners, now),
             problems,
             explainer: Explainer::new(model),

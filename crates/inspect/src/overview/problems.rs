@@ -130,6 +130,9 @@ pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(H
             let shares = shares.iter().filter(|share| share.weight > 0);
             let shares = shares.map(|share| (share_health(share, overview), &share.backend));
             match shares.min_by_key(|(health, _)| Reverse(*health)) {
+                Some((_, pool)) if picker_health(pool, overview) == Health::Failing => {
+                    format!("forwards to {pool}, whose endpoint picker is down")
+                }
                 Some((Health::Failing, backend)) => format!("forwards to {backend}, which is down"),
                 Some((_, backend)) if overview.backend(backend).is_some_and(BackendSummary::is_unknown) => {
                     format!("forwards to {backend}, whose state is unknown")
@@ -145,7 +148,13 @@ pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(H
 
 fn share_health(share: &BackendShare, overview: &Overview) -> Health {
     let backend = overview.backend(&share.backend).filter(|_| share.error.is_none());
-    backend.map_or(Health::Failing, |backend| backend.health)
+    backend.map_or(Health::Failing, |backend| backend.health.max(picker_health(&backend.id, overview)))
+}
+
+/// Healthy unless the backend is a pool that needs its picker.
+fn picker_health(backend: &BackendId, overview: &Overview) -> Health {
+    let picker = overview.configuration.required_pickers.get(backend);
+    picker.and_then(|picker| overview.backend(picker)).map_or(Health::Healthy, |picker| picker.health)
 }
 
 /// A rule fails if all of its traffic does.

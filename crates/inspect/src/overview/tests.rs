@@ -303,3 +303,16 @@ fn a_gateway_without_its_class_is_an_outage_from_files() {
     let problems: Vec<_> = overview.problems.iter().map(|problem| (problem.code, problem.health)).collect();
     assert_eq!(problems, [("PC0303", Health::Failing)]);
 }
+
+#[test]
+fn a_route_fails_with_the_picker_that_its_pool_needs() {
+    let route = ObjectKey::new(portcullis_api::Kind::HttpRoute, "default", "r");
+    let reason = "rule 0 forwards to InferencePool/default/pool, whose endpoint picker is down";
+    for (failure_mode, expected) in
+        [("FailClose", Some((Health::Failing, reason.to_owned()))), ("FailOpen", None)]
+    {
+        let manifests = sample::pool().replace("service-name: picker", "a: b");
+        let (offline, _) = Offline::of(&manifests.replace("FailClose", failure_mode));
+        assert_eq!(Overview::of_offline(&offline).worst_rule(&route), expected, "{failure_mode}");
+    }
+}

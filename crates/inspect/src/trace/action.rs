@@ -160,10 +160,12 @@ fn view(
         {
             None
         }
-        Target::Cluster(_) if !endpoints.iter().any(|endpoint| endpoint.used) => {
-            Some((503, Reason::NoEndpoint.as_str(), "it has no available endpoint".to_owned()))
-        }
-        Target::Cluster(_) => endpoint_picker::failure(model, backend),
+        // The picker is called before an endpoint is needed.
+        Target::Cluster(_) => endpoint_picker::failure(model, backend).or_else(|| {
+            let has_endpoint = endpoints.iter().any(|endpoint| endpoint.used);
+            (!has_endpoint)
+                .then(|| (503, Reason::NoEndpoint.as_str(), "it has no available endpoint".to_owned()))
+        }),
     };
     let (status, reason, message) = local_reply
         .map_or((None, None, None), |(status, reason, message)| (Some(status), Some(reason), Some(message)));

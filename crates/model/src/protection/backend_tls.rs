@@ -1,6 +1,6 @@
 //! TLS to backends as a protection.
 
-use crate::{ListenerProtocol, Model, Origin, Trust, WeightedBackend};
+use crate::{ListenerProtocol, Model, Origin, Trust, UpstreamTls, WeightedBackend};
 
 /// How the backends of a rule or route are reached.
 #[derive(Clone, Debug, Default)]
@@ -8,6 +8,8 @@ pub(super) struct BackendConnections {
     stream: ClientStream,
     /// The backends that get traffic.
     backends: Vec<(Origin, Encryption)>,
+    /// The endpoint pickers of those, by their pools. They see all that a backend does.
+    pickers: Vec<(Origin, Encryption)>,
 }
 
 /// What the proxy does with a client's bytes.
@@ -30,6 +32,16 @@ enum Encryption {
     Verified,
 }
 
+impl Encryption {
+    fn of(tls: Option<&UpstreamTls>) -> Encryption {
+        match tls {
+            None => Encryption::Plaintext,
+            Some(tls) if tls.trust == Trust::Unchecked => Encryption::Unverified,
+            Some(_) => Encryption::Verified,
+        }
+    }
+}
+
 impl ClientStream {
     pub(super) fn of(protocol: &ListenerProtocol) -> ClientStream {
         match protocol {
@@ -45,20 +57,21 @@ impl ClientStream {
 
 impl BackendConnections {
     pub(super) fn new(stream: ClientStream) -> BackendConnections {
-        BackendConnections { stream, backends: Vec::new() }
+        BackendConnections { stream, ..BackendConnections::default() }
     }
 
     pub(super) fn read(&mut self, backends: &[WeightedBackend], model: &Model) {
         for backend in backends.iter().filter(|backend| backend.weight > 0) {
             let Some(cluster) = backend.cluster().and_then(|key| model.clusters.get(key)) else { continue };
-            let encryption = match &cluster.tls {
+            let encryption = match self.stream {
                 // The client verifies the backend itself.
-                _ if self.stream == ClientStream::TlsPassthrough => Encryption::Verified,
-                None => Encryption::Plaintext,
-                Some(tls) if tls.trust == Trust::Unchecked => Encryption::Unverified,
-                Some(_) => Encryption::Verified,
+                ClientStream::TlsPassthrough => Encryption::Verified,
+                ClientStream::Read | ClientStream::Unchanged => Encryption::of(cluster.tls.as_deref()),
             };
             self.backends.push((backend.origin.clone(), encryption));
+            if let Some(picker) = backend.picker().and_then(|picker| model.clusters.get(&picker.cluster)) {
+                self.pickers.push((backend.origin.clone(), Encryption::of(picker.tls.as_deref())));
+            }
         }
     }
 
@@ -85,12 +98,22 @@ impl BackendConnections {
         self.backends.iter().any(|(_, own)| *own == encryption)
     }
 
-    /// Whether a backend has this encryption that had a better one on all its ports.
+    /// Whether a backend, or its picker, has this encryption that had a better one.
     fn has_become(&self, encryption: Encryption, old: &BackendConnections) -> bool {
-        let was_better = |origin: &Origin| {
-            let mut earlier = old.backends.iter().filter(|(other, _)| other == origin).peekable();
-            earlier.peek().is_some() && earlier.all(|(_, before)| *before > encryption)
-        };
-        self.backends.iter().any(|(origin, own)| *own == encryption && was_better(origin))
+        any_has_become(encryption, &old.backends, &self.backends)
+            || any_has_become(encryption, &old.pickers, &self.pickers)
     }
+}
+
+/// Whether one of `new` has this encryption that had a better one on all its ports.
+fn any_has_become(
+    encryption: Encryption,
+    old: &[(Origin, Encryption)],
+    new: &[(Origin, Encryption)],
+) -> bool {
+    let was_better = |origin: &Origin| {
+        let mut earlier = old.iter().filter(|(other, _)| other == origin).peekable();
+        earlier.peek().is_some() && earlier.all(|(_, before)| *before > encryption)
+    };
+    new.iter().any(|(origin, own)| *own == encryption && was_better(origin))
 }

@@ -429,7 +429,7 @@ causes! {
         "create the Service, or correct the backendRef's name, namespace and port";
     UNSUPPORTED_BACKEND_KIND = "PC0502" Error "InvalidKind",
         "the backend's kind is not supported",
-        "refer to a Service or a Backend of gateway.envoyproxy.io";
+        "refer to a Service, to a Backend of gateway.envoyproxy.io, or in an HTTP or gRPC rule to an InferencePool of inference.networking.k8s.io";
     REF_NOT_PERMITTED = "PC0503" Error "RefNotPermitted",
         "no ReferenceGrant permits the reference into another namespace",
         "create a ReferenceGrant in the referenced namespace";

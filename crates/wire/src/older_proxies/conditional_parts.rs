@@ -31,7 +31,8 @@ pub(super) fn removed_from(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     if reduced == *rule {
         return None;
     }
-    let (route, index) = (&rule.id.route, rule.id.index);
+    let route = &rule.id.route;
+    let index = rule.id.index;
     tracing::warn!(%route, index, "a proxy serves this rule without a mirror, override or fallback that it would misread; upgrade it");
     Some(reduced)
 }

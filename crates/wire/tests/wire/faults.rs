@@ -124,15 +124,12 @@ fn targets(model: &Model) -> Vec<Target> {
     backends.flatten().map(|backend| backend.target.clone()).collect()
 }
 
-/// Other backends are unaffected.
-#[test]
-fn requests_to_an_undecodable_cluster_get_500() {
-    let model = example("quickstart");
-    let mut resources = encoded(&model);
-    let cluster = first_of_type(&resources, ResourceType::NativeCluster).name.clone();
+/// An assembler that has received a model, except that it cannot decode one resource.
+fn with_undecodable(model: &Arc<Model>, name: &str) -> ModelAssembler {
+    let mut resources = encoded(model);
     resources
         .iter_mut()
-        .filter(|(_, one)| one.name == cluster)
+        .filter(|(_, one)| one.name == name)
         .for_each(|(_, one)| one.body = bytes(&unknown_variant()));
     let mut assembler = ModelAssembler::new();
     for kind in ResourceType::NATIVE {
@@ -140,6 +137,23 @@ fn requests_to_an_undecodable_cluster_get_500() {
             resources.iter().filter(|(other_kind, _)| *other_kind == kind).map(|(_, one)| one.clone());
         assembler.apply(kind, of_kind.collect(), &[]);
     }
+    assembler
+}
+
+#[test]
+fn requests_to_a_pool_whose_picker_is_undecodable_get_500() {
+    let model = example("inference-pool");
+    let picker = model.clusters.keys().find(|key| &*key.endpoints.origin.name == "llm-picker").unwrap();
+    let received = with_undecodable(&model, &picker.to_string()).model().unwrap();
+    assert!(matches!(&*targets(&received), [Target::Fail(failure)] if failure.status == 500));
+}
+
+/// Other backends are unaffected.
+#[test]
+fn requests_to_an_undecodable_cluster_get_500() {
+    let model = example("quickstart");
+    let cluster = first_of_type(&encoded(&model), ResourceType::NativeCluster).name.clone();
+    let mut assembler = with_undecodable(&model, &cluster);
     let received = assembler.model().unwrap();
     let mut failed = 0;
     for (sent, received) in targets(&model).iter().zip(targets(&received)) {

@@ -43,8 +43,8 @@ pub(crate) fn backend_filters(picker: &EndpointPicker, context: &RuleContext<'_>
 
 /// The route's header change that copies the list from the picker's metadata, if it is there.
 pub(crate) fn list_header() -> HeaderValueOption {
-    let (namespace, key) = (EndpointPicker::METADATA_NAMESPACE, EndpointPicker::DESTINATION);
-    header_with_operators(EndpointPicker::DESTINATION, &format!("%DYNAMIC_METADATA({namespace}:{key})%"))
+    let key = EndpointPicker::DESTINATION;
+    header_with_operators(key, &format!("%DYNAMIC_METADATA({}:{key})%", EndpointPicker::METADATA_NAMESPACE))
 }
 
 /// Removes a list that the client has sent.

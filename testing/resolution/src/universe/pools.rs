@@ -51,7 +51,11 @@ pub(super) fn tls_policy(name: &'static str, picks: &mut Picks<'_>) -> Value {
 }
 
 pub(super) fn traffic_policy(name: &'static str, picks: &mut Picks<'_>) -> Value {
-    let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "pool"});
+    let target = picks.value(json!([
+        {"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "pool"},
+        {"group": "", "kind": "Service", "name": "app"},
+        {"group": "", "kind": "Service", "name": "pool-picker"},
+    ]));
     let balancer = picks.value(json!([
         {"type": "RoundRobin", "endpointOverride": {"extractFrom": [{"header": "x-endpoint"}]}},
         {"type": "Random"},

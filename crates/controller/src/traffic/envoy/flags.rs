@@ -17,6 +17,9 @@ pub(super) const LOCAL_REPLY: &str = "local_reply";
 /// The code of a request that an authorization service did not decide.
 pub(super) const AUTH_FAILED: &str = "auth_failed";
 
+/// The code of a 429 response for an InferencePool. No flag says whether its picker or a model server sent it.
+pub(super) const POOL_OVERLOADED: &str = "pool_overloaded";
+
 /// The flags that say why a request ended, whatever its status: a gRPC call fails with 200. The first that is set counts.
 const REASONS: [(&str, Reason); 15] = [
     ("RL", Reason::Refusal("rate_limited")),

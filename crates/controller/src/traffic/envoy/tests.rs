@@ -35,6 +35,15 @@ fn flags_and_status_decide_the_reason() {
 }
 
 #[test]
+fn a_429_for_a_pool_is_a_refusal() {
+    let text = requests(&ROUTE.replace("Backend/", "InferencePool/"), 429, "-");
+    let mut statistics = Statistics::default();
+    statistics.add_requests(&Sample::parse(text.trim()).unwrap(), 3);
+    let refusals: Vec<_> = statistics.series.values().flat_map(|series| series.refusals.clone()).collect();
+    assert_eq!(refusals, [("pool_overloaded".to_owned(), 3)]);
+}
+
+#[test]
 fn requests_in_flight_to_a_shared_backend_have_no_route() {
     let text = r#"envoy_server_uptime{} 1
 envoy_cluster_upstream_rq_active{envoy_cluster_name="http1_Backend/default/app"} 1

@@ -28,7 +28,7 @@ fn members_failure_mode_and_the_pickers_tls_are_compared() {
         (
             "appProtocol: http2",
             "appProtocol: kubernetes.io/h2c",
-            "Changed|- backend TLS: to Service default/picker as picker.default.svc, not verified",
+            "Protection lost: backend TLS|- backend TLS: to Service default/picker as picker.default.svc, not verified",
         ),
         (
             "service-name: picker",

@@ -101,7 +101,6 @@ impl BackendReader<'_> {
             backend.weight = 0;
             backend.is_fallback = false;
             backend.fallback_level = 0;
-            backend.fallback_level = 0;
             let message = format!(
                 "the fallback {} gets no requests, because the rule has a pool with an endpoint picker",
                 backend.origin

@@ -100,7 +100,13 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
 /// The fields that Envoy ignores.
 pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[
     BACKEND_HTTP3,
-    IgnoredField::new(BACKEND_TRAFFIC, "loadBalancer.zoneAware.preferLocal.failTrafficOnPanic", "zones are weighted localities on Envoy, which lack it; healthCheck.panicThreshold: 0 avoids unhealthy endpoints").except("false"),
+    IgnoredField::new(
+        BACKEND_TRAFFIC,
+        "loadBalancer.zoneAware.preferLocal.failTrafficOnPanic",
+        "zones are weighted localities on Envoy, which lack it; healthCheck.panicThreshold: 0 avoids unhealthy \
+         endpoints",
+    )
+    .except("false"),
     CLIENT_IDLE_PING,
     IgnoredField::new(
         Kind::XBackendTrafficPolicy,

@@ -108,9 +108,11 @@ impl<'a> BackendPolicyApplier<'a> {
                 *provenance = Some(own);
                 continue;
             };
-            all.policies.extend(
-                own.policies.iter().filter(|it| !all.policies.contains(it)).cloned().collect::<Vec<_>>(),
-            );
+            for policy in &own.policies {
+                if !all.policies.contains(policy) {
+                    all.policies.push(policy.clone());
+                }
+            }
             all.fields.extend(own.fields.iter().cloned());
             all.fields.sort_by_key(|field| Arc::clone(&field.path));
         }

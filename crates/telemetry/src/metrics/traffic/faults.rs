@@ -43,6 +43,7 @@ impl Fault {
             | Reason::Overloaded
             | Reason::RateLimited
             | Reason::UpstreamOverflow => FaultKind::Refusal,
+            Reason::PickerResponse if status == 429 => FaultKind::Refusal,
             Reason::NoRule if status == 404 => FaultKind::Unmatched,
             // The client gets 401 or 403, but only because no decision was possible.
             Reason::AuthFailed
@@ -94,6 +95,8 @@ mod tests {
             (Reason::ConnectRefused, 503, true, Some(Failure)),
             (Reason::UpstreamReset, 200, true, Some(Failure)),
             (Reason::RateLimited, 429, false, Some(Refusal)),
+            (Reason::PickerResponse, 429, false, Some(Refusal)),
+            (Reason::PickerResponse, 400, false, None),
             (Reason::Overloaded, 503, true, Some(Refusal)),
             (Reason::NoRule, 404, false, Some(Unmatched)),
         ] {

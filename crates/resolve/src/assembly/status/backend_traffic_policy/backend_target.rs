@@ -10,7 +10,9 @@ use crate::base::view::View;
 
 /// The warning for the policy on this backend, unless all rules that forward to it use the policy.
 pub(super) fn findings(view: &View<'_>, backend: &ObjectKey) -> Option<Finding> {
-    let (backend_origin, mut is_used, mut overriding) = (origin(backend), false, None);
+    let backend_origin = origin(backend);
+    let mut is_used = false;
+    let mut overriding = None;
     let kinds = &view.engine().capabilities.route_kinds;
     for route in kinds.iter().flat_map(|kind| view.referring(*kind, backend)) {
         let attached = view.get(&AttachedRouteOf { route: route.clone() });
