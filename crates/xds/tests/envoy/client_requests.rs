@@ -116,7 +116,8 @@ async fn headers_are_mutated_first_in_requests_and_last_in_responses() {
         remove: vec![name("x-removed")],
         remove_matching: vec![
             StringMatch::Prefix("x-secret-".into()),
-            StringMatch::Regex(Pattern::new(".*").unwrap()),
+            // It is left out, because it also matches pseudo-headers.
+            StringMatch::Regex(Pattern::new(":.*|x-set").unwrap()),
         ],
     };
     let port = serve_with(&mut model, |options| {

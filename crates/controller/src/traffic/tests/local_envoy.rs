@@ -78,7 +78,8 @@ fn status(port: u16, path: &str) -> u16 {
 
 fn site(port: u16, server: &FileServer) -> String {
     let app = server.url("").rsplit(':').next().unwrap().parse().unwrap();
-    server.file("/limited", b"");
+    // Without the header, Envoy could reuse the connection just as the server closes it.
+    server.raw("/limited", b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
     server.raw("/broken", b"HTTP/1.1 500 Oops\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
     server.raw("/closing", b"");
     server.hang("/hanging");

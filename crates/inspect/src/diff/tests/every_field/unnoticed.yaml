@@ -5,6 +5,7 @@
 - reason: With configured endpoints, the issuer is only a part of the key of the cookies, which is state of an installation.
   mutations:
   - "SecurityPolicy spec.oidc.provider.issuer becomes * in samples.yaml: the services of filters *"
+  - "SecurityPolicy spec.oidc.provider.issuer becomes * in security_policies.yaml: the redirect after a logout *"
 - reason: The Service has no cluster IP, so requests go to the same endpoints.
   mutations: ["BackendTrafficPolicy spec.routingType * in BackendTrafficPolicy.yaml: *"]
 - reason: The policy is already the first.

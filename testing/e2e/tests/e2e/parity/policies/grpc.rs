@@ -130,9 +130,13 @@ fn envoy_transcodes_within_the_matched_rule_and_a_bad_descriptor_fails_only_its_
     ];
     let Some(engines) = Engines::with_policies(&manifests.concat()) else { return };
     let get = |engine, route| engines.request(engine, "GET /v1/seven", &select_route(route));
-    wait_for("Envoy has isolated the rejected rule", || get(ENVOY, "good").status == 200);
-    assert_eq!(get(ENVOY, "good").text(), r#"{"item_id":"seven"}"#);
-    assert_eq!([get(ENVOY, "bad").status, get(ENVOY, "plain").status], [500, 200]);
+    // Until then, a new Envoy has only parts of the route table.
+    wait_for("Envoy has isolated the rejected rule", || {
+        let responses = ["good", "bad", "plain"].map(|route| get(ENVOY, route));
+        let statuses = responses.each_ref().map(|response| response.status);
+        let is_final = statuses == [200, 500, 200] && responses[0].text() == r#"{"item_id":"seven"}"#;
+        if is_final { Ok(()) } else { Err(format!("{responses:?}")) }
+    });
     assert_eq!([get(NATIVE, "good").status, get(NATIVE, "plain").status], [500, 200]);
     assert_eq!(*seen.lock().unwrap(), BTreeSet::from([" http://a.test/shop.Cart/Get".to_owned()]));
 }
