@@ -167,7 +167,7 @@ impl Cluster {
         let xds_port = controller::XDS_PORT + 1;
         let mut command =
             self.fleet_controller_command_on(xds_port, name, name, &program, &self.kubeconfig());
-        command.args(["--admin=off", "--lease=second", "--xds-secret=second-xds"]);
+        command.args(["--admin=off", "--lease=portcullis/second", "--xds-secret=portcullis/second-xds"]);
         self.start_gateway(engine, command).await
     }
 

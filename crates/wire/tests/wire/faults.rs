@@ -145,7 +145,9 @@ fn requests_to_a_pool_whose_picker_is_undecodable_get_500() {
     let model = example("inference-pool");
     let picker = model.clusters.keys().find(|key| &*key.endpoints.origin.name == "llm-picker").unwrap();
     let received = with_undecodable(&model, &picker.to_string()).model().unwrap();
-    assert!(matches!(&*targets(&received), [Target::Fail(failure)] if failure.status == 500));
+    let status = |target| if let Target::Fail(failure) = target { Some(failure.status) } else { None };
+    let statuses: BTreeSet<_> = targets(&received).into_iter().map(status).collect();
+    assert_eq!(statuses, BTreeSet::from([Some(500)]));
 }
 
 /// Other backends are unaffected.

@@ -60,7 +60,11 @@ pub(super) fn traffic_policy(name: &'static str, picks: &mut Picks<'_>) -> Value
         {"type": "RoundRobin", "endpointOverride": {"extractFrom": [{"header": "x-endpoint"}]}},
         {"type": "Random"},
     ]));
-    json!({"BackendTrafficPolicy": name, "targetRefs": [target], "loadBalancer": balancer})
+    // A policy on a Service must have it.
+    let merge_type = (target["kind"] == "Service").then_some("JSONMerge");
+    without_nulls(
+        json!({"BackendTrafficPolicy": name, "targetRefs": [target], "mergeType": merge_type, "loadBalancer": balancer}),
+    )
 }
 
 pub(super) fn route(name: &'static str, picks: &mut Picks<'_>) -> Value {
