@@ -59,11 +59,11 @@ impl Client<'_> {
 }
 
 #[test]
-fn the_commands_of_the_readme_change_a_running_gateway_on_both_engines() {
-    let readme = fs::read_to_string(program::root().join("README.md")).unwrap();
+fn the_commands_of_the_manual_change_a_running_gateway_on_both_engines() {
+    let page = fs::read_to_string(program::root().join("docs/start/https.md")).unwrap();
     let app = Backend::named("hello");
     let to = format!("--to {}", app.address);
-    let lines = transcript::fenced(&readme, "<!-- test: sites -->");
+    let lines = transcript::fenced(&page, "<!-- test: sites -->");
     let lines = lines
         .iter()
         .map(|line| line.split(" #").next().unwrap().replace("portcullis ", "").replace("--to 3001", &to));
