@@ -66,10 +66,7 @@ pub fn call<'m>(
 /// The body of a unary call, uncompressed.
 #[must_use]
 pub fn framed(message: &impl prost::Message) -> Bytes {
-    let length = message.encoded_len();
-    let mut framed = Vec::with_capacity(PREFIX + length);
-    framed.push(0);
-    framed.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+    let mut framed = start_frame(message.encoded_len());
     let _ = message.encode(&mut framed); // a vector never lacks room
     framed.into()
 }
@@ -77,8 +74,17 @@ pub fn framed(message: &impl prost::Message) -> Bytes {
 /// Like [`framed`], for a message that is already encoded.
 #[must_use]
 pub fn frame(message: &[u8]) -> Bytes {
-    let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
-    [&[0][..], &length, message].concat().into()
+    let mut framed = start_frame(message.len());
+    framed.extend_from_slice(message);
+    framed.into()
+}
+
+/// The prefix of an uncompressed message of this length, with room for the message.
+fn start_frame(length: usize) -> Vec<u8> {
+    let mut framed = Vec::with_capacity(PREFIX + length);
+    framed.push(0);
+    framed.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+    framed
 }
 
 /// A message is compressed, exceeds a limit, or cannot be decoded.

@@ -107,7 +107,8 @@ pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};
 pub use pattern::{Pattern, PatternError, Substitution};
 pub use pem::PemError;
 pub use protection::{
-    Access, Protection, ProtectionCategory, ProtectionComparer, ProtectionLoss, Protections, Reach,
+    Access, Encryption, Protection, ProtectionCategory, ProtectionComparer, ProtectionLoss, Protections,
+    Reach,
 };
 pub use reason::Reason;
 pub use retry::{ResendPolicy, Retry, RetryOptions, RetryTrigger};

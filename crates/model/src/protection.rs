@@ -7,7 +7,7 @@
 //! | Is it a protection, even one that is turned off? | [`Filter::protection_category`] | listing changes |
 //! | May it matter that a request skips it? | [`Rule::protections`] | the engines, which fail closed |
 //! | Does it stop requests? | [`Filter::enforced_category`], [`Protections`] | finding what is lost |
-//! | Does it decide who has access? | [`Filter::is_guard`], [`Protections::access`] | `guardedBy`, exposed backends |
+//! | Does it decide who has access? | [`Filter::is_guard`], [`Protections::access`] | `protectedBy`, exposed backends |
 //!
 //! A protection is *weaker* if it clearly lets a request pass that it used to stop, or lets a client choose a header that
 //! the backend trusts: see [`ProtectionComparer`]. A further user, key or CA, or a higher limit, is not.
@@ -31,6 +31,7 @@ mod set;
 mod settings;
 mod snippets;
 
+pub use backend_tls::Encryption;
 pub use category::ProtectionCategory;
 pub use comparison::{ProtectionComparer, ProtectionLoss};
 pub use rules::Protection;

@@ -230,6 +230,12 @@ impl WeightedBackend {
         }
     }
 
+    /// Its endpoint picker, unless that fails open. Requests then go only where it says, and fail without it.
+    #[must_use]
+    pub fn required_picker(&self) -> Option<&EndpointPicker> {
+        self.picker().filter(|picker| !picker.fail_open)
+    }
+
     /// The cluster that its requests go to.
     #[must_use]
     pub fn cluster(&self) -> Option<&ClusterKey> {

@@ -137,18 +137,13 @@ impl Failures {
         let is_invalid = |backend: &WeightedBackend| matches!(backend.target, Target::Fail(_));
         let is_unavailable = |backend: &WeightedBackend| {
             let own = backend.cluster().map(|key| (&backend.origin, key));
-            let mut needed = own.into_iter().chain(required_picker(backend));
+            let picker = backend.required_picker().map(|picker| (&picker.origin, &picker.cluster));
+            let mut needed = own.into_iter().chain(picker);
             is_invalid(backend)
                 || needed.any(|cluster| lacks_endpoints(cluster, treatment.model, configuration))
         };
         Failures { invalid: share(&is_invalid), unavailable: share(&is_unavailable) }
     }
-}
-
-/// The Service and cluster of an endpoint picker without which a backend's requests fail.
-fn required_picker(backend: &WeightedBackend) -> Option<(&Origin, &ClusterKey)> {
-    let picker = backend.picker().filter(|picker| !picker.fail_open)?;
-    Some((&picker.origin, &picker.cluster))
 }
 
 fn lacks_endpoints(

@@ -61,7 +61,7 @@ pub(super) fn required_pickers(listeners: &ServedListeners<'_>) -> HashMap<Backe
     let routes = listeners.values().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
     let backends = routes.flat_map(|route| &route.rules).flat_map(|rule| rule.backends());
     let with_picker = |backend: &WeightedBackend| {
-        let picker = backend.picker().filter(|picker| !picker.fail_open)?;
+        let picker = backend.required_picker()?;
         Some((BackendId::from(&backend.cluster()?.endpoints), BackendId::from(&picker.cluster.endpoints)))
     };
     backends.filter_map(with_picker).collect()

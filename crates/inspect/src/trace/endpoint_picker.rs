@@ -1,6 +1,6 @@
 //! Describes the endpoint picker of an InferencePool.
 
-use portcullis_model::{EndpointPicker, Model, Reason, Trust, WeightedBackend};
+use portcullis_model::{EndpointPicker, Model, Reason, WeightedBackend};
 
 use super::explanation::{Object, PickerTls, PickerView};
 
@@ -16,20 +16,16 @@ pub(super) fn view(picker: &EndpointPicker) -> PickerView {
 
 /// The picker with the TLS that it has in a model.
 pub(super) fn view_in(model: &Model, picker: &EndpointPicker) -> PickerView {
-    let tls = model.clusters.get(&picker.cluster).map(|cluster| match &cluster.tls {
-        None => PickerTls::Plaintext,
-        Some(tls) if tls.trust == Trust::Unchecked => PickerTls::Unverified,
-        Some(_) => PickerTls::Verified,
-    });
+    let tls = model.clusters.get(&picker.cluster).map(|cluster| PickerTls::of(cluster.tls.as_deref()));
     PickerView { tls, ..view(picker) }
 }
 
 /// The status, reason and message of the local reply if a backend needs a picker that has no endpoints.
 pub(super) fn failure(model: &Model, backend: &WeightedBackend) -> Option<(u16, &'static str, String)> {
-    let picker = backend.picker()?;
+    let picker = backend.required_picker()?;
     let has_endpoints =
         model.endpoints.get(&picker.cluster.endpoints).is_some_and(|all| !all.endpoints.is_empty());
-    if picker.fail_open || has_endpoints {
+    if has_endpoints {
         return None;
     }
     let message = "its endpoint picker has no available endpoint".to_owned();

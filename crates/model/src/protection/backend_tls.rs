@@ -1,5 +1,7 @@
 //! TLS to backends as a protection.
 
+use serde::Serialize;
+
 use crate::{ListenerProtocol, Model, Origin, Trust, UpstreamTls, WeightedBackend};
 
 /// How the backends of a rule or route are reached.
@@ -24,16 +26,22 @@ pub(super) enum ClientStream {
     TlsPassthrough,
 }
 
-/// From the worst to the best.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Encryption {
+/// How the connections to a backend are protected, from the worst to the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Encryption {
+    /// Not at all.
     Plaintext,
+    /// By TLS, with any certificate.
     Unverified,
+    /// By TLS, with a certificate that is verified.
     Verified,
 }
 
 impl Encryption {
-    fn of(tls: Option<&UpstreamTls>) -> Encryption {
+    /// That of a cluster with these TLS settings.
+    #[must_use]
+    pub fn of(tls: Option<&UpstreamTls>) -> Encryption {
         match tls {
             None => Encryption::Plaintext,
             Some(tls) if tls.trust == Trust::Unchecked => Encryption::Unverified,

@@ -9,27 +9,36 @@ pub(super) fn has_fallback_levels(rule: &Rule) -> bool {
     rule.backends().iter().any(|backend| backend.fallback_level > 0)
 }
 
+/// Whether a filter has a part that the proxy would misread.
+fn is_misread(filter: &Filter, proxy: ProxySupport) -> bool {
+    match filter {
+        Filter::Mirror(mirror) => !proxy.has(MirrorHosts) && mirror.host.is_some(),
+        Filter::ResponseOverride(overrides) => {
+            !proxy.has(OverrideRequestHeaders)
+                && overrides.rules.iter().any(|one| !one.request_headers.is_empty())
+        }
+        _ => false,
+    }
+}
+
 /// The rule without such parts. `None` if it has none.
 pub(super) fn removed_from(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
-    if [FallbackLevels, MirrorHosts, OverrideRequestHeaders].into_iter().all(|feature| proxy.has(feature)) {
+    let misreads_levels = !proxy.has(FallbackLevels) && has_fallback_levels(rule);
+    if !misreads_levels && !rule.filters.iter().any(|filter| is_misread(filter, proxy)) {
         return None;
     }
     let mut reduced = rule.clone();
-    reduced.filters.retain_mut(|filter| match filter {
-        Filter::Mirror(mirror) => proxy.has(MirrorHosts) || mirror.host.is_none(),
-        Filter::ResponseOverride(overrides) if !proxy.has(OverrideRequestHeaders) => {
-            overrides.rules.retain(|one| one.request_headers.is_empty());
-            !overrides.rules.is_empty()
+    reduced.filters.retain_mut(|filter| {
+        if !is_misread(filter, proxy) {
+            return true;
         }
-        _ => true,
+        // Only an override is of use without the part.
+        let Filter::ResponseOverride(overrides) = filter else { return false };
+        overrides.rules.retain(|one| one.request_headers.is_empty());
+        !overrides.rules.is_empty()
     });
-    if !proxy.has(FallbackLevels)
-        && let Action::Forward(forward) = &mut reduced.action
-    {
+    if misreads_levels && let Action::Forward(forward) = &mut reduced.action {
         forward.backends.retain(|backend| backend.fallback_level == 0);
-    }
-    if reduced == *rule {
-        return None;
     }
     let route = &rule.id.route;
     let index = rule.id.index;

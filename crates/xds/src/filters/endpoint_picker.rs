@@ -27,8 +27,9 @@ pub(crate) fn picker_of(backend: &WeightedBackend) -> Option<&EndpointPicker> {
 
 /// Whether the rule's requests to this cluster may go only to the endpoints that a picker lists.
 pub(crate) fn is_exclusive(rule: &Rule, key: &ClusterKey) -> bool {
-    let backends = rule.backends().iter().filter(|backend| backend.cluster() == Some(key));
-    backends.filter_map(picker_of).any(|picker| !picker.fail_open)
+    rule.backends()
+        .iter()
+        .any(|backend| backend.cluster() == Some(key) && backend.required_picker().is_some())
 }
 
 /// The filters that requests to a pool pass just before the router.
