@@ -11,7 +11,7 @@ cases:
       route: shop
       rule: storefront
       backends: {shop: 90, shop-next: 10}
-      guardedBy: []
+      protectedBy: []
 
   - name: testers can choose the canary
     request:
@@ -34,7 +34,7 @@ cases:
     expect:
       route: shop
       rule: admin
-      guardedBy: staff
+      protectedBy: staff
 
   - name: another spelling does not bypass the password
     request: http://shop.localhost/admin%2Fusers

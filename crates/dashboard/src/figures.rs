@@ -78,7 +78,7 @@ fn percentile(millis: f64) -> String {
 #[template(path = "components/protection.html")]
 pub(crate) struct ProtectionCell {
     kinds: Vec<String>,
-    guards: Excerpt<NameLink>,
+    protected_by: Excerpt<NameLink>,
     /// Whether any rule lets requests pass.
     has_rules: bool,
 }
@@ -88,10 +88,10 @@ impl HtmlSafe for ProtectionCell {}
 impl ProtectionCell {
     pub(crate) fn new(overview: &Overview, route: &RouteSummary) -> ProtectionCell {
         let protection = &route.protection;
-        let guards: Vec<_> = protection.guards.iter().filter(|guard| **guard != route.object).collect();
-        let guards =
-            Excerpt::new(guards.into_iter().map(|guard| NameLink::object(overview, guard)), CELL_ITEMS);
-        ProtectionCell { kinds: protection_kinds(protection), guards, has_rules: protection.rules > 0 }
+        let origins: Vec<_> = protection.guards.iter().filter(|origin| **origin != route.object).collect();
+        let protected_by =
+            Excerpt::new(origins.into_iter().map(|origin| NameLink::object(overview, origin)), CELL_ITEMS);
+        ProtectionCell { kinds: protection_kinds(protection), protected_by, has_rules: protection.rules > 0 }
     }
 }
 

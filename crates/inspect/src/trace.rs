@@ -5,10 +5,11 @@
 //!
 //! Read in this order: `query` (the request), `explanation` (the result), `explainer` (the tables, and the port), `listeners`
 //! (the listener), `client_options` and `client` (what it does before routing), `matching` (the rule), `action` (filters and
-//! backends), `guards` (access control), `evaluation` (what the filters decide), `unjudged` (what cannot be known),
-//! `candidates` (the other rules), `nearest` (near misses), `live_endpoints` (their states in a running proxy), `words`, `l4`
-//! (the same for connections and datagrams), and `mesh` (calls from pods to Services).
+//! backends), `access_control` (what may deny it), `evaluation` (what the filters decide), `unjudged` (what cannot be
+//! known), `candidates` (the other rules), `nearest` (near misses), `live_endpoints` (their states in a running proxy),
+//! `words`, `l4` (the same for connections and datagrams), and `mesh` (calls from pods to Services).
 
+mod access_control;
 mod action;
 mod candidates;
 mod client;
@@ -18,7 +19,6 @@ mod evaluation;
 mod explainer;
 mod explanation;
 mod extension_filters;
-mod guards;
 mod ingress_filters;
 pub(crate) mod l4;
 mod listeners;
@@ -37,6 +37,7 @@ use portcullis_model::{ListenerFilters, Model, Reason};
 use portcullis_routing::{ListenerTable, Scheme};
 
 use crate::effective_policies::PolicyView;
+pub(crate) use access_control::{l4_protected_by, protected_by, request_check_policies};
 pub(crate) use action::{duration, filter_view, retry as retry_view};
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
 use evaluation::Arrival;
@@ -48,7 +49,6 @@ pub use explanation::{
     ListenerView, LosingListener, Object, Outcome, PickerTls, PickerView, RequestView, RetryView, RuleView,
     TimeoutsView, Tls, TopologyHint,
 };
-pub(crate) use guards::{of as guards_of, of_l4_route as l4_guards, request_check_policies};
 pub use l4::ConnectionQuery;
 use listeners::PortTables;
 pub(crate) use mesh::{Mesh, listeners_for, model_of as model_of_frontend};

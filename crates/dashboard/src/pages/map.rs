@@ -157,10 +157,11 @@ fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
     let mut detail = route.hostnames.first().cloned().unwrap_or_else(|| route.object.kind.to_string());
     let kinds = protection_kinds(&route.protection);
     if !kinds.is_empty() {
-        let guards = route.protection.guards.iter().filter(|guard| **guard != route.object).take(CELL_ITEMS);
-        let guards: Vec<&str> = guards.map(|guard| &*guard.name).collect();
-        let by = if guards.is_empty() { "" } else { " · guarded by " };
-        detail = format!("{detail} · {}{by}{}", kinds.join(", "), guards.join(", "));
+        let origins =
+            route.protection.guards.iter().filter(|origin| **origin != route.object).take(CELL_ITEMS);
+        let names: Vec<&str> = origins.map(|origin| &*origin.name).collect();
+        let by = if names.is_empty() { "" } else { " · protected by " };
+        detail = format!("{detail} · {}{by}{}", kinds.join(", "), names.join(", "));
     }
     let RequestCounts { errors, open, .. } = context.counts(&route.object);
     if longest_wait(open).is_some() {

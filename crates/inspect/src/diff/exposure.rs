@@ -1,7 +1,7 @@
 //! Requests that a backend got only behind a protection, and now gets without it, on whatever host or path.
 //!
-//! A sample is exposed if the old configuration guarded the path that its backend gets, and had no way as open to that path.
-//! A site's open `/healthz` thus says nothing about its `/admin`.
+//! A sample is exposed if the old configuration protected the path that its backend gets, and had no way as open to
+//! that path. A site's open `/healthz` thus says nothing about its `/admin`.
 
 mod old_access;
 mod path_mapping;
@@ -55,7 +55,7 @@ impl<'c> Exposure<'c> {
         names
     }
 
-    /// The requests by which the new rule of a sample would bring its backends a path that used to be guarded. The rule's
+    /// The requests by which the new rule of a sample would bring its backends a path that used to be protected. The rule's
     /// own samples need not have those paths.
     pub(super) fn further_requests(&self, treatments: &Both<Treatment<'_>>) -> BTreeSet<FurtherRequest> {
         let mut requests = BTreeSet::new();
@@ -64,10 +64,11 @@ impl<'c> Exposure<'c> {
         };
         for (backend, path) in self.new_arrivals(treatments) {
             let mapping = PathMapping::between(&explanation.request.path, path.unwrap_or_default());
-            for guarded in self.old_access().guarded_requests(backend, self.configurations.new) {
-                let path = mapping.client_path(&guarded.path);
+            for protected in self.old_access().protected_requests(backend, self.configurations.new) {
+                let path = mapping.client_path(&protected.path);
                 let matched = path.filter(|path| rule.matches.iter().any(|one| one.path.matches(path)));
-                requests.extend(matched.map(|path| FurtherRequest { method: guarded.method.clone(), path }));
+                requests
+                    .extend(matched.map(|path| FurtherRequest { method: protected.method.clone(), path }));
             }
         }
         requests
@@ -92,23 +93,25 @@ impl<'c> Exposure<'c> {
     fn is_exposed(&mut self, backend: &WeightedBackend, path: Option<&str>, new: &Treatment<'_>) -> bool {
         let old_access = self.old_access.get_or_init(|| OldAccess::of(self.configurations.old));
         let request = new.request.map(|(query, _)| query).zip(path);
-        let mut was_guarded = false;
+        let mut was_protected = false;
         for outcome in old_access.outcomes(backend, self.configurations.new, request) {
             match outcome {
                 OldOutcome::Reached(old) if !is_wider(&mut self.comparer, &old, &new.protections) => {
                     return false;
                 }
-                OldOutcome::Reached(_) => was_guarded = true,
-                OldOutcome::Other(old) => was_guarded |= is_wider(&mut self.comparer, &old, &new.protections),
+                OldOutcome::Reached(_) => was_protected = true,
+                OldOutcome::Other(old) => {
+                    was_protected |= is_wider(&mut self.comparer, &old, &new.protections)
+                }
             }
         }
         // That also holds for a path that no old rule led to.
         let widest = old_access.widest(backend, self.configurations.new);
-        was_guarded || widest.is_some_and(|old| new.protections.access() < old)
+        was_protected || widest.is_some_and(|old| new.protections.access() < old)
     }
 }
 
-/// Whether clearly more clients have access. One kind of guard in place of another does not count.
+/// Whether clearly more clients have access. One kind of protection in place of another does not count.
 fn is_wider(comparer: &mut ProtectionComparer, old: &Protections, new: &Protections) -> bool {
     if new.access() != old.access() {
         return new.access() < old.access();

@@ -606,7 +606,7 @@ fn routed(explainer: &Explainer, query: &RequestQuery) -> Routed {
         rule,
         got.backends
             .first()
-            .map(|backend| (backend.object.name.clone(), got.guards.is_some_and(|it| !it.is_empty()))),
+            .map(|backend| (backend.object.name.clone(), got.protected_by.is_some_and(|it| !it.is_empty()))),
     )
 }
 

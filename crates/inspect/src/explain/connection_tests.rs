@@ -128,7 +128,7 @@ fn a_request_is_rejected_if_every_backend_of_its_connection_is_invalid() {
     let query = RequestQuery::new("GET", "http://db.test:5432/", &[]).unwrap();
     let explained = Explainer::new(&model).explain(&query);
     assert_eq!(
-        (explained.outcome, explained.reason, explained.guards),
+        (explained.outcome, explained.reason, explained.protected_by),
         (Outcome::Reject, Some("backend_invalid"), None)
     );
 }

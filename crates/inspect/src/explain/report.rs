@@ -165,7 +165,7 @@ impl Report {
         }
     }
 
-    /// Whether a listener's filter runs, or a rule's guard sets one of the query's granted headers.
+    /// Whether a listener's filter runs, or a rule's protection sets one of the query's granted headers.
     pub fn uses_granted(&self) -> bool {
         self.http().is_some_and(|explanation| explanation.uses_granted)
     }

@@ -16,7 +16,7 @@ use crate::EffectivePolicies;
 use crate::effective_policies::PolicyScope;
 use crate::ingresses::is_passed_through;
 use crate::origin::origin;
-use crate::trace::{MatchView, guards_of, l4_guards, request_check_policies};
+use crate::trace::{MatchView, l4_protected_by, protected_by, request_check_policies};
 
 /// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
 pub(super) fn summaries(
@@ -106,10 +106,10 @@ fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
 }
 
 fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
-    let mut add = |route: &Origin, protections: Protections, guards: BTreeSet<Origin>| {
+    let mut add = |route: &Origin, protections: Protections, origins: BTreeSet<Origin>| {
         let Some(RouteSummary { protection, .. }) = routes.get_mut(route) else { return };
         protection.rules += 1;
-        protection.guards.extend(guards);
+        protection.guards.extend(origins);
         for category in protections.categories() {
             if category != ProtectionCategory::DenialByDefault {
                 *protection.kinds.entry(category.as_str()).or_default() += 1;
@@ -119,13 +119,13 @@ fn add_protections(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Liste
     let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
     for rule in rules.filter(|rule| matches!(rule.action, Action::Forward(_) | Action::Respond(_))) {
         if !rule.denies_every_request() {
-            let guards = guards_of(listener, rule, false).into_iter().flatten();
-            let guards = guards.chain(request_check_policies(rule)).collect();
-            add(&rule.id.route, Protections::of_request(listener, rule), guards);
+            let origins = protected_by(listener, rule, false).into_iter().flatten();
+            let origins = origins.chain(request_check_policies(rule)).collect();
+            add(&rule.id.route, Protections::of_request(listener, rule), origins);
         }
     }
     for route in listener.protocol.l4_routes() {
-        add(&route.origin, Protections::of_connection(listener, route), l4_guards(route));
+        add(&route.origin, Protections::of_connection(listener, route), l4_protected_by(route));
     }
 }
 

@@ -31,8 +31,8 @@ pub(super) enum Expectation {
     Redirect(String),
     Status(u16),
     GrpcStatus(u16),
-    /// All guards; none for a request that is to be unguarded.
-    GuardedBy(Vec<Reference>),
+    /// Everything that controls access; nothing for a request that is to be unprotected.
+    ProtectedBy(Vec<Reference>),
 }
 
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ impl Expectation {
     pub(super) fn depends_on(&self, unjudged: &Unjudged) -> bool {
         let compared = match self {
             Self::Route(_) | Self::Rule(_) => Scope::Rule,
-            Self::GuardedBy(_) => Scope::Guards,
+            Self::ProtectedBy(_) => Scope::Protections,
             // An error page turns a redirect into another response, or the reverse.
             Self::Outcome(Outcome::Redirect | Outcome::Respond) | Self::Status(_) | Self::GrpcStatus(_) => {
                 Scope::Response
@@ -121,8 +121,8 @@ impl Expectation {
             Self::Redirect(location) => got.location.as_ref() == Some(location),
             Self::Status(status) => own_status(got) == Some(*status),
             Self::GrpcStatus(status) => own_grpc_status(got) == Some(*status),
-            Self::GuardedBy(expected) => {
-                got.guards.as_ref().is_some_and(|guards| are_guards(expected, guards))
+            Self::ProtectedBy(expected) => {
+                got.protected_by.as_ref().is_some_and(|protections| are_protections(expected, protections))
             }
         }
     }
@@ -143,7 +143,9 @@ impl Expectation {
             Self::Redirect(location) => ("redirect", location.clone()),
             Self::Status(status) => ("status", status.to_string()),
             Self::GrpcStatus(status) => ("grpcStatus", status.to_string()),
-            Self::GuardedBy(guards) => ("guardedBy", guard_list(guards.iter().map(Reference::to_string))),
+            Self::ProtectedBy(protections) => {
+                ("protectedBy", protection_list(protections.iter().map(Reference::to_string)))
+            }
         }
     }
 
@@ -165,9 +167,10 @@ impl Expectation {
             Self::Redirect(_) => got.location.clone(),
             Self::Status(_) => own_status(got).map(|_| summary(got)),
             Self::GrpcStatus(_) => own_grpc_status(got).map(|_| summary(got)),
-            Self::GuardedBy(_) => {
-                got.guards.as_ref().map(|guards| guard_list(guards.iter().map(Origin::to_string)))
-            }
+            Self::ProtectedBy(_) => got
+                .protected_by
+                .as_ref()
+                .map(|protections| protection_list(protections.iter().map(Origin::to_string))),
         }
     }
 }
@@ -230,14 +233,14 @@ fn describe_backend(backend: &BackendView) -> String {
     }
 }
 
-fn are_guards(expected: &[Reference], guards: &BTreeSet<Origin>) -> bool {
-    let is = |expected: &Reference, guard: &Origin| expected.matches(&Object::of(guard), None);
-    expected.iter().all(|one| guards.iter().any(|guard| is(one, guard)))
-        && guards.iter().all(|guard| expected.iter().any(|one| is(one, guard)))
+fn are_protections(expected: &[Reference], protections: &BTreeSet<Origin>) -> bool {
+    let is = |expected: &Reference, protection: &Origin| expected.matches(&Object::of(protection), None);
+    expected.iter().all(|one| protections.iter().any(|protection| is(one, protection)))
+        && protections.iter().all(|protection| expected.iter().any(|one| is(one, protection)))
 }
 
-fn guard_list(guards: impl Iterator<Item = String>) -> String {
-    Some(join(guards)).filter(|list| !list.is_empty()).unwrap_or_else(|| "[] (unguarded)".to_owned())
+fn protection_list(protections: impl Iterator<Item = String>) -> String {
+    Some(join(protections)).filter(|list| !list.is_empty()).unwrap_or_else(|| "[] (unprotected)".to_owned())
 }
 
 fn outcome_name(outcome: Outcome) -> &'static str {

@@ -30,6 +30,26 @@ pub(super) fn one_or_more(value: &YamlValue) -> Vec<YamlValue> {
     value.items().unwrap_or_else(|| vec![value.clone()])
 }
 
+/// Another name of a field. It is accepted, but never suggested.
+pub(super) struct Alias {
+    pub(super) name: &'static str,
+    pub(super) field: &'static str,
+}
+
+impl Alias {
+    fn replace_in(&self, entries: &mut [(&str, YamlValue)]) -> ParseResult<()> {
+        let Alias { name, field } = *self;
+        let has_field = entries.iter().any(|(key, _)| *key == field);
+        let Some((key, value)) = entries.iter_mut().find(|(key, _)| *key == name) else { return Ok(()) };
+        if has_field {
+            let message = format!("{name} is another name for {field}, which is also set");
+            return Err(invalid_with_hint(value, message, &format!("keep only {field}")));
+        }
+        *key = field;
+        Ok(())
+    }
+}
+
 /// A mapping without unknown keys.
 pub(super) struct Fields<'a> {
     mapping: &'a YamlValue,
@@ -38,10 +58,21 @@ pub(super) struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     pub(super) fn of(mapping: &'a YamlValue, known: &[&str]) -> ParseResult<Self> {
+        Self::with_aliases(mapping, known, &[])
+    }
+
+    pub(super) fn with_aliases(
+        mapping: &'a YamlValue,
+        known: &[&str],
+        aliases: &[Alias],
+    ) -> ParseResult<Self> {
         let listed = || known.join(", ");
         let entries = mapping.entries();
-        let entries =
+        let mut entries =
             entries.ok_or_else(|| invalid(mapping, format!("expected a mapping of {}", listed())))?;
+        for alias in aliases {
+            alias.replace_in(&mut entries)?;
+        }
         let Some((key, value)) = entries.iter().find(|(key, _)| !known.contains(key)) else {
             return Ok(Fields { mapping, entries });
         };

@@ -11,7 +11,7 @@ use portcullis_files::{TEST_FILE_KEY, YamlValue, cap_diagnostics, parse_document
 use portcullis_model::{HeaderName, HeaderValue};
 
 use super::expectation::{Expectation, ExpectedBackend, OUTCOMES, Percentage};
-use super::fields::{Fields, ParseResult, invalid, invalid_with_hint, one_or_more, text};
+use super::fields::{Alias, Fields, ParseResult, invalid, invalid_with_hint, one_or_more, text};
 use super::reference::Reference;
 use crate::trace::{Cause, Outcome, QueryError, RequestQuery};
 
@@ -21,6 +21,9 @@ const VERSION: &str = "v1";
 /// The expectations about a request that is forwarded, and those about a response from the gateway itself.
 const FORWARDED: [&str; 4] = ["backend", "backends", "backendHost", "backendPath"];
 const NOT_FORWARDED: [&str; 3] = ["redirect", "status", "grpcStatus"];
+
+/// The former name of a key.
+const FORMER_KEY: Alias = Alias { name: "guardedBy", field: "protectedBy" };
 
 /// The cases of one test file. There is at least one.
 #[derive(Debug)]
@@ -212,8 +215,8 @@ fn headers(mapping: &YamlValue) -> ParseResult<Vec<String>> {
 }
 
 fn expectations(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Expectation>> {
-    let known = [&["outcome", "route", "rule", "guardedBy"][..], &FORWARDED, &NOT_FORWARDED].concat();
-    let fields = Fields::of(value, &known)?;
+    let known = [&["outcome", "route", "rule", "protectedBy"][..], &FORWARDED, &NOT_FORWARDED].concat();
+    let fields = Fields::with_aliases(value, &known, &[FORMER_KEY])?;
     check_consistency(value, &fields)?;
     let only_backend = |value: &YamlValue| Ok(vec![backend(value, &text(value)?, namespace, None)?]);
     let all = [
@@ -227,7 +230,7 @@ fn expectations(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Expectati
         fields.optional("redirect", text)?.map(Expectation::Redirect),
         fields.optional("status", |value| number(value, 200..=599))?.map(Expectation::Status),
         fields.optional("grpcStatus", |value| number(value, 0..=16))?.map(Expectation::GrpcStatus),
-        fields.optional("guardedBy", |value| guards(value, namespace))?.map(Expectation::GuardedBy),
+        fields.optional("protectedBy", |value| protections(value, namespace))?.map(Expectation::ProtectedBy),
     ];
     Ok(all.into_iter().flatten().collect())
 }
@@ -294,10 +297,10 @@ fn reference(value: &YamlValue, namespace: &str) -> ParseResult<Reference> {
     parsed.ok_or_else(|| invalid(value, "expected NAME, NAMESPACE/NAME or KIND/NAMESPACE/NAME"))
 }
 
-fn guards(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Reference>> {
-    let hint = "name the policies, or write guardedBy: [] for a request that nothing may guard";
-    let guard = |item| reference(item, namespace).map_err(|error| Box::new(error.with_hint(hint)));
-    one_or_more(value).iter().map(guard).collect()
+fn protections(value: &YamlValue, namespace: &str) -> ParseResult<Vec<Reference>> {
+    let hint = "name the policies, or write protectedBy: [] for a request that nothing may protect";
+    let protection = |item| reference(item, namespace).map_err(|error| Box::new(error.with_hint(hint)));
+    one_or_more(value).iter().map(protection).collect()
 }
 
 /// A list of names, or a mapping from names to percentages.

@@ -211,7 +211,7 @@ fn remedies(case: &TestCase, got: &Explanation) -> Vec<String> {
     let remedy = |cause: Cause| match cause {
         Cause::ClientAddress => "add clientAddress to the request, or for the whole file".to_owned(),
         Cause::Granted => {
-            "add granted to the request, with the headers that its guards set, or {}".to_owned()
+            "add granted to the request, with the headers that its protections set, or {}".to_owned()
         }
         other => {
             format!("to test the rest without it, add `ignore: {}` to the case or the file", other.name())
@@ -240,7 +240,7 @@ fn notes(case: &TestCase, got: &Explanation, differences: &[Difference]) -> Vec<
     notes.truncate(MAX_NOTES);
     if differs("status") && got.outcome == Outcome::Forward {
         notes.push(
-            "backends and guards are not run, so their statuses are unknown: expect backend or guardedBy"
+            "backends and authentication are not run, so their statuses are unknown: expect backend or protectedBy"
                 .to_owned(),
         );
     }

@@ -148,7 +148,7 @@ fn only_a_response_of_the_gateway_itself_has_a_status() {
 }
 
 #[test]
-fn a_guard_is_what_can_deny_access() {
+fn protected_by_names_what_can_deny_access() {
     let jwt = "providers: [{name: p, remoteJWKS: {uri: 'https://keys.test/'}}]";
     let auth =
         "{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: b, port: 80}}}";
@@ -169,26 +169,28 @@ fn a_guard_is_what_can_deny_access() {
         policy("EnvoyExtensionPolicy", "script", "kind: HTTPRoute, name: both", script),
     ]);
     let preflight = "{method: OPTIONS, url: basic.test, headers: {origin: 'https://app.test', access-control-request-method: GET}}";
-    let unguarded = "[] (unguarded)";
+    let unprotected = "[] (unprotected)";
     assert_rows(
         &manifests,
         &[
-            ("open.test", "guardedBy: []", ""),
-            ("open.test", "guardedBy: basic", unguarded),
+            ("open.test", "protectedBy: []", ""),
+            ("open.test", "protectedBy: basic", unprotected),
+            ("basic.test", "protectedBy: basic", ""),
             ("basic.test", "guardedBy: basic", ""),
-            ("basic.test", "guardedBy: []", "SecurityPolicy/default/basic"),
-            (preflight, "guardedBy: [], status: 200", ""),
-            ("cors.test", "guardedBy: cors", unguarded),
-            ("jwt.test", "guardedBy: SecurityPolicy/default/jwt", ""),
-            ("optional.test", "guardedBy: optional", unguarded),
-            ("deny.test", "guardedBy: deny", ""),
-            ("allow.test", "guardedBy: allow", unguarded),
-            ("service.test", "guardedBy: service", ""),
-            ("filter.test", "guardedBy: ExternalAuth/default/b", ""),
-            ("both.test", "guardedBy: [both, script]", ""),
+            ("open.test", "guardedBy: basic", unprotected),
+            ("basic.test", "protectedBy: []", "SecurityPolicy/default/basic"),
+            (preflight, "protectedBy: [], status: 200", ""),
+            ("cors.test", "protectedBy: cors", unprotected),
+            ("jwt.test", "protectedBy: SecurityPolicy/default/jwt", ""),
+            ("optional.test", "protectedBy: optional", unprotected),
+            ("deny.test", "protectedBy: deny", ""),
+            ("allow.test", "protectedBy: allow", unprotected),
+            ("service.test", "protectedBy: service", ""),
+            ("filter.test", "protectedBy: ExternalAuth/default/b", ""),
+            ("both.test", "protectedBy: [both, script]", ""),
             (
                 "both.test",
-                "guardedBy: both",
+                "protectedBy: both",
                 "EnvoyExtensionPolicy/default/script, SecurityPolicy/default/both",
             ),
         ],
@@ -196,7 +198,7 @@ fn a_guard_is_what_can_deny_access() {
 }
 
 #[test]
-fn a_route_policy_replaces_the_gateways_guard_unless_it_is_merged() {
+fn a_route_policy_replaces_the_gateways_protection_unless_it_is_merged() {
     let cors = "cors: {allowOrigins: ['https://app.test']}";
     let manifests = with_gateway(&[
         users(),
@@ -208,17 +210,18 @@ fn a_route_policy_replaces_the_gateways_guard_unless_it_is_merged() {
     assert_rows(
         &manifests,
         &[
-            ("inherits.test", "guardedBy: wide", ""),
-            ("replaces.test", "guardedBy: wide", "[] (unguarded)"),
-            ("merges.test", "guardedBy: wide", ""),
+            ("inherits.test", "protectedBy: wide", ""),
+            ("replaces.test", "protectedBy: wide", "[] (unprotected)"),
+            ("merges.test", "protectedBy: wide", ""),
         ],
     );
 }
 
 #[test]
-fn a_request_that_cannot_pass_is_neither_guarded_nor_unguarded() {
+fn a_request_that_cannot_pass_is_neither_protected_nor_unprotected() {
     let manifests = with_gateway(&[secured("closed", BASIC)]); // its Secret is missing
-    let case = |(host, guards)| format!("- {{request: {host}.test, expect: {{guardedBy: {guards}}}}}\n");
+    let case =
+        |(host, protections)| format!("- {{request: {host}.test, expect: {{protectedBy: {protections}}}}}\n");
     let report =
         run(&manifests, &[("closed", "closed"), ("closed", "[]"), ("none", "[]")].map(case).concat());
     let starts: Vec<&str> = report.cases().map(|case| &case.differences[0].actual[..9]).collect();
@@ -260,7 +263,11 @@ fn an_invalid_file_is_reported_at_its_position() {
         (expect("{}"), "4:3 the case expects nothing"),
         (expect("{rout: a}"), "4:12 unknown field \"rout\""),
         (expect("{route: }"), name_forms),
-        (expect("{guardedBy: }"), name_forms),
+        (expect("{protectedBy: }"), name_forms),
+        (
+            expect("{guardedBy: a, protectedBy: a}"),
+            "4:12 guardedBy is another name for protectedBy, which is also set",
+        ),
         (expect("{route: HTTPRoute/a}"), name_forms),
         (expect("{rule: 0}"), "4:12 rule needs route"),
         (expect("{status: 4040}"), "4:12 expected a number from 200 to 599"),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::fields::Fields;
 use super::folder::Folder;
 use super::manifest::{Manifest, ObjectId, RULES};
-use super::passwords::keeping_paths_guarded;
+use super::passwords::keeping_paths_protected;
 use super::rules::{BACKENDS, only_prefix};
 use super::scope::Scope;
 use super::settings::{Application, SitePath};
@@ -30,7 +30,7 @@ pub(super) fn set(
     if let Some(port) = port.filter(|port| site.listeners().iter().any(|it| *it.at("/port") == *port)) {
         return Err(FatalError::usage(format!("the application and the gateway would both use port {port}")));
     }
-    keeping_paths_guarded(site, |site, _| match find_rule(site, path) {
+    keeping_paths_protected(site, |site, _| match find_rule(site, path) {
         Some((route, index)) => move_rule(site, &route, index, path, address),
         None => add_rule(site, path, address),
     })
@@ -105,7 +105,7 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
             .obstacle(format!("was written by hand for {path}"))
             .hint("remove it from that file"));
     }
-    keeping_paths_guarded(site, |site, _| {
+    keeping_paths_protected(site, |site, _| {
         site.update(&route.id, |route| route.retain(RULES, |rule| only_prefix(rule).as_ref() != Some(path)))
     })
 }

@@ -2,7 +2,7 @@
 //!
 //! Only a regular expression ignores case, and it outranks every prefix. So each rule that serves the path, or a prefix below
 //! it, gets a copy that matches by an expression. A longer expression comes first, which keeps the order of the prefixes. An
-//! exact path outranks them all, so its rule is guarded itself. The copies are in the route of their originals, whose
+//! exact path outranks them all, so its rule is protected itself. The copies are in the route of their originals, whose
 //! hostnames, annotations and other policies therefore apply.
 
 use portcullis_controller_core::FatalError;
@@ -32,7 +32,7 @@ pub(super) struct RuleCopy {
 }
 
 /// A rule that a password's policy must target.
-pub(super) struct GuardedRule {
+pub(super) struct ProtectedRule {
     pub(super) password: SitePath,
     pub(super) route: ObjectId,
     pub(super) name: String,
@@ -84,8 +84,8 @@ fn password_for<'p>(path: &SitePath, passwords: &'p PasswordSpecs) -> Option<&'p
     passwords.keys().rfind(|password| path.to_lowercase().is_within(password))
 }
 
-/// A route that only redirects a whole host, as that of `www` does, has nothing to guard.
-fn guardable_routes(site: &Scope<'_>) -> Vec<Manifest> {
+/// A route that only redirects a whole host, as that of `www` does, has nothing to protect.
+fn protectable_routes(site: &Scope<'_>) -> Vec<Manifest> {
     let mut routes = site.serving_routes();
     routes.retain(|route| route.forwards() || !route.value.has("/spec/hostnames"));
     routes
@@ -93,7 +93,7 @@ fn guardable_routes(site: &Scope<'_>) -> Vec<Manifest> {
 
 /// The copies that these passwords need.
 pub(super) fn copies(site: &Scope<'_>, passwords: &PasswordSpecs) -> Vec<RuleCopy> {
-    let routes = guardable_routes(site);
+    let routes = protectable_routes(site);
     let mut copies: Vec<RuleCopy> = Vec::new();
     for route in &routes {
         for (rule, one) in
@@ -146,10 +146,10 @@ pub(super) fn update(
     site: &mut Scope<'_>,
     passwords: &PasswordSpecs,
     before: &[RuleCopy],
-) -> Result<Vec<GuardedRule>, FatalError> {
+) -> Result<Vec<ProtectedRule>, FatalError> {
     let after = copies(site, passwords);
-    let mut guarded = Vec::new();
-    for route in guardable_routes(site) {
+    let mut protected = Vec::new();
+    for route in protectable_routes(site) {
         let mut rules = Vec::new();
         for rule in route.value.items(RULES) {
             if copied_path(rule).is_some() {
@@ -164,12 +164,12 @@ pub(super) fn update(
                 rules.push(with_name(&copy.rule, &rule_name(&rules, &copy.path)));
             }
         }
-        guarded.extend(guard(site, &route, &mut rules, passwords)?);
+        protected.extend(protect_rules(site, &route, &mut rules, passwords)?);
         if rules != route.value.items(RULES) {
             site.update(&route.id, |route| route.set(RULES, rules.into()))?;
         }
     }
-    Ok(guarded)
+    Ok(protected)
 }
 
 fn rule_name(rules: &[Value], path: &SitePath) -> String {
@@ -214,7 +214,7 @@ fn differs(route: &Manifest, rule: &Value) -> String {
 pub(super) fn differing_copies(site: &Scope<'_>, passwords: &PasswordSpecs) -> Vec<String> {
     let wanted = copies(site, passwords);
     let mut sentences = Vec::new();
-    for route in guardable_routes(site) {
+    for route in protectable_routes(site) {
         let is_current =
             |rule: &Value| wanted.iter().any(|it| it.route == route.id && it.rule == without_name(rule));
         let found =
@@ -253,13 +253,13 @@ fn would_be_replaced(site: &Scope<'_>, policy: &Manifest, path: &SitePath) -> Fa
 }
 
 /// The rules of a route that need a password. Those for exact paths get a name, or lose the one that they got.
-fn guard(
+fn protect_rules(
     site: &Scope<'_>,
     route: &Manifest,
     rules: &mut [Value],
     passwords: &PasswordSpecs,
-) -> Result<Vec<GuardedRule>, FatalError> {
-    let mut guarded = Vec::new();
+) -> Result<Vec<ProtectedRule>, FatalError> {
+    let mut protected = Vec::new();
     for index in 0..rules.len() {
         let Some(mut rule) = rules.get(index).cloned() else { continue };
         let is_exact = matches(&rule).iter().all(|one| matches!(PathMatch::of(one), PathMatch::Exact(_)));
@@ -267,7 +267,7 @@ fn guard(
             let name = rule.text("/name").map_or_else(|| rule_name(rules, password), str::to_owned);
             refuse_other_policy(site, route, &name, password)?;
             rule.set("/name", name.as_str().into());
-            guarded.push(GuardedRule { password: password.clone(), route: route.id.clone(), name });
+            protected.push(ProtectedRule { password: password.clone(), route: route.id.clone(), name });
         } else if is_exact && rule.text("/name").is_some_and(is_own_name) {
             rule.unset("/name");
         }
@@ -275,7 +275,7 @@ fn guard(
             *slot = rule;
         }
     }
-    Ok(guarded)
+    Ok(protected)
 }
 
 fn refuse_other_policy(

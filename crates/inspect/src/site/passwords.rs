@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::access::{self, BASIC_AUTH, MERGE_TYPE};
 use super::fields::{Fields, annotation};
 use super::manifest::{ENVOY_GATEWAY_API, Manifest, ObjectId, SECRET, SECURITY_POLICY, TARGETS};
-use super::password_rules::{self, GuardedRule, RuleCopy};
+use super::password_rules::{self, ProtectedRule, RuleCopy};
 use super::scope::Scope;
 use super::settings::SitePath;
 use super::users;
@@ -48,7 +48,7 @@ pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Resu
     }
     if let Some(policy) = policy_for(site, path) {
         users::add(site, &secret_of(&policy), htpasswd)?;
-        return if path.is_root() { Ok(()) } else { keeping_paths_guarded(site, |_, _| Ok(())) };
+        return if path.is_root() { Ok(()) } else { keeping_paths_protected(site, |_, _| Ok(())) };
     }
     let name = site.folder.free_name(&[SECRET], &format!("{}-users{path}", site.id.name));
     users::add(site, &site.id.sibling(SECRET, &name), htpasswd)?;
@@ -56,7 +56,7 @@ pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Resu
     if path.is_root() {
         return set_on_site(site, basic_auth);
     }
-    keeping_paths_guarded(site, |_, specs| {
+    keeping_paths_protected(site, |_, specs| {
         specs.insert(path.clone(), json!({"mergeType": "StrategicMerge", "basicAuth": basic_auth}));
         Ok(())
     })
@@ -94,7 +94,7 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
     if path.is_root() {
         return access::unset_fields(site, &policy.id, &[BASIC_AUTH, &annotation(PATH_ANNOTATION)]);
     }
-    keeping_paths_guarded(site, |_, specs| {
+    keeping_paths_protected(site, |_, specs| {
         specs.remove(path);
         Ok(())
     })
@@ -146,29 +146,29 @@ pub(super) fn specs(site: &Scope<'_>) -> PasswordSpecs {
 }
 
 /// Changes the site's rules or the passwords of its paths, and then updates the rules and policies of those passwords.
-pub(super) fn keeping_paths_guarded(
+pub(super) fn keeping_paths_protected(
     site: &mut Scope<'_>,
     change: impl FnOnce(&mut Scope<'_>, &mut PasswordSpecs) -> Result<(), FatalError>,
 ) -> Result<(), FatalError> {
     let mut specs = specs(site);
     let before: Vec<RuleCopy> = password_rules::copies(site, &specs);
     change(site, &mut specs)?;
-    let guarded = password_rules::update(site, &specs, &before)?;
-    update_policies(site, &specs, &guarded)
+    let protected = password_rules::update(site, &specs, &before)?;
+    update_policies(site, &specs, &protected)
 }
 
 /// Each password has a policy for each route, in that route's file.
 fn update_policies(
     site: &mut Scope<'_>,
     specs: &PasswordSpecs,
-    guarded: &[GuardedRule],
+    protected: &[ProtectedRule],
 ) -> Result<(), FatalError> {
     let mut wanted: BTreeMap<(&SitePath, &ObjectId), Vec<Value>> = BTreeMap::new();
-    for rule in guarded {
+    for rule in protected {
         wanted.entry((&rule.password, &rule.route)).or_default().push(rule.route.to_target(Some(&rule.name)));
     }
     for (path, policy) in policies(site).into_iter().filter(|(path, _)| !path.is_root()) {
-        let route = own_route(&policy, guarded)?;
+        let route = own_route(&policy, protected)?;
         let key = wanted.keys().find(|key| **key == (&path, &route)).copied();
         if let Some(targets) = key.and_then(|key| wanted.remove(&key)) {
             site.update(&policy.id, |policy| policy.set(TARGETS, targets.into()))?;
@@ -181,8 +181,8 @@ fn update_policies(
     for ((path, route), targets) in wanted {
         add_policy(site, path, specs.get(path).unwrap_or(&Value::Null), route, targets)?;
     }
-    let is_guarded = |path: &&SitePath| guarded.iter().any(|rule| rule.password == **path);
-    match specs.keys().find(|path| !is_guarded(path)) {
+    let is_protected = |path: &&SitePath| protected.iter().any(|rule| rule.password == **path);
+    match specs.keys().find(|path| !is_protected(path)) {
         Some(path) => Err(FatalError::new(format!(
             "no rule would serve {path}, which has a password; nothing was written"
         ))),
@@ -191,11 +191,11 @@ fn update_policies(
 }
 
 /// The one route whose rules a password's policy targets, unless the user has added targets.
-fn own_route(policy: &Manifest, guarded: &[GuardedRule]) -> Result<ObjectId, FatalError> {
+fn own_route(policy: &Manifest, protected: &[ProtectedRule]) -> Result<ObjectId, FatalError> {
     let route = policy.targets().next().map_or_else(|| policy.id.clone(), |(route, _)| route);
     let is_own = |name: &str| {
         password_rules::is_own_name(name)
-            || guarded.iter().any(|rule| rule.route == route && rule.name == name)
+            || protected.iter().any(|rule| rule.route == route && rule.name == name)
     };
     if policy.targets().all(|(target, rule)| target == route && rule.is_some_and(is_own)) {
         return Ok(route);

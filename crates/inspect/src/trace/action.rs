@@ -17,7 +17,9 @@ use super::explanation::{
 };
 use super::matching::RuleMatch;
 use super::query::RequestQuery;
-use super::{endpoint_picker, extension_filters, guards, ingress_filters, policy_filters, security_filters};
+use super::{
+    access_control, endpoint_picker, extension_filters, ingress_filters, policy_filters, security_filters,
+};
 use crate::effective_policies::PolicyView;
 
 /// The host and path of a request, before the router's step.
@@ -31,8 +33,8 @@ struct Url<'r> {
     prefix_len: Option<usize>,
 }
 
-/// Records the rule, its guards, its filters in the order in which they run, its backends and the outcome of its action.
-/// `query` is the request as it reaches the router's step, with a canonical path.
+/// Records the rule, its protections, its filters in the order in which they run, its backends and the outcome of its
+/// action. `query` is the request as it reaches the router's step, with a canonical path.
 pub(super) fn record(
     model: &Model,
     listener: &Arc<Listener>,
@@ -44,7 +46,7 @@ pub(super) fn record(
     let rule = found.rule();
     explanation.set_rule(&found.matched);
     explanation.served_by = Some((Arc::clone(listener), Arc::clone(rule)));
-    explanation.guards = guards::of(listener, rule, found.is_preflight);
+    explanation.protected_by = access_control::protected_by(listener, rule, found.is_preflight);
     let prefix_len = found.matched.prefix_len();
     let url = Url { authority: query.authority(), path: &query.path, matched_path, prefix_len };
     explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);

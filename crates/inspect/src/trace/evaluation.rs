@@ -28,7 +28,7 @@ use super::explanation::{EarlierRule, Explanation, Rejection};
 use super::matching::RuleMatch;
 use super::query::RequestQuery;
 use super::unjudged::{Cause, Scope, Unjudged};
-use super::{action, guards};
+use super::{access_control, action};
 
 /// A request that has reached route matching.
 #[derive(Clone, Copy)]
@@ -51,7 +51,7 @@ struct Evaluation<'t> {
     unjudged: Vec<Unjudged>,
     /// The filters that the request has met, in order.
     met: Vec<&'t Filter>,
-    /// Whether a guard has set one of the granted headers.
+    /// Whether a protection has set one of the granted headers.
     uses_granted: bool,
 }
 
@@ -89,7 +89,7 @@ pub(super) fn record<'t>(
 ) -> Result<(), Rejection> {
     let mut evaluation = Evaluation::new(arrival, first)?;
     let mut matched_path = evaluation.host.path();
-    let mut earlier_guards = BTreeSet::new();
+    let mut earlier_protections = BTreeSet::new();
     let mut chain_start = 0;
     let mut end = match evaluation.pass_listener_filters() {
         Ok(()) => evaluation.run_chain(&[]),
@@ -98,7 +98,7 @@ pub(super) fn record<'t>(
     if let ChainEnd::Moved(second) = end {
         matched_path = evaluation.host.path();
         explanation.moved_from = Some(EarlierRule::of(first.rule(), &matched_path));
-        earlier_guards = evaluation.guards_met_since(0).unwrap_or_default();
+        earlier_protections = evaluation.protections_met_since(0).unwrap_or_default();
         chain_start = evaluation.met.len();
         end = evaluation.continue_in(second);
     }
@@ -110,12 +110,12 @@ pub(super) fn record<'t>(
     };
     let query = evaluation.host.query();
     action::record(model, arrival.table.listener(), evaluation.host.rule, &matched_path, &query, explanation);
-    // The later guards do not protect what a filter serves before them. An error serves nothing.
+    // The later protections do not cover what a filter serves before them. An error serves nothing.
     if matches!(&stop, Some(Stop::Reply(reply)) if response::is_served(reply)) {
-        explanation.guards = evaluation.guards_met_since(chain_start);
+        explanation.protected_by = evaluation.protections_met_since(chain_start);
     }
-    if let Some(guards) = &mut explanation.guards {
-        guards.append(&mut earlier_guards);
+    if let Some(protections) = &mut explanation.protected_by {
+        protections.append(&mut earlier_protections);
     }
     if stop.is_none() {
         evaluation.check_circuit_breakers(model);
@@ -193,11 +193,11 @@ impl<'t> Evaluation<'t> {
         self.run_chain(&passed)
     }
 
-    /// The guards among the filters that the request has met in the current rule, which start at this index.
-    fn guards_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
+    /// The protections among the filters that the request has met in the current rule, which start at this index.
+    fn protections_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
         let filters = self.met.iter().skip(start).copied().cloned().collect();
         let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };
-        guards::of(self.listener(), &rule, self.host.rule.is_preflight)
+        access_control::protected_by(self.listener(), &rule, self.host.rule.is_preflight)
     }
 
     /// The proxy decides this outside the chain.

@@ -101,7 +101,7 @@ pub struct Explanation {
     pub not_served: Vec<UnservedRoute>,
     /// What decides whether the request may pass. `None` if no rule matches, or the rule lets no request pass.
     #[serde(skip)]
-    pub(crate) guards: Option<BTreeSet<Origin>>,
+    pub(crate) protected_by: Option<BTreeSet<Origin>>,
     #[serde(skip)]
     pub(crate) served_by: Option<(Arc<Listener>, Arc<Rule>)>,
     /// Set if a TCP or TLS listener takes its connection.
@@ -382,16 +382,7 @@ pub struct PickerView {
 }
 
 /// How the connections to an endpoint picker are protected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum PickerTls {
-    /// Not at all.
-    Plaintext,
-    /// By TLS, with any certificate.
-    Unverified,
-    /// By TLS, with the certificate that a BackendTLSPolicy expects.
-    Verified,
-}
+pub type PickerTls = portcullis_model::Encryption;
 
 /// A CORS policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -617,7 +608,7 @@ impl Explanation {
             candidates: Vec::new(),
             nearest: Vec::new(),
             not_served: Vec::new(),
-            guards: None,
+            protected_by: None,
             served_by: None,
             connection: None,
             uses_granted: false,

@@ -32,7 +32,7 @@ pub struct RequestQuery {
     pub(crate) query: Option<String>,
     /// Including `host`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
-    /// The headers that guards are assumed to set (`--granted`). `None` if the query does not say.
+    /// The headers that protections are assumed to set (`--granted`). `None` if the query does not say.
     pub(super) granted: Option<Vec<(HeaderName, HeaderValue)>>,
 }
 
@@ -127,8 +127,8 @@ impl RequestQuery {
         RequestQuery { client: Some(namespace), ..self }
     }
 
-    /// Sets the headers that guards are assumed to set: the listener's filters, and those of the rule. An empty list leaves
-    /// open what the latter set.
+    /// Sets the headers that protections are assumed to set: the listener's filters, and those of the rule. An empty
+    /// list leaves open what the latter set.
     pub fn granted(self, headers: &[String]) -> Result<RequestQuery, QueryError> {
         if headers.is_empty() {
             return Ok(RequestQuery { granted: None, ..self });
@@ -136,7 +136,7 @@ impl RequestQuery {
         self.granted_exactly(headers)
     }
 
-    /// Like [`granted`](Self::granted), but an empty list means that guards set nothing.
+    /// Like [`granted`](Self::granted), but an empty list means that protections set nothing.
     pub(crate) fn granted_exactly(self, headers: &[String]) -> Result<RequestQuery, QueryError> {
         Ok(RequestQuery { granted: Some(parse_headers(headers)?), ..self })
     }

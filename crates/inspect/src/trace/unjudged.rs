@@ -17,7 +17,7 @@ pub(crate) struct Unjudged {
 pub(crate) enum Cause {
     /// The query has no client address.
     ClientAddress,
-    /// The query does not say which headers a guard sets.
+    /// The query does not say which headers a protection sets.
     Granted,
     Csrf,
     ErrorPages,
@@ -46,8 +46,8 @@ pub(crate) enum Scope {
     Backends,
     /// All of the above, and whether the request is forwarded at all.
     Outcome,
-    /// Also which guards it meets.
-    Guards,
+    /// Also which protections it meets.
+    Protections,
     /// Also which rule takes it.
     Rule,
 }
@@ -98,7 +98,7 @@ impl Scope {
     /// Whether doubt about this part is also doubt about `other`.
     pub(crate) fn includes(self, other: Scope) -> bool {
         match self {
-            Scope::Rule | Scope::Guards | Scope::Outcome | Scope::Response => other <= self,
+            Scope::Rule | Scope::Protections | Scope::Outcome | Scope::Response => other <= self,
             Scope::Target => matches!(other, Scope::Target | Scope::Location),
             Scope::Backends | Scope::Location => other == self,
         }
@@ -114,7 +114,7 @@ impl Unjudged {
     pub(super) fn unknown_input(reader: &str, cause: Cause, scope: Scope) -> Unjudged {
         let input = match cause {
             Cause::ClientAddress => "the client's address",
-            Cause::Granted => "a header that a guard sets",
+            Cause::Granted => "a header that a protection sets",
             Cause::GeoIp => "the client's location",
             _ => "a value that the proxy generates",
         };

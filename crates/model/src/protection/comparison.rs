@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::set::{access_through, guard_kinds};
+use super::set::{access_control_kinds, access_through};
 use super::{
     Access, ProtectionCategory, Protections, Reach, authorization, client_address, client_certificates,
     identity_headers, rate_limits, settings, snippets,
@@ -98,14 +98,14 @@ fn limits_body(filter: &Filter) -> bool {
     matches!(filter, Filter::BodyLimit(_) | Filter::RequestBuffer(_))
 }
 
-/// Whether a guard that admits only known clients has come in place of a denial. One that was there anyway has not.
+/// Whether access control that admits only known clients has come in place of a denial. What was there anyway has not.
 fn replaces_denial(old: &Protections, new: &Protections) -> bool {
-    let old_guards = guard_kinds(&old.filters);
-    let is_new = |kind: FilterKind| !old_guards.contains(kind) && !old.usual_guards.contains(kind);
+    let old_controls = access_control_kinds(&old.filters);
+    let is_new = |kind: FilterKind| !old_controls.contains(kind) && !old.usual_controls.contains(kind);
     let has_new_validation = new.listener_requires_certificate() && !old.listener_requires_certificate();
-    let mut strict_guards =
+    let mut strict_controls =
         new.filters.iter().filter(|filter| access_through(filter) == Access::KnownClients);
-    has_new_validation || strict_guards.any(|filter| is_new(filter.kind()))
+    has_new_validation || strict_controls.any(|filter| is_new(filter.kind()))
 }
 
 /// All but the rules of authorization.

@@ -24,8 +24,8 @@ pub struct Protections {
     pub(super) client: Option<Arc<ClientOptions>>,
     pub(super) backends: BackendConnections,
     pub(super) reach: Reach,
-    /// The guards of the rule that a denial is an exception from.
-    pub(super) usual_guards: FilterKinds,
+    /// The access controls of the rule that a denial is an exception from.
+    pub(super) usual_controls: FilterKinds,
     pub(super) forwards: bool,
     /// Whether a route limits request bodies. The limit of an Ingress does not count: each has one by default.
     pub(super) has_route_body_limit: bool,
@@ -138,10 +138,10 @@ impl Protections {
         self.is_denial = true;
     }
 
-    /// Records that the denial is an exception from `rule`, which would otherwise take the request. The guards that this
+    /// Records that the denial is an exception from `rule`, which would otherwise take the request. The access controls that this
     /// rule has anyway do not make up for the denial.
     pub fn set_exception_from(&mut self, rule: &Rule) {
-        self.usual_guards = guard_kinds(&rule.filters);
+        self.usual_controls = access_control_kinds(&rule.filters);
     }
 
     /// Whether it has a protection of this category that is enforced.
@@ -198,7 +198,7 @@ impl Protections {
     }
 }
 
-pub(super) fn guard_kinds(filters: &[Filter]) -> FilterKinds {
+pub(super) fn access_control_kinds(filters: &[Filter]) -> FilterKinds {
     filters.iter().filter(|filter| filter.is_guard()).map(Filter::kind).collect()
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct Explain {
     /// A request header (repeatable)
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE")]
     headers: Vec<String>,
-    /// A header that a guard would set, such as an ExternalAuth filter or a token's claim (repeatable)
+    /// A header that a protection would set, such as an ExternalAuth filter or a token's claim (repeatable)
     #[arg(long, value_name = "NAME: VALUE")]
     granted: Vec<String>,
     /// The IP address that the connection comes from, for address lists, authorization rules and snippets
@@ -106,7 +106,7 @@ impl Explain {
         }
         if !self.granted.is_empty() && !report.uses_granted() {
             output::print_error(
-                "note: no guard of the request sets these headers, so --granted has no effect\n",
+                "note: no protection of the request sets these headers, so --granted has no effect\n",
             );
         }
         Ok(exit::report_rejected(offline))

@@ -20,10 +20,10 @@ use crate::{output, progress};
   portcullisTest: v1
   cases:
     - request: GET https://shop.example.com/cart
-      expect: {route: shop, rule: 0, backend: \"cart:80\", guardedBy: []}
+      expect: {route: shop, rule: 0, backend: \"cart:80\", protectedBy: []}
     - name: the admin pages need a login
       request: {method: POST, url: \"https://shop.example.com/admin\", headers: {x-version: 2}}
-      expect: {guardedBy: login}
+      expect: {protectedBy: login}
     - request: http://shop.example.com/
       expect: {redirect: \"https://shop.example.com/\", status: 301}
 

@@ -596,7 +596,7 @@ causes! {
     INGRESS_HOST_UNATTACHED = "PC0907" Error "",
         "no listener of the class's Gateway accepts a host of the Ingress",
         "an HTTP or HTTPS listener must match the host, and its allowedRoutes must admit the namespace and, if it lists kinds, Ingress of group networking.k8s.io";
-    INGRESS_CHALLENGE_GUARDED = "PC0908" Warning "",
+    INGRESS_CHALLENGE_PROTECTED = "PC0908" Warning "",
         "a SecurityPolicy of the Gateway covers the path of an ACME challenge, so the CA may be denied",
         "let the policy target only the HTTPS listener, with sectionName, or use the DNS-01 challenge";
     INGRESS_SETTING_UNKNOWN = "PC0909" Warning "",

@@ -2,8 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 use portcullis_e2e::{program, transcript};
 use tempfile::TempDir;
@@ -66,7 +65,7 @@ fn exit_codes_tell_failures_from_bad_input() {
         "kind: Secret",
         "kind: Service\nmetadata: {name: X}\n---\napiVersion: v1\nkind: Secret",
     );
-    let misspelt = ("routes.test.yaml", "guardedBy: staff", "guardBy: staff");
+    let misspelt = ("routes.test.yaml", "protectedBy: staff", "protectBy: staff");
     let unchanged = ("", "", "");
     for ((file, from, to), arguments, code, message) in [
         (new_rule, "routes.test.yaml", 0, "note: no case reaches 1 rule\n"),
@@ -81,7 +80,7 @@ fn exit_codes_tell_failures_from_bad_input() {
             misspelt,
             "routes.test.yaml",
             2,
-            "routes.test.yaml:37:7  cases[3].expect.guardBy\n  hint: did you mean guardedBy?",
+            "routes.test.yaml:37:7  cases[3].expect.protectBy\n  hint: did you mean protectedBy?",
         ),
         (unchanged, "gateway.yaml", 2, "not a test file"),
         (unchanged, "absent.yaml", 2, "no such file or directory"),
@@ -112,8 +111,21 @@ fn a_broken_test_file_does_not_disturb_the_manifests_beside_it() {
     assert_eq!((alone.0, portcullis(folder.path(), "check --notes .")), (0, alone));
 }
 
+/// The standard output of a successful command line, and its CPU time in clock ticks.
+fn output_and_cpu_ticks(folder: &Path, line: &str) -> (String, u64) {
+    let mut command = Command::new(program::binary());
+    let mut child = command.args(line.split(' ')).current_dir(folder).stdout(Stdio::piped()).spawn().unwrap();
+    let stdout = std::io::read_to_string(child.stdout.take().unwrap()).unwrap();
+    // The process can be read until it is waited for. See proc_pid_stat(5) for `utime` and `stime`.
+    let stat = fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
+    let times = stat.rsplit_once(") ").unwrap().1.split(' ').skip(11).take(2);
+    let ticks = times.map(|time| time.parse::<u64>().unwrap()).sum();
+    assert!(child.wait().unwrap().success(), "{stdout}");
+    (stdout, ticks)
+}
+
 /// All routes share a host, the worst case for a trace of the rules that lost. Work per case that grew with the routes
-/// would take many times as long.
+/// would take many times the CPU time.
 #[test]
 fn a_thousand_cases_cost_little_more_than_loading_their_routes() {
     const ROUTES: usize = 1000;
@@ -125,17 +137,19 @@ fn a_thousand_cases_cost_little_more_than_loading_their_routes() {
         )
     };
     let case = |index| {
-        format!("- {{request: a.test/{index}, expect: {{route: r{index}, backend: shop, guardedBy: []}}}}\n")
+        format!(
+            "- {{request: a.test/{index}, expect: {{route: r{index}, backend: shop, protectedBy: []}}}}\n"
+        )
     };
     fs::write(folder.path().join("routes.yaml"), (0..ROUTES).map(route).collect::<String>()).unwrap();
-    let timed = |cases: usize| {
+    let run = |cases: usize| {
         let text = format!("portcullisTest: v1\ncases:\n{}", (0..cases).map(case).collect::<String>());
         fs::write(folder.path().join("routes.test.yaml"), text).unwrap();
-        let started = Instant::now();
-        let (code, stdout, _) = portcullis(folder.path(), "test routes.test.yaml");
-        (started.elapsed(), code, stdout.lines().last().unwrap().to_owned())
+        output_and_cpu_ticks(folder.path(), "test routes.test.yaml")
     };
-    let ((one, ..), (all, code, summary)) = (timed(1), timed(ROUTES));
-    assert_eq!((code, &*summary), (0, "1000 cases: 1000 passed, 0 failed; 1000 of 1004 rules reached"));
-    assert!(all < one * 3 + Duration::from_secs(2), "{one:?} for one case, {all:?} for all");
+    let (_, one) = run(1);
+    let (stdout, all) = run(ROUTES);
+    assert_eq!(stdout.lines().last(), Some("1000 cases: 1000 passed, 0 failed; 1000 of 1004 rules reached"));
+    // An optimised build loads the routes in a few ticks, too few to compare with.
+    assert!(all < 4 * one.max(25), "{one} ticks for one case, {all} for all");
 }

@@ -18,8 +18,8 @@ use crate::trace::{Detail, Explainer, RequestQuery, gateway_ports};
 /// The most hosts and rewrites of one backend that are traced. Beyond them an open way may be missed, and so an exposure
 /// reported that is none.
 const MAX_ENTRANCES: usize = 64;
-/// The most guarded paths of one backend that are tried on a new rule.
-const MAX_GUARDED_REQUESTS: usize = 256;
+/// The most protected paths of one backend that are tried on a new rule.
+const MAX_PROTECTED_REQUESTS: usize = 256;
 
 pub(super) struct OldAccess<'c> {
     configuration: &'c Configuration,
@@ -62,14 +62,14 @@ struct Backend<'c> {
 #[derive(Default)]
 struct Traced<'c> {
     entrances: BTreeSet<(Site<'c>, PathMapping)>,
-    guarded: BTreeSet<GuardedRequest>,
-    /// Those of its first guarded rules, which a connection would get round.
+    protected: BTreeSet<ProtectedRequest>,
+    /// Those of its first protected rules, which a connection would get round.
     protections: Vec<Protections>,
 }
 
 /// A request as its backend gets it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct GuardedRequest {
+pub(super) struct ProtectedRequest {
     pub(super) method: Option<String>,
     pub(super) path: String,
 }
@@ -165,13 +165,13 @@ impl<'c> OldAccess<'c> {
     }
 
     /// Requests that it got behind a protection, or that were denied beside it.
-    pub(super) fn guarded_requests(
+    pub(super) fn protected_requests(
         &self,
         backend: &WeightedBackend,
         new: &Configuration,
-    ) -> Vec<&GuardedRequest> {
+    ) -> Vec<&ProtectedRequest> {
         let records = self.same_as(backend, new);
-        records.into_iter().flat_map(|record| &self.traced(record).guarded).collect()
+        records.into_iter().flat_map(|record| &self.traced(record).protected).collect()
     }
 
     /// What became of a request that would bring the backend this path, on each way to it. `None` stands for a connection.
@@ -231,13 +231,13 @@ impl<'c> OldAccess<'c> {
             let mut traced = Traced::default();
             let sites: BTreeSet<Site<'c>> = record.rules.iter().map(|(site, ..)| *site).collect();
             let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
-            for matched in denials.flat_map(|rule| &rule.matches).take(MAX_GUARDED_REQUESTS) {
-                traced
-                    .guarded
-                    .extend(Paths::of(&matched.path).sample().map(|path| GuardedRequest::new(matched, path)));
+            for matched in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
+                traced.protected.extend(
+                    Paths::of(&matched.path).sample().map(|path| ProtectedRequest::new(matched, path)),
+                );
             }
-            let is_guarded = record.rules.iter().any(|(.., is_restricted)| *is_restricted);
-            if is_guarded || !traced.guarded.is_empty() || !record.connections.is_empty() {
+            let is_protected = record.rules.iter().any(|(.., is_restricted)| *is_restricted);
+            if is_protected || !traced.protected.is_empty() || !record.connections.is_empty() {
                 for (site, rule, _) in &record.rules {
                     rule.matches
                         .iter()
@@ -257,10 +257,10 @@ impl<'c> OldAccess<'c> {
             if traced.entrances.len() < MAX_ENTRANCES {
                 traced.entrances.insert((site, PathMapping::between(&path, arriving)));
             }
-            let is_guarded = treatment.protections.restricts_access() && !treatment.backends().is_empty();
-            if is_guarded
-                && traced.guarded.len() < MAX_GUARDED_REQUESTS
-                && traced.guarded.insert(GuardedRequest::new(matched, arriving.to_owned()))
+            let is_protected = treatment.protections.restricts_access() && !treatment.backends().is_empty();
+            if is_protected
+                && traced.protected.len() < MAX_PROTECTED_REQUESTS
+                && traced.protected.insert(ProtectedRequest::new(matched, arriving.to_owned()))
             {
                 traced.protections.push(treatment.protections.clone());
             }
@@ -268,9 +268,9 @@ impl<'c> OldAccess<'c> {
     }
 }
 
-impl GuardedRequest {
-    fn new(matched: &Match, path: String) -> GuardedRequest {
-        GuardedRequest { method: matched.method.as_deref().map(str::to_owned), path }
+impl ProtectedRequest {
+    fn new(matched: &Match, path: String) -> ProtectedRequest {
+        ProtectedRequest { method: matched.method.as_deref().map(str::to_owned), path }
     }
 }
 

@@ -31,11 +31,11 @@ pub(super) struct Contender<'m> {
     pub(super) precedence: usize,
     /// Whether its route is attached to a broader listener, and so gets none of these requests.
     pub(super) is_isolated: bool,
-    pub(super) guard: Rc<Guard>,
+    pub(super) access: Rc<MatchAccess>,
 }
 
 /// The protections of a match.
-pub(super) struct Guard {
+pub(super) struct MatchAccess {
     pub(super) protections: Protections,
     categories: BTreeSet<ProtectionCategory>,
     /// Whether a request that goes elsewhere can lose a protection.
@@ -44,8 +44,8 @@ pub(super) struct Guard {
     pub(super) serves: bool,
 }
 
-impl Guard {
-    fn of(listener: &Listener, ordered: &Ordered<'_>) -> Guard {
+impl MatchAccess {
+    fn of(listener: &Listener, ordered: &Ordered<'_>) -> MatchAccess {
         let protections = Protections::of_request(listener, ordered.rule);
         let categories = protections.categories();
         let is_closed = protections.access() == Access::Closed;
@@ -58,7 +58,7 @@ impl Guard {
         } else {
             categories.contains(&ProtectionCategory::HttpsRedirect)
         };
-        Guard { protections, categories, is_protected, serves }
+        MatchAccess { protections, categories, is_protected, serves }
     }
 }
 
@@ -74,8 +74,8 @@ impl Contender<'_> {
     /// Whether both have the very same protections, as under one policy. This spares comparing them.
     pub(super) fn is_protected_like(&self, other: &Contender<'_>) -> bool {
         self.is_isolated == other.is_isolated
-            && self.guard.serves == other.guard.serves
-            && self.guard.categories == other.guard.categories
+            && self.access.serves == other.access.serves
+            && self.access.categories == other.access.categories
             && self.ordered.rule.protections().eq(other.ordered.rule.protections())
     }
 
@@ -90,7 +90,7 @@ impl Contender<'_> {
     /// Whether it adds nothing to an earlier one, like the 404 that each Ingress has for its host.
     fn repeats(&self, earlier: &Contender<'_>) -> bool {
         self.ordered.matched == earlier.ordered.matched
-            && (!self.guard.is_protected || self.is_protected_like(earlier))
+            && (!self.access.is_protected || self.is_protected_like(earlier))
     }
 }
 
@@ -100,7 +100,7 @@ impl<'m> Indexed<'m> for Contender<'m> {
     }
 
     fn is_selected(&self) -> bool {
-        self.guard.is_protected
+        self.access.is_protected
     }
 }
 
@@ -130,11 +130,18 @@ pub(super) fn of_port(port: &Port) -> Vec<ListenerContenders<'_>> {
 fn attached_to(listener: &Listener) -> Vec<Contender<'_>> {
     let mut contenders = Vec::new();
     for ordered in in_order(listener.route_order, listener.routes.iter().chain(&listener.grpc_routes)) {
-        let guard = Rc::new(Guard::of(listener, &ordered));
+        let access = Rc::new(MatchAccess::of(listener, &ordered));
         for hostname in &ordered.route.hostnames {
             let Some(hosts) = hostname.meet(&listener.hostname) else { continue };
-            let guard = Rc::clone(&guard);
-            contenders.push(Contender { ordered, hostname, hosts, precedence: 0, is_isolated: false, guard });
+            let access = Rc::clone(&access);
+            contenders.push(Contender {
+                ordered,
+                hostname,
+                hosts,
+                precedence: 0,
+                is_isolated: false,
+                access,
+            });
         }
     }
     contenders
@@ -158,10 +165,10 @@ pub(super) fn may_lose_protection<'c, 'm: 'c>(
     let mut serving_differ = false;
     for contender in contenders {
         let differs = first_serving.is_some_and(|first| !first.is_protected_like(contender));
-        if contender.guard.is_protected && (differs || serving_differ) {
+        if contender.access.is_protected && (differs || serving_differ) {
             return true;
         }
-        if contender.guard.serves {
+        if contender.access.serves {
             first_serving.get_or_insert(contender);
             serving_differ |= differs;
         }

@@ -35,7 +35,7 @@ pub(super) fn examine<'m>(contenders: &ListenerContenders<'m>, findings: &mut Fi
             }
             let mut along = samples.along(stem).flat_map(|group| &group.items);
             if !search.findings.is_undecided(pattern)
-                && let Some(protected) = along.find(|contender| contender.guard.is_protected)
+                && let Some(protected) = along.find(|contender| contender.access.is_protected)
             {
                 search.findings.add_undecided(pattern, Party::of(protected));
             }
@@ -137,16 +137,16 @@ impl<'m> Search<'_, 'm> {
     fn loss(&mut self, protected: &Contender<'m>, taker: &Contender<'m>) -> Option<ProtectionLoss> {
         // A route on two listeners takes nothing from itself.
         let is_own = protected.is_isolated && protected.ordered.route.origin == taker.ordered.route.origin;
-        if !protected.guard.is_protected || is_own || taker.is_protected_like(protected) {
+        if !protected.access.is_protected || is_own || taker.is_protected_like(protected) {
             return None;
         }
-        let loss = self.comparer.compare(&protected.guard.protections, &taker.guard.protections);
+        let loss = self.comparer.compare(&protected.access.protections, &taker.access.protections);
         (!loss.is_empty()).then_some(loss)
     }
 
     /// Whether a rule looks meant to exempt a part of the protected paths.
     fn opens(&mut self, taker: &Contender<'m>, protected: &Contender<'m>, loss: &ProtectionLoss) -> bool {
-        if replaces_guard(&taker.guard.protections, &protected.guard.protections, loss) {
+        if replaces_access_control(&taker.access.protections, &protected.access.protections, loss) {
             return false;
         }
         let entry = self.named_parts.entry((taker.precedence, protected.precedence));
@@ -177,13 +177,15 @@ fn by_precedence<'g, 'm>(groups: &[&'g Group<'m>]) -> Vec<&'g Contender<'m>> {
     contenders
 }
 
-/// Whether the taker admits only known clients, by a guard of its own in place of one that it lacks. Its author then wants
-/// less access, not more, and probably expects both to apply. A guard that both have, as from the Gateway, shows nothing.
-fn replaces_guard(taker: &Protections, protected: &Protections, loss: &ProtectionLoss) -> bool {
-    let lacks_guard = loss.lost.iter().chain(&loss.weakened).any(|category| category.decides_access());
+/// Whether the taker admits only known clients, by access control of its own in place of what it lacks. Its author then
+/// wants less access, not more, and probably expects both to apply. A protection that both have, as from the Gateway,
+/// shows nothing.
+fn replaces_access_control(taker: &Protections, protected: &Protections, loss: &ProtectionLoss) -> bool {
+    let lacks_access_control =
+        loss.lost.iter().chain(&loss.weakened).any(|category| category.decides_access());
     let mut own = &taker.categories() - &protected.categories();
     own.retain(|category| category.decides_access());
-    lacks_guard && !own.is_empty() && taker.access() >= Access::KnownClients
+    lacks_access_control && !own.is_empty() && taker.access() >= Access::KnownClients
 }
 
 /// Whether `inner` starts with more literal text than `outer`, and stays within it.

@@ -75,14 +75,14 @@ fn snippets_return_redirect_rewrite_and_deny() {
             ("always.test/x?q", "status: 301, redirect: 'https://always.test/x?q'", ""),
             ("inner.test/v1/x", "backendPath: /v1/x", "/x"),
             ("cycle.test", "status: 500", ""),
-            ("read.test", "backend: a, guardedBy: read", ""),
-            ("PUT read.test", "status: 403, guardedBy: read", ""),
+            ("read.test", "backend: a, protectedBy: read", ""),
+            ("PUT read.test", "status: 403, protectedBy: read", ""),
         ],
     );
 }
 
 #[test]
-fn a_request_has_the_guards_that_it_meets() {
+fn a_request_has_the_protections_that_it_meets() {
     let service = ("auth-url", "http://login.example/");
     let early = "if ($uri = /open/ping) { return 200; } rewrite ^/open/to/(.*) /admin/$1 last;";
     let manifests = with_gateway(&[
@@ -93,9 +93,9 @@ fn a_request_has_the_guards_that_it_meets() {
     assert_rows(
         &manifests,
         &[
-            ("a.test/open/x", "route: open, guardedBy: open", ""),
-            ("a.test/open/ping", "status: 200, guardedBy: open", "[] (unguarded)"),
-            ("a.test/open/to/x", "route: admin, backendPath: /admin/x, guardedBy: admin", ""),
+            ("a.test/open/x", "route: open, protectedBy: open", ""),
+            ("a.test/open/ping", "status: 200, protectedBy: open", "[] (unprotected)"),
+            ("a.test/open/to/x", "route: admin, backendPath: /admin/x, protectedBy: admin", ""),
         ],
     );
     let summary = report(&manifests, "cases: [{request: a.test/open/to/x, expect: {backend: a}}]");
@@ -119,7 +119,7 @@ fn a_snippet_that_reads_an_unknown_value_is_not_judged_where_that_decides() {
     assert_rows(
         &manifests,
         &[
-            ("ip.test", "route: ip, guardedBy: [], backend: a", NEEDS_ADDRESS),
+            ("ip.test", "route: ip, protectedBy: [], backend: a", NEEDS_ADDRESS),
             ("PUT ip.test", "status: 405", ""),
             ("{url: ip.test, clientAddress: 10.0.0.1}", "status: 403", ""),
             ("{url: ip.test, clientAddress: 10.0.0.2}", "backend: a", ""),
@@ -150,10 +150,10 @@ fn without_an_address_a_client_passes_authorization_if_any_can() {
     assert_rows(
         &manifests,
         &[
-            ("office.test", "backend: a, guardedBy: office", ""),
+            ("office.test", "backend: a, protectedBy: office", ""),
             ("{url: office.test, clientAddress: 10.1.2.3}", "backend: a", ""),
             ("{url: office.test, clientAddress: '::ffff:10.1.2.3'}", "backend: a", ""),
-            ("{url: office.test, clientAddress: 192.0.2.1}", "backend: a, guardedBy: office", DENIED),
+            ("{url: office.test, clientAddress: 192.0.2.1}", "backend: a, protectedBy: office", DENIED),
             (
                 "{url: office.test, clientAddress: 192.0.2.1, headers: {x-forwarded-for: 10.0.0.1}}",
                 "status: 403",
@@ -236,11 +236,11 @@ fn a_recomputed_route_needs_the_granted_headers() {
             (
                 "plan.test",
                 "backend: a",
-                "cannot be judged: route matching depends on a header that a guard sets",
+                "cannot be judged: route matching depends on a header that a protection sets",
             ),
             (
                 "{url: plan.test, granted: {x-plan: gold}}",
-                "route: plan, rule: 1, backend: b, guardedBy: plan",
+                "route: plan, rule: 1, backend: b, protectedBy: plan",
                 "",
             ),
             ("{url: plan.test, headers: {x-plan: gold}, granted: {}}", "backend: a", ""),
@@ -268,13 +268,13 @@ fn what_cannot_be_evaluated_fails_only_the_expectations_that_it_may_change() {
         &manifests,
         &[
             ("basic.test/x", "backend: a, backendPath: /x", ""),
-            ("lua.test", "backend: a, guardedBy: lua", ""),
+            ("lua.test", "backend: a, protectedBy: lua", ""),
             (
                 "lua.test",
                 "backendPath: /",
                 "cannot be judged: the Lua script default/lua/0 may change the request",
             ),
-            ("flaky.test", "route: flaky, guardedBy: []", ""),
+            ("flaky.test", "route: flaky, protectedBy: []", ""),
             ("flaky.test", "backend: a", "cannot be judged: fault injection aborts 10% of the requests"),
             (upgrade, "backend: a", "cannot be judged: the rule may refuse the upgrade"),
             ("pages.test", "outcome: forward", ""),
@@ -317,7 +317,7 @@ fn chance_sessions_and_logins_are_not_judged() {
             ),
             ("sticky.test", "backends: [a, b]", ""),
             ("{url: sticky.test, headers: {x-session: s}}", "outcome: forward, backends: [a, b]", session),
-            ("login.test", "backend: a, guardedBy: login", ""),
+            ("login.test", "backend: a, protectedBy: login", ""),
             (
                 "login.test/logout",
                 "backend: a",
@@ -398,7 +398,7 @@ fn the_address_of_a_request_to_a_tcp_listener_is_authorized() {
         &[
             ("a.test", "backend: a", ""),
             ("{url: a.test, clientAddress: 10.0.0.1}", "backend: a", ""),
-            ("{url: a.test, clientAddress: 192.0.2.1}", "outcome: reject, guardedBy: office", ""),
+            ("{url: a.test, clientAddress: 192.0.2.1}", "outcome: reject, protectedBy: office", ""),
         ],
     );
 }

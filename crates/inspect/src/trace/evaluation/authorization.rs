@@ -1,7 +1,7 @@
 //! Prepares authorization rules for the proxy's filter.
 //!
-//! A query stands for a client that passes the guards, if one can. So a condition on what the query leaves open, such as the
-//! claims of a token, holds in an Allow rule and does not in a Deny rule.
+//! A query stands for a client that passes the protections, if one can. So a condition on what the query leaves open,
+//! such as the claims of a token, holds in an Allow rule and does not in a Deny rule.
 
 use portcullis_cel::Attribute;
 use portcullis_model::{AuthorizationAction, AuthorizationRule, AuthorizationRules, CelCondition};

@@ -177,7 +177,7 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// Replaces the headers that a guard sets by the granted ones. They are unknown if the query grants none.
+    /// Replaces the headers that a protection sets by the granted ones. They are unknown if the query grants none.
     fn grant<'n>(&mut self, names: impl IntoIterator<Item = &'n str>) {
         for name in names.into_iter().filter(|name| *name != "host") {
             let fields = &mut self.host.request().fields;
@@ -193,7 +193,7 @@ impl Evaluation<'_> {
         }
     }
 
-    /// An extension is a guard, which the client passes. What else it does is not known.
+    /// An extension is a protection, which the client passes. What else it does is not known.
     fn pass_extension(&mut self, extension: &str) {
         let message = format!("{extension} may change the request");
         self.cannot_judge(Cause::Extensions, Scope::Target, message);

@@ -168,7 +168,7 @@ impl Reduction<'_> {
             }
             Directive::Return(400.., _) => Some(Scope::Outcome),
             Directive::Return(..) | Directive::Rewrite { flag: RewriteFlag::Redirect(_), .. } => {
-                Some(Scope::Guards)
+                Some(Scope::Protections)
             }
             Directive::Rewrite { .. } => Some(Scope::Rule),
             Directive::Response(_) | Directive::GeoIp(_) => None,

@@ -7,7 +7,7 @@ use portcullis_model::{Listener, Model, Reason};
 use super::query::Scheme;
 use super::{ConnectionQuery, Explanation as ConnectionExplanation, forwards_everything, trace_listener};
 use crate::trace::explanation::{BackendView, Explanation, Outcome, Rejection, RuleView};
-use crate::trace::{RequestQuery, l4_guards};
+use crate::trace::{RequestQuery, l4_protected_by};
 
 /// Records the route and the backends of the request's connection.
 pub(crate) fn trace_request(
@@ -29,11 +29,11 @@ pub(crate) fn trace_request(
     let traced = trace_listener(model, listener, &connection, &mut found);
     explanation.set_listener(listener);
     copy_route(&found, explanation);
-    let guards = found.served_by.as_ref().map(|(_, route)| l4_guards(route));
+    let protections = found.served_by.as_ref().map(|(_, route)| l4_protected_by(route));
     explanation.connection = Some(Box::new(found));
     explanation.client_address = query.peer;
     if traced.as_ref().is_err_and(|rejection| rejection.reason == Reason::AccessDenied) {
-        explanation.guards.clone_from(&guards);
+        explanation.protected_by.clone_from(&protections);
     }
     traced?;
     let serving = || explanation.backends.iter().filter(|backend| backend.weight > 0);
@@ -45,7 +45,7 @@ pub(crate) fn trace_request(
         return Ok(());
     }
     explanation.outcome = Outcome::Forward;
-    explanation.guards = guards;
+    explanation.protected_by = protections;
     explanation.message = Some("the listener does not read requests, so no filter applies".to_owned());
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::reader::{AnnotationReader, Setting};
 use crate::attachment::listeners::DeclaredListeners;
 use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
-use crate::base::causes::INGRESS_CHALLENGE_GUARDED;
+use crate::base::causes::INGRESS_CHALLENGE_PROTECTED;
 use crate::base::protocol::Protocol;
 use crate::references::envoy_proxy::SettingsOf;
 
@@ -27,7 +27,7 @@ pub(super) fn may_skip_access_log(reader: &mut AnnotationReader<'_>, at: &Settin
 }
 
 /// Warns if a SecurityPolicy stands between a CA and the path of an HTTP-01 challenge, such as cert-manager's.
-pub(super) fn report_guarded_challenge(reader: &mut AnnotationReader<'_>) -> Option<()> {
+pub(super) fn report_protected_challenge(reader: &mut AnnotationReader<'_>) -> Option<()> {
     let (view, gateway) = (reader.validator.view, &reader.class.gateway);
     let indexes = reader.ingress.rules.iter().enumerate().find_map(|(index, rule)| {
         Some((index, rule.paths.iter().position(|one| is_challenge_path(&one.path))?))
@@ -35,7 +35,7 @@ pub(super) fn report_guarded_challenge(reader: &mut AnnotationReader<'_>) -> Opt
     let attached = ingress_attachment(view, reader.key)?.listeners.ok()?;
     let declared = view.get(&DeclaredListeners { owner: gateway.clone() });
     let plaintext = declared.iter().filter(|one| one.protocol == Some(Protocol::Http));
-    let guard = |name: Arc<str>| {
+    let protection = |name: Arc<str>| {
         let policy = listener_policies(view, Kind::SecurityPolicy, gateway, &name).first()?.policy.clone();
         let Object::SecurityPolicy(object) = view.object(&policy)? else { return None };
         let spec = &object.spec;
@@ -50,7 +50,7 @@ pub(super) fn report_guarded_challenge(reader: &mut AnnotationReader<'_>) -> Opt
         checks.contains(&true).then(|| format!("{policy} applies to it on listener {name}"))
     };
     let message =
-        plaintext.map(|one| one.name.shared()).filter(|name| attached.contains(name)).find_map(guard)?;
-    reader.validator.report(&INGRESS_CHALLENGE_GUARDED, &path_field(indexes).field("path"), message);
+        plaintext.map(|one| one.name.shared()).filter(|name| attached.contains(name)).find_map(protection)?;
+    reader.validator.report(&INGRESS_CHALLENGE_PROTECTED, &path_field(indexes).field("path"), message);
     Some(())
 }

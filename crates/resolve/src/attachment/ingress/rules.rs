@@ -78,7 +78,7 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
         routes.add(host, &names, &rules);
     }
     report_unresolved(reader);
-    gateway_owner::report_guarded_challenge(reader);
+    gateway_owner::report_protected_challenge(reader);
     IngressRoutes {
         origin: origin(reader.key),
         hosts: bindings::bind_listeners(reader, hosts, routes.finish()),

@@ -1,7 +1,7 @@
 //! Warns about the settings of a wider policy that a more specific one takes away.
 //!
 //! The most specific policy applies whole, so adding one to a route silently ends whatever else its Gateway's policy did
-//! there. Giving a setting another value is deliberate, and is not reported. Lists of guards are the exception, because
+//! there. Giving a setting another value is deliberate, and is not reported. Lists of protections are the exception, because
 //! even merging replaces a list.
 
 use std::collections::BTreeSet;

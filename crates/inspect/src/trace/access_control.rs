@@ -8,31 +8,31 @@ use portcullis_model::{
     ProtectionCategory, Rule,
 };
 
-/// The guards of a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
+/// What controls access to a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
 /// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
-pub(crate) fn of(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
-    // The guards of a direct response run before it, whatever its status.
+pub(crate) fn protected_by(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
+    // The protections of a direct response run before it, whatever its status.
     if matches!(rule.action, Action::Fail(_)) && rule.denies_every_request() {
         return None;
     }
     // The CORS filter responds to a preflight request, so the filters after it do not run.
     let runs = |filter: &&Filter| !(is_preflight && matches!(filter, Filter::Cors(_)));
     let filters = listener.filter_chain(rule, None).rule.into_iter().take_while(runs);
-    let mut guards: BTreeSet<Origin> = filters.flat_map(|filter| origins(filter, rule)).collect();
+    let mut protections: BTreeSet<Origin> = filters.flat_map(|filter| origins(filter, rule)).collect();
     if let ListenerFilters::Ask(filters) = &listener.filters {
-        guards.extend(filters.iter().map(auth_service));
+        protections.extend(filters.iter().map(auth_service));
     }
-    Some(guards)
+    Some(protections)
 }
 
 /// The policies that can deny a connection.
-pub(crate) fn of_l4_route(route: &L4Route) -> BTreeSet<Origin> {
-    let is_guarded = route.authorization.clone().map(Filter::Authorization).is_some_and(|it| it.is_guard());
-    let policy = route.security_policy.iter().filter(|_| is_guarded);
+pub(crate) fn l4_protected_by(route: &L4Route) -> BTreeSet<Origin> {
+    let is_protected = route.authorization.clone().map(Filter::Authorization).is_some_and(|it| it.is_guard());
+    let policy = route.security_policy.iter().filter(|_| is_protected);
     policy.flat_map(|policy| &policy.policies).cloned().collect()
 }
 
-/// The policies of a rule's rate limits and CSRF check. They protect it, but are no guards, since any client can pass them.
+/// The policies of a rule's rate limits and CSRF check. They protect it, but control no access, since any client can pass them.
 pub(crate) fn request_check_policies(rule: &Rule) -> impl Iterator<Item = Origin> {
     rule.filters.iter().filter(|filter| filter.enforced_category().is_some()).flat_map(
         |filter| match filter {
@@ -45,7 +45,7 @@ pub(crate) fn request_check_policies(rule: &Rule) -> impl Iterator<Item = Origin
     )
 }
 
-/// Where a filter comes from, if it is a guard.
+/// Where a filter comes from, if it controls access.
 fn origins(filter: &Filter, rule: &Rule) -> Vec<Origin> {
     if !filter.is_guard() {
         return Vec::new();
