@@ -40,4 +40,4 @@ pub use load::{LoadResult, load, load_checkout, load_with_kustomize_namespaces, 
 pub use progress::{LoadProgress, LoadStage};
 pub use sources::SourceMap;
 pub use test_file::{TEST_FILE_KEY, test_files_in};
-pub use watch::{Update, Watcher, watch};
+pub use watch::{ManualWatcher, Update, Watcher, watch};

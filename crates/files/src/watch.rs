@@ -2,16 +2,21 @@
 //!
 //! [`notifier`] subscribes to file system events, [`events`] classifies them, [`index`] maps them to our paths,
 //! [`reloader`] debounces them and reads the files, [`deferral`] delays the removal of protections, and [`unreadable`] says
-//! what waits for a path that cannot be read.
+//! what waits for a path that cannot be read. [`manual`] runs the same by a test's [`clock`].
 
+mod clock;
 mod deferral;
 mod events;
 mod index;
+mod manual;
 mod notifier;
 mod reloader;
 mod unreadable;
 
+pub use manual::ManualWatcher;
+
 use crate::load::LoadResult;
+use clock::Clock;
 use notifier::Notifier;
 use portcullis_api::Diagnostic;
 use portcullis_store::Change;
@@ -47,8 +52,8 @@ pub struct Watcher {
 pub fn watch(paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
     let (stop, messages) = std::sync::mpsc::channel();
     let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);
-    let (loaded, reloader) = Reloader::start(paths, Notifier::new(Some(stop.clone())), messages, updates);
-    std::thread::Builder::new().name("files".into()).spawn(move || reloader.run())?;
+    let (loaded, reloader) = Reloader::start(paths, Notifier::new(Some(stop.clone())), Clock::System);
+    std::thread::Builder::new().name("files".into()).spawn(move || reloader.run(&messages, &updates))?;
     Ok((loaded, Watcher { updates: receiver, stop }))
 }
 

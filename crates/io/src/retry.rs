@@ -47,16 +47,21 @@ impl Retry {
 
     /// Records an attempt that failed with an I/O error.
     pub fn failed_with(&mut self, error: &io::Error) {
-        self.record_failure(error.to_string(), is_exhaustion(error));
+        self.failed_at(error, Instant::now());
+    }
+
+    /// Like [`failed_with`](Self::failed_with), for a caller with its own clock.
+    pub fn failed_at(&mut self, error: &io::Error, now: Instant) {
+        self.record_failure(error.to_string(), is_exhaustion(error), now);
     }
 
     /// Records an attempt that failed for another cause.
     pub fn failed(&mut self, cause: impl Display) {
-        self.record_failure(cause.to_string(), false);
+        self.record_failure(cause.to_string(), false, Instant::now());
     }
 
     /// Only the first failure is logged, even if the cause changes: it may name a temporary file.
-    fn record_failure(&mut self, cause: String, is_exhaustion: bool) {
+    fn record_failure(&mut self, cause: String, is_exhaustion: bool, now: Instant) {
         if self.outage.is_none() && !self.operation.has_own_diagnostics() {
             tracing::warn!(
                 subject = self.logged_subject(),
@@ -64,7 +69,6 @@ impl Retry {
                 self.operation.action()
             );
         }
-        let now = Instant::now();
         let outage = self.outage.get_or_insert_with(|| Outage {
             entry: FailureEntry::new(),
             since: now,

@@ -1,6 +1,7 @@
 //! Debounces events, reads the changed files and sends updates.
 
 use super::Update;
+use super::clock::Clock;
 use super::deferral::Deferral;
 use super::events::Effect;
 use super::index::WatchIndex;
@@ -32,10 +33,9 @@ pub(super) enum Message {
 /// is left out until it is complete or has been idle for a while.
 pub(super) struct Reloader {
     reader: Reader,
-    notifier: Notifier,
+    pub(super) notifier: Notifier,
+    pub(super) clock: Clock,
     watch_index: WatchIndex,
-    messages: Receiver<Message>,
-    updates: mpsc::Sender<Update>,
     /// Files that are being written, with the time of the last write event.
     busy: HashMap<PathBuf, Instant>,
     /// Paths to rescan.
@@ -76,28 +76,22 @@ impl Batch {
 
 impl Reloader {
     /// Loads everything. Each directory is watched before it is read, so no change is missed.
-    pub(super) fn start(
-        paths: &[PathBuf],
-        mut notifier: Notifier,
-        messages: Receiver<Message>,
-        updates: mpsc::Sender<Update>,
-    ) -> (LoadResult, Self) {
+    pub(super) fn start(paths: &[PathBuf], mut notifier: Notifier, clock: Clock) -> (LoadResult, Self) {
         let mut reader = Reader::start(paths, &mut |folder| notifier.ensure_watched(folder));
         let mut loaded = LoadResult::from_reader(&mut reader);
         let watch_index = WatchIndex::new(&reader.tree);
         let mut reloader = Self {
             reader,
             notifier,
+            clock,
             watch_index,
-            messages,
-            updates,
             busy: HashMap::new(),
             pending_scans: BTreeMap::new(),
             batch: None,
             deferral: Deferral::default(),
             retry: Retry::new(Operation::ReadManifests, ""),
             pending_renames: HashSet::new(),
-            last_scan: Instant::now(),
+            last_scan: clock.now(),
             last_diagnostics: Vec::new(),
         };
         reloader.notifier.report();
@@ -108,34 +102,46 @@ impl Reloader {
     }
 
     /// Runs until it is stopped or the update receiver is dropped.
-    pub(super) fn run(mut self) {
+    pub(super) fn run(mut self, messages: &Receiver<Message>, updates: &mpsc::Sender<Update>) {
         loop {
             let wait = self
                 .next_deadline()
-                .map(|next_deadline| next_deadline.saturating_duration_since(Instant::now()));
+                .map(|next_deadline| next_deadline.saturating_duration_since(self.clock.now()));
             let message = match wait {
-                Some(wait) => self.messages.recv_timeout(wait),
-                None => self.messages.recv().map_err(|_| RecvTimeoutError::Disconnected),
+                Some(wait) => messages.recv_timeout(wait),
+                None => messages.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
             match message {
                 Ok(Message::Event(event)) => self.handle_event(event),
                 Ok(Message::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            let now = Instant::now();
-            self.check_timers(now);
-            if self.next_reload().is_some_and(|due| due <= now) && !self.reload() {
+            if let Some(update) = self.run_due_work()
+                && updates.blocking_send(update).is_err()
+            {
                 return;
             }
         }
     }
 
+    /// Does what is due by the clock, and returns the update that results, if any.
+    pub(super) fn run_due_work(&mut self) -> Option<Update> {
+        let now = self.clock.now();
+        self.check_timers(now);
+        if self.next_reload()? <= now { self.reload() } else { None }
+    }
+
     /// The next time at which there is work to do even without an event.
-    fn next_deadline(&self) -> Option<Instant> {
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         let reload = self.next_reload();
         let idle_deadline = self.busy.values().min().map(|last| *last + WRITE_IDLE_TIMEOUT);
-        let poll = self.notifier.incomplete().then(|| self.last_scan + POLL_INTERVAL);
-        [reload, idle_deadline, poll].into_iter().flatten().min()
+        [reload, idle_deadline, self.next_poll()].into_iter().flatten().min()
+    }
+
+    /// `None` if every directory is watched, or the poll's scan is already scheduled.
+    fn next_poll(&self) -> Option<Instant> {
+        let is_needed = self.notifier.incomplete() && !self.is_full_scan_pending();
+        is_needed.then(|| self.last_scan + POLL_INTERVAL)
     }
 
     /// When the batch ends or, without one, deferred changes or a retry are due. Without notifications only the next poll can
@@ -149,7 +155,7 @@ impl Reloader {
         self.batch.as_ref().map(|batch| batch.end(!self.pending_renames.is_empty()))
     }
 
-    fn handle_event(&mut self, event: notify::Result<notify::Event>) {
+    pub(super) fn handle_event(&mut self, event: notify::Result<notify::Event>) {
         let event = match event {
             Ok(event) if !event.need_rescan() => event,
             _ => {
@@ -200,9 +206,9 @@ impl Reloader {
                         self.deferral.opened(path.clone());
                     }
                     self.pending_scans.remove(&path);
-                    self.busy.insert(path, Instant::now());
+                    self.busy.insert(path, self.clock.now());
                     if let Some(batch) = &mut self.batch {
-                        batch.last = Instant::now();
+                        batch.last = self.clock.now();
                     }
                 }
             }
@@ -228,7 +234,7 @@ impl Reloader {
 
     /// Adds a path to the current batch.
     fn schedule_scan(&mut self, path: PathBuf, cause: ScanCause) {
-        let now = Instant::now();
+        let now = self.clock.now();
         let strongest = self.pending_scans.entry(path).or_insert(cause);
         *strongest = cause.max(*strongest);
         self.batch.get_or_insert(Batch { first: now, last: now, removal: false }).last = now;
@@ -252,7 +258,7 @@ impl Reloader {
             self.busy.remove(&path);
             self.schedule_scan(path, ScanCause::Changed);
         }
-        if self.notifier.incomplete() && self.last_scan + POLL_INTERVAL <= now {
+        if self.next_poll().is_some_and(|due| due <= now) {
             self.notifier.ensure_started();
             self.schedule_full_scan(ScanCause::Changed);
         }
@@ -270,21 +276,21 @@ impl Reloader {
     /// After a scan, records whether every path has been read.
     fn record_reads(&mut self) {
         match unreadable::worst_error(&self.reader) {
-            Some(error) => self.retry.failed_with(error),
+            Some(error) => self.retry.failed_at(error, self.clock.now()),
             None => self.retry.succeeded(),
         }
     }
 
-    /// Rescans the due paths and sends the update. Returns false if the receiver was dropped.
-    fn reload(&mut self) -> bool {
+    /// Rescans the due paths, and returns the update, if any.
+    fn reload(&mut self) -> Option<Update> {
         // Every reload is a retry, so that an edit is read as a whole if it can be.
         self.schedule_retries();
         self.batch = None;
         self.pending_renames.clear();
         if self.is_full_scan_pending() {
-            self.last_scan = Instant::now();
+            self.last_scan = self.clock.now();
         }
-        let Self { reader, notifier, busy, deferral, .. } = self;
+        let Self { reader, notifier, busy, deferral, clock, .. } = self;
         let mut structure_changed = false;
         let mut still_being_written = Vec::new();
         for (path, cause) in std::mem::take(&mut self.pending_scans) {
@@ -292,11 +298,11 @@ impl Reloader {
             let result = reader.scan(&path, cause, &is_busy, &mut |folder| notifier.ensure_watched(folder));
             structure_changed |= result.structure_changed;
             if result.files_changed {
-                deferral.changed(Instant::now());
+                deferral.changed(clock.now());
             }
             still_being_written.extend(result.still_being_written);
         }
-        let now = Instant::now();
+        let now = self.clock.now();
         self.busy.extend(still_being_written.into_iter().map(|path| (path, now)));
         if structure_changed {
             self.watch_index = WatchIndex::new(&self.reader.tree);
@@ -304,7 +310,7 @@ impl Reloader {
         }
         self.notifier.report();
         self.record_reads();
-        self.send_update()
+        self.take_update()
     }
 
     /// Only such a scan counts as a poll. Frequent events or retries must not put the next one off.
@@ -312,22 +318,22 @@ impl Reloader {
         self.reader.tree.roots().iter().all(|root| self.pending_scans.contains_key(&root.path))
     }
 
-    /// Sends an update if objects or diagnostics changed. Returns false if the receiver was dropped.
-    fn send_update(&mut self) -> bool {
+    /// The update, if objects or diagnostics changed.
+    fn take_update(&mut self) -> Option<Update> {
         self.deferral.retain_open(|path| path.try_exists().unwrap_or(true));
         let mut deferred = unreadable::waiting_objects(&self.reader);
         let mut pending = self.reader.pending_changes();
         pending.retain(|change| !deferred.contains(&change.key));
-        deferred.extend(self.deferral.defer(pending, Instant::now()));
+        deferred.extend(self.deferral.defer(pending, self.clock.now()));
         let changes = self.reader.take_changes(&deferred);
         let diagnostics = self.diagnostics();
         // The diagnostics of files that are settling are reported with their changes.
         if changes.is_empty() && (diagnostics == self.last_diagnostics || self.deferral.deadline().is_some())
         {
-            return true;
+            return None;
         }
         self.last_diagnostics.clone_from(&diagnostics);
-        self.updates.blocking_send(Update { changes, diagnostics }).is_ok()
+        Some(Update { changes, diagnostics })
     }
 
     fn diagnostics(&self) -> Vec<Diagnostic> {
@@ -352,6 +358,7 @@ fn is_complete(path: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::super::manual::advance;
     use super::*;
     use notify::Event;
     use notify::event::Flag;
@@ -375,10 +382,8 @@ mod tests {
         fs::create_dir(&old).expect("it can be made");
         let text = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}";
         fs::write(old.join("a.yaml"), text).expect("it can be written");
-        let (_sender, messages) = std::sync::mpsc::channel();
-        let (updates, mut receiver) = mpsc::channel(16);
         let (_, mut reloader) =
-            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), messages, updates);
+            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), Clock::Manual(Instant::now()));
 
         let half = |half, path: &Path| {
             let kind = EventKind::Modify(ModifyKind::Name(half));
@@ -393,8 +398,7 @@ mod tests {
         fs::rename(&old, &new).expect("it can be moved");
         reloader.handle_event(half(RenameMode::To, &new));
         assert_eq!(wait(&reloader), COALESCE_WINDOW);
-        assert!(reloader.reload());
-        assert!(receiver.try_recv().is_err(), "the same object, from another file, is no change");
+        assert!(reloader.reload().is_none(), "the same object, from another file, is no change");
         reloader.handle_event(half(RenameMode::From, &new));
         assert_eq!(wait(&reloader), RENAME_TIMEOUT);
     }
@@ -407,28 +411,19 @@ mod tests {
             fs::write(folder.path().join(name).with_extension("yaml"), text).expect("it can be written");
         };
         write("a");
-        let (sender, messages) = std::sync::mpsc::channel();
-        let (updates, mut receiver) = mpsc::channel(16);
-        let (loaded, reloader) =
-            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), messages, updates);
+        let (loaded, mut reloader) =
+            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), Clock::Manual(Instant::now()));
         assert_eq!(loaded.diagnostics.iter().map(|d| d.rule.code).collect::<Vec<_>>(), ["PC0108"]);
-        let thread = std::thread::spawn(move || reloader.run());
 
-        let start = Instant::now();
         write("b");
-        let lost = Event::new(EventKind::Other).set_flag(Flag::Rescan);
-        sender.send(Message::Event(Ok(lost))).expect("the reloader is running");
-        let update = receiver.blocking_recv().expect("the reloader is running");
+        reloader.handle_event(Ok(Event::new(EventKind::Other).set_flag(Flag::Rescan)));
+        let update = advance(&mut reloader, DEBOUNCE).expect("it does not wait for the next poll");
         assert_eq!(names(&update), ["ConfigMap/default/b"]);
-        assert!(start.elapsed() < POLL_INTERVAL, "{:?}", start.elapsed());
 
         write("c");
-        let update = receiver.blocking_recv().expect("the reloader is running");
+        assert!(advance(&mut reloader, POLL_INTERVAL).is_none());
+        let update = advance(&mut reloader, DEBOUNCE).expect("it polls");
         assert_eq!(names(&update), ["ConfigMap/default/c"]);
-        assert!(start.elapsed() < POLL_INTERVAL * 2 + Duration::from_secs(2), "{:?}", start.elapsed());
-
-        sender.send(Message::Stop).expect("the reloader is running");
-        thread.join().expect("the reloader does not panic");
     }
 
     /// The lost events were those of the directory's replacement, so its watch is that of the old one.
@@ -438,18 +433,19 @@ mod tests {
         let inner = folder.path().join("inner");
         fs::create_dir(&inner).expect("it can be made");
         let (sender, messages) = std::sync::mpsc::channel();
-        let (updates, _receiver) = mpsc::channel(16);
-        let (_, mut reloader) =
-            Reloader::start(&[folder.path().to_owned()], Notifier::new(Some(sender)), messages, updates);
+        let (_, mut reloader) = Reloader::start(
+            &[folder.path().to_owned()],
+            Notifier::new(Some(sender)),
+            Clock::Manual(Instant::now()),
+        );
         fs::remove_dir(&inner).expect("it can be removed");
         fs::create_dir(&inner).expect("it can be made");
         reloader.handle_event(Ok(Event::new(EventKind::Other).set_flag(Flag::Rescan)));
-        assert!(reloader.reload());
+        assert!(reloader.reload().is_none());
 
         fs::write(inner.join("a.yaml"), "").expect("it can be written");
         loop {
-            let message =
-                reloader.messages.recv_timeout(Duration::from_secs(10)).expect("the file is noticed");
+            let message = messages.recv_timeout(Duration::from_secs(60)).expect("the file is noticed");
             if matches!(message, Message::Event(Ok(event)) if event.paths.iter().any(|path| path.ends_with("a.yaml")))
             {
                 break;

@@ -160,13 +160,13 @@ fn a_folder_is_visited_once_and_by_its_own_path_if_it_has_one() {
     }
 }
 
-#[tokio::test]
-async fn another_link_takes_over_when_the_one_that_was_followed_goes() {
+#[test]
+fn another_link_takes_over_when_the_one_that_was_followed_goes() {
     let folder = diamond();
     let root = folder.path("0");
     let mut watched = WatchedFolder::paths(folder, &[root]);
     watched.folder.remove("7/a");
-    watched.update().await;
+    watched.update();
     assert_eq!(watched.maps(), ["a=1"]);
     assert!(
         watched.diagnostic_lines()[0].starts_with("0/a/a/a/a/a/a/a/b/a/"),
@@ -174,9 +174,9 @@ async fn another_link_takes_over_when_the_one_that_was_followed_goes() {
         watched.diagnostic_lines()
     );
     watched.folder.replace("30/a.yaml", &config_map_yaml("a", "2"));
-    watched.until(&["a=2"]).await;
+    watched.until(&["a=2"]);
     watched.folder.remove("7/b");
-    watched.until(&[]).await;
+    watched.until(&[]);
 }
 
 #[test]

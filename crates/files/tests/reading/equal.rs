@@ -1,14 +1,19 @@
 //! However files change, watching them converges on the result of a fresh load. Only the choice among duplicate
-//! definitions depends on their history.
+//! definitions depends on their history. The watcher has its own thread here, so that its scans overlap the edits.
 
-use crate::folder::{Folder, WatchedFolder, config_map_yaml};
+use crate::folder::{Folder, config_map_yaml, maps};
 use portcullis_api::{Diagnostic, ObjectKey};
-use portcullis_files::load;
 use portcullis_files::rules::DUPLICATE;
+use portcullis_files::{load, watch};
+use portcullis_store::{Change, Store};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
+
+/// After this long an update counts as lost.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A change to the directory. It does nothing if a path that it needs is missing.
 #[derive(Clone, Debug)]
@@ -87,23 +92,23 @@ struct FreshLoad {
 impl FreshLoad {
     fn of(folder: &Folder) -> Self {
         let loaded = load(&[folder.0.path().to_owned()]);
-        let mut store = portcullis_store::Store::new();
-        store.apply(loaded.objects.into_iter().map(portcullis_store::Change::Put));
+        let mut store = Store::new();
+        store.apply(loaded.objects.into_iter().map(Change::Put));
         let copies = loaded.diagnostics.iter().filter(|found| found.rule == &DUPLICATE).filter_map(|found| {
             let position = found.position.as_ref()?;
             let text = fs::read_to_string(&*position.file).ok()?;
             let data = text.lines().skip(position.line as usize).find(|line| line.starts_with("data"))?;
             Some(format!("{}={}", found.object.as_ref()?.name, data.split('"').nth(1)?))
         });
-        Self { maps: crate::folder::maps(&store), copies: copies.collect(), diagnostics: loaded.diagnostics }
+        Self { maps: maps(&store), copies: copies.collect(), diagnostics: loaded.diagnostics }
     }
 
     /// Whether the watched state is the same, except that it may use another definition of a duplicate.
-    fn allows(&self, watched: &WatchedFolder) -> bool {
-        let maps = watched.maps();
+    fn allows(&self, store: &Store, diagnostics: &[Diagnostic]) -> bool {
+        let maps = maps(store);
         maps.len() == self.maps.len()
             && maps.iter().all(|map| self.maps.contains(map) || self.copies.contains(map))
-            && split_duplicates(&watched.diagnostics) == split_duplicates(&self.diagnostics)
+            && split_duplicates(diagnostics) == split_duplicates(&self.diagnostics)
     }
 }
 
@@ -117,7 +122,7 @@ fn split_duplicates(diagnostics: &[Diagnostic]) -> (BTreeSet<&ObjectKey>, Vec<&D
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(24),
-        max_shrink_iters: 64, // each failing case waits for a timeout
+        max_shrink_iters: 16, // each failing case waits for a timeout
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
@@ -126,21 +131,26 @@ proptest! {
     #[test]
     fn watching_equals_a_fresh_load(batches in prop::collection::vec(prop::collection::vec(edit(), 1..6), 1..6)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let mut watched = WatchedFolder::new(Folder::with(&[("a.yaml", &config_map_yaml("p", "0")), ("d/b.yaml", &config_map_yaml("q", "0"))]));
+        let folder = Folder::with(&[("a.yaml", &config_map_yaml("p", "0")), ("d/b.yaml", &config_map_yaml("q", "0"))]);
+        let (mut loaded, mut watcher) = watch(&[folder.0.path().to_owned()])?;
+        let mut store = Store::new();
+        store.apply(loaded.take_changes());
+        let mut diagnostics = loaded.diagnostics;
         for batch in batches {
             for edit in &batch {
                 // An edit that fails (a directory is in the way) is skipped.
-                let _ = apply_edit(watched.folder.0.path(), edit);
+                let _ = apply_edit(folder.0.path(), edit);
             }
-            let expected = FreshLoad::of(&watched.folder);
+            let expected = FreshLoad::of(&folder);
             if expected.diagnostics.iter().any(|found| found.rule.code == "PC0101") {
                 return Ok(()); // a dangling symlink keeps its last good contents, which a fresh load cannot know
             }
-            runtime.block_on(async {
-                while !expected.allows(&watched) {
-                    watched.update().await;
-                }
-            });
+            while !expected.allows(&store, &diagnostics) {
+                let update = runtime.block_on(async { tokio::time::timeout(TIMEOUT, watcher.next()).await })?;
+                let update = update.expect("the watcher lives");
+                store.apply(update.changes);
+                diagnostics = update.diagnostics;
+            }
         }
     }
 }

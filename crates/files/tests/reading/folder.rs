@@ -1,12 +1,17 @@
 //! A temporary directory of manifests, and the state that results from watching it.
 
 use portcullis_api::Diagnostic;
-use portcullis_files::{SourceMap, Watcher, watch};
+use portcullis_files::{ManualWatcher, SourceMap, Update};
 use portcullis_store::{Change, Kind, Object, ObjectKey, Store};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
+
+/// How long a watcher waits for further events.
+pub(crate) const DEBOUNCE: Duration = Duration::from_micros(500);
+/// How long it waits after a removal, such as that of the temporary file of [`Folder::replace`].
+pub(crate) const COALESCE_WINDOW: Duration = Duration::from_millis(5);
 
 /// A temporary directory.
 pub(crate) struct Folder(pub(crate) TempDir);
@@ -92,13 +97,14 @@ pub(crate) fn maps(store: &Store) -> Vec<String> {
     maps.collect()
 }
 
-/// A watched directory.
+/// A watched directory. Time passes only while a test waits for an update, or pauses.
 pub(crate) struct WatchedFolder {
     pub(crate) folder: Folder,
     pub(crate) store: Store,
     pub(crate) diagnostics: Vec<Diagnostic>,
     pub(crate) sources: SourceMap,
-    watcher: Watcher,
+    watcher: ManualWatcher,
+    _markers: Folder,
 }
 
 impl WatchedFolder {
@@ -108,10 +114,18 @@ impl WatchedFolder {
     }
 
     pub(crate) fn paths(folder: Folder, paths: &[PathBuf]) -> Self {
-        let (loaded, watcher) = watch(paths).expect("a thread can be started");
+        let markers = Folder::new();
+        let (loaded, watcher) = ManualWatcher::start(paths, markers.0.path()).expect("the folder exists");
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
-        Self { folder, store, diagnostics: loaded.diagnostics, sources: loaded.sources, watcher }
+        Self {
+            folder,
+            store,
+            diagnostics: loaded.diagnostics,
+            sources: loaded.sources,
+            watcher,
+            _markers: markers,
+        }
     }
 
     pub(crate) fn maps(&self) -> Vec<String> {
@@ -126,24 +140,36 @@ impl WatchedFolder {
         self.store.get(&ObjectKey::new(kind, namespace, name)).is_some()
     }
 
-    /// Applies the next update.
-    pub(crate) async fn update(&mut self) {
-        let update = tokio::time::timeout(Duration::from_secs(5), self.watcher.next()).await;
-        let update = update.expect("an update within five seconds").expect("the watcher lives");
+    /// Applies the next update, and returns how long it took to come.
+    pub(crate) fn update(&mut self) -> Duration {
+        let before = self.watcher.time();
+        let update = self.next_within(Duration::from_secs(5)).expect("an update within five seconds");
         self.store.apply(update.changes);
         self.diagnostics = update.diagnostics;
+        self.watcher.time().saturating_sub(before)
+    }
+
+    /// Lets time pass, during which there must be no update.
+    #[track_caller]
+    pub(crate) fn pause(&mut self, time: Duration) {
+        let update = self.next_within(time);
+        assert!(update.is_none(), "{update:?}");
+    }
+
+    fn next_within(&mut self, limit: Duration) -> Option<Update> {
+        self.watcher.next_within(limit).expect("a marker can be written")
     }
 
     /// Applies updates until the ConfigMaps are these, calling `check_state` with each intermediate state.
-    pub(crate) async fn until_checking(&mut self, maps: &[&str], mut check_state: impl FnMut(&Self)) {
+    pub(crate) fn until_checking(&mut self, maps: &[&str], mut check_state: impl FnMut(&Self)) {
         while self.maps() != maps {
             check_state(self);
-            self.update().await;
+            self.update();
         }
     }
 
     /// Applies updates until the ConfigMaps are these.
-    pub(crate) async fn until(&mut self, maps: &[&str]) {
-        self.until_checking(maps, |_| {}).await;
+    pub(crate) fn until(&mut self, maps: &[&str]) {
+        self.until_checking(maps, |_| {});
     }
 }

@@ -46,8 +46,8 @@ fn other_yaml_is_a_note_and_a_damaged_object_an_error() {
     }
 }
 
-#[tokio::test]
-async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_with_a_notice() {
+#[test]
+fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_with_a_notice() {
     let whole = format!("{}---\n{}", config_map_yaml("a", "1"), config_map_yaml("b", "1"));
     let mut watched = WatchedFolder::new(Folder::with(&[("a.yaml", &whole)]));
     let cut = |end: &str| whole[..whole.rfind(end).expect("it is there")].to_owned();
@@ -60,12 +60,12 @@ async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_with_a_notice
     ];
     for (text, expected) in cases {
         watched.folder.replace("a.yaml", &text);
-        watched.update().await;
+        watched.update();
         assert_eq!(watched.maps(), ["a=1", "b=1"]);
         assert!(watched.diagnostic_lines().contains(&expected), "{:?}", watched.diagnostic_lines());
     }
     watched.folder.replace("a.yaml", &config_map_yaml("a", "2"));
-    watched.until(&["a=2"]).await;
+    watched.until(&["a=2"]);
     assert_eq!(watched.diagnostic_lines(), [""; 0]);
 }
 
@@ -203,11 +203,11 @@ fn objects_encrypted_with_sops_are_never_used() {
     }
 }
 
-#[tokio::test]
-async fn an_object_that_comes_back_encrypted_keeps_its_last_good_version() {
+#[test]
+fn an_object_that_comes_back_encrypted_keeps_its_last_good_version() {
     let mut watched = WatchedFolder::new(Folder::with(&[("a.yaml", &config_map_yaml("a", "1"))]));
     watched.folder.replace("a.yaml", &(config_map_yaml("a", "ENC[AES256_GCM,data:AA==]") + "sops: {}\n"));
-    watched.update().await;
+    watched.update();
     assert_eq!(watched.diagnostic_lines(), ["a.yaml:1:1 PC0120 encrypted with SOPS, and not used"]);
     assert_eq!(watched.maps(), ["a=1"]);
 }

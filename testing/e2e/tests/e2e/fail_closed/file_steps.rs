@@ -1,24 +1,26 @@
 //! No state that a file passes through while it is rewritten leaves the covered request unprotected.
 //!
-//! The pauses are the input: they are those of a slow writer, and long enough for the watcher to read the file.
+//! The pauses are the input: they are those of a slow writer, and long enough for the watcher to read the file. They
+//! pass on a manual clock.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use fastrand::Rng;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_e2e::files::replace;
-use portcullis_files::limits::SETTLE_TIME;
+use portcullis_files::limits::MAX_SETTLE_TIME;
+use portcullis_files::{ManualWatcher, Update};
 use portcullis_store::Store;
 use serde_json::Value;
 
 use crate::fail_closed::model::Resolution;
 use crate::fail_closed::world::{GUARDS, Scenario, SharedFixture, remove};
 
-/// How often each step is tried with each guard, unless `FAIL_CLOSED_ROUNDS` asks for more.
+/// How often each step is tried with each protection, unless `FAIL_CLOSED_ROUNDS` asks for more.
 const ROUNDS: u64 = 2;
 const PAUSE: Duration = Duration::from_millis(150);
 const MARKER: &str = "{apiVersion: v1, kind: ConfigMap, metadata: {name: marker}}";
@@ -38,9 +40,9 @@ enum Step {
 impl Step {
     const ALL: [Step; 4] = [Step::PartialWrite, Step::TwoWrites, Step::RenameAndRewrite, Step::Copy];
 
-    /// Leaves `file` as it was. Returns false if the machine stalled for so long that the step counts as deliberate.
-    fn run(self, file: &Path, copy: &str, rng: &mut Rng) -> bool {
-        let (text, start) = (fs::read_to_string(file).unwrap(), Instant::now());
+    /// Leaves `file` as it was.
+    fn run(self, file: &Path, copy: &str, rng: &mut Rng, mut pause: impl FnMut()) {
+        let text = fs::read_to_string(file).unwrap();
         // Mostly at the end of a line, where the rest is valid YAML.
         let cut = rng.usize(..text.len());
         let cut = if rng.usize(..4) == 0 { cut } else { text[..cut].rfind('\n').map_or(0, |end| end + 1) };
@@ -49,21 +51,20 @@ impl Step {
             Step::Copy => replace(&file.with_file_name("a copy.yaml"), copy),
             Step::TwoWrites => {
                 fs::write(file, head).unwrap();
-                thread::sleep(PAUSE);
+                pause();
                 File::options().append(true).open(file).unwrap().write_all(tail).unwrap();
             }
             Step::PartialWrite | Step::RenameAndRewrite => {
                 if matches!(self, Step::RenameAndRewrite) {
                     fs::rename(file, file.with_extension("yaml~")).unwrap();
-                    thread::sleep(PAUSE);
+                    pause();
                 }
                 let mut file = File::create(file).unwrap();
                 file.write_all(head).unwrap();
-                thread::sleep(PAUSE);
+                pause();
                 file.write_all(tail).unwrap();
             }
         }
-        start.elapsed() < SETTLE_TIME
     }
 }
 
@@ -95,6 +96,12 @@ fn unprotected_copy(scenario: &Scenario) -> String {
     copy.to_string()
 }
 
+/// The updates that come while this much time passes.
+fn updates_during(watcher: &mut ManualWatcher, time: Duration) -> Vec<Update> {
+    let end = watcher.time() + time;
+    std::iter::from_fn(|| watcher.next_within(end.saturating_sub(watcher.time())).unwrap()).collect()
+}
+
 /// Whether the covered request is unprotected after any update that a step causes.
 fn leaks(site: &SharedFixture, seed: u64, step: Step) -> bool {
     let (scenario, mut rng) = (Scenario::random(site, seed, [8080, 8443]), Rng::with_seed(!seed));
@@ -109,24 +116,30 @@ fn leaks(site: &SharedFixture, seed: u64, step: Step) -> bool {
         _ => documents.remove(scenario.protection.0),
     };
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("guard.yaml");
+    let file = folder.path().join("protection.yaml");
     fs::write(&file, rewritten).unwrap();
     fs::write(folder.path().join("site.yaml"), documents.concat()).unwrap();
-    let (mut loaded, mut watcher) = portcullis_files::watch(&[folder.path().to_owned()]).unwrap();
+    let markers = tempfile::tempdir().unwrap();
+    let (mut loaded, mut watcher) =
+        ManualWatcher::start(&[folder.path().to_owned()], markers.path()).unwrap();
     let mut store = Store::new();
     store.apply(loaded.take_changes());
     let initial = Resolution::of_store(store.clone(), &loaded.diagnostics);
     assert!(initial.is_admitted && initial.reaches_backend(&scenario.open), "seed {seed}");
 
-    let was_brief = step.run(&file, &unprotected_copy(&scenario), &mut rng);
+    let mut updates = Vec::new();
+    let pause = || updates.extend(updates_during(&mut watcher, PAUSE));
+    step.run(&file, &unprotected_copy(&scenario), &mut rng, pause);
     replace(&folder.path().join("marker.yaml"), MARKER);
-    while store.get(&ObjectKey::new(Kind::ConfigMap, "default", "marker")).is_none() {
-        let update = watcher.blocking_next().unwrap();
+    updates.extend(updates_during(&mut watcher, 2 * MAX_SETTLE_TIME));
+    for update in updates {
         store.apply(update.changes);
         if Resolution::of_store(store.clone(), &update.diagnostics).reaches_backend(&scenario.covered) {
-            return was_brief;
+            return true;
         }
     }
+    let marker = ObjectKey::new(Kind::ConfigMap, "default", "marker");
+    assert!(store.get(&marker).is_some(), "seed {seed}: the last edit is never applied");
     false
 }
 

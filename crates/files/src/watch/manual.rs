@@ -1,0 +1,89 @@
+//! Watches files on the caller's thread, by a clock that only the caller advances.
+
+use super::Update;
+use super::clock::Clock;
+use super::events::Effect;
+use super::notifier::Notifier;
+use super::reloader::{Message, Reloader};
+use crate::load::LoadResult;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::Receiver;
+use std::time::{Duration, Instant};
+
+/// A [`Watcher`](crate::Watcher) for tests whose result must not depend on scheduling. Files and their events are real,
+/// but time passes only in [`next_within`](Self::next_within): all edits between two calls happen at the same instant.
+pub struct ManualWatcher {
+    reloader: Reloader,
+    messages: Receiver<Message>,
+    started: Instant,
+    marker_folder: PathBuf,
+    markers: u64,
+}
+
+impl ManualWatcher {
+    /// Loads and watches paths like [`watch`](crate::watch()). The watcher creates files in `marker_folder`, which must
+    /// be outside them.
+    ///
+    /// # Errors
+    /// If `marker_folder` does not exist.
+    pub fn start(paths: &[PathBuf], marker_folder: &Path) -> io::Result<(LoadResult, Self)> {
+        let marker_folder = fs::canonicalize(marker_folder)?;
+        let (sender, messages) = std::sync::mpsc::channel();
+        let started = Instant::now();
+        let (loaded, reloader) = Reloader::start(paths, Notifier::new(Some(sender)), Clock::Manual(started));
+        Ok((loaded, Self { reloader, messages, started, marker_folder, markers: 0 }))
+    }
+
+    /// The time that has passed on its clock.
+    #[must_use]
+    pub fn time(&self) -> Duration {
+        self.reloader.clock.now() - self.started
+    }
+
+    /// Advances the clock to the next update, but by no more than `limit`.
+    ///
+    /// # Errors
+    /// If no marker file can be created.
+    pub fn next_within(&mut self, limit: Duration) -> io::Result<Option<Update>> {
+        self.handle_past_events()?;
+        Ok(advance(&mut self.reloader, limit))
+    }
+
+    /// Events arrive from another thread, in order. So those of all earlier edits precede that of a new marker file.
+    fn handle_past_events(&mut self) -> io::Result<()> {
+        self.reloader.notifier.ensure_watched(&self.marker_folder);
+        if !self.reloader.notifier.is_watched(&self.marker_folder) {
+            return Ok(()); // the files are polled
+        }
+        self.markers += 1;
+        let marker = self.marker_folder.join(self.markers.to_string());
+        File::create(&marker)?;
+        while let Ok(Message::Event(event)) = self.messages.recv() {
+            let is_last = event.as_ref().map_or(true, |event| {
+                let is_marker =
+                    event.paths.contains(&marker) && Effect::of(&event.kind) == Some(Effect::Completed);
+                is_marker || event.need_rescan() // the marker's event may be among the lost ones
+            });
+            self.reloader.handle_event(event);
+            if is_last {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Moves the clock from deadline to deadline, until there is an update or `limit` has passed.
+pub(super) fn advance(reloader: &mut Reloader, limit: Duration) -> Option<Update> {
+    let end = reloader.clock.now() + limit;
+    while let Some(deadline) = reloader.next_deadline().filter(|deadline| *deadline <= end) {
+        reloader.clock = Clock::Manual(deadline.max(reloader.clock.now()));
+        if let Some(update) = reloader.run_due_work() {
+            return Some(update);
+        }
+    }
+    reloader.clock = Clock::Manual(end);
+    None
+}
