@@ -1,14 +1,22 @@
 //! Development tasks: `cargo xtask --help`.
 #![forbid(unsafe_code)]
 
+mod advisories;
+mod architecture;
 mod cluster_tasks;
 mod descriptors;
 mod dist;
 mod docs;
 mod fuzz;
 mod instructions;
+mod links;
 mod mutants;
+mod publish;
+mod release;
+mod runner;
 mod screenshot;
+mod site;
+mod staging;
 mod test;
 
 use std::process::ExitCode;
@@ -36,7 +44,18 @@ enum Task {
     Descriptors,
     /// Make the release archive and its checksum.
     Dist(dist::Options),
-    /// Benchmark the proxy against nginx, HAProxy and Envoy.
+    /// Make and check every file of a release, for x86-64 and arm64.
+    Release(release::Options),
+    /// Build the manual as a searchable site in target/site, and check its links.
+    Site,
+    /// Check the dependencies against the RustSec database of vulnerabilities.
+    Advisories,
+    /// Run a step of the release workflow.
+    #[command(subcommand)]
+    Publish(publish::Step),
+    /// Install what the container of a workflow lacks.
+    PrepareRunner,
+    /// Benchmark the proxy against nginx, HAProxy, Envoy, Traefik and Caddy.
     Bench(cluster_tasks::Arguments),
     /// Run mixed traffic for a long time, while the configuration changes and dependencies fail.
     Soak(cluster_tasks::Arguments),
@@ -63,6 +82,11 @@ fn main() -> ExitCode {
         Task::Screenshot => screenshot::run(),
         Task::Descriptors => descriptors::run(),
         Task::Dist(options) => dist::run(&options),
+        Task::Site => site::run(),
+        Task::Advisories => advisories::run(),
+        Task::Publish(step) => publish::run(&step),
+        Task::PrepareRunner => runner::prepare(),
+        Task::Release(options) => release::run(&options),
         Task::Bench(arguments) => cluster_tasks::exec("bench", &arguments),
         Task::Soak(arguments) => cluster_tasks::exec("soak", &arguments),
         Task::Pgo(arguments) => cluster_tasks::exec("pgo", &arguments),

@@ -20,9 +20,11 @@ mod releases;
 mod report;
 mod rust;
 mod scope;
+mod shell;
 mod steps;
 mod subprocess;
 mod suites;
+mod workflows;
 
 use std::sync::Mutex;
 use std::time::Instant;
@@ -160,7 +162,7 @@ mod tests {
 
     #[test]
     fn options_and_changed_files_select_the_steps() {
-        let default = "format clippy rustdoc go javascript python dependencies build tests conformance";
+        let default = "format clippy rustdoc go javascript python shell dependencies workflows site build tests conformance";
         let proxy: &[&str] = &["crates/proxy/src/lib.rs"];
         let cases: [(&str, &[&str], &str); 15] = [
             ("", &[], default),
@@ -168,14 +170,14 @@ mod tests {
             ("--only macos,format", &[], "format macos"),
             ("-p filters", &[], "format clippy rustdoc build tests"),
             ("-p portcullis-filters csrf", &[], "build tests"),
-            ("--all -p e2e h2spec", &[], "build tests extended portable upgrade"),
+            ("--all -p e2e h2spec", &[], "build tests extended portable arm64 upgrade"),
             ("--changed", &[], ""),
             ("--changed", proxy, "format edited-crates clippy rustdoc build tests conformance"),
             ("--changed -p proxy", proxy, "format edited-crates clippy rustdoc"),
             ("--changed -p api", proxy, ""),
             ("--changed --only tests -p proxy", proxy, "tests"),
             ("--changed", &["crates/proxy/tests/a.rs"], "format edited-crates clippy rustdoc build tests"),
-            ("--changed", &["CHANGELOG.md"], "build tests"),
+            ("--changed", &["CHANGELOG.md"], "site build tests"),
             ("--changed", &["testing/http3/client.py"], "python build tests"),
             ("--changed", &["Cargo.lock"], "format clippy rustdoc dependencies build tests conformance"),
         ];

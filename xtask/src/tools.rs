@@ -74,6 +74,40 @@ pub const GUNICORN: Tool = Tool { program: "gunicorn", package: "gunicorn" };
 pub const WRK: Tool = Tool { program: "wrk", package: "wrk" };
 /// Load over HTTP/2.
 pub const H2LOAD: Tool = Tool { program: "h2load", package: "nghttp2-client" };
+/// An OCI registry, for the tests of publishing.
+pub const REGISTRY: Tool = Tool { program: "docker-registry", package: "docker-registry" };
+/// For downloading Envoy.
+pub const PIP: Tool = Tool { program: "pip3", package: "python3-pip" };
+/// For the Python clients of tests.
+pub const VENV: Tool = Tool { program: "../share/doc/python3-venv", package: "python3-venv" };
+/// Compiles and links for arm64.
+pub const ARM64_GCC: Tool = Tool { program: "aarch64-linux-gnu-gcc", package: "gcc-aarch64-linux-gnu" };
+/// The C library for [`ARM64_GCC`].
+pub const ARM64_LIBC: Tool =
+    Tool { program: "../aarch64-linux-gnu/lib/libc.a", package: "libc6-dev-arm64-cross" };
+/// Runs the programs of other architectures.
+pub const QEMU: Tool = Tool { program: "qemu-aarch64", package: "qemu-user" };
+/// Shows a binary's headers.
+pub const READELF: Tool = Tool { program: "readelf", package: "binutils" };
+/// The public CAs, one in each file.
+pub const MOZILLA_CAS: Tool =
+    Tool { program: "../share/ca-certificates/mozilla", package: "ca-certificates" };
+/// Checks Debian packages.
+pub const LINTIAN: Tool = Tool { program: "lintian", package: "lintian" };
+/// Checks units. It brings `systemd-sysusers` too.
+pub const SYSTEMD: Tool = Tool { program: "systemd-analyze", package: "systemd" };
+/// Lints shell scripts.
+pub const SHELLCHECK: Tool = Tool { program: "shellcheck", package: "shellcheck" };
+
+/// Packages, checks and installs the chart.
+pub const HELM: CondaTool = CondaTool { program: "helm", package: "kubernetes-helm", version: "4.2.0" };
+/// Reads and copies images.
+pub const SKOPEO: CondaTool = CondaTool { program: "skopeo", package: "skopeo", version: "1.22.0" };
+/// Reads the install manifest.
+pub const KUBECTL: CondaTool =
+    CondaTool { program: "kubectl", package: "kubernetes-client", version: OLDEST_KUBERNETES };
+/// A patch of the oldest release that the chart accepts.
+pub const OLDEST_KUBERNETES: &str = "1.31.4";
 
 /// Installs those of the Debian packages whose program is missing.
 ///
@@ -119,7 +153,7 @@ pub fn conda_package(name: &str, version: &str) -> Option<PathBuf> {
 pub fn conda_packages(program: &str, packages: &[&str], version: &str) -> Option<PathBuf> {
     let home = home(program, version);
     let is_installed = || home.join("bin").join(program).exists();
-    if !is_installed() && find("micromamba").is_some() {
+    if !is_installed() && has_micromamba() {
         println!("downloading {program} {version}");
         let create =
             ["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"];
@@ -130,6 +164,80 @@ pub fn conda_packages(program: &str, packages: &[&str], version: &str) -> Option
         }
     }
     is_installed().then_some(home)
+}
+
+/// A program and the conda-forge package that brings it.
+pub struct CondaTool {
+    /// Its name.
+    pub program: &'static str,
+    /// The package's name.
+    pub package: &'static str,
+    /// The package's version.
+    pub version: &'static str,
+}
+
+impl CondaTool {
+    /// Installs the program into the cache if it is missing, and returns its path.
+    ///
+    /// # Errors
+    /// When `micromamba` is missing or fails.
+    pub fn install(&self) -> Result<PathBuf, Failure> {
+        let _lock = lock_directory(&cache_folder().join("conda")).map_err(Failure::other)?;
+        match conda_packages(self.program, &[self.package], self.version) {
+            Some(home) => Ok(home.join("bin").join(self.program)),
+            None => Err(Failure::Other(format!("cannot install {} with micromamba", self.program))),
+        }
+    }
+
+    /// Like [`Self::install`], but returns a command at the workspace's root.
+    ///
+    /// # Errors
+    /// As [`Self::install`].
+    pub fn command(&self) -> Result<std::process::Command, Failure> {
+        Ok(process::command(&self.install()?.to_string_lossy(), &[]))
+    }
+}
+
+/// Whether conda-forge's programs can be installed.
+#[must_use]
+pub fn has_micromamba() -> bool {
+    find("micromamba").is_some()
+}
+
+/// Installs cargo-deny if it is missing, and returns its command.
+///
+/// # Errors
+/// As [`cargo_tool`].
+pub fn cargo_deny() -> Result<std::process::Command, Failure> {
+    Ok(process::command(&cargo_tool("cargo-deny", "0.19.0")?.to_string_lossy(), &[]))
+}
+
+/// Installs this version of a Python library into the cache, and returns the folder for `PYTHONPATH`.
+///
+/// # Errors
+/// When pip fails.
+pub fn python_package(name: &str, version: &str) -> Result<PathBuf, Failure> {
+    let home = home(name, version);
+    // pip creates the folder last.
+    if !home.exists() {
+        need(&[PIP])?;
+        println!("downloading {name} {version}");
+        let mut pip = process::command("python3", &["-m", "pip", "install", "--quiet", "--target"]);
+        process::run(pip.arg(&home).arg("--disable-pip-version-check").arg(format!("{name}=={version}")))?;
+    }
+    Ok(home)
+}
+
+/// Installs Rust's standard library for a target, unless it is there.
+///
+/// # Errors
+/// When rustup fails.
+pub fn need_rust_target(target: &str) -> Result<(), Failure> {
+    let installed = process::output(&mut process::command("rustup", &["target", "list", "--installed"]))?;
+    if installed.lines().any(|line| line == target) {
+        return Ok(());
+    }
+    process::run(&mut process::command("rustup", &["target", "add", target]))
 }
 
 fn home(name: &str, version: &str) -> PathBuf {

@@ -10,8 +10,6 @@ use xtask::tools;
 use super::packages::Package;
 use super::steps::{CLUSTER, E2E, REFEREE};
 
-const CARGO_DENY: &str = "0.19.0";
-
 /// The integration tests that only `--all` builds and runs, as crate, test binary and step.
 const TESTS_OF_ALL: [(&str, &str, &str); 5] = [
     (CLUSTER, "cluster", "cluster"),
@@ -95,9 +93,7 @@ fn reuse_clippy_output(cargo: &mut Command) -> Result<(), Failure> {
 }
 
 pub(super) fn check_dependencies() -> Result<(), Failure> {
-    let deny = tools::cargo_tool("cargo-deny", CARGO_DENY)?;
-    let mut check = process::command(&deny.to_string_lossy(), &["--log-level", "error", "check"]);
-    process::run(check.args(["licenses", "bans", "sources"]))
+    process::run(tools::cargo_deny()?.args(["--log-level", "error", "check", "licenses", "bans", "sources"]))
 }
 
 pub(super) fn package() -> Result<(), Failure> {

@@ -1,12 +1,13 @@
 //! Every step of `cargo xtask test`, in the order in which they start.
 
-use xtask::process::Failure;
+use xtask::process::{self, Failure};
+use xtask::tools;
 
 use super::lanes::Lane;
 use super::report::Outcome;
 use super::scope::Scope;
-use super::{go, javascript, portability, python, rust, suites};
-use crate::instructions;
+use super::{go, javascript, portability, python, rust, shell, suites, workflows};
+use crate::{instructions, release, site};
 
 pub(super) const BINARY: &str = "portcullis";
 pub(super) const CLUSTER: &str = "portcullis-cluster-testing";
@@ -97,12 +98,36 @@ pub(super) const STEPS: &[Step] = &[
         run: |_| passed(python::lint()),
     },
     Step {
+        name: "shell",
+        about: "ShellCheck",
+        level: Level::Default,
+        lane: Lane::Exclusive,
+        applies: |scope| scope.has_files(&shell::FILES),
+        run: |_| passed(shell::lint()),
+    },
+    Step {
         name: "dependencies",
         about: "cargo-deny: licences, bans and sources",
         level: Level::Default,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&["Cargo.toml", "Cargo.lock", "deny.toml"]),
         run: |_| passed(rust::check_dependencies()),
+    },
+    Step {
+        name: "workflows",
+        about: "actionlint, and that the workflows pin their actions and run only xtask",
+        level: Level::Default,
+        lane: Lane::Exclusive,
+        applies: |scope| scope.has_files(&[".yaml", ".yml", "Cargo.toml"]),
+        run: |_| with_micromamba(|| passed(workflows::lint())),
+    },
+    Step {
+        name: "site",
+        about: "The links and anchors of the manual's site",
+        level: Level::Default,
+        lane: Lane::Exclusive,
+        applies: |scope| scope.has_files(&[".md", "book.toml"]),
+        run: |_| with_micromamba(|| passed(site::build())),
     },
     Step {
         name: "build",
@@ -202,6 +227,14 @@ pub(super) const STEPS: &[Step] = &[
         run: |_| passed(portability::check_macos()),
     },
     Step {
+        name: "release",
+        about: "The files of a release, with the arm64 binary, and their checks",
+        level: Level::All,
+        lane: Lane::Background,
+        applies: |scope| scope.affects(BINARY) || scope.affects(CLUSTER),
+        run: |_| with_micromamba(|| passed(release::run(&release::Options::default()))),
+    },
+    Step {
         name: "manual",
         about: "The manual's commands on two nodes, under traffic: install, migrate, upgrade, roll back, uninstall",
         level: Level::All,
@@ -226,6 +259,22 @@ pub(super) const STEPS: &[Step] = &[
         run: |scope| suites::portable(&scope.tested_among(&[E2E]), &scope.names),
     },
     Step {
+        name: "publish",
+        about: "Publishing to a local registry and a mock of GitHub",
+        level: Level::All,
+        lane: Lane::Exclusive,
+        applies: |scope| scope.affects("xtask"),
+        run: |_| with_micromamba(suites::publish),
+    },
+    Step {
+        name: "arm64",
+        about: "The end-to-end tests against the arm64 binary, under qemu-user",
+        level: Level::All,
+        lane: Lane::Exclusive,
+        applies: |scope| !scope.tested_among(&[E2E]).is_empty(),
+        run: |scope| suites::arm64(&scope.tested_among(&[E2E]), &scope.names),
+    },
+    Step {
         name: "upgrade",
         about: "Upgrades from the earlier releases, whose binaries are built from git history",
         level: Level::All,
@@ -234,6 +283,14 @@ pub(super) const STEPS: &[Step] = &[
         run: |scope| suites::upgrade(&scope.tested_among(&[E2E]), &scope.names),
     },
 ];
+
+/// Skips a step whose programs cannot be installed, except in CI.
+fn with_micromamba(run: impl FnOnce() -> Result<Outcome, Failure>) -> Result<Outcome, Failure> {
+    if !tools::has_micromamba() && !process::is_ci() {
+        return Ok(Outcome::Skipped("its programs need micromamba".to_owned()));
+    }
+    run()
+}
 
 fn passed<T>(result: Result<T, Failure>) -> Result<Outcome, Failure> {
     result.map(|_| Outcome::Passed)

@@ -20,12 +20,10 @@ use super::packages::Package;
 use super::report::{Outcome, TestCounts};
 use super::steps::{BINARY, CLUSTER, REFEREE};
 use super::{libtest, portability, releases, rust};
+use crate::architecture::Architecture;
 use crate::cluster_tasks;
 
 const CARGO_NEXTEST: &str = "0.9.132";
-const HELM: &str = "4.2.0";
-/// A patch of the oldest release that the chart accepts.
-const OLDEST_KUBERNETES: &str = "1.31.4";
 
 /// What the tests of a built binary need.
 const END_TO_END_TOOLS: [Tool; 9] = [CHROMIUM, CURL, GO, IP, NFT, NPM, OPENSSL, H2LOAD, NC];
@@ -39,6 +37,8 @@ pub(super) enum Build {
     Portable,
     /// Optimised and statically linked.
     Dist,
+    /// Like `Dist`, for arm64.
+    Arm64,
 }
 
 impl Build {
@@ -48,6 +48,7 @@ impl Build {
             Self::Debug => cargo::debug_binary(BINARY, BINARY).map_err(Failure::other),
             Self::Portable => portability::build(),
             Self::Dist => cargo::static_binary().map_err(Failure::other),
+            Self::Arm64 => Architecture::Arm64.build(),
         }
     }
 
@@ -92,6 +93,16 @@ pub(super) fn upgrade(packages: &[Package], names: &[String]) -> Result<Outcome,
     run_nextest("upgrade", run.env(DIRECTORY_VARIABLE, releases::build(&ALL)?))
 }
 
+/// The tests themselves are this machine's. Only the binary that they start is emulated.
+pub(super) fn arm64(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    let arguments = [&rust::integration_tests(packages, None), names].concat();
+    let mut run = nextest_command("arm64", Build::Arm64, packages, &arguments)?;
+    if Architecture::Arm64.emulator()?.is_some() {
+        run.env("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER", "xtask/with-qemu.sh");
+    }
+    run_nextest("arm64", &mut run)
+}
+
 /// Not with nextest: the cluster tests share a control plane, so they must run in one process.
 pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[DIG, BUILDAH, SETCAP])?;
@@ -103,19 +114,26 @@ pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome,
 
 /// One test at a time, because each has a cluster with two nodes.
 pub(super) fn manual(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
-    let helm = tools::conda_packages("helm", &["kubernetes-helm"], HELM);
+    let helm = tools::HELM.install().ok();
     let components = ["kubernetes-client", "kubernetes-node", "kubernetes-server"];
-    let kubernetes = tools::conda_packages("kubelet", &components, OLDEST_KUBERNETES);
+    let kubernetes = tools::conda_packages("kubelet", &components, tools::OLDEST_KUBERNETES);
     let (Some(helm), Some(kubernetes)) = (helm, kubernetes) else {
         return Ok(Outcome::Skipped("Helm and an older Kubernetes need micromamba".to_owned()));
     };
     let mut test = process::cargo(&["test", "--locked"]);
     test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("manual")));
-    test.env(HELM_VARIABLE, helm.join("bin/helm"));
+    test.env(HELM_VARIABLE, helm);
     test.env(OLDEST_KUBERNETES_VARIABLE, kubernetes.join("bin"));
     test.env(DIRECTORY_VARIABLE, releases::build(&[THIRD])?);
     Build::Dist.prepare_with_node(test.args(["--", "--test-threads=1"]).args(names))?;
     count_tests(&mut test, libtest::run)
+}
+
+/// These unit tests of xtask are ignored in the default run, which does not install a registry.
+pub(super) fn publish() -> Result<Outcome, Failure> {
+    tools::need(&[OPENSSL, tools::REGISTRY])?;
+    let mut test = process::cargo(&["test", "--locked", "--package=xtask", "--bin=xtask"]);
+    count_tests(test.args(["--", "--ignored", "publish::"]), libtest::run)
 }
 
 pub(super) fn conformance() -> Result<Outcome, Failure> {
