@@ -4,6 +4,7 @@
 //!
 //! Source: OCI Image Format Specification v1.1, "Image Layout".
 
+mod index;
 mod unpack;
 
 use std::{
@@ -17,7 +18,10 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
 
-pub use self::unpack::{Config, unpack};
+pub use self::{
+    index::write_index,
+    unpack::{Config, unpack},
+};
 use crate::{Error, programs};
 
 /// The image name that `deploy/` uses.
@@ -88,26 +92,36 @@ fn layer(program: &[u8], certificates: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 fn write_archive(image: Built, name: &str, path: &Path) -> io::Result<String> {
-    let Built { manifest, config, layers } = &image;
-    let layers: Vec<String> = layers.iter().map(Blob::path).collect();
+    let mut archive = Builder::new(fs::File::create(path)?);
+    append_layout(&mut archive, &image.manifest, name)?;
+    // What `docker load` reads.
+    let layers: Vec<String> = image.layers.iter().map(Blob::path).collect();
+    let for_docker = json!([{"Config": image.config.path(), "RepoTags": [name], "Layers": layers}]);
+    append(&mut archive, "manifest.json", 0o644, for_docker.to_string().as_bytes())?;
+    let digest = image.manifest.digest();
+    for blob in image.into_blobs() {
+        append_blob(&mut archive, &blob)?;
+    }
+    archive.finish()?;
+    Ok(digest)
+}
+
+/// Appends the files that make an archive an image layout, in which `name` refers to a manifest or an index.
+fn append_layout(archive: &mut Builder<fs::File>, named: &Blob, name: &str) -> io::Result<()> {
     let names =
         json!({"org.opencontainers.image.ref.name": name, "io.containerd.image.name": qualified(name)});
     let files = [
         ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
-        ("index.json", json!({"schemaVersion": 2, "manifests": [manifest.descriptor(&names)]})),
-        // What `docker load` reads.
-        ("manifest.json", json!([{"Config": config.path(), "RepoTags": [name], "Layers": layers}])),
+        ("index.json", json!({"schemaVersion": 2, "manifests": [named.descriptor(&names)]})),
     ];
-    let mut archive = Builder::new(fs::File::create(path)?);
-    for (name, content) in files {
-        append(&mut archive, name, 0o644, content.to_string().as_bytes())?;
+    for (path, content) in files {
+        append(archive, path, 0o644, content.to_string().as_bytes())?;
     }
-    let digest = manifest.digest();
-    for blob in image.into_blobs() {
-        append(&mut archive, &blob.path(), 0o644, &blob.content)?;
-    }
-    archive.finish()?;
-    Ok(digest)
+    Ok(())
+}
+
+fn append_blob(archive: &mut Builder<fs::File>, blob: &Blob) -> io::Result<()> {
+    append(archive, &blob.path(), 0o644, &blob.content)
 }
 
 /// An image name with the registry that container runtimes assume for it.
@@ -138,6 +152,7 @@ pub(crate) fn append(
 
 /// The contents of an image.
 pub(crate) struct Built {
+    architecture: String,
     pub(crate) manifest: Blob,
     config: Blob,
     layers: Vec<Blob>,
@@ -153,13 +168,12 @@ impl Built {
             "rootfs": {"type": "layers", "diff_ids": layers.iter().map(Blob::digest).collect::<Vec<_>>()},
         });
         let config = Blob::new("config.v1+json", config.to_string().into_bytes());
-        let manifest = json!({
-            "schemaVersion": 2,
-            "mediaType": "application/vnd.oci.image.manifest.v1+json",
-            "config": config.descriptor(&json!({})),
-            "layers": layers.iter().map(|layer| layer.descriptor(&json!({}))).collect::<Vec<_>>(),
-        });
-        Self { manifest: Blob::new("manifest.v1+json", manifest.to_string().into_bytes()), config, layers }
+        Self {
+            architecture: architecture.to_owned(),
+            manifest: Blob::manifest(&config, &layers),
+            config,
+            layers,
+        }
     }
 
     pub(crate) fn into_blobs(self) -> impl Iterator<Item = Blob> {
@@ -180,6 +194,16 @@ impl Blob {
     fn new(kind: &'static str, content: Vec<u8>) -> Self {
         let hash = Sha256::digest(&content).iter().map(|byte| format!("{byte:02x}")).collect();
         Self { kind, hash, content: content.into() }
+    }
+
+    fn manifest(config: &Self, layers: &[Self]) -> Self {
+        let manifest = json!({
+            "schemaVersion": 2,
+            "mediaType": "application/vnd.oci.image.manifest.v1+json",
+            "config": config.descriptor(&json!({})),
+            "layers": layers.iter().map(|layer| layer.descriptor(&json!({}))).collect::<Vec<_>>(),
+        });
+        Self::new("manifest.v1+json", manifest.to_string().into_bytes())
     }
 
     /// A layer, from an uncompressed tar archive.

@@ -11,9 +11,9 @@ pub(crate) struct Options {
     /// The image's name, with a tag.
     #[arg(long, value_name = "NAME:TAG", default_value = image::NAME)]
     tag: String,
-    /// Use this statically linked binary instead of building one.
+    /// Use this statically linked binary instead of building one. Repeat it for an image with several architectures.
     #[arg(long, value_name = "PATH")]
-    binary: Option<PathBuf>,
+    binary: Vec<PathBuf>,
     /// The CAs that `wellKnownCACertificates: System` trusts.
     #[arg(long, value_name = "PATH", default_value = image::CA_BUNDLE)]
     ca_bundle: PathBuf,
@@ -24,16 +24,25 @@ pub(crate) struct Options {
 
 /// Writes the image as an archive.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    let binary = options.binary.clone().map_or_else(static_binary::build, Ok).map_err(Failure::other)?;
-    if !image::shared_libraries(&binary).map_err(Failure::other)?.is_empty() {
-        let binary = binary.display();
-        return Err(Failure::other(format!(
-            "{binary} is dynamically linked, and the image has no libraries"
-        )));
+    let mut binaries = options.binary.clone();
+    if binaries.is_empty() {
+        binaries.push(static_binary::build().map_err(Failure::other)?);
+    }
+    for binary in &binaries {
+        if !image::shared_libraries(binary).map_err(Failure::other)?.is_empty() {
+            let binary = binary.display();
+            return Err(Failure::other(format!(
+                "{binary} is dynamically linked, and the image has no libraries"
+            )));
+        }
     }
     let archive =
         options.output.clone().unwrap_or_else(|| process::target_directory().join("portcullis-image.tar"));
-    let digest = image::write(&binary, &options.ca_bundle, &options.tag, &archive).map_err(Failure::other)?;
+    let written = match binaries.as_slice() {
+        [binary] => image::write(binary, &options.ca_bundle, &options.tag, &archive),
+        several => image::write_index(several, &options.ca_bundle, &options.tag, &archive),
+    };
+    let digest = written.map_err(Failure::other)?;
     println!("{}: {}@{digest}", archive.display(), options.tag);
     Ok(())
 }

@@ -44,6 +44,10 @@ fn folder_with_image() -> TempDir {
 
 /// Asserts everything that the archive's image holds.
 fn assert_contents(archive: &Path) {
+    assert_contents_with(archive, Path::new(BINARY));
+}
+
+fn assert_contents_with(archive: &Path, binary: &Path) {
     let root = archive.with_extension("root");
     let expected = Config {
         user: "65532:65532".to_owned(),
@@ -61,7 +65,7 @@ portcullis -rwxr-xr-x 0:0
 ";
     assert_eq!(shell(&root, "find . -mindepth 1 -printf '%P %M %U:%G\\n' | LC_ALL=C sort"), files);
     assert_eq!(shell(&root, "getcap -r ."), "./portcullis cap_net_bind_service=p\n");
-    shell(&root, &format!("cmp portcullis {BINARY}; cmp .{CA_BUNDLE} {CA_BUNDLE}"));
+    shell(&root, &format!("cmp portcullis {}; cmp .{CA_BUNDLE} {CA_BUNDLE}", binary.display()));
 }
 
 /// The build stage needs a registry, so a directory with its results replaces it.
@@ -105,6 +109,28 @@ fn the_archive_can_be_loaded_in_the_formats_of_oci_and_docker() {
         buildah(folder.path(), &format!("pull --quiet {format}:ours.tar"));
         buildah(folder.path(), &format!("push --quiet {} oci-archive:loaded.tar", image::NAME));
         assert_contents(&folder.path().join("loaded.tar"));
+    }
+}
+
+#[test]
+fn each_architecture_of_an_index_has_those_contents_with_its_own_binary() {
+    if !is_possible() {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let machines = [("amd64", 62), ("arm64", 183)];
+    let binaries = machines.map(|(architecture, machine)| {
+        let mut program = fs::read(BINARY).unwrap();
+        program[18] = machine; // `e_machine` in the ELF header
+        fs::write(folder.join(architecture), program).unwrap();
+        folder.join(architecture)
+    });
+    image::write_index(&binaries, Path::new(CA_BUNDLE), image::NAME, &folder.join("index.tar")).unwrap();
+    for (architecture, _) in machines {
+        let id = buildah(folder, &format!("pull --quiet --arch {architecture} oci-archive:index.tar"));
+        buildah(folder, &format!("push --quiet {} oci-archive:{architecture}.tar", id.trim()));
+        assert_contents_with(&folder.join(format!("{architecture}.tar")), &folder.join(architecture));
     }
 }
 

@@ -1,0 +1,76 @@
+//! One image for several architectures.
+//!
+//! Source: OCI Image Format Specification v1.1, "Image Index".
+
+use std::{
+    fs,
+    io::{self, Write},
+    path::{Path, PathBuf},
+};
+
+use flate2::{Compression, write::GzEncoder};
+use serde_json::{Value, json};
+use tar::Builder;
+
+use super::{Blob, Built, append_blob, append_layout, build};
+use crate::Error;
+
+/// Writes an index with the image of each binary to `archive`, and returns its digest. Layers are compressed, so that a
+/// registry can serve them under the same digests.
+///
+/// # Errors
+/// As for [`super::write`], or if two binaries have the same architecture.
+pub fn write_index(
+    binaries: &[PathBuf],
+    ca_bundle: &Path,
+    name: &str,
+    archive: &Path,
+) -> Result<String, Error> {
+    let mut images: Vec<Built> = Vec::new();
+    for binary in binaries {
+        let image = build(binary, ca_bundle, None)?;
+        if images.iter().any(|other| other.architecture == image.architecture) {
+            let cause = io::Error::other(format!("a second binary for {}", image.architecture));
+            return Err(Error::file(binary)(cause));
+        }
+        images.push(compress(image).map_err(Error::file(binary))?);
+    }
+    write_archive(images, name, archive).map_err(Error::file(archive))
+}
+
+/// The configuration stays the same, because it has the digests of the uncompressed layers.
+fn compress(image: Built) -> io::Result<Built> {
+    let mut layers = Vec::new();
+    for layer in &image.layers {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(&layer.content)?;
+        layers.push(Blob::new("layer.v1.tar+gzip", encoder.finish()?));
+    }
+    Ok(Built { manifest: Blob::manifest(&image.config, &layers), layers, ..image })
+}
+
+fn write_archive(images: Vec<Built>, name: &str, path: &Path) -> io::Result<String> {
+    let index = json!({
+        "schemaVersion": 2,
+        "mediaType": "application/vnd.oci.image.index.v1+json",
+        "manifests": images.iter().map(descriptor_with_platform).collect::<Vec<_>>(),
+    });
+    let index = Blob::new("index.v1+json", index.to_string().into_bytes());
+    let mut archive = Builder::new(fs::File::create(path)?);
+    append_layout(&mut archive, &index, name)?;
+    append_blob(&mut archive, &index)?;
+    for blob in images.into_iter().flat_map(Built::into_blobs) {
+        append_blob(&mut archive, &blob)?;
+    }
+    archive.finish()?;
+    Ok(index.digest())
+}
+
+fn descriptor_with_platform(image: &Built) -> Value {
+    json!({
+        "mediaType": image.manifest.media_type(),
+        "digest": image.manifest.digest(),
+        "size": image.manifest.content.len(),
+        "platform": {"architecture": image.architecture, "os": "linux"},
+    })
+}
