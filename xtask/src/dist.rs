@@ -1,5 +1,6 @@
 //! `cargo xtask dist`: the release archive and its checksum.
 
+pub(crate) mod crates;
 mod licences;
 
 use std::fs;
@@ -9,6 +10,8 @@ use std::process::Command;
 
 use portcullis_workspace::cargo;
 use xtask::process::{self, Failure};
+
+use crate::staging::{self, copy, mtime, read, write};
 
 /// Each shell, and where it looks for completions under a prefix such as `/usr/local`.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -20,13 +23,12 @@ const COMPLETIONS: [(&str, &str); 3] = [
 /// What is copied from the repository.
 const COPIED: [&str; 3] = ["CHANGELOG.md", "LICENSE", "examples"];
 
+/// The systemd unit, in the repository.
+pub(crate) const UNIT: &str = "deploy/systemd/portcullis@.service";
+
 /// With these options of GNU tar, the same files always give the same archive.
 const REPRODUCIBLE: [&str; 6] =
     ["--format=ustar", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u=rwX,go=rX"];
-
-/// The time of all files, in seconds since 1970, unless `SOURCE_DATE_EPOCH` is set: 1 January 2020. Some programs
-/// take 0 for a missing time.
-const DEFAULT_MTIME: &str = "1577836800";
 
 /// What to pack, and where.
 #[derive(clap::Args)]
@@ -43,18 +45,15 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let binary = options.binary.clone().map_or_else(cargo::static_binary, Ok).map_err(Failure::other)?;
     let output = options.output.clone().unwrap_or_else(|| process::target_directory().join("dist"));
-    let (arch, os) = (std::env::consts::ARCH, std::env::consts::OS);
-    let name = format!("portcullis-{}-{arch}-{os}", env!("CARGO_PKG_VERSION"));
-    let staging = tempfile::tempdir().map_err(Failure::file(std::env::temp_dir()))?;
-    assemble(&binary, &staging.path().join(&name))?;
+    let name = archive_stem(std::env::consts::ARCH);
+    let temporary = staging::directory()?;
+    let contents = temporary.path().join(&name);
+    assemble(&binary, |packed| Ok(Command::new(packed)), &contents)?;
 
     fs::create_dir_all(&output).map_err(Failure::file(&output))?;
     let output = output.canonicalize().map_err(Failure::file(&output))?;
     let archive = format!("{name}.tar.gz");
-    let mtime = std::env::var("SOURCE_DATE_EPOCH").unwrap_or_else(|_| DEFAULT_MTIME.to_owned());
-    let mut tar = Command::new("tar");
-    tar.args(REPRODUCIBLE).arg(format!("--mtime=@{mtime}")).arg("-czf").arg(output.join(&archive));
-    process::run(tar.arg(&name).current_dir(staging.path()))?;
+    pack(&contents, &output.join(&archive))?;
 
     let checksum = output.join(format!("{archive}.sha256"));
     write(&checksum, &process::output(Command::new("sha256sum").arg(&archive).current_dir(&output))?)?;
@@ -62,8 +61,18 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Puts the archive's contents into a directory. `bin` and `share` can be copied to a prefix as they are.
-fn assemble(binary: &Path, directory: &Path) -> Result<(), Failure> {
+/// The name of an archive's top directory, and of the archive without its extension.
+pub(crate) fn archive_stem(architecture: &str) -> String {
+    format!("portcullis-{}-{architecture}-{}", env!("CARGO_PKG_VERSION"), std::env::consts::OS)
+}
+
+/// Puts the archive's contents into a directory. `bin` and `share` can be copied to a prefix as they are. `command` says
+/// how to run the binary, which writes its own completions and man pages.
+pub(crate) fn assemble(
+    binary: &Path,
+    command: impl Fn(&Path) -> Result<Command, Failure>,
+    directory: &Path,
+) -> Result<(), Failure> {
     let bin = directory.join("bin");
     let packed = bin.join("portcullis");
     fs::create_dir_all(&bin).map_err(Failure::file(bin))?;
@@ -71,26 +80,28 @@ fn assemble(binary: &Path, directory: &Path) -> Result<(), Failure> {
     fs::set_permissions(&packed, fs::Permissions::from_mode(0o755)).map_err(Failure::file(&packed))?;
 
     for (shell, path) in COMPLETIONS {
-        write(&directory.join(path), &process::output(Command::new(&packed).args(["completions", shell]))?)?;
+        write(&directory.join(path), &process::output(command(&packed)?.args(["completions", shell]))?)?;
     }
-    process::run(Command::new(&packed).arg("man").arg(directory.join("share/man/man1")))?;
+    process::run(command(&packed)?.arg("man").arg(directory.join("share/man/man1")))?;
     process::run(process::command("cp", &["-R"]).args(COPIED).arg(directory))?;
-    write(&directory.join("README.md"), &readme()?)?;
+    copy(&process::root().join(UNIT), &directory.join("share/portcullis/portcullis@.service"))?;
+    let readme = format!(include_str!("dist/README.md"), requests = quick_start_requests()?);
+    write(&directory.join("README.md"), &readme)?;
     write(&directory.join("THIRD-PARTY-LICENSES"), &licences::text()?)
 }
 
-/// The archive's README, with the requests of the repository's quick start.
-fn readme() -> Result<String, Failure> {
-    let path = process::root().join("README.md");
-    let text = fs::read_to_string(&path).map_err(Failure::file(path))?;
-    let block = text.split_once("<!-- test: readme -->\n").and_then(|(_, rest)| rest.split_once("\n```\n"));
-    let (requests, _) = block.ok_or_else(|| Failure::other("README.md has no quick start"))?;
-    Ok(format!(include_str!("dist/README.md"), requests = requests))
+/// Writes an archive that has this directory at its top.
+pub(crate) fn pack(directory: &Path, archive: &Path) -> Result<(), Failure> {
+    let mut tar = Command::new("tar");
+    tar.args(REPRODUCIBLE).arg(format!("--mtime=@{}", mtime())).arg("-czf").arg(archive);
+    process::run(tar.arg("-C").arg(directory.with_file_name("")).args(directory.file_name()))
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    path.parent()
-        .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::write(path, text))
-        .map_err(Failure::file(path))
+/// The console block with the requests of the repository's quick start, without its fences.
+pub(crate) fn quick_start_requests() -> Result<String, Failure> {
+    let text = read(&process::root().join("README.md"))?;
+    let block = text.split_once("<!-- test: readme -->\n```console\n");
+    let block = block.and_then(|(_, rest)| rest.split_once("\n```\n"));
+    let (requests, _) = block.ok_or_else(|| Failure::other("README.md has no quick start"))?;
+    Ok(requests.to_owned())
 }

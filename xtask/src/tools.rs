@@ -223,7 +223,8 @@ pub fn python_package(name: &str, version: &str) -> Result<PathBuf, Failure> {
         need(&[PIP])?;
         println!("downloading {name} {version}");
         let mut pip = process::command("python3", &["-m", "pip", "install", "--quiet", "--target"]);
-        process::run(pip.arg(&home).arg("--disable-pip-version-check").arg(format!("{name}=={version}")))?;
+        pip.arg(&home).args(["--disable-pip-version-check", "--no-warn-conflicts"]);
+        process::run(pip.arg(format!("{name}=={version}")))?;
     }
     Ok(home)
 }

@@ -47,12 +47,18 @@ pub fn debug_binary(package: &str, name: &str) -> io::Result<PathBuf> {
     Ok(target_directory().join("debug").join(name))
 }
 
+/// The command that builds the statically linked `dist` binary.
+#[must_use]
+pub fn static_build() -> Command {
+    command(&Vec::from_iter(STATIC_BUILD.split(' ')))
+}
+
 /// Builds the statically linked `dist` binary if needed, showing cargo's output, and returns its path.
 ///
 /// # Errors
 /// When the build fails.
 pub fn static_binary() -> io::Result<PathBuf> {
-    run(command(&[]).args(STATIC_BUILD.split(' ')))?;
+    run(&mut static_build())?;
     Ok(static_binary_path())
 }
 

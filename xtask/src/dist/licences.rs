@@ -2,36 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use serde::Deserialize;
-use xtask::process::{self, Failure};
+use xtask::process::Failure;
+
+use super::crates::{self, Crate};
 
 /// How the names of licence files start, in upper case.
 const PREFIXES: [&str; 5] = ["COPYING", "COPYRIGHT", "LICENCE", "LICENSE", "NOTICE"];
 
-/// Build dependencies that hold the source of a C library in the binary.
-const LINKED_SOURCES: [&str; 1] = ["luajit-src"];
-
-/// The part of `cargo metadata` that is used.
-#[derive(Deserialize)]
-struct Metadata {
-    packages: Vec<Package>,
-}
-
-#[derive(Deserialize)]
-struct Package {
-    name: String,
-    version: String,
-    license: Option<String>,
-    manifest_path: PathBuf,
-}
+/// What the toolchain adds to a statically linked binary.
+const RUNTIME_NOTICE: &str = "\
+The statically linked binary contains the GNU C Library (LGPL-2.1-or-later, https://www.gnu.org/software/libc/), GCC's
+runtime library (GPL-3.0-or-later WITH GCC-exception-3.1) and Rust's standard library (MIT OR Apache-2.0). To link it
+with another version of them, build it from its source with `cargo xtask dist`.
+";
 
 /// A list of the crates with their SPDX expressions, followed by each distinct licence text.
 pub(super) fn text() -> Result<String, Failure> {
-    let mut output = String::from("Portcullis links these crates:\n\n");
+    let mut output = format!("{RUNTIME_NOTICE}\nPortcullis links these crates:\n\n");
     let mut crates_by_text: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for Package { name, version, license, manifest_path } in linked_packages()? {
+    let third_party = crates::linked()?.into_iter().filter(|linked| linked.source.is_some());
+    for Crate { name, version, license, manifest_path, .. } in third_party {
         output += &format!("{name} {version}: {}\n", license.as_deref().unwrap_or("see below"));
         for text in licence_texts(&manifest_path.with_file_name(""))? {
             crates_by_text.entry(text).or_default().insert(name.clone());
@@ -41,19 +33,6 @@ pub(super) fn text() -> Result<String, Failure> {
         output += &format!("\n======== {} ========\n\n{text}\n", Vec::from_iter(crates).join(", "));
     }
     Ok(output)
-}
-
-fn linked_packages() -> Result<Vec<Package>, Failure> {
-    let cargo = |arguments: &str| process::output(&mut process::cargo(&Vec::from_iter(arguments.split(' '))));
-    // The lines of the workspace's own crates end with a path, so they match no package below.
-    let tree = cargo("tree --locked --package portcullis --edges normal,no-proc-macro --prefix none")?;
-    let linked: BTreeSet<&str> = tree.lines().collect();
-    let metadata = cargo("metadata --locked --format-version 1 --filter-platform host-tuple")?;
-    let Metadata { mut packages } = serde_json::from_str(&metadata).map_err(Failure::other)?;
-    packages.retain(|Package { name, version, .. }| {
-        linked.contains(format!("{name} v{version}").as_str()) || LINKED_SOURCES.contains(&name.as_str())
-    });
-    Ok(packages)
 }
 
 /// Searches subdirectories too, because `-sys` crates keep the licences of their C libraries there.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use portcullis_workspace::cargo;
 use xtask::process::{self, Failure};
+use xtask::tools;
 
 use super::steps::BINARY;
 
@@ -13,10 +14,7 @@ const MACOS: &str = "aarch64-apple-darwin";
 /// for the C compiler and the archiver, which would need Apple's SDK. LuaJIT's build runs a program that it compiles, so
 /// the build script of the crate that links it is overridden instead.
 pub(super) fn check_macos() -> Result<(), Failure> {
-    let installed = process::output(&mut process::command("rustup", &["target", "list", "--installed"]))?;
-    if !installed.lines().any(|target| target == MACOS) {
-        process::run(&mut process::command("rustup", &["target", "add", MACOS]))?;
-    }
+    tools::need_rust_target(MACOS)?;
     let mut clippy = process::cargo(&["clippy", "--locked", "--package", "portcullis", "--target", MACOS]);
     clippy.args(["--config", &format!("target.{MACOS}.lua.rustc-link-lib=[]")]);
     for tool in ["CC", "CXX", "AR"] {
