@@ -1,6 +1,5 @@
 # Controllers for fleets of native proxies. They serve no traffic: all replicas configure proxies, and the leader
-# writes statuses. No image is published: build one with image/Containerfile, and name it in `image` and `--image`
-# below.
+# writes statuses. To use another image, name it in both `image` and `--image` below.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,5 +1,5 @@
-# Alternative to ../controller.yaml: one controller that serves traffic itself, on the host network. No image is
-# published: build one with ../image/Containerfile, and name it in `image` below.
+# Alternative to ../controller.yaml: one controller that serves traffic itself, on the host network. Name a
+# release's image, or your own, in `image` below.
 apiVersion: v1
 kind: Namespace
 metadata:

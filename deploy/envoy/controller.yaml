@@ -1,5 +1,5 @@
-# Alternative to ../controller.yaml: controllers for fleets of Envoys. No image is published: build one with
-# ../image/Containerfile, and name it in `image` and `--image` below.
+# Alternative to ../controller.yaml: controllers for fleets of Envoys. Name a release's image, or your own, in
+# both `image` and `--image` below.
 apiVersion: v1
 kind: Namespace
 metadata:

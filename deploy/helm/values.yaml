@@ -9,7 +9,7 @@ fullnameOverride: ""
 commonLabels: {}
 
 image:
-  # No image is published: build one with deploy/image/Containerfile, and push it to your registry.
+  # A release's chart names that release's image. From a clone, build one and name it here.
   repository: portcullis
   # Defaults to the chart's appVersion.
   tag: ""

@@ -29,6 +29,9 @@ use crate::{
 /// The repository in the manual's commands.
 const REPOSITORY: &str = "registry.example/portcullis";
 
+/// The chart in the install page's command.
+const PUBLISHED_CHART: &str = "oci://IMAGE/charts/portcullis --version VERSION";
+
 /// The image of the previous release, as its chart names it.
 const PREVIOUS_IMAGE: &str = "portcullis:0.2.0";
 
@@ -109,14 +112,16 @@ impl Installation {
         self.run("kubectl rollout status deployment/shop --timeout 120s");
     }
 
-    /// Runs steps 2 and 3 of that release's install page, with its chart.
+    /// Installs the CRDs and that release's chart, as its install page says.
     pub(crate) fn install(&self, release: Release) {
         let crds = INSTALL.block("standard-install.yaml");
         let (command, url) = crds.trim().rsplit_once(' ').unwrap();
         let module = GATEWAY_API.at(url.rsplit('/').nth(1).unwrap()).folder().unwrap();
         self.run(&format!("{command} {}/config/crd/standard", module.display()));
         if release == Release::Current {
-            self.run(&INSTALL.block("helm install"));
+            let of_clone = format!("deploy/helm --set image.repository={REPOSITORY}");
+            assert!(INSTALL.0.contains(&of_clone), "the page says how to use the chart of a clone");
+            self.run(&INSTALL.block("helm install").replace(PUBLISHED_CHART, &of_clone));
             return;
         }
         let root = workspace::root();
