@@ -1,4 +1,4 @@
-//! Workspace rules: crates depend in one direction, forbid unsafe code, and keep files short.
+//! Workspace rules: crates depend in one direction, forbid unsafe code, and keep files short. Tests assert no speed.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
@@ -231,6 +231,43 @@ fn files_are_short_and_none_is_mod_rs() {
             source.display()
         );
     }
+}
+
+/// A slow machine breaks any bound on real time that is not a generous timeout. See "Tests" in CONTRIBUTING.md.
+#[test]
+fn no_test_asserts_a_speed() {
+    let mut found = Vec::new();
+    for source in sources().iter().filter(|source| !source.ends_with(file!())) {
+        let text = std::fs::read_to_string(source).unwrap();
+        if !text.contains("start_paused = true") {
+            found.extend(
+                speed_assertions(&text).map(|condition| format!("{}: {condition}", source.display())),
+            );
+        }
+    }
+    assert_eq!(found, [""; 0]);
+}
+
+#[test]
+fn an_upper_bound_is_a_speed_unless_it_is_a_timeout() {
+    let text = r#"
+        assert!(a.elapsed() < LIMIT, "timeout");
+        assert!((LOW..HIGH).contains(&b.elapsed()));
+        assert!(c.elapsed() < TIMEOUT / 2);
+        assert!(d.elapsed() >= LIMIT);
+    "#;
+    let found: Vec<&str> = speed_assertions(text).collect();
+    assert_eq!(found, ["a.elapsed() < LIMIT,", "(LOW..HIGH).contains(&b.elapsed()))"]);
+}
+
+/// The conditions of the assertions that bound an elapsed time from above, and name no timeout.
+fn speed_assertions(text: &str) -> impl Iterator<Item = &str> {
+    let conditions = text.split("assert!(").skip(1).filter_map(|rest| rest.split([';', '"']).next());
+    conditions.map(str::trim).filter(|condition| {
+        let is_in_range = condition.contains(".contains(&") && condition.contains(".elapsed()");
+        let is_bounded = condition.contains(".elapsed() <") || is_in_range;
+        is_bounded && !condition.to_lowercase().contains("timeout")
+    })
 }
 
 fn sources() -> Vec<PathBuf> {

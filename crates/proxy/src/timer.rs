@@ -289,13 +289,13 @@ mod tests {
         on_a_worker(async |wheel| {
             let timer = wheel.timer();
             timer.set(Duration::from_millis(20));
+            let before = Instant::now();
             for _ in 0..1000 {
                 timer.set(Duration::from_millis(60));
             }
             assert_eq!(wheel.buckets.borrow().values().map(Vec::len).sum::<usize>(), 1);
-            let before = Instant::now();
             assert_eq!(with_timeout(&timer, std::future::pending::<()>()).await, None);
-            assert!(before.elapsed() >= Duration::from_millis(50));
+            assert!(before.elapsed() >= Duration::from_millis(60));
         });
     }
 

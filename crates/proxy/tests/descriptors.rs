@@ -97,19 +97,11 @@ fn accepting_pauses_without_descriptors_and_then_resumes() {
     assert_eq!(logged(), (1, 0), "one line for all pauses");
     drop(files);
     holder.close();
-    let mut client = loop {
-        match TcpStream::connect(address) {
-            Ok(client) => break client,
-            Err(_) => assert!(since.elapsed() < Duration::from_secs(10), "no descriptor came back"),
-        }
-    };
+    let mut client = eventually(|| TcpStream::connect(address));
     client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     client.write_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
     let mut status = [0; 12];
     client.read_exact(&mut status).unwrap();
     assert_eq!(&status, b"HTTP/1.1 404");
-    while logged() != (1, 1) {
-        assert!(since.elapsed() < Duration::from_secs(20), "{:?}", logged());
-        std::thread::sleep(Duration::from_millis(5)); // logged only after the condition has lasted a while
-    }
+    eventually(|| logged() == (1, 1)); // logged only after the condition has lasted a while
 }

@@ -3,6 +3,7 @@
 //! - [`certificates`]: a test CA, and certificates with chosen names, keys and validity.
 //! - [`model`]: builders for `portcullis-model` values.
 //! - [`wait`]: polling for a condition that has no event to await.
+//! - [`stall`]: tests of real timeouts that survive a stall of the machine.
 //! - [`backend`]: mock backends on loopback.
 //! - [`dns`]: a DNS server with fault injection.
 //! - [`ext_proc`]: an external processor, served by tonic.
@@ -36,10 +37,12 @@ pub mod model;
 pub mod modules;
 pub mod passthrough;
 pub mod ports;
+pub mod stall;
 pub mod wait;
 pub mod workspace;
 
 pub use backend::Backend;
 pub use certificates::{CertAndKey, CertificateBuilder, KeyAlgorithm, TestCa};
 pub use model::ListenerBuilder;
+pub use stall::{Stopwatch, repeat_if_stalled};
 pub use wait::{eventually, wait_for, wait_for_async, wait_within};

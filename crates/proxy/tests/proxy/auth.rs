@@ -181,17 +181,20 @@ fn nothing_passes_if_the_service_does_not_respond() {
         connection.request();
     });
     let silent = Backend::silent();
-    for (service, status) in [(closed_port(), 503), (closing.address, 502), (silent.address, 504)] {
+    let short = Duration::from_millis(200);
+    let long = Duration::from_secs(3600);
+    for (service, timeout, status) in
+        [(closed_port(), long, 503), (closing.address, long, 502), (silent.address, short, 504)]
+    {
         let gateway = gateway_with(vec![Filter::Auth(auth())], &web, service);
-        let running =
-            TestProxy::with_limits(&gateway, |limits| limits.auth_timeout = Duration::from_millis(200));
+        let running = TestProxy::with_limits(&gateway, |limits| limits.auth_timeout = timeout);
         assert_eq!(running.client().get("a", "/").status, status);
         eventually(|| running.metrics().contains("reason=\"auth_failed\"} 1").then_some(()));
     }
     let endless = responding("HTTP/1.1 403 No\r\nContent-Length: 100000\r\n\r\n");
     let running =
         TestProxy::with_limits(&gateway_with(vec![Filter::Auth(auth())], &web, endless.address), |limits| {
-            limits.auth_timeout = Duration::from_millis(200);
+            limits.auth_timeout = short;
         });
     assert_eq!(running.client().get("a", "/").status, 504);
     assert!(web.no_more_heads());

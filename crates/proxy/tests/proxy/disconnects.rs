@@ -5,6 +5,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use portcullis_model::Filter;
+use portcullis_testkit::repeat_if_stalled;
 
 use crate::auth::auth;
 use crate::support::tls::Ca;
@@ -92,21 +93,23 @@ fn a_client_that_closes_while_its_authorizer_hangs_releases_that_connection() {
 fn a_half_closed_client_gets_a_response_that_keeps_coming_for_longer_than_the_grace_period() {
     // Long enough that a backend which is short of CPU still keeps the pace.
     const LONG_GRACE: Duration = Duration::from_secs(2);
-    let backend = Backend::scripted(|connection| {
-        connection.request();
-        connection.write("HTTP/1.1 200 OK\r\nContent-Length: 60\r\n\r\n");
-        for _ in 0..60 {
-            std::thread::sleep(LONG_GRACE / 30); // the pace is what is tested
-            connection.write("x");
-        }
+    repeat_if_stalled(LONG_GRACE, || {
+        let backend = Backend::scripted(|connection| {
+            connection.request();
+            connection.write("HTTP/1.1 200 OK\r\nContent-Length: 60\r\n\r\n");
+            for _ in 0..60 {
+                std::thread::sleep(LONG_GRACE / 30); // the pace is what is tested
+                connection.write("x");
+            }
+        });
+        let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
+            limits.half_close_timeout = LONG_GRACE;
+        });
+        let mut client = running.client();
+        client.send(GET);
+        client.half_close();
+        assert_eq!(client.read_response().body, "x".repeat(60));
     });
-    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
-        limits.half_close_timeout = LONG_GRACE;
-    });
-    let mut client = running.client();
-    client.send(GET);
-    client.half_close();
-    assert_eq!(client.read_response().body, "x".repeat(60));
 }
 
 #[test]

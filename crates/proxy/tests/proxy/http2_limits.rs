@@ -13,6 +13,8 @@ use h2::server::Builder;
 use http::{Request, Response};
 use tokio::sync::Semaphore;
 
+use portcullis_testkit::repeat_if_stalled;
+
 use crate::bulk::slow_connection;
 use crate::support::http2::{GET, Http2, RawHttp2, frame, get, goaway, preface, read_full, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
@@ -331,21 +333,24 @@ fn a_client_that_reads_slowly_is_alive() {
     const PART: usize = 256 << 10;
     const PARTS: usize = 100;
     const INTERVAL: Duration = Duration::from_secs(2);
-    let backend = Backend::scripted(|connection| {
-        connection.request();
-        connection.write(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", PART * PARTS));
-        (0..PARTS).for_each(|_| connection.write("x".repeat(PART)));
+    repeat_if_stalled(INTERVAL, || {
+        let backend = Backend::scripted(|connection| {
+            connection.request();
+            connection.write(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", PART * PARTS));
+            (0..PARTS).for_each(|_| connection.write("x".repeat(PART)));
+        });
+        let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
+            limits.h2_ping = INTERVAL;
+            limits.h2_ping_timeout = INTERVAL / 10;
+        });
+        let mut client = slow_connection(running.address());
+        let windows =
+            [frame(SETTINGS, 0, 0, &[0, 4, 0x40, 0, 0, 0]), frame(8, 0, 0, &[0x40, 0, 0, 0])].concat();
+        client.write_all(&[preface(), windows, frame(HEADERS, COMPLETE, 1, GET)].concat()).unwrap();
+        let mut part = vec![0; PART];
+        for _ in 0..PARTS {
+            client.read_exact(&mut part).unwrap();
+            std::thread::sleep(INTERVAL / 40); // the slowness under test
+        }
     });
-    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
-        limits.h2_ping = INTERVAL;
-        limits.h2_ping_timeout = INTERVAL / 10;
-    });
-    let mut client = slow_connection(running.address());
-    let windows = [frame(SETTINGS, 0, 0, &[0, 4, 0x40, 0, 0, 0]), frame(8, 0, 0, &[0x40, 0, 0, 0])].concat();
-    client.write_all(&[preface(), windows, frame(HEADERS, COMPLETE, 1, GET)].concat()).unwrap();
-    let mut part = vec![0; PART];
-    for _ in 0..PARTS {
-        client.read_exact(&mut part).unwrap();
-        std::thread::sleep(INTERVAL / 40); // the slowness under test
-    }
 }

@@ -13,6 +13,7 @@ use h2::Reason;
 use h2::server::Builder;
 use http::{HeaderMap, Request, Response};
 use portcullis_model::Retry;
+use portcullis_testkit::repeat_if_stalled;
 
 use crate::support::http2::{Http2, frame, get, read_full, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest, serve_requests};
@@ -255,30 +256,32 @@ fn a_large_body_goes_both_ways_under_flow_control() {
 /// Requests share a connection up to the endpoint's stream limit. Beyond it, another is opened.
 #[test]
 fn the_endpoints_stream_limit_is_respected() {
-    let mut settings = Builder::new();
-    settings.max_concurrent_streams(2);
-    let backend = Http2Backend::handling(&settings, |incoming: IncomingRequest| async move {
-        if incoming.request.uri().path() != "/first" {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-        let connection = incoming.connection.to_string();
-        incoming.respond(connection);
+    repeat_if_stalled(Duration::from_millis(200), || {
+        let mut settings = Builder::new();
+        settings.max_concurrent_streams(2);
+        let backend = Http2Backend::handling(&settings, |incoming: IncomingRequest| async move {
+            if incoming.request.uri().path() != "/first" {
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+            let connection = incoming.connection.to_string();
+            incoming.respond(connection);
+        });
+        let running = TestProxy::start(&gateway(&[&backend]));
+        run(async {
+            let mut client = Http2::connect(running.address()).await;
+            client.get("a", "/first").await; // its SETTINGS are known now
+            let mut responses = Vec::new();
+            for _ in 0..5 {
+                responses.push(client.send_head(get("a", "/"), true).await.0);
+            }
+            let mut seen = std::collections::BTreeMap::new();
+            for response in responses {
+                *seen.entry(read_full(response.await.unwrap()).await.unwrap().body).or_insert(0) += 1;
+            }
+            assert!(seen.values().all(|streams| *streams <= 2), "{seen:?}");
+        });
+        assert!(backend.connections() >= 3);
     });
-    let running = TestProxy::start(&gateway(&[&backend]));
-    run(async {
-        let mut client = Http2::connect(running.address()).await;
-        client.get("a", "/first").await; // its SETTINGS are known now
-        let mut responses = Vec::new();
-        for _ in 0..5 {
-            responses.push(client.send_head(get("a", "/"), true).await.0);
-        }
-        let mut seen = std::collections::BTreeMap::new();
-        for response in responses {
-            *seen.entry(read_full(response.await.unwrap()).await.unwrap().body).or_insert(0) += 1;
-        }
-        assert!(seen.values().all(|streams| *streams <= 2), "{seen:?}");
-    });
-    assert!(backend.connections() >= 3);
 }
 
 /// The choice is made per stream, not per connection.

@@ -5,6 +5,7 @@ use portcullis_model::{
     RewriteUrl,
 };
 use portcullis_proxy::Bytes;
+use portcullis_testkit::repeat_if_stalled;
 
 use h2::server::Builder;
 use http::Response;
@@ -153,22 +154,24 @@ fn a_slow_mirror_loses_its_copy() {
 /// The number of concurrent mirror requests is limited, and each has a timeout.
 #[test]
 fn copies_are_bounded_in_number_and_time() {
-    let (web, _) = recording_backend(200);
-    let silent = Backend::silent();
-    let gateway =
-        gateway_with(vec![mirror("silent", MirrorShare::ALL)], &web).backend("silent", &[silent.address]);
-    let running = TestProxy::with_limits(&gateway, |limits| {
-        limits.mirror_requests = 2;
-        limits.mirror_timeout = std::time::Duration::from_millis(300);
+    repeat_if_stalled(std::time::Duration::from_millis(300), || {
+        let (web, _) = recording_backend(200);
+        let silent = Backend::silent();
+        let gateway =
+            gateway_with(vec![mirror("silent", MirrorShare::ALL)], &web).backend("silent", &[silent.address]);
+        let running = TestProxy::with_limits(&gateway, |limits| {
+            limits.mirror_requests = 2;
+            limits.mirror_timeout = std::time::Duration::from_millis(300);
+        });
+        let mut client = running.client();
+        for _ in 0..3 {
+            assert_eq!(client.get("a", "/").status, 200);
+        }
+        assert_counter(&running, "mirrors_lost", 3);
+        assert_counter(&running, "mirrored", 2);
+        client.get("a", "/");
+        assert_counter(&running, "mirrored", 3);
     });
-    let mut client = running.client();
-    for _ in 0..3 {
-        assert_eq!(client.get("a", "/").status, 200);
-    }
-    assert_counter(&running, "mirrors_lost", 3);
-    assert_counter(&running, "mirrored", 2);
-    client.get("a", "/");
-    assert_counter(&running, "mirrored", 3);
 }
 
 /// A gRPC call is mirrored with its message, over HTTP/2. The response comes only from the backend.

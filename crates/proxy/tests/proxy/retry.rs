@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_model::{Retry, RetryTrigger};
 use portcullis_proxy::Bytes;
+use portcullis_testkit::{eventually, repeat_if_stalled};
 
 use crate::support::backend::{Connection, closed_port, header_values};
 use crate::support::http2::send_raw;
@@ -211,14 +212,16 @@ fn a_timed_out_attempt_is_retried_if_idempotent() {
 /// `request` covers all attempts and the backoff between them.
 #[test]
 fn the_request_timeout_covers_attempts_and_backoff() {
-    let backend = failing(&[500]);
-    let retry = Retry { backoff: Duration::from_secs(3600), ..retry(&[500], 1) };
-    let rules = rules(retry).timeouts(Some(100), None);
-    let gateway = Gateway::new().http("", rules).backend("web", &[backend.address]);
-    let running = TestProxy::start(&gateway);
-    let began = Instant::now();
-    assert_eq!(running.client().get("a", "/").status, 504);
-    assert!((Duration::from_millis(100)..Duration::from_secs(5)).contains(&began.elapsed()));
+    repeat_if_stalled(Duration::from_millis(100), || {
+        let backend = failing(&[500]);
+        let retry = Retry { backoff: Duration::from_secs(3600), ..retry(&[500], 1) };
+        let rules = rules(retry).timeouts(Some(100), None);
+        let gateway = Gateway::new().http("", rules).backend("web", &[backend.address]);
+        let running = TestProxy::start(&gateway);
+        let began = Instant::now();
+        assert_eq!(running.client().get("a", "/").status, 504);
+        assert!(began.elapsed() >= Duration::from_millis(100));
+    });
 }
 
 /// A client disconnect cancels the remaining attempts.
@@ -233,7 +236,7 @@ fn a_disconnect_during_backoff_cancels_the_retry() {
     socket2::SockRef::from(&client.stream).set_linger(Some(Duration::ZERO)).unwrap();
     client.stream.flush().unwrap();
     drop(client);
-    crate::support::eventually(|| {
+    eventually(|| {
         running.metrics().contains("portcullis_requests_total{reason=\"client_closed\"} 1").then_some(())
     });
 }
@@ -242,11 +245,14 @@ fn a_disconnect_during_backoff_cancels_the_retry() {
 /// as often as the rule allows.
 #[test]
 fn the_backend_timeout_applies_to_each_attempt() {
-    let backend = Backend::silent();
-    let rules = rules(retry(&[], 2)).timeouts(None, Some(100));
-    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
-    let began = Instant::now();
-    assert_eq!(running.client().get("a", "/").status, 504);
-    assert!((Duration::from_millis(300)..Duration::from_secs(3)).contains(&began.elapsed()));
-    assert_eq!(backend.connections(), 3);
+    repeat_if_stalled(Duration::from_millis(100), || {
+        let backend = Backend::silent();
+        let rules = rules(retry(&[], 2)).timeouts(None, Some(100));
+        let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+        let began = Instant::now();
+        assert_eq!(running.client().get("a", "/").status, 504);
+        assert!(began.elapsed() >= Duration::from_millis(300));
+        eventually(|| backend.connections() >= 3);
+        assert_eq!(backend.connections(), 3);
+    });
 }

@@ -7,6 +7,7 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use portcullis_model::{EndpointAddress, ListenerProtocol};
+use portcullis_testkit::repeat_if_stalled;
 
 use crate::bulk;
 use crate::support::backend::closed_port;
@@ -196,20 +197,22 @@ fn a_reset_is_passed_on_as_a_reset() {
 
 #[test]
 fn an_idle_connection_times_out() {
-    let (ended, ends) = channel();
-    let backend = Backend::scripted(move |connection| {
-        connection.write("hello");
-        let _ = ended.send(connection.read_rest());
+    repeat_if_stalled(Duration::from_millis(300), || {
+        let (ended, ends) = channel();
+        let backend = Backend::scripted(move |connection| {
+            connection.write("hello");
+            let _ = ended.send(connection.read_rest());
+        });
+        let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
+        let running =
+            TestProxy::with_limits(&gateway, |limits| limits.tcp_idle_timeout = Duration::from_millis(300));
+        let mut stream = connect(&running);
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert_eq!(response, "hello");
+        assert_eq!(ends.recv_timeout(TEST_TIMEOUT).unwrap(), "");
+        eventually(|| (session_count(&running, "idle") == 1).then_some(()));
     });
-    let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
-    let running =
-        TestProxy::with_limits(&gateway, |limits| limits.tcp_idle_timeout = Duration::from_millis(300));
-    let mut stream = connect(&running);
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    assert_eq!(response, "hello");
-    assert_eq!(ends.recv_timeout(TEST_TIMEOUT).unwrap(), "");
-    eventually(|| (session_count(&running, "idle") == 1).then_some(()));
 }
 
 /// A configuration change affects only new connections.

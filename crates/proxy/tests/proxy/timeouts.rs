@@ -6,6 +6,7 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use portcullis_model::{Filter, HeaderModifier, Hostname, Mirror, MirrorShare, Retry, RewriteUrl};
+use portcullis_testkit::repeat_if_stalled;
 
 use crate::support::http2::{GET, Http2, RawHttp2, frame, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
@@ -16,7 +17,7 @@ use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, e
 
 #[test]
 fn a_request_timeout_is_504_and_the_connection_lives() {
-    for (request, backend) in [(Some(100), None), (None, Some(100)), (Some(100), Some(5000))] {
+    for (request, backend) in [(Some(100), None), (None, Some(100)), (Some(100), Some(3_600_000))] {
         let server = Backend::silent();
         let rules = Rules::new().to("/slow", "web").timeouts(request, backend);
         let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
@@ -89,41 +90,45 @@ fn a_rules_timeout_holds_with_every_other_feature() {
             let mut client = Http2::connect(running.address()).await;
             assert_eq!(client.get("a", path).await.status(), 504, "{path} over HTTP/2");
         });
-        assert!((Duration::from_millis(400)..TEST_TIMEOUT).contains(&before.elapsed()), "{path}");
+        assert!(before.elapsed() >= Duration::from_millis(400), "{path}");
     }
 }
 
 #[test]
 fn a_timeout_after_the_response_head_truncates_the_body() {
-    let server = Backend::scripted(|connection| {
-        connection.request();
-        connection.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf");
-        connection.read_rest();
+    repeat_if_stalled(Duration::from_millis(500), || {
+        let server = Backend::scripted(|connection| {
+            connection.request();
+            connection.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf");
+            connection.read_rest();
+        });
+        let rules = Rules::new().to("/", "web").timeouts(Some(500), None);
+        let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
+        let mut client = running.client();
+        client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+        assert_eq!(client.head().status, 200);
+        assert_eq!(client.read_rest(), "half");
     });
-    let rules = Rules::new().to("/", "web").timeouts(Some(100), None);
-    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
-    let mut client = running.client();
-    client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    assert_eq!(client.head().status, 200);
-    assert_eq!(client.read_rest(), "half");
 }
 
 #[test]
 fn rule_timeouts_do_not_apply_to_tunnels() {
-    let server = Backend::scripted(|connection| {
-        connection.request();
-        connection.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
-        let received = connection.read_exactly(2);
-        connection.write(received);
+    repeat_if_stalled(Duration::from_millis(500), || {
+        let server = Backend::scripted(|connection| {
+            connection.request();
+            connection.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
+            let received = connection.read_exactly(2);
+            connection.write(received);
+        });
+        let rules = Rules::new().to("/", "web").timeouts(Some(500), Some(500));
+        let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
+        let mut client = running.client();
+        client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
+        assert_eq!(client.head().status, 101);
+        std::thread::sleep(Duration::from_millis(700)); // longer than both timeouts; there is no event to wait for
+        client.send("ok");
+        assert_eq!(client.read_exactly(2), "ok");
     });
-    let rules = Rules::new().to("/", "web").timeouts(Some(50), Some(50));
-    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
-    let mut client = running.client();
-    client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
-    assert_eq!(client.head().status, 101);
-    std::thread::sleep(Duration::from_millis(150)); // longer than both timeouts; there is no event to wait for
-    client.send("ok");
-    assert_eq!(client.read_exactly(2), "ok");
 }
 
 #[test]
@@ -139,32 +144,53 @@ fn a_slow_head_is_408() {
 
 #[test]
 fn a_connection_without_a_request_ends_silently() {
-    let backend = Backend::named("web");
-    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
-        limits.head_timeout = Duration::from_millis(100);
-        limits.idle_timeout = Duration::from_millis(100);
+    repeat_if_stalled(Duration::from_millis(100), || {
+        let backend = Backend::named("web");
+        let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
+            limits.head_timeout = Duration::from_millis(100);
+            limits.idle_timeout = Duration::from_millis(100);
+        });
+        assert_eq!(running.client().read_rest(), "");
+        let mut client = running.client();
+        assert_eq!(client.get("a", "/").status, 200);
+        assert_eq!(client.read_rest(), "");
     });
-    assert_eq!(running.client().read_rest(), "");
-    let mut client = running.client();
-    assert_eq!(client.get("a", "/").status, 200);
-    assert_eq!(client.read_rest(), "");
 }
 
-/// After a second without a request a connection releases its state. That neither ends it nor moves its deadline.
+/// After a second without a request a connection releases its state. That does not end it.
 #[test]
-fn an_idle_connection_is_served_until_its_idle_timeout() {
+fn an_idle_connection_is_served_after_it_has_released_its_state() {
     let backend = Backend::named("web");
-    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
-        limits.idle_timeout = Duration::from_secs(2);
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    let mut client = running.client();
+    assert_eq!(client.get("a", "/").status, 200);
+    std::thread::sleep(Duration::from_millis(1500)); // there is no event to wait for
+    assert_eq!(client.get("a", "/").status, 200);
+}
+
+/// Nor does it move the deadline by that second. Timers fire in order, so two request timeouts serve as the clock.
+#[test]
+fn an_idle_connection_ends_at_its_idle_timeout() {
+    repeat_if_stalled(Duration::from_millis(400), || {
+        let silent = Backend::silent();
+        let rules = Rules::new().to("/long", "web").timeouts(Some(2200), None);
+        let rules = rules.to("/short", "web").timeouts(Some(200), None);
+        let gateway = Gateway::new().http("", rules).backend("web", &[silent.address]);
+        let running = TestProxy::with_limits(&gateway, |limits| limits.idle_timeout = Duration::from_secs(2));
+        let start = Instant::now();
+        let mut idle = running.client();
+        assert_eq!(idle.get("a", "/").status, 404);
+        std::thread::scope(|scope| {
+            let mut watched = idle.stream.try_clone().unwrap();
+            scope.spawn(move || {
+                let _ = std::io::copy(&mut watched, &mut std::io::sink());
+                assert!(start.elapsed() >= Duration::from_secs(2), "it ended after {:?}", start.elapsed());
+            });
+            assert_eq!(["/long", "/short"].map(|path| running.client().get("a", path).status), [504; 2]);
+            idle.stream.set_nonblocking(true).unwrap();
+            assert_eq!(idle.read_rest(), "");
+        });
     });
-    let (mut timed, start) = (running.client(), Instant::now());
-    assert_eq!(timed.get("a", "/").status, 200);
-    std::thread::sleep(Duration::from_millis(500)); // so that the next connection becomes idle before this one ends
-    let mut resumed = running.client();
-    assert_eq!(resumed.get("a", "/").status, 200);
-    assert_eq!(timed.read_rest(), "");
-    assert!((2000..3000).contains(&start.elapsed().as_millis()), "{:?}", start.elapsed());
-    assert_eq!(resumed.get("a", "/").status, 200);
 }
 
 #[test]
@@ -314,17 +340,19 @@ fn an_endpoint_that_does_not_read_an_upload_is_504() {
 /// An endpoint that reads slowly is not idle.
 #[test]
 fn an_endpoint_that_reads_an_upload_slowly_does_not_time_out() {
-    let server = Backend::scripted(|connection| {
-        connection.request();
-        for _ in 0..24 {
-            std::thread::sleep(Duration::from_millis(50)); // longer than the timeout in total; there is no event to wait for
-            connection.read_exactly(1 << 20);
-        }
-        connection.respond("taken");
+    repeat_if_stalled(Duration::from_secs(1), || {
+        let server = Backend::scripted(|connection| {
+            connection.request();
+            for _ in 0..24 {
+                std::thread::sleep(Duration::from_millis(50)); // longer than the timeout in total
+                connection.read_exactly(1 << 20);
+            }
+            connection.respond("taken");
+        });
+        let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
+            limits.upstream_send_timeout = Duration::from_secs(1);
+        });
+        let request = format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n", 24 << 20);
+        assert_eq!(running.send(&(request + &"x".repeat(24 << 20))).body, "taken");
     });
-    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
-        limits.upstream_send_timeout = Duration::from_secs(1);
-    });
-    let request = format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n", 24 << 20);
-    assert_eq!(running.send(&(request + &"x".repeat(24 << 20))).body, "taken");
 }

@@ -13,6 +13,7 @@ use portcullis_model::{
     Age, Endpoint, EndpointAddress, EndpointState, L4Route, ListenerProtocol, Transport, UpstreamProtocol,
 };
 use portcullis_proxy::{BindFailure, Drain};
+use portcullis_testkit::repeat_if_stalled;
 
 use crate::support::model::{l4_route, tcp_route};
 use crate::support::{Gateway, TEST_TIMEOUT, TestProxy, eventually};
@@ -183,14 +184,16 @@ fn flows_of_an_unusable_backend_are_dropped() {
 /// A flow expires when both directions are idle. The client's next datagram starts a new one.
 #[test]
 fn an_idle_flow_expires() {
-    let backend = UdpBackend::named("a");
-    let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
-    let running =
-        TestProxy::with_limits(&gateway, |limits| limits.udp_idle_timeout = Duration::from_millis(100));
-    let client = client(&running);
-    assert_eq!(round_trip(&client, "x"), "a 0 x");
-    eventually(|| (session_count(&running, "ok") == 1).then_some(()));
-    assert_eq!(round_trip(&client, "y"), "a 1 y");
+    repeat_if_stalled(Duration::from_millis(100), || {
+        let backend = UdpBackend::named("a");
+        let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
+        let running =
+            TestProxy::with_limits(&gateway, |limits| limits.udp_idle_timeout = Duration::from_millis(100));
+        let client = client(&running);
+        assert_eq!(round_trip(&client, "x"), "a 0 x");
+        eventually(|| (session_count(&running, "ok") == 1).then_some(()));
+        assert_eq!(round_trip(&client, "y"), "a 1 y");
+    });
 }
 
 /// When the flow table is full, the oldest flow without a reply is evicted, and flows with replies stay.

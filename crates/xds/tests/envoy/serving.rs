@@ -2,18 +2,18 @@
 //!
 //! `publish` returns a snapshot's generation, and `settled` waits until Envoy has that generation's resources.
 
-use std::time::{Duration, Instant};
+use std::cell::Cell;
+use std::time::Duration;
 
 use portcullis_ads::{Audience, Event, ResourceType};
-use portcullis_testkit::ports;
+use portcullis_testkit::{Stopwatch, ports, wait_for_async};
 use tokio::net::TcpListener;
-use tokio::time::sleep;
 
 use crate::fixture::{self, Backend, Fixture};
 use crate::resources::{SnapshotBuilder, cluster, health_checked};
 
-/// Envoy's initial fetch timeout. A cluster that warms sooner did not wait for it.
-const INITIAL_FETCH: Duration = Duration::from_secs(15);
+/// How long the server waits for an ACK before it sends the next update anyway.
+const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A listener, its routes, their cluster and its endpoints.
 #[tokio::test]
@@ -29,8 +29,9 @@ async fn a_snapshot_is_served() {
     assert_eq!(fixture::get(port).await, "one");
 }
 
+/// `cargo xtask bench fleet` limits how long it takes.
 #[tokio::test]
-async fn an_endpoint_change_takes_effect_within_50_ms() {
+async fn an_endpoint_change_takes_effect_without_any_other_resource() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
     let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
@@ -39,14 +40,15 @@ async fn an_endpoint_change_takes_effect_within_50_ms() {
     let generation = fixture.publish(&snapshot.clone().endpoints("app", &[backends[0].port]));
     fixture.settled(generation).await;
 
-    fixture.publish(&snapshot.endpoints("app", &[backends[1].port]));
-    let changed = Instant::now();
+    let stopwatch = Stopwatch::start();
+    let generation = fixture.publish(&snapshot.endpoints("app", &[backends[1].port]));
+    assert_eq!(applied_besides_endpoints(&fixture.settled(generation).await), []);
     wait_for_body(port, "two").await;
-    assert!(changed.elapsed() < Duration::from_millis(50), "it took {:?}", changed.elapsed());
+    stopwatch.assert_sooner_than(ACK_TIMEOUT);
 }
 
 /// Covers a changed cluster and a new one with the same endpoints. Envoy waits for endpoints that it already has,
-/// without requesting them again.
+/// without requesting them again, until its initial fetch timeout of 15 seconds. That is longer than `ACK_TIMEOUT`.
 #[tokio::test]
 async fn clusters_with_known_endpoints_are_warm_at_once() {
     let backend = Backend::start("one").await;
@@ -63,10 +65,10 @@ async fn clusters_with_known_endpoints_are_warm_at_once() {
     let snapshot = snapshot.put(ResourceType::Cluster, "app", &changed);
     let snapshot =
         snapshot.put(ResourceType::Cluster, "same", &cluster("same", "app")).routes("routes", "same");
-    let started = Instant::now();
+    let stopwatch = Stopwatch::start();
     let generation = fixture.publish(&snapshot);
     fixture.settled(generation).await;
-    assert!(started.elapsed() < INITIAL_FETCH / 10, "it took {:?}", started.elapsed());
+    stopwatch.assert_sooner_than(ACK_TIMEOUT);
     assert_eq!(fixture::get(port).await, "one");
 }
 
@@ -83,23 +85,24 @@ async fn no_request_fails_while_routes_move_to_new_clusters() {
     };
     let generation = fixture.publish(&snapshot_for("app"));
     fixture.settled(generation).await;
-    let load = tokio::spawn(async move {
-        let mut responses = Vec::new();
-        loop {
-            responses.push(fixture::get(port).await);
-            if responses.len() >= 500 {
-                return responses;
-            }
+    let changes = Cell::new(0);
+    let is_done = Cell::new(false);
+    let load = async {
+        let mut responses = 0;
+        while responses < 500 || changes.get() < 20 {
+            assert_eq!(fixture::get(port).await, "one", "after {} changes", changes.get());
+            responses += 1;
         }
-    });
-    let mut changes = 0;
-    while !load.is_finished() {
-        changes += 1;
-        let generation = fixture.publish(&snapshot_for(&format!("app{changes}")));
-        fixture.settled(generation).await;
-    }
-    assert!(changes >= 20, "{changes} changes");
-    assert_eq!(load.await.unwrap(), vec!["one"; 500]);
+        is_done.set(true);
+    };
+    let moves = async {
+        while !is_done.get() {
+            let generation = fixture.publish(&snapshot_for(&format!("app{}", changes.get())));
+            fixture.settled(generation).await;
+            changes.set(changes.get() + 1);
+        }
+    };
+    tokio::join!(load, moves);
 }
 
 /// A cluster warms while its first health check gets no response. Other routes and endpoints are still updated.
@@ -118,21 +121,28 @@ async fn a_warming_cluster_blocks_no_other_update() {
     let cold = health_checked("cold", 60);
     let snapshot = snapshot.put(ResourceType::Cluster, "cold", &cold);
     let snapshot = snapshot.endpoints("cold", &[silent.local_addr().unwrap().port()]);
-    let started = Instant::now();
+    let stopwatch = Stopwatch::start();
     fixture.publish(&snapshot);
     fixture.publish(&snapshot.clone().endpoints("app", &[backends[1].port]));
     wait_for_body(port, "two").await;
     let snapshot = snapshot.cluster("new").endpoints("new", &[backends[0].port]).routes("routes", "new");
     fixture.publish(&snapshot);
     wait_for_body(port, "one").await;
-    assert!(started.elapsed() < Duration::from_secs(2), "it took {:?}", started.elapsed());
+    stopwatch.assert_sooner_than(ACK_TIMEOUT);
 }
 
 /// Waits until a port returns this body.
 async fn wait_for_body(port: u16, awaited: &str) {
-    while fixture::get(port).await != awaited {
-        sleep(Duration::from_millis(1)).await;
-    }
+    wait_for_async(awaited, async || fixture::get(port).await == awaited).await;
+}
+
+/// The other types of resources that Envoy has accepted.
+fn applied_besides_endpoints(events: &[Event]) -> Vec<ResourceType> {
+    let kinds = events.iter().filter_map(|event| match event {
+        Event::Applied { kind, .. } if *kind != ResourceType::Endpoints => Some(*kind),
+        _ => None,
+    });
+    kinds.collect()
 }
 
 /// Envoy keeps serving, reports its versions to the new server, and gets only what changed.
@@ -152,12 +162,8 @@ async fn an_envoy_outlives_its_server() {
     assert_eq!(fixture::get(port).await, "one");
     fixture.restart_server();
     let generation = fixture.publish(&snapshot.endpoints("app", &[backends[1].port]));
-    let before = fixture.settled(generation).await;
-    let applied = before.iter().filter_map(|event| match event {
-        Event::Applied { kind, .. } if *kind != ResourceType::Endpoints => Some(*kind),
-        _ => None,
-    });
-    assert_eq!(applied.collect::<Vec<_>>(), [], "it had everything but the endpoints");
+    let applied = applied_besides_endpoints(&fixture.settled(generation).await);
+    assert_eq!(applied, [], "it had everything but the endpoints");
     wait_for_body(port, "two").await;
 }
 

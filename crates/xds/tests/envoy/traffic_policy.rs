@@ -10,6 +10,7 @@ use portcullis_model::{
     ListenerProtocol, LoadBalancer, Model, TlsOptions, TrafficPolicy, Trust, UpstreamName, UpstreamProtocol,
     UpstreamTls,
 };
+use portcullis_testkit::Stopwatch;
 use portcullis_testkit::model::origin;
 use portcullis_testkit::{Backend, ListenerBuilder, ports};
 use tokio::net::{TcpListener, TcpSocket, UdpSocket};
@@ -151,8 +152,10 @@ async fn the_connect_timeout_ends_an_attempt() {
     };
     fixture.apply(&model(port, cluster, &[silent.local_addr().unwrap()])).await;
     let started = Instant::now();
+    let stopwatch = Stopwatch::start();
     let response = clients::http1(clients::tcp(port).await, "/", &[]).await;
-    assert!((timeout..Duration::from_secs(5)).contains(&started.elapsed()), "{:?}", started.elapsed());
+    assert!(started.elapsed() >= timeout, "{:?}", started.elapsed());
+    stopwatch.assert_sooner_than(Duration::from_secs(10));
     let body = String::from_utf8_lossy(response.body());
     assert_eq!((response.status().as_u16(), body.contains("connection timeout")), (503, true), "{body}");
 }

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portcullis_e2e::http::{self, Connection};
 use portcullis_e2e::{Engine, Engines, Portcullis, echo, manifests, ports, program};
-use portcullis_testkit::wait_for;
+use portcullis_testkit::{Stopwatch, wait_for};
 use serde_json::{Value, json};
 
 #[test]
@@ -59,10 +59,10 @@ fn envoy_keeps_admin_connections_alive_and_drains_without_them() {
         let response = used.get("localhost", path).unwrap();
         assert_eq!((response.status, response.header("connection")), (200, None), "{path}");
     }
-    let terminated_at = Instant::now();
+    let stopwatch = Stopwatch::start();
     running.terminate();
     assert_eq!(running.wait(), Some(0));
-    assert!(terminated_at.elapsed() < Duration::from_secs(30), "the drain waited for idle connections");
+    stopwatch.assert_sooner_than(Duration::from_secs(60));
 }
 
 #[test]

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_e2e::program::{binary, output};
 use portcullis_e2e::{Engine, Engines, Portcullis, echo, files, http, manifests, ports};
+use portcullis_testkit::Stopwatch;
 use portcullis_testkit::{backend, wait_for};
 
 fn resources(port: u16, settings: &str) -> String {
@@ -57,10 +58,12 @@ fn envoy_starts_and_stops_as_the_envoy_proxy_configures() {
     let log_text = fs::read_to_string(&log).unwrap();
     assert!(log_text.contains("upstream") && !log_text.contains("starting main dispatch loop"), "{log_text}");
     let terminated_at = Instant::now();
+    let stopwatch = Stopwatch::start();
     running.terminate();
     assert_eq!(running.wait(), Some(0));
     let took = terminated_at.elapsed();
-    assert!(took >= Duration::from_millis(1500) && took < Duration::from_secs(6), "{took:?}");
+    assert!(took >= Duration::from_millis(1500), "{took:?}");
+    stopwatch.assert_sooner_than(Duration::from_secs(9));
 }
 
 /// Envoy's hundred `info` lines at startup would bury the banner.
@@ -146,11 +149,11 @@ fn a_draining_envoy_closes_after_its_last_response() {
     running.terminate();
     while http::get(address, "a", "/").unwrap().header("connection") != Some("close") {}
     release.send(()).unwrap();
-    let released_at = Instant::now();
+    let stopwatch = Stopwatch::start();
     let mut all = String::new();
     client.read_to_string(&mut all).unwrap();
     assert!(all.starts_with("HTTP/1.1 200 OK\r\n") && all.ends_with("\r\n\r\nok"), "{all}");
-    assert!(released_at.elapsed() < Duration::from_secs(4), "{:?}", released_at.elapsed());
+    stopwatch.assert_sooner_than(Duration::from_secs(5)); // Envoy delays a close by one second
 }
 
 /// Starts a backend that reports a request for `/slow` and holds its response until released. Returns its port.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use portcullis_e2e::files::replace;
 use portcullis_e2e::{Portcullis, http, manifests, ports, program};
+use portcullis_testkit::repeat_if_stalled;
 use portcullis_testkit::wait_within;
 use serde_json::Value;
 
@@ -129,19 +130,21 @@ fn a_port_in_use_is_retried_and_the_rest_is_served() {
 
 #[test]
 fn sigterm_drains_and_exits_with_0() {
-    let folder = tempfile::tempdir().unwrap();
-    let port = ports::free();
-    fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
-    let mut running = Portcullis::run(folder.path(), ["--echo", "--drain-delay", "300ms"]);
-    let mut keep_alive = http::Connection::open(at(port)).unwrap();
-    assert_eq!(keep_alive.get("a", "/").unwrap().status, 200);
-    running.terminate();
-    wait_within(TIMEOUT, "readiness fails", || {
-        running.admin_get("/readyz").is_some_and(|response| response.status == 503)
+    repeat_if_stalled(Duration::from_secs(2), || {
+        let folder = tempfile::tempdir().unwrap();
+        let port = ports::free();
+        fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
+        let mut running = Portcullis::run(folder.path(), ["--echo", "--drain-delay", "2s"]);
+        let mut keep_alive = http::Connection::open(at(port)).unwrap();
+        assert_eq!(keep_alive.get("a", "/").unwrap().status, 200);
+        running.terminate();
+        wait_within(TIMEOUT, "readiness fails", || {
+            running.admin_get("/readyz").is_some_and(|response| response.status == 503)
+        });
+        assert_eq!(status(port), Some(200), "new connections are taken while load balancers notice");
+        assert_eq!(keep_alive.get("a", "/").unwrap().status, 200);
+        assert_eq!(running.wait(), Some(0));
     });
-    assert_eq!(status(port), Some(200), "new connections are taken while load balancers notice");
-    assert_eq!(keep_alive.get("a", "/").unwrap().status, 200);
-    assert_eq!(running.wait(), Some(0));
 }
 
 #[test]

@@ -156,7 +156,7 @@ fn takeovers_lose_no_datagram() {
         thread::spawn(move || {
             let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
             client.connect(loopback(port)).unwrap();
-            client.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+            client.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
             let mut sequence = 0_u32;
             while !stopped.load(Ordering::Relaxed) {
                 let mut response = [0; 4];

@@ -4,12 +4,12 @@
 use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, thread};
 
 use portcullis_e2e::{Portcullis, http, manifests, namespaces};
 use portcullis_testkit::dns::{DnsServer, Fault};
-use portcullis_testkit::wait_for;
+use portcullis_testkit::{Stopwatch, wait_for};
 use tempfile::TempDir;
 
 const RESOLV_CONF: &str =
@@ -18,8 +18,10 @@ const RESOLV_CONF: &str =
 const PORT: u16 = 8000;
 /// Addresses without a route in the namespace.
 const UNROUTABLE: [&str; 2] = ["192.0.2.1", "2001:db8::1"];
-/// Well below the connect timeout and the timeout of a DNS query.
-const PROMPT_LIMIT: Duration = Duration::from_secs(3);
+/// The timeout of a DNS query, and of a connection.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a UDP client waits for a reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// In the outer test process, runs the calling test again in new namespaces and returns `None`. Inside the
 /// namespaces, starts and returns the DNS server.
@@ -93,7 +95,7 @@ impl Gateway {
     fn flow(&self) -> UdpSocket {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         socket.connect((Ipv4Addr::LOCALHOST, 82)).unwrap();
-        socket.set_read_timeout(Some(PROMPT_LIMIT)).unwrap();
+        socket.set_read_timeout(Some(REPLY_TIMEOUT)).unwrap();
         socket
     }
 }
@@ -136,9 +138,9 @@ fn silent(address: &str) -> (TcpListener, TcpStream, UdpSocket) {
 }
 
 fn assert_prompt<T>(action: impl FnOnce() -> T) -> T {
-    let start = Instant::now();
+    let stopwatch = Stopwatch::start();
     let result = action();
-    assert!(start.elapsed() < PROMPT_LIMIT, "it took {:?}", start.elapsed());
+    stopwatch.assert_sooner_than(TIMEOUT);
     result
 }
 

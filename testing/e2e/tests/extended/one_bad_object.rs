@@ -1,19 +1,17 @@
-//! One bad object among 1,000 good ones affects only itself, and never delays a concurrent valid change.
+//! One bad object among 1,000 good ones affects only itself, and a concurrent valid change is served. The tests of
+//! `portcullis-files` check that such a change is not delayed.
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::{self, Connection, Response};
 use portcullis_e2e::{Backend, Portcullis, ports};
-use portcullis_testkit::{CertAndKey, TestCa};
+use portcullis_testkit::{CertAndKey, TestCa, wait_for};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
 const GOOD_ROUTES: usize = 1_000;
-/// The deadline for serving a valid change after its file is renamed.
-const RELOAD_DEADLINE: Duration = Duration::from_millis(50);
 
 struct Fixture {
     folder: TempDir,
@@ -41,9 +39,7 @@ fn a_bad_object_affects_only_itself() {
     ];
     for (what, break_object) in bad {
         break_object(&mut fixture);
-        let delay = fixture.time_good_change();
-        println!("{what}: the good change beside it was served after {delay:?}");
-        assert!(delay <= RELOAD_DEADLINE, "beside {what} a good change took {delay:?}");
+        fixture.make_good_change(what);
         fixture.check_bystanders(what);
     }
     fixture.check_the_bad_ones();
@@ -134,16 +130,14 @@ impl Fixture {
     }
 
     /// Changes a good object and waits until the change is served.
-    fn time_good_change(&mut self) -> Duration {
+    fn make_good_change(&mut self, what: &str) {
         self.version += 1;
         let expected = format!("http://elsewhere.test/{}", self.version);
         self.write("changing.yaml", &changing_route(self.version));
-        let renamed = Instant::now();
         let mut connection = Connection::open(self.http()).unwrap();
-        while connection.get("changing.test", "/").unwrap().header("location") != Some(&expected) {
-            assert!(renamed.elapsed() < Duration::from_secs(10), "a good change is not served");
-        }
-        renamed.elapsed()
+        wait_for(&format!("a good change is served beside {what}"), || {
+            connection.get("changing.test", "/").unwrap().header("location") == Some(&expected)
+        });
     }
 
     fn check_bystanders(&self, what: &str) {

@@ -2,7 +2,8 @@
 //! times. Most changes affect the objects under load.
 //!
 //! Every response is checked against the versions that were valid between its request and its end. No connection
-//! may close, and the mean time from a file's rename until it is served is at most 20 ms.
+//! may close. How long a change takes is measured by `cargo xtask bench`, and its work is limited by
+//! `cargo xtask instructions`.
 //!
 //! Another test keeps 100 WebSockets open through 2,000 unrelated changes.
 
@@ -20,7 +21,6 @@ use world::{Change, Fixture};
 
 const CONNECTIONS: usize = 64;
 const CHANGES: usize = 500;
-const MEAN_LIMIT: Duration = Duration::from_millis(20);
 
 #[test]
 fn http1_connections_survive_reloads() {
@@ -37,23 +37,15 @@ fn reload_under_load(protocol: Protocol) {
     let history = Arc::new(History::default());
     let mut fixture = Fixture::start(Arc::clone(&history));
     let load = Load::start(protocol, CONNECTIONS, &fixture, Arc::clone(&history));
-    let mut delays = Vec::new();
     for number in 0..CHANGES {
-        delays.push(fixture.apply(Change::nth(number)));
+        fixture.apply(Change::nth(number));
     }
     let report = load.stop();
-    let mean = delays.iter().sum::<Duration>() / u32::try_from(delays.len()).unwrap();
-    let slowest = delays.iter().max().unwrap();
-    println!(
-        "{protocol:?}: {} responses, {CHANGES} changes served after {mean:?} (mean), {slowest:?} (max)",
-        report.responses
-    );
     assert_eq!(report.failures, Vec::<String>::new(), "failures under load");
     assert!(report.responses > 10 * CHANGES as u64, "only {} responses: there was no load", report.responses);
-    assert!(mean <= MEAN_LIMIT, "a change took {mean:?} on average");
 }
 
 /// How long to wait for a change before it counts as lost.
 fn reload_deadline() -> Instant {
-    Instant::now() + Duration::from_secs(10)
+    Instant::now() + Duration::from_secs(60)
 }

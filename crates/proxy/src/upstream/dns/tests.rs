@@ -7,13 +7,13 @@ use hickory_resolver::config::{NameServerConfig, ResolverConfig, ResolverOpts};
 use hickory_resolver::proto::rr::Name;
 use portcullis_io::LoadAttempt;
 use portcullis_testkit::dns::{DnsServer, Fault};
-use portcullis_testkit::wait_for_async;
-use tokio::time::{sleep, timeout};
+use portcullis_testkit::{Stopwatch, wait_for_async};
+use tokio::time::sleep;
 
 use super::*;
 
-/// Shorter than the timeout of a query.
-const PROMPTLY: Duration = Duration::from_secs(4);
+/// The resolver's default.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn start(ttl: u32, ndots: usize) -> (DnsServer, Dns) {
     let server = DnsServer::start((Ipv4Addr::LOCALHOST, 0).into(), ttl);
@@ -32,10 +32,10 @@ fn start(ttl: u32, ndots: usize) -> (DnsServer, Dns) {
 
 /// The addresses of a name, or the error.
 async fn resolve(dns: &Dns, name: &str) -> String {
-    match timeout(PROMPTLY, dns.resolve(name, 80, LookupOptions::default()))
-        .await
-        .expect("no query is awaited until it times out")
-    {
+    let stopwatch = Stopwatch::start();
+    let result = dns.resolve(name, 80, LookupOptions::default()).await;
+    stopwatch.assert_sooner_than(QUERY_TIMEOUT);
+    match result {
         Ok((addresses, _)) => {
             let addresses: Vec<String> =
                 addresses.iter().map(SocketAddr::ip).map(|ip: IpAddr| ip.to_string()).collect();

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use h2::server::Builder;
 use http::Response;
 use portcullis_proxy::{Bytes, Limits};
+use portcullis_testkit::repeat_if_stalled;
 use quinn::VarInt;
 
 use super::protocol::{EXCESSIVE_LOAD, GET, HEADERS, REQUEST_CANCELLED, STREAM_CREATION_ERROR};
@@ -162,12 +163,14 @@ fn a_response_that_is_not_read_holds_no_more_than_its_windows() {
 /// A client without requests gets GOAWAY, even if it sends keepalives.
 #[test]
 fn idle_connections_are_closed() {
-    let (backend, ca) = (Backend::named("web"), Ca::new());
-    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
-        limits.idle_timeout = std::time::Duration::from_millis(200);
+    repeat_if_stalled(std::time::Duration::from_millis(200), || {
+        let (backend, ca) = (Backend::named("web"), Ca::new());
+        let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
+            limits.idle_timeout = std::time::Duration::from_millis(200);
+        });
+        let client = connect(&running, &ca);
+        assert_eq!(client.closed_with(), 0x100);
     });
-    let client = connect(&running, &ca);
-    assert_eq!(client.closed_with(), 0x100);
 }
 
 /// A stalled handshake times out.
@@ -191,24 +194,26 @@ fn a_stalled_handshake_times_out() {
 /// Clients that stop reading, or stall within a request, time out.
 #[test]
 fn slow_clients_time_out() {
-    let (backend, ca) = (Backend::named("web"), Ca::new());
-    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
-        limits.head_timeout = std::time::Duration::from_millis(200);
+    repeat_if_stalled(std::time::Duration::from_secs(1), || {
+        let (backend, ca) = (Backend::named("web"), Ca::new());
+        let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
+            limits.head_timeout = std::time::Duration::from_secs(1);
+        });
+        let settings = Settings { uni_streams: 0, ..Settings::default() };
+        let client = Http3::bare_with(running.quic(), "a.test", ca.client(&["h3"]), settings);
+        assert_eq!(client.closed_with(), STREAM_CREATION_ERROR, "it lets the server open no stream");
+        let client = connect(&running, &ca);
+        let head = frame(HEADERS, &section(&GET));
+        let parts = [&head[..9], &head, &frame(0x21, b"grease"), &[]];
+        let mut started: Vec<_> = parts.iter().map(|part| client.open_stream(part)).collect();
+        for (part, stream) in parts.iter().zip(&mut started).take(3) {
+            assert_eq!(stream.frame(), Err(REQUEST_CANCELLED), "{part:?}");
+        }
+        drop(started);
+        assert_eq!(client.get("a.test", "/").status, 200, "the connection stays open");
+        let counted = "portcullis_refused_total{reason=\"client_timeout\"} 4\n";
+        eventually(|| running.metrics().contains(counted).then_some(()));
     });
-    let settings = Settings { uni_streams: 0, ..Settings::default() };
-    let client = Http3::bare_with(running.quic(), "a.test", ca.client(&["h3"]), settings);
-    assert_eq!(client.closed_with(), STREAM_CREATION_ERROR, "it lets the server open no stream");
-    let client = connect(&running, &ca);
-    let head = frame(HEADERS, &section(&GET));
-    let parts = [&head[..9], &head, &frame(0x21, b"grease"), &[]];
-    let mut started: Vec<_> = parts.iter().map(|part| client.open_stream(part)).collect();
-    for (part, stream) in parts.iter().zip(&mut started).take(3) {
-        assert_eq!(stream.frame(), Err(REQUEST_CANCELLED), "{part:?}");
-    }
-    drop(started);
-    assert_eq!(client.get("a.test", "/").status, 200, "the connection stays open");
-    let counted = "portcullis_refused_total{reason=\"client_timeout\"} 4\n";
-    eventually(|| running.metrics().contains(counted).then_some(()));
 }
 
 /// A body may arrive in one-byte frames.

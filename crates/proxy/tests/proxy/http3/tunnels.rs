@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use portcullis_proxy::Drain;
+use portcullis_testkit::repeat_if_stalled;
 use quinn::VarInt;
 
 use super::protocol::{FRAME_UNEXPECTED, HEADERS, REQUEST_CANCELLED};
@@ -273,18 +274,20 @@ fn a_tunnel_outlives_the_beginning_of_a_drain() {
 /// The tunnel outlives the idle timeout without any traffic or client keepalives.
 #[test]
 fn an_idle_tunnel_stays_open() {
-    let (backend, ca) = (upper_case_backend(), Ca::new());
-    let silence = Duration::from_millis(200);
-    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
-        (limits.idle_timeout, limits.h3_ping) = (silence, silence / 4);
+    repeat_if_stalled(Duration::from_millis(200), || {
+        let (backend, ca) = (upper_case_backend(), Ca::new());
+        let silence = Duration::from_millis(200);
+        let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
+            (limits.idle_timeout, limits.h3_ping) = (silence, silence / 4);
+        });
+        let settings = Settings { keep_alive: None, ..Settings::default() };
+        let client = Http3::connect_with(running.quic(), "a.test", ca.client(&["h3"]), settings).unwrap();
+        let mut tunnel = open_websocket(&client, "/");
+        tunnel.head();
+        client.run(async { tokio::time::sleep(silence * 4).await });
+        tunnel.write(&frame(DATA, b"ping"));
+        assert_eq!(tunnel.data(4), "PING");
     });
-    let settings = Settings { keep_alive: None, ..Settings::default() };
-    let client = Http3::connect_with(running.quic(), "a.test", ca.client(&["h3"]), settings).unwrap();
-    let mut tunnel = open_websocket(&client, "/");
-    tunnel.head();
-    client.run(async { tokio::time::sleep(silence * 4).await });
-    tunnel.write(&frame(DATA, b"ping"));
-    assert_eq!(tunnel.data(4), "PING");
 }
 
 /// More than any flow-control window, in both directions at once.

@@ -52,9 +52,19 @@ impl<S: Read + Write> Client<S> {
         self.stream.flush().unwrap();
     }
 
+    /// A read with a timeout is interrupted when the process is stopped and continued: see signal(7).
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        loop {
+            match self.stream.read(buffer) {
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
+                result => return result,
+            }
+        }
+    }
+
     fn fill(&mut self) -> usize {
         let mut buffer = [0; 16 * 1024];
-        let read = self.stream.read(&mut buffer).expect("a response in time");
+        let read = self.read(&mut buffer).expect("a response in time");
         self.input.extend_from_slice(&buffer[..read]);
         read
     }
@@ -86,7 +96,7 @@ impl<S: Read + Write> Client<S> {
     pub(crate) fn read_rest(&mut self) -> String {
         let mut buffer = [0; 16 * 1024];
         loop {
-            match self.stream.read(&mut buffer) {
+            match self.read(&mut buffer) {
                 Ok(0) => break,
                 Ok(read) => self.input.extend_from_slice(&buffer[..read]),
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("still open"),

@@ -161,6 +161,7 @@ pub(crate) fn send_raw(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut buffer = [0; 4096];
     loop {
         match stream.read(&mut buffer) {
+            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
             Ok(0) => break,
             Ok(read) => received.extend_from_slice(&buffer[..read]),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("still open"),
@@ -213,6 +214,7 @@ impl RawHttp2 {
         let mut buffer = [0; 4096];
         while !self.received[from..].windows(bytes.len()).any(|window| window == bytes) {
             match self.stream.read(&mut buffer) {
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("not in time"),
                 Ok(0) | Err(_) => return false,
                 Ok(read) => self.received.extend_from_slice(&buffer[..read]),

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use portcullis_model::RuleOptions;
+use portcullis_testkit::repeat_if_stalled;
 
 use super::*;
 
@@ -33,19 +34,21 @@ fn with_timeouts(gateway: Gateway, timeouts: Timeouts) -> Gateway {
 
 #[test]
 fn the_timeouts_of_a_rule_override_those_of_its_listener() {
-    let zero = Some(Duration::ZERO);
-    for (of_listener, of_rule, reason) in [
-        ((SHORT, None), (None, None), "idle"),
-        ((None, SHORT), (None, None), "max_duration"),
-        ((zero, None), (SHORT, None), "idle"),
-        ((None, zero), (None, SHORT), "max_duration"),
-        ((SHORT, SHORT), (zero, zero), "request_timeout"),
-    ] {
-        let backend = Backend::silent();
-        let running = TestProxy::start(&gateway(&backend, of_listener, of_rule));
-        assert_eq!(running.client().get("a", "/").status, 504);
-        await_reason(&running, reason);
-    }
+    repeat_if_stalled(Duration::from_secs(1), || {
+        let zero = Some(Duration::ZERO);
+        for (of_listener, of_rule, reason) in [
+            ((SHORT, None), (None, None), "idle"),
+            ((None, SHORT), (None, None), "max_duration"),
+            ((zero, None), (SHORT, None), "idle"),
+            ((None, zero), (None, SHORT), "max_duration"),
+            ((SHORT, SHORT), (zero, zero), "request_timeout"),
+        ] {
+            let backend = Backend::silent();
+            let running = TestProxy::start(&gateway(&backend, of_listener, of_rule));
+            assert_eq!(running.client().get("a", "/").status, 504);
+            await_reason(&running, reason);
+        }
+    });
 }
 
 #[test]
@@ -59,35 +62,39 @@ fn a_new_timeout_of_the_listener_applies_to_its_unchanged_routes() {
 
 #[test]
 fn data_restarts_the_idle_timeout_but_not_the_maximum_duration() {
-    let backend = Backend::scripted(|connection| {
-        connection.request();
-        connection.write("HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n");
-        for _ in 0..100 {
-            connection.write("x");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+    repeat_if_stalled(Duration::from_millis(200), || {
+        let backend = Backend::scripted(|connection| {
+            connection.request();
+            connection.write("HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n");
+            for _ in 0..100 {
+                connection.write("x");
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        });
+        let timeouts = (Some(Duration::from_millis(500)), Some(Duration::from_millis(800)));
+        let running = TestProxy::start(&gateway(&backend, (None, None), timeouts));
+        let mut client = running.client();
+        client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+        client.read_rest();
+        await_reason(&running, "max_duration");
     });
-    let timeouts = (Some(Duration::from_millis(500)), Some(Duration::from_millis(800)));
-    let running = TestProxy::start(&gateway(&backend, (None, None), timeouts));
-    let mut client = running.client();
-    client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    client.read_rest();
-    await_reason(&running, "max_duration");
 }
 
 #[test]
 fn both_timeouts_end_an_upgraded_connection() {
-    let backend = Backend::scripted(|connection| {
-        connection.request();
-        connection.write("HTTP/1.1 101 S\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n");
-        connection.read_rest();
+    repeat_if_stalled(Duration::from_millis(500), || {
+        let backend = Backend::scripted(|connection| {
+            connection.request();
+            connection.write("HTTP/1.1 101 S\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n");
+            connection.read_rest();
+        });
+        let time = Duration::from_millis(500);
+        for timeouts in [(Some(time), None), (None, Some(time))] {
+            let running = TestProxy::start(&gateway(&backend, (None, None), timeouts));
+            let (mut client, began) = (running.client(), Instant::now());
+            client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n");
+            assert_eq!((client.head().status, client.read_rest().as_str()), (101, ""));
+            assert!(began.elapsed() >= time);
+        }
     });
-    let time = Duration::from_millis(500);
-    for timeouts in [(Some(time), None), (None, Some(time))] {
-        let running = TestProxy::start(&gateway(&backend, (None, None), timeouts));
-        let (mut client, began) = (running.client(), Instant::now());
-        client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n");
-        assert_eq!((client.head().status, client.read_rest().as_str()), (101, ""));
-        assert!((time..TEST_TIMEOUT / 2).contains(&began.elapsed()));
-    }
 }

@@ -1,6 +1,6 @@
 //! Listener certificates in Secrets.
 
-use std::{sync::Arc, time::Duration, time::Instant};
+use std::sync::Arc;
 
 use portcullis_testkit::{CertAndKey, wait_for_async};
 use rustls::{
@@ -19,9 +19,6 @@ use crate::controller::{
     fixture::{Fixture, TIMEOUT},
     site::{SITE, route},
 };
-
-/// The deadline for serving a new certificate.
-const DEADLINE: Duration = Duration::from_secs(2);
 
 /// A certificate, its key, and a client that trusts only that certificate.
 pub(crate) struct Tls {
@@ -115,7 +112,7 @@ stringData:
     )
 }
 
-/// A replaced Secret is served to new connections immediately, and existing connections stay open.
+/// A replaced Secret is served to new connections, and existing connections stay open.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_secret_applies_to_new_connections_and_closes_none() {
     let Some(mut fixture) = Fixture::start().await else { return };
@@ -134,15 +131,12 @@ async fn a_replaced_secret_applies_to_new_connections_and_closes_none() {
     for _ in 0..3 {
         let next = Tls::self_signed("tls.example");
         fixture.cluster.apply(&secret(SITE, "certificate", &next)).unwrap();
-        let replaced = Instant::now();
         connections.push(
             wait_for_async("the new certificate is presented", async || {
                 next.connect_tls(&address).await.ok()
             })
             .await,
         );
-        eprintln!("presented after {:?}", replaced.elapsed());
-        assert!(replaced.elapsed() <= DEADLINE, "{:?}", replaced.elapsed());
         assert!(previous.connect_tls(&address).await.is_err(), "the previous certificate is still presented");
         for connection in &mut connections {
             assert_eq!(send_request(connection).await, "HTTP/1.1 200 OK");

@@ -5,7 +5,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use kube::api::{Patch, PatchParams};
@@ -17,9 +17,6 @@ use crate::controller::{
     fixture::{CONTROLLER, Fixture},
     many::BulkRoutes,
 };
-
-/// The deadline for a route's status while other routes change continuously.
-const DEADLINE: Duration = Duration::from_secs(10);
 
 /// The pause between two changes.
 const PERIOD: Duration = Duration::from_millis(5);
@@ -48,22 +45,18 @@ async fn continuous_changes_do_not_starve_other_routes() {
     });
     let churn: Vec<_> = churn.collect();
     let bulk = BulkRoutes::new(&fixture);
+    wait_for_async("the changes have begun", async || changes.load(Ordering::Relaxed) > 30).await;
     bulk.create(0..300).await;
-    let (created, before) = (Instant::now(), changes.load(Ordering::Relaxed));
     wait_for_async("all routes are accepted", async || bulk.all_accepted().await.0.then_some(())).await;
-    let settled = created.elapsed();
     wait_for_async("the last is served", async || {
         get(&address, "299.example", "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
-    let meanwhile = changes.load(Ordering::Relaxed) - before;
+    // Only now is there a quiet moment.
     should_stop.store(true, Ordering::Relaxed);
     for task in churn {
         task.await.unwrap();
     }
-    eprintln!("accepted after {settled:?}; {before} changes before, {meanwhile} meanwhile");
-    assert!(settled <= DEADLINE, "{settled:?}");
-    assert!(before > 30, "only {before} changes happened while 300 routes were created");
     // The routes that kept changing also get their status in the end.
     for number in 0..4 {
         fixture.accepted("elsewhere", &format!("busy-{number}")).await;

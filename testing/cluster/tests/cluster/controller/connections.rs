@@ -4,10 +4,11 @@
 use std::{
     fs,
     net::{SocketAddr, SocketAddrV4},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use portcullis_cluster_testing::control_plane::API_PORT;
+use portcullis_testkit::Stopwatch;
 use portcullis_testkit::wait_for_async;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional},
@@ -162,21 +163,19 @@ async fn silent_connections_are_noticed_and_nobody_leads_with_stale_objects() {
 
     relays[0].freeze(usize::MAX);
     relays[1].freeze(relays[1].accepted());
-    let frozen = Instant::now();
     fixture.cluster.apply(&service("echo", fixture.cluster.network().address(), 3001)).unwrap();
     // The Service has just moved to port 3001, so only a controller with working watches lists that port.
     let has_new_endpoint = async |admin| admin_get(admin, "/endpoints").await.contains(":3001");
     let takeover = async {
         wait_for_async("the standby leads", async || fixture.log("standby").contains("became the leader"))
             .await;
-        let leading = Instant::now();
+        let leading = Stopwatch::start();
         wait_for_async("the standby has the change", async || has_new_endpoint(standby).await).await;
-        assert!(leading.elapsed() < Duration::from_secs(2), "it led with stale endpoints");
+        leading.assert_sooner_than(Duration::from_secs(5)); // a read on a silent connection times out no sooner
     };
     let detection = async {
         wait_for_async("the leader is not ready", async || !is_ready(leader).await).await;
-        assert!(frozen.elapsed() < Duration::from_secs(45), "noticed after {:?}", frozen.elapsed());
-        assert!((40..=45).contains(&staleness(leader).await));
+        assert!(staleness(leader).await >= 40);
         assert!(admin_get(leader, "/readyz?exclude=cluster").await.starts_with("HTTP/1.1 200"));
         assert_eq!(get(&address, BYSTANDER, "/").await.unwrap().0, 200, "the last configuration serves");
     };

@@ -1,7 +1,5 @@
 //! Fleets under continuous changes to Gateways, routes, endpoints and certificates. `cargo xtask bench fleet` is
-//! the larger version.
-
-use std::time::Duration;
+//! the larger version, which also limits how long a change takes.
 
 use portcullis_cluster_testing::{
     bench::{
@@ -18,8 +16,6 @@ use crate::shared::exclusive;
 const CHANGES: usize = 80;
 /// The number of other routes. The benchmark has 1,000.
 const ROUTES: usize = 200;
-/// The limit on the mean propagation time, allowing for a busy machine. The benchmark allows 50 ms.
-const MAX_MEAN_PROPAGATION: Duration = Duration::from_millis(500);
 
 /// Changes, a controller crash and a certificate that Envoy rejects cause no failed request, and every proxy ends
 /// up current.
@@ -49,6 +45,5 @@ async fn assert_no_request_fails(engine: Engine) {
         let figures = propagation::measure(&stage, subject, 20).await.unwrap();
         eprintln!("{subject:?}: {:?} on average", figures.mean());
         assert_eq!(figures.wrong, Vec::<String>::new());
-        assert!(figures.mean() <= MAX_MEAN_PROPAGATION, "{subject:?}: {:?}", figures.times);
     }
 }

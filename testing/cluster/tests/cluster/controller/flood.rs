@@ -1,6 +1,6 @@
-//! Two thousand changes in a few seconds.
+//! Two thousand changes in a few seconds. `cargo xtask bench cluster` limits how long statuses take to settle.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use portcullis_testkit::wait_for_async;
 
@@ -10,9 +10,6 @@ use crate::controller::{
     many::BulkRoutes,
     site::BYSTANDER,
 };
-
-/// The deadline for all statuses after the last change.
-const SETTLE_DEADLINE: Duration = Duration::from_secs(20);
 
 /// After 2,000 creates, updates and deletes, every status is correct and exactly the remaining routes are served.
 /// An unrelated route has no failed request.
@@ -42,7 +39,6 @@ async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
     assert_eq!((failures, successes > 20), (Vec::new(), true));
     // 1,000 created, less 400 deleted, plus the bystander route.
     assert_eq!(remaining, 601);
-    assert!(settled <= SETTLE_DEADLINE, "{settled:?}");
     for (host, expected) in [
         ("999.example", 200),
         ("997.changed.example", 404),

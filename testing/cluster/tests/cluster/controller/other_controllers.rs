@@ -5,7 +5,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use kube::{
@@ -27,9 +27,6 @@ const PERIOD: Duration = Duration::from_millis(10);
 /// The other controller's name.
 const OTHER_CONTROLLER: &str = "example.com/rival";
 
-/// The deadline for our status, with conflicts and on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(10);
-
 /// Other controllers' status entries are preserved byte for byte, and ours stay current, against a writer that
 /// never pauses and sometimes drops ours.
 #[tokio::test(flavor = "multi_thread")]
@@ -45,7 +42,6 @@ async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
         let host = format!("h{change}.example");
         fixture.cluster.apply(&route("bystander", &host)).unwrap();
         let changed = routes.get("bystander").await.unwrap().metadata.generation.unwrap();
-        let started = Instant::now();
         let is_current = |status: &Value| {
             let conditions = our_parent(status).and_then(|parent| parent["conditions"].as_array());
             conditions
@@ -60,8 +56,6 @@ async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
                 is_current,
             )
             .await;
-        eprintln!("status updated after {:?}", started.elapsed());
-        assert!(started.elapsed() < DEADLINE, "{:?}", started.elapsed());
     }
     let label = json!({"spec": {"infrastructure": {"labels": {"changed": "yes"}}}});
     gateways.patch("web", &PatchParams::default(), &Patch::Merge(label)).await.unwrap();

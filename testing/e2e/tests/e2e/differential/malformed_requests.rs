@@ -6,6 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use portcullis_e2e::{http, manifests, ports, program};
+use portcullis_testkit::repeat_if_stalled;
 
 use super::{ENVOY, NATIVE, engines};
 
@@ -95,41 +96,46 @@ const MALFORMED: [(&str, &str); 48] = [
     ),
 ];
 
+/// A server that is silent for this long waits for more input.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
 #[test]
 fn requests_that_only_one_engine_serves_are_documented() {
-    let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let directory = tempfile::tempdir().unwrap();
-    let port = ports::free();
-    fs::write(directory.path().join("all.yaml"), manifests::served(port)).unwrap();
-    let _engines = engines(directory.path(), &envoy, &[]);
-    let [native, with_envoy] = [NATIVE, ENVOY].map(|ip| SocketAddr::from((ip, port)));
-    let valid_request = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n";
-    assert!(is_served(native, valid_request) && is_served(with_envoy, valid_request));
-    let (mut only_envoy, mut only_native) = (String::new(), String::new());
-    for (name, request) in MALFORMED {
-        match (is_served(native, request), is_served(with_envoy, request)) {
-            (false, true) => only_envoy.push_str(&format!("- {name}\n")),
-            (true, false) => only_native.push_str(&format!("- {name}\n")),
-            _ => {}
+    repeat_if_stalled(READ_TIMEOUT, || {
+        let Some(envoy) = portcullis_envoy::for_test() else { return };
+        let directory = tempfile::tempdir().unwrap();
+        let port = ports::free();
+        fs::write(directory.path().join("all.yaml"), manifests::served(port)).unwrap();
+        let _engines = engines(directory.path(), &envoy, &[]);
+        let [native, with_envoy] = [NATIVE, ENVOY].map(|ip| SocketAddr::from((ip, port)));
+        let valid_request = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n";
+        assert!(is_served(native, valid_request) && is_served(with_envoy, valid_request));
+        let (mut only_envoy, mut only_native) = (String::new(), String::new());
+        for (name, request) in MALFORMED {
+            match (is_served(native, request), is_served(with_envoy, request)) {
+                (false, true) => only_envoy.push_str(&format!("- {name}\n")),
+                (true, false) => only_native.push_str(&format!("- {name}\n")),
+                _ => {}
+            }
         }
-    }
-    let list =
-        format!("{only_envoy}\nThe native proxy serves these, and Envoy rejects them:\n\n{only_native}");
-    let page = program::root().join("docs/tasks/envoy-differences.md");
-    let text = fs::read_to_string(&page).unwrap();
-    let (before, rest) = text.split_once(BEGIN).expect("the page has the start marker");
-    let (listed, after) = rest.split_once(END).expect("the page has the end marker");
-    if std::env::var_os("PORTCULLIS_WRITE").is_some() {
-        fs::write(&page, format!("{before}{BEGIN}{list}{END}{after}")).unwrap();
-    } else {
-        assert_eq!(listed, list, "PORTCULLIS_WRITE=1 regenerates the list");
-    }
+        let list =
+            format!("{only_envoy}\nThe native proxy serves these, and Envoy rejects them:\n\n{only_native}");
+        let page = program::root().join("docs/tasks/envoy-differences.md");
+        let text = fs::read_to_string(&page).unwrap();
+        let (before, rest) = text.split_once(BEGIN).expect("the page has the start marker");
+        let (listed, after) = rest.split_once(END).expect("the page has the end marker");
+        if std::env::var_os("PORTCULLIS_WRITE").is_some() {
+            fs::write(&page, format!("{before}{BEGIN}{list}{END}{after}")).unwrap();
+        } else {
+            assert_eq!(listed, list, "PORTCULLIS_WRITE=1 regenerates the list");
+        }
+    });
 }
 
 /// Whether the first response has status 200.
 fn is_served(server: SocketAddr, request: &str) -> bool {
     let mut stream = TcpStream::connect(server).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
+    stream.set_read_timeout(Some(READ_TIMEOUT)).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
     let mut response = Vec::new();
     let mut part = [0; 4096];

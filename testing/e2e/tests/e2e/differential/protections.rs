@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::{Collector, TestCa, files, manifests, ports};
+use portcullis_testkit::wait_for;
 use rustls::{ClientConnection, StreamOwned};
 use serde_json::{Value, json};
 
@@ -55,9 +56,12 @@ fn a_connection_from_before_mtls_gets_421() {
     let file = directory.path().join("all.yaml");
     fs::write(&file, gateway.clone() + &rest).unwrap();
     let _engines = engines(directory.path(), &envoy, &[]);
-    let open = |ip| {
+    let connect = |ip: Ipv4Addr| {
         let tls = ClientConnection::new(test_ca.client(&[]), "a.test".try_into().unwrap()).unwrap();
-        let mut connection = Connection::over(StreamOwned::new(tls, TcpStream::connect((ip, port)).unwrap()));
+        Connection::over(StreamOwned::new(tls, TcpStream::connect((ip, port)).unwrap()))
+    };
+    let open = |ip| {
+        let mut connection = connect(ip);
         assert_eq!(connection.get("a.test", "/").unwrap().status, 200);
         connection
     };
@@ -65,9 +69,10 @@ fn a_connection_from_before_mtls_gets_421() {
     let existing = [NATIVE, ENVOY].map(|ip| [ip; 50].map(open));
     let mtls = "  tls: {frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: ca}]}}}}\n";
     files::replace(&file, &(gateway + mtls + &rest));
-    for existing in existing {
+    for (ip, existing) in [NATIVE, ENVOY].into_iter().zip(existing) {
+        wait_for("a new connection needs a certificate", || connect(ip).get("a.test", "/").is_err());
         let mut statuses = existing.into_iter().map(|mut existing| {
-            std::thread::sleep(Duration::from_millis(100)); // a reload has no event that a client could await
+            std::thread::sleep(Duration::from_millis(100)); // Envoy's routes may follow its listener
             existing.get("a.test", "/").unwrap().status
         });
         assert_eq!(statuses.find(|status| *status != 200), Some(421));

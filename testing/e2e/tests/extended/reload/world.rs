@@ -110,8 +110,8 @@ impl Fixture {
         &self.ca
     }
 
-    /// Makes a change and returns how long after its file's rename it was served.
-    pub(crate) fn apply(&mut self, change: Change) -> Duration {
+    /// Makes a change and waits until it is served.
+    pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Route => self.change(Aspect::Route, "route.yaml", |_, version| route_at(version)),
             Change::Endpoint => self.change(Aspect::Endpoint, "service.yaml", Fixture::service),
@@ -123,28 +123,24 @@ impl Fixture {
 
     /// Writes the next version of the route or endpoint and waits until it is served. `history` records both events,
     /// so that the clients can tell which versions a response may show.
-    fn change(&mut self, aspect: Aspect, file: &str, text: impl Fn(&Fixture, usize) -> String) -> Duration {
+    fn change(&mut self, aspect: Aspect, file: &str, text: impl Fn(&Fixture, usize) -> String) {
         let version = self.history.write(aspect);
         let text = text(self, version);
         self.write(file, &text);
-        let renamed = Instant::now();
         self.until(&format!("{aspect:?} {version}"), |response| match aspect {
             Aspect::Route => response.header("x-route") == Some(&version.to_string()),
             Aspect::Endpoint => response.text() == (version % BACKENDS).to_string(),
         });
         self.history.served(aspect);
-        renamed.elapsed()
     }
 
-    fn change_certificate(&mut self) -> Duration {
+    fn change_certificate(&mut self) {
         self.certificate = self.ca.issue(&[HOST]);
         self.write("certificate.yaml", &self.certificate.secret("certificate"));
-        let renamed = Instant::now();
         let end = reload_deadline();
         while self.presented_certificate() != self.certificate.der {
             assert!(Instant::now() < end, "the new certificate is not presented");
         }
-        renamed.elapsed()
     }
 
     fn presented_certificate(&self) -> rustls::pki_types::CertificateDer<'static> {
@@ -157,27 +153,24 @@ impl Fixture {
         stream.conn.peer_certificates().unwrap()[0].clone()
     }
 
-    fn change_listener(&mut self) -> Duration {
+    fn change_listener(&mut self) {
         self.has_extra_listener = !self.has_extra_listener;
         self.write("gateway.yaml", &self.gateway());
-        let renamed = Instant::now();
         // `beside.test` matches only the extra `*.test` listener, where its route responds with 302.
         let expected = if self.has_extra_listener { 302 } else { 404 };
         self.until_status("beside.test", expected);
-        renamed.elapsed()
     }
 
-    fn change_bystander(&mut self) -> Duration {
+    fn change_bystander(&mut self) {
         let path = self.folder.path().join("bystander.yaml");
-        let (expected, renamed) = if path.exists() {
+        let expected = if path.exists() {
             std::fs::remove_file(&path).unwrap();
-            (404, Instant::now())
+            404
         } else {
             self.write("bystander.yaml", &redirect("bystander", "bystander.test", "load"));
-            (302, Instant::now())
+            302
         };
         self.until_status("bystander.test", expected);
-        renamed.elapsed()
     }
 
     fn until(&mut self, what: &str, served: impl Fn(&portcullis_e2e::http::Response) -> bool) {

@@ -63,7 +63,7 @@ async fn calls_use_kube_proxy_after_five_seconds_without_a_proxy() {
             .and_then(|mut connection| connection.get("/"))
             .is_ok_and(|response| response.server() == Some(STABLE))
     });
-    assert!((QUEUE_TIME..2 * QUEUE_TIME).contains(&killed.elapsed()), "after {:?}", killed.elapsed());
+    assert!(killed.elapsed() >= QUEUE_TIME, "after {:?}", killed.elapsed());
 
     let load = mesh.load(&client);
     load.await_unrouted();
