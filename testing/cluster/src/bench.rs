@@ -3,9 +3,11 @@
 //!
 //! [`propagation`] measures the time from the API server's acknowledgement to the first correct response,
 //! [`settling`] the time until many changed routes have their status, [`secrets`] the memory used for unrelated
-//! Secrets, and [`load`] the effect of all kinds of changes on clients. [`mesh`] is a separate cluster, without a Gateway.
+//! Secrets, and [`load`] the effect of all kinds of changes on clients. [`control_plane`] follows the method of a public
+//! benchmark. [`mesh`] is a separate cluster, without a Gateway.
 
 mod backend;
+pub mod control_plane;
 mod fleet;
 pub mod load;
 pub mod mesh;
@@ -24,7 +26,7 @@ use std::{
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::{
     Api,
-    api::{DynamicObject, PostParams},
+    api::{DeleteParams, DynamicObject, PostParams},
 };
 use serde_json::Value;
 
@@ -127,7 +129,19 @@ impl Stage {
 
     /// Creates objects, skipping those that already exist.
     async fn create(&self, kind: Kind, objects: impl IntoIterator<Item = Value>) -> Result<(), Error> {
-        let (api, params) = (self.api(kind).await?, PostParams::default());
+        self.create_in(objects::NAMESPACE, kind, objects).await
+    }
+
+    /// Like [`Self::create`], in any namespace.
+    async fn create_in(
+        &self,
+        namespace: &str,
+        kind: Kind,
+        objects: impl IntoIterator<Item = Value>,
+    ) -> Result<(), Error> {
+        let api: Api<DynamicObject> =
+            Api::namespaced_with(self.cluster.client().await?, namespace, &kind.resource());
+        let params = PostParams::default();
         stream::iter(objects)
             .map(|object| async {
                 match api.create(&params, &kind.object(object)?).await {
@@ -138,5 +152,12 @@ impl Stage {
             .buffer_unordered(CONCURRENCY)
             .try_collect()
             .await
+    }
+
+    async fn delete(&self, kind: Kind, names: &[String]) -> Result<(), Error> {
+        let api = self.api(kind).await?;
+        let params = DeleteParams::default();
+        let delete = async |name: &String| api.delete(name, &params).await.map(drop).map_err(Error::from);
+        stream::iter(names).map(delete).buffer_unordered(CONCURRENCY).try_collect().await
     }
 }

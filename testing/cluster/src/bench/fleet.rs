@@ -41,11 +41,27 @@ impl Stage {
     /// # Errors
     /// If a proxy does not report the metric.
     pub async fn received(&self) -> Result<Vec<u64>, Error> {
-        let pods: Api<Pod> = Api::default_namespaced(self.cluster.client().await?);
-        let pods = pods.list(&ListParams::default().labels(LABEL)).await?;
-        let addresses =
-            pods.items.iter().filter_map(|pod| pod.status.as_ref()?.pod_ip.as_deref()?.parse().ok());
+        let pods = self.proxy_pods().await?;
+        let addresses = pods.iter().filter_map(|pod| pod.status.as_ref()?.pod_ip.as_deref()?.parse().ok());
         addresses.map(|address| self.received_by(address)).collect()
+    }
+
+    /// The process IDs of the proxies. Empty in embedded mode.
+    ///
+    /// # Errors
+    /// If one is not running.
+    pub async fn proxies(&self) -> Result<Vec<u32>, Error> {
+        let process = |pod: &Pod| {
+            let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
+            let name = container.map(|container| container.name.as_str()).unwrap_or_default();
+            self.cluster.container_process(pod, name).map(i32::unsigned_abs)
+        };
+        self.proxy_pods().await?.iter().map(process).collect()
+    }
+
+    async fn proxy_pods(&self) -> Result<Vec<Pod>, Error> {
+        let pods: Api<Pod> = Api::default_namespaced(self.cluster.client().await?);
+        Ok(pods.list(&ListParams::default().labels(LABEL)).await?.items)
     }
 
     fn received_by(&self, pod: Ipv4Addr) -> Result<u64, Error> {

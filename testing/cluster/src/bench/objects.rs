@@ -1,6 +1,6 @@
 //! The benchmark's Kubernetes objects.
 
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use kube::{
     api::DynamicObject,
@@ -13,6 +13,9 @@ use crate::{Error, controller::CLASS};
 
 /// The Gateway's name.
 pub(super) const GATEWAY: &str = "bench";
+
+/// The Gateway's namespace.
+pub(super) const NAMESPACE: &str = "default";
 
 /// The kinds that the benchmark creates.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +69,7 @@ pub(super) fn gateway(class: &str) -> Value {
 
 /// The plaintext listener.
 pub(super) fn http_listener() -> Value {
-    json!({"name": "http", "port": 80, "protocol": "HTTP"})
+    json!({"name": "http", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": {"from": "All"}}})
 }
 
 /// A Gateway that serves TLS with the certificate of a Secret.
@@ -85,9 +88,14 @@ pub(super) fn certificate(name: &str) -> Value {
 
 /// A route to a Service.
 pub(super) fn route(name: &str, service: &str) -> Value {
+    route_with_rules(name, &rules(service))
+}
+
+pub(super) fn route_with_rules(name: &str, rules: &Value) -> Value {
+    let parent = json!({"namespace": NAMESPACE, "name": GATEWAY});
     json!({
         "metadata": {"name": name},
-        "spec": {"parentRefs": [{"name": GATEWAY}], "hostnames": [host(name)], "rules": rules(service)},
+        "spec": {"parentRefs": [parent], "hostnames": [host(name)], "rules": rules},
     })
 }
 
@@ -98,17 +106,24 @@ pub(super) fn rules(service: &str) -> Value {
 
 /// A Service without a selector. It is headless, because the API server is slow to allocate cluster IPs.
 pub(super) fn service(name: &str) -> Value {
-    let ports = json!([{"name": "http", "port": 80}]);
+    service_with_ports(name, &json!([{"name": "http", "port": 80}]))
+}
+
+pub(super) fn service_with_ports(name: &str, ports: &Value) -> Value {
     json!({"metadata": {"name": name}, "spec": {"clusterIP": "None", "ports": ports}})
 }
 
 /// The endpoints of the Service of this name.
 pub(super) fn endpoints(name: &str, backend: SocketAddrV4) -> Value {
+    endpoints_with_ports(name, *backend.ip(), &ports(backend))
+}
+
+pub(super) fn endpoints_with_ports(name: &str, address: Ipv4Addr, ports: &Value) -> Value {
     json!({
         "metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
         "addressType": "IPv4",
-        "endpoints": [{"addresses": [backend.ip()], "conditions": {"ready": true}}],
-        "ports": ports(backend),
+        "endpoints": [{"addresses": [address], "conditions": {"ready": true}}],
+        "ports": ports,
     })
 }
 

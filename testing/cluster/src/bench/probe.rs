@@ -41,6 +41,7 @@ pub(super) struct Change {
 pub(super) struct Probe {
     should_stop: Arc<AtomicBool>,
     completed: Arc<AtomicU64>,
+    failed: Arc<AtomicU64>,
     thread: Option<JoinHandle<()>>,
     pub(super) changes: mpsc::UnboundedReceiver<Change>,
 }
@@ -55,11 +56,16 @@ impl Probe {
             connection: None,
         };
         let (stop_flag, counter) = (Arc::clone(&should_stop), Arc::clone(&completed));
+        let failed = Arc::new(AtomicU64::new(0));
+        let failure_counter = Arc::clone(&failed);
         let thread = thread::spawn(move || {
             let mut last = None;
             while !stop_flag.load(Ordering::Relaxed) {
                 let observation = client.send().unwrap_or_else(|error| Observation::Wrong(error.to_string()));
                 counter.fetch_add(1, Ordering::Relaxed);
+                if matches!(observation, Observation::Wrong(_)) {
+                    failure_counter.fetch_add(1, Ordering::Relaxed);
+                }
                 if last.as_ref() != Some(&observation) {
                     last = Some(observation.clone());
                     // The receiver is gone once the measurement has ended.
@@ -68,12 +74,17 @@ impl Probe {
                 thread::sleep(PAUSE);
             }
         });
-        Self { should_stop, completed, thread: Some(thread), changes }
+        Self { should_stop, completed, failed, thread: Some(thread), changes }
     }
 
     /// The number of requests completed.
     pub(super) fn completed(&self) -> u64 {
         self.completed.load(Ordering::Relaxed)
+    }
+
+    /// The number of them that no backend responded to.
+    pub(super) fn failed(&self) -> u64 {
+        self.failed.load(Ordering::Relaxed)
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::{
-    ResourceExt,
+    Api, ResourceExt,
     api::{DynamicObject, Patch, PatchParams},
     runtime::{WatchStreamExt, watcher},
 };
@@ -49,11 +49,12 @@ pub async fn measure(stage: &Stage, routes: usize) -> Result<Figures, Error> {
     Ok(Figures { changed, settled: started.elapsed() })
 }
 
-/// Waits until every route has a status for its current generation.
+/// Waits until every route has a status for its current generation. Their names are unique across namespaces.
 pub(super) async fn all_settled(stage: &Stage, limit: Duration) -> Result<(), Error> {
     let mut pending_by_route: HashMap<String, bool> = HashMap::new();
-    let mut events =
-        watcher(stage.api(Kind::HttpRoute).await?, watcher::Config::default()).default_backoff().boxed();
+    let routes: Api<DynamicObject> =
+        Api::all_with(stage.cluster.client().await?, &Kind::HttpRoute.resource());
+    let mut events = watcher(routes, watcher::Config::default()).default_backoff().boxed();
     let mut is_listed = false;
     let settled = async {
         while let Some(event) = events.next().await {
