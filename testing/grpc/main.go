@@ -1,5 +1,5 @@
-// Command grpc serves gRPC's interoperability test service, with reflection, and the service of peer.go. With -call it is
-// a client of the latter. Its module also pins two clients: the interoperability client and grpcurl.
+// Command grpc serves gRPC's interoperability test service, with reflection, and the services of bench.go and peer.go. With
+// -call it is a client of the last. Its module also pins two clients: the interoperability client and grpcurl.
 package main
 
 import (
@@ -16,6 +16,7 @@ import (
 )
 
 func main() {
+	listen := flag.String("listen", "127.0.0.1:0", "the server's address")
 	certificate := flag.String("certificate", "", "file of the certificate; without one it serves in clear")
 	key := flag.String("key", "", "file of its key")
 	maxStreams := flag.Uint("max-streams", 0, "the server's limit on concurrent streams; 0 means none")
@@ -29,7 +30,7 @@ func main() {
 		}
 		return
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", *listen)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -44,6 +45,7 @@ func main() {
 	server := grpc.NewServer(options...)
 	grpc_testing.RegisterTestServiceServer(server, interop.NewTestServer())
 	server.RegisterService(&peerService, nil)
+	server.RegisterService(&benchService, nil)
 	reflection.Register(server)
 	fmt.Println(listener.Addr())
 	log.Fatal(server.Serve(listener))

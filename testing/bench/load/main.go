@@ -5,7 +5,7 @@
 //	load follow FLAGS    changes a route and measures when responses reflect it
 //	load hold FLAGS      keeps connections idle until standard input ends
 //	load transfer FLAGS  times one upload or download at a -round-trip time
-//	load serve FLAGS     serves uploads and WebSockets, gRPC calls, HTML pages (-encoding) or uneven -endpoints
+//	load serve FLAGS     serves uploads and WebSockets, HTML pages (-encoding) or uneven -endpoints
 //	load noisy FLAGS     is a noisy tenant: its backends, and clients that accept any response
 //	load overload FLAGS  is the clients of a tenant that overloads the proxy, until standard input ends
 //	load overload-backend  is that tenant's backends

@@ -4,6 +4,9 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"net/http"
+	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -16,13 +19,16 @@ const (
 	endpointCapacity = 8
 )
 
+// From this size on, uploads go to net/http. For smaller ones its cost per request would leave the proxy idle.
+const largeUpload = 1 << 20
+
 // responder returns the next response. It may use the buffer.
 type responder func(buffer []byte) []byte
 
 func serve() {
 	switch {
-	case *protocol == "grpc":
-		accept(*address, echoCalls)
+	case *upload >= largeUpload:
+		check(http.ListenAndServe(*address, uploadHandler()))
 	case *encoding != "":
 		accept(*address, http1Server(pageResponder()))
 	case *endpoints > 1:
@@ -41,6 +47,24 @@ func accept(address string, handle func(net.Conn)) {
 			defer connection.Close()
 			handle(connection)
 		}()
+	}
+}
+
+// uploadHandler responds once it has read and checked the whole body.
+func uploadHandler() http.HandlerFunc {
+	uploaded := body(*upload)
+	readers := sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10) }}
+	return func(w http.ResponseWriter, r *http.Request) {
+		reader := readers.Get().(*bufio.Reader)
+		defer readers.Put(reader)
+		reader.Reset(r.Body)
+		if r.ContentLength != int64(len(uploaded)) || compare(reader, uploaded) != nil {
+			http.Error(w, "another body", http.StatusBadRequest)
+			return
+		}
+		w.Header().Set("Content-Type", "text/plain")
+		w.Header().Set("Content-Length", strconv.Itoa(*download))
+		w.Write(expected())
 	}
 }
 

@@ -41,7 +41,7 @@ func (c *streamClient) ask(r *request) (head, error) {
 		asked.Header.Set(name, value)
 	}
 	if *protocol == "grpc" {
-		wanted, grpcStatus = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(wanted))), wanted...), "0"
+		wanted, grpcStatus = grpcMessage(wanted), "0"
 		asked = must(http.NewRequest(http.MethodPost, url, bytes.NewReader(wanted)))
 		asked.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
 	}
@@ -55,6 +55,13 @@ func (c *streamClient) ask(r *request) (head, error) {
 		err = fmt.Errorf("%s %v %.60q %v", answer.Status, answer.Header, got, answer.Trailer)
 	}
 	return head{length: len(got)}, err
+}
+
+// grpcMessage frames a google.protobuf.BytesValue.
+func grpcMessage(value []byte) []byte {
+	const firstFieldAsBytes = 0x0a
+	message := append(binary.AppendUvarint([]byte{firstFieldAsBytes}, uint64(len(value))), value...)
+	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
 }
 
 func (c *streamClient) close() { c.end() }

@@ -1,13 +1,13 @@
-//! `cargo xtask bench`: benchmarks of the proxy against nginx, HAProxy and Envoy, and of the controller in a
-//! cluster.
+//! `cargo xtask bench`: benchmarks of the proxy against nginx, HAProxy, Envoy, Traefik and Caddy, and of the
+//! controller in a cluster.
 //!
 //! Read in this order: [`scenarios`] (what is measured, described with the types in [`case`]), [`runner`] (the
 //! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`], [`report`] and
 //! [`headlines`] (the output).
 //!
-//! `docs/internals/benchmarks.md` describes the method. [`cluster`], [`fleet`], [`mesh`] and [`inference`] are separate
-//! benchmarks in a cluster, and [`overload`] is one in a cgroup. [`soak`] is a long run with the same harness, and [`pgo`] trains
-//! the compiler on the scenarios.
+//! `docs/internals/benchmarks.md` describes the method. [`control_plane`], [`cluster`], [`fleet`], [`mesh`] and
+//! [`inference`] are separate benchmarks in a cluster, and [`overload`] is one in a cgroup. [`soak`] is a long run with the
+//! same harness, and [`pgo`] trains the compiler on the scenarios.
 
 mod baselines;
 mod builds;
@@ -15,6 +15,7 @@ mod case;
 mod certificate;
 mod chart;
 mod cluster;
+mod control_plane;
 mod fleet;
 mod guards;
 mod harness;
@@ -29,6 +30,7 @@ mod page;
 mod peer_wins;
 mod peers;
 pub(crate) mod pgo;
+mod provenance;
 mod record;
 mod report;
 mod runner;
@@ -60,6 +62,8 @@ pub(crate) struct Options {
 enum Separate {
     /// Check that a quiet tenant is served while another overloads a proxy with little memory and few descriptors.
     Overload(overload::Options),
+    /// Measure the controller and a fleet by the method of gateway-api-bench: about 10 minutes.
+    ControlPlane(control_plane::Options),
     /// Measure how long a change takes to reach traffic in a cluster.
     Propagation(cluster::Propagation),
     /// Measure how long it takes to write the statuses of many changed routes.
@@ -79,6 +83,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     match &options.separate {
         None => options.suite.run(),
         Some(Separate::Overload(options)) => overload::run(options),
+        Some(Separate::ControlPlane(options)) => control_plane::run(options),
         Some(Separate::Propagation(options)) => cluster::propagation(options),
         Some(Separate::Settling(options)) => cluster::settling(options),
         Some(Separate::Fleet(options)) => fleet::run(options),

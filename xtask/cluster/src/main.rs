@@ -16,7 +16,7 @@ use xtask::process;
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 enum Task {
-    /// Benchmark the proxy against nginx, HAProxy and Envoy.
+    /// Benchmark the proxy against nginx, HAProxy, Envoy, Traefik and Caddy.
     Bench(bench::Options),
     /// Regenerate the performance page from the recorded results.
     BenchPage,

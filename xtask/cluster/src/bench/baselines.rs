@@ -1,7 +1,7 @@
 //! Baseline CPU cost of each peer on each machine type. A peer far from its baseline is misconfigured or was
 //! disturbed, which invalidates the comparison.
 //!
-//! A peer is a proxy that Portcullis is compared with: nginx, HAProxy, Envoy or the floor relay.
+//! A peer is a proxy that Portcullis is compared with: nginx, HAProxy, Envoy, Traefik, Caddy or the floor relay.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -1,14 +1,17 @@
-//! The peers' programs and their versions.
+//! The programs of the peers and of the gRPC backend, and the peers' versions.
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use xtask::process::Failure;
-use xtask::tools::{self, HAPROXY, NGINX};
+use portcullis_golang::{Output, Program};
+use xtask::process::{self, Failure};
+use xtask::tools::{self, GO, HAPROXY, NGINX};
 
 use super::case::Proxy;
 
 const NGINX_MAINLINE_VERSION: &str = "1.31.1";
+const TRAEFIK_VERSION: &str = "3.7.1";
+const CADDY_VERSION: &str = "2.11.2";
 
 pub(super) struct NginxBuild {
     pub(super) program: PathBuf,
@@ -23,21 +26,55 @@ impl NginxBuild {
 
     /// conda-forge's build, which is installed if needed.
     pub(super) fn mainline() -> Result<NginxBuild, Failure> {
-        let home = tools::conda_package("nginx", NGINX_MAINLINE_VERSION).ok_or_else(|| {
-            Failure::Other(format!("nginx {NGINX_MAINLINE_VERSION} cannot be installed: it needs micromamba"))
-        })?;
+        let home = conda_package("nginx", NGINX_MAINLINE_VERSION)?;
         Ok(NginxBuild { program: home.join("sbin/nginx"), modules: home.join("lib/nginx/modules") })
     }
 }
 
+/// conda-forge's build, which is installed if needed.
+pub(super) fn traefik() -> Result<PathBuf, Failure> {
+    Ok(conda_package("traefik", TRAEFIK_VERSION)?.join("bin/traefik"))
+}
+
+/// conda-forge's build, which is installed if needed.
+pub(super) fn caddy() -> Result<PathBuf, Failure> {
+    Ok(conda_package("caddy", CADDY_VERSION)?.join("bin/caddy"))
+}
+
+fn conda_package(name: &str, version: &str) -> Result<PathBuf, Failure> {
+    tools::conda_package(name, version)
+        .ok_or_else(|| Failure::Other(format!("{name} {version} cannot be installed: it needs micromamba")))
+}
+
+/// The grpc-go server in `testing/grpc`, which is built if needed.
+pub(super) fn grpc_server() -> Result<PathBuf, Failure> {
+    tools::need(&[GO])?;
+    let sources = process::root().join("testing/grpc");
+    let output = Output::Package(".");
+    let server = Program { sources, name: "grpc-server", toolchain: "auto", linker_flags: "-s -w", output };
+    server.build().map_err(Failure::other)
+}
+
+/// The program of a third-party proxy. The others have none.
+pub(super) fn program(proxy: &Proxy) -> Result<Option<PathBuf>, Failure> {
+    Ok(Some(match proxy {
+        Proxy::Nginx => NginxBuild::debian().program,
+        Proxy::NginxMainline => NginxBuild::mainline()?.program,
+        Proxy::Haproxy => tools::path(&HAPROXY),
+        Proxy::Envoy => portcullis_envoy::program().map_err(Failure::other)?,
+        Proxy::Traefik => traefik()?,
+        Proxy::Caddy => caddy()?,
+        Proxy::Portcullis | Proxy::OtherBuild(_) | Proxy::ManagedEnvoy | Proxy::Floor => return Ok(None),
+    }))
+}
+
 /// The version that a third-party proxy reports. The others have none.
 pub(super) fn version(proxy: &Proxy) -> Result<Option<String>, Failure> {
-    let (program, option) = match proxy {
-        Proxy::Nginx => (NginxBuild::debian().program, "-v"),
-        Proxy::NginxMainline => (NginxBuild::mainline()?.program, "-v"),
-        Proxy::Haproxy => (tools::path(&HAPROXY), "-v"),
-        Proxy::Envoy => (portcullis_envoy::program().map_err(Failure::other)?, "--version"),
-        Proxy::Portcullis | Proxy::OtherBuild(_) | Proxy::ManagedEnvoy | Proxy::Floor => return Ok(None),
+    let Some(program) = program(proxy)? else { return Ok(None) };
+    let option = match proxy {
+        Proxy::Envoy => "--version",
+        Proxy::Traefik | Proxy::Caddy => "version",
+        _ => "-v",
     };
     let output = Command::new(&program).arg(option).output().map_err(Failure::file(&program))?;
     // nginx prints it to standard error.

@@ -13,7 +13,11 @@ pub(super) const NGINX: &str = "nginx";
 pub(super) const NGINX_MAINLINE: &str = "nginx mainline";
 pub(super) const HAPROXY: &str = "HAProxy";
 pub(super) const ENVOY: &str = "Envoy";
+pub(super) const TRAEFIK: &str = "Traefik";
+pub(super) const CADDY: &str = "Caddy";
 pub(super) const FLOOR: &str = "floor";
+/// The binary of `--beside`.
+pub(super) const OTHER_BUILD: &str = "the other build";
 
 /// Cases that are run and recorded together.
 pub(super) struct Scenario {
@@ -57,6 +61,8 @@ pub(super) enum Proxy {
     NginxMainline,
     Haproxy,
     Envoy,
+    Traefik,
+    Caddy,
     /// A relay that parses nothing.
     Floor,
 }
@@ -111,6 +117,13 @@ impl Case {
         self.with_nginx().compared_with(HAPROXY, |it| it.proxy = Proxy::Haproxy).with_envoy()
     }
 
+    /// Also adds Traefik and Caddy, which are configured only for one HTTP route without policies.
+    pub(super) fn with_all_peers(self) -> Case {
+        self.with_peers()
+            .compared_with(TRAEFIK, |it| it.proxy = Proxy::Traefik)
+            .compared_with(CADDY, |it| it.proxy = Proxy::Caddy)
+    }
+
     /// Adds the floor relay, which gets the same requests but writes no log.
     pub(super) fn with_floor(self) -> Case {
         self.compared_with(FLOOR, |it| (it.proxy, it.site.access_log) = (Proxy::Floor, false))
@@ -125,7 +138,7 @@ impl Case {
         if self.subject.proxy != Proxy::Portcullis {
             return self;
         }
-        self.compared_with("the other build", |it| it.proxy = Proxy::OtherBuild(program.to_owned()))
+        self.compared_with(OTHER_BUILD, |it| it.proxy = Proxy::OtherBuild(program.to_owned()))
     }
 
     pub(super) fn at_most(self, metric: Metric, limit: f64) -> Case {
@@ -182,6 +195,6 @@ impl ProxyUnderTest {
 impl Proxy {
     /// Whether this is a proxy that runs without Portcullis.
     pub(super) fn is_peer(&self) -> bool {
-        matches!(self, Proxy::Nginx | Proxy::NginxMainline | Proxy::Haproxy | Proxy::Envoy | Proxy::Floor)
+        !matches!(self, Proxy::Portcullis | Proxy::OtherBuild(_) | Proxy::ManagedEnvoy)
     }
 }

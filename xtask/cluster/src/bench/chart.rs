@@ -24,7 +24,7 @@ text { fill: var(--ink); dominant-baseline: central }
 .paper { fill: var(--paper) } .faint { fill: var(--faint) } .small { font-size: 11px }
 .value { stroke: var(--paper); stroke-width: 4; paint-order: stroke }
 .grid { stroke: var(--grid) } .line { stroke: var(--ink) }
-.nginx { fill: #009e73 } .HAProxy { fill: #56b4e9 } .Envoy { fill: #e69f00 }
+.nginx { fill: #009e73 } .HAProxy { fill: #56b4e9 } .Envoy { fill: #e69f00 } .Traefik { fill: #cc79a7 } .Caddy { fill: #0072b2 }
 </style>
 ";
 
@@ -34,7 +34,7 @@ pub(super) fn render(headlines: &[Headline]) -> String {
         groups += &group(headline, top);
         top += height(headline) + GROUP_GAP;
     }
-    let title = "The cost of Portcullis relative to nginx, HAProxy and Envoy";
+    let title = "The cost of Portcullis relative to nginx, HAProxy, Envoy, Traefik and Caddy";
     document(title, top + MARGIN / 2.0, &[legend(), axis(top), groups].concat())
 }
 
@@ -52,7 +52,7 @@ fn x(ratio: f64) -> f64 {
 }
 
 fn height(headline: &Headline) -> f64 {
-    headline.ratios.iter().flatten().count() as f64 * BAR_PITCH
+    headline.ratios.len() as f64 * BAR_PITCH
 }
 
 fn legend() -> String {
@@ -60,7 +60,7 @@ fn legend() -> String {
         "<text x='{MARGIN}' y='22' font-weight='600'>The cost of Portcullis divided by that of</text>\n\
          <text x='{MARGIN}' y='42' class='faint'>Shorter is better. Lines show the uncertainty.</text>\n"
     );
-    for (column, peer) in [0.0, 80.0, 180.0].into_iter().zip(PEERS) {
+    for (column, peer) in [0.0, 75.0, 170.0, 250.0, 335.0].into_iter().zip(PEERS) {
         let left = PLOT_LEFT + column;
         text += &format!(
             "<rect class='{peer}' x='{left}' y='16' width='12' height='12'/><text x='{}' y='22'>{peer}</text>\n",
@@ -90,11 +90,10 @@ fn group(headline: &Headline, top: f64) -> String {
         PLOT_LEFT - GROUP_GAP,
         top + height(headline) / 2.0,
         headline.title,
-        headline.cost,
+        headline.cost.name(),
     );
-    let measured = PEERS.into_iter().zip(headline.ratios).filter_map(|(peer, ratio)| Some((peer, ratio?)));
-    for (index, (peer, ratio)) in measured.enumerate() {
-        text += &bar(peer, ratio, top + (index as f64 + 0.5) * BAR_PITCH);
+    for (index, (peer, ratio)) in PEERS.into_iter().zip(&headline.ratios).enumerate() {
+        text += &bar(peer, ratio.summary, top + (index as f64 + 0.5) * BAR_PITCH);
     }
     text
 }

@@ -123,7 +123,7 @@ fn load_generator() -> Result<PathBuf, Failure> {
 
 /// Makes the kernel read a program on demand, as after a boot. A file that was just written or read whole is cached in
 /// large folios, which are mapped whole. That adds up to 10 MB to RSS, depending on which tool last touched the file.
-fn evict_from_page_cache(program: &Path) -> Result<(), Failure> {
+pub(super) fn evict_from_page_cache(program: &Path) -> Result<(), Failure> {
     fs::File::open(program).and_then(|file| file.sync_data()).map_err(Failure::file(program))?;
     let input = format!("if={}", program.display());
     process::run(&mut process::command("dd", &[&input, "iflag=nocache", "count=0", "status=none"]))

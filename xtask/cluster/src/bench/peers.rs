@@ -1,13 +1,13 @@
-//! Commands and configurations for nginx, HAProxy, Envoy, the floor relay and the backend.
+//! Commands and configurations for nginx, HAProxy, Envoy, Traefik, Caddy, the floor relay and the backend.
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use xtask::process::{self, Failure};
 use xtask::tools::{self, HAPROXY, NGINX};
 
-use super::builds::NginxBuild;
+use super::builds::{self, NginxBuild};
 use super::certificate;
 use super::guards::{self, ALLOW_LIST, AUDIENCE, ISSUER, RATE_LIMIT};
 use super::harness::{Core, Harness, ServerSlot, local, source, write};
@@ -81,6 +81,28 @@ pub(super) fn envoy(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Comm
     Ok(command)
 }
 
+/// It responds to `/readyz` on `ready_port` once it has read its routes.
+pub(super) fn traefik(
+    site: &Site,
+    slot: &ServerSlot,
+    backend: u16,
+    ready_port: u16,
+) -> Result<Command, Failure> {
+    configure("traefik-routes.yaml", site, slot, vec![("BACKEND", backend.to_string())])?;
+    let install = configure("traefik.yaml", site, slot, vec![("READY_PORT", ready_port.to_string())])?;
+    let mut command = Core::Proxy.command(builds::traefik()?);
+    command.arg("--configFile").arg(install);
+    Ok(command)
+}
+
+pub(super) fn caddy(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+    let caddyfile = configure("Caddyfile", site, slot, vec![("BACKEND", backend.to_string())])?;
+    let mut command = Core::Proxy.command(builds::caddy()?);
+    command.args(["run", "--adapter", "caddyfile", "--config"]).arg(caddyfile);
+    command.env("XDG_DATA_HOME", &slot.folder).env("XDG_CONFIG_HOME", &slot.folder);
+    Ok(command)
+}
+
 /// The relay in `testing/bench/floor`, which is built if needed. The dev profile optimises it.
 pub(super) fn floor(slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
     process::run(&mut process::cargo(&["build", "--quiet", "--locked", "--package", "floor-relay"]))?;
@@ -89,10 +111,15 @@ pub(super) fn floor(slot: &ServerSlot, backend: u16) -> Result<Command, Failure>
     Ok(command)
 }
 
-/// The backend: nginx, or our own server if bodies must be read, echoed or generated, or responses delayed.
+/// The backend: nginx, grpc-go, or our own program if bodies must be read, echoed or generated, or responses delayed.
 pub(super) fn backend(harness: &Harness, site: &Site, slot: &ServerSlot) -> Result<Command, Failure> {
+    if site.protocol == Protocol::Grpc {
+        let mut command = Core::Load.command(builds::grpc_server()?);
+        command.arg(format!("-listen={}", slot.address())).stdout(Stdio::null());
+        return Ok(command);
+    }
     if site.upload > 0
-        || matches!(site.protocol, Protocol::Grpc | Protocol::WebSocket)
+        || site.protocol == Protocol::WebSocket
         || matches!(site.policy, Some(Policy::Compression(_) | Policy::LeastRequest))
     {
         return Ok(harness.load("serve", site, slot.address()));

@@ -2,33 +2,39 @@
 //!
 //! It shows the main figures of valid cases. An invalid or failed case is only named.
 
+use xtask::process::Failure;
+
+use super::headlines::{self, HeadlineRun};
 use super::metric::Metric;
 use super::outcome::{CaseOutcome, Outcome, Row, Validity};
 use super::page::{cell, heading};
+use super::peer_wins;
 use super::table::table;
-use super::{headlines, peer_wins};
 
 const INTRODUCTION: &str = "# Performance
 
-<!-- Generated from testing/bench/results.json by `cargo xtask bench --record` and `cargo xtask docs`. -->
+<!-- Generated from testing/bench/results.json and headlines.json by `cargo xtask bench --record` and `cargo xtask docs`. -->
 
-The native proxy's cost divided by that of nginx, HAProxy and Envoy, each with one worker on the same core: **below 1 is better**.
-Where two builds of nginx were measured, the better one counts.
+The native proxy is compared with nginx, HAProxy, Envoy, Traefik and Caddy, each on the same single core. A ratio is its cost divided by
+the other proxy's: **below 1 is better**. Where two builds of nginx were measured, the better one counts.
 ";
 
-const METHOD: &str = "![The ratios of the table as a bar chart](performance.svg)
+const NO_HEADLINES: &str = "No run of the [headline cases](benchmarks.md#the-headline-table) is recorded.\n";
 
-## Method
+const CHART: &str = "![The ratios of the table as a bar chart](performance.svg)\n";
 
-All proxies do the same work, and their responses are checked. They take turns on one core, and each ratio is the median over these
-paired runs, so it can differ from the ratio of the medians in the tables below. Intervals, and the chart's lines, are 95 % confidence
+const METHOD: &str = "## Method
+
+All proxies get the same requests, and their responses are checked. [Equal work](benchmarks.md#equal-work) lists what differs.
+They take turns on one core, and each ratio is the median over these
+paired runs, so it can differ from the ratio of the medians in the tables below. Intervals are 95 % confidence
 intervals, or the range of the runs where none was recorded. The machines are shared two-core VMs, so small differences are within the noise.
 
-**CPU µs** is the proxy's CPU time per request. Figures are medians, and ± is half the range of the runs. Each scenario names its
-processor and its command. With `--pgo`, that measures the [profile-guided build](../start/binary.md#the-fastest-build).
-*Unchecked* means that the peers have no baseline on that processor.
+**CPU µs** is the proxy's CPU time per request. Figures are medians, and ± is half the range of the runs. The scenarios below can be
+from different runs: each names its date, its processor and its command. With `--pgo`, that measures the
+[profile-guided build](../start/binary.md#the-fastest-build). *Unchecked* means that a peer has no baseline on that processor.
 [Benchmarks](benchmarks.md) has the details, and [results.json](../../testing/bench/results.json) every figure.
-For clusters and fleets, see [Other measurements](measurements.md).
+For the control plane and the soak test, see [Other measurements](measurements.md).
 
 ## Where a peer wins
 
@@ -36,12 +42,36 @@ Portcullis's figure divided by the peer's, for each case's main figure and p99 l
 includes 1, the difference may be noise.
 ";
 
-pub(super) fn render(outcomes: &[Outcome]) -> String {
-    let headlines = headlines::render(&headlines::collect(outcomes), "");
+pub(super) fn render(headline_run: Option<&HeadlineRun>, outcomes: &[Outcome]) -> Result<String, Failure> {
+    let headlines = match headline_run {
+        Some(run) => headline_section(run)?,
+        None => NO_HEADLINES.to_owned(),
+    };
     let summary = [INTRODUCTION, &headlines, METHOD, &peer_wins::render(outcomes)].map(str::to_owned);
     let scenarios =
         outcomes.iter().flat_map(|outcome| [heading(outcome), figures(outcome) + &omissions(outcome)]);
-    summary.into_iter().chain(scenarios).collect::<Vec<_>>().join("\n")
+    Ok(summary.into_iter().chain(scenarios).collect::<Vec<_>>().join("\n"))
+}
+
+fn headline_section(run: &HeadlineRun) -> Result<String, Failure> {
+    let rows = run.headlines()?;
+    let mut parts = vec![
+        headlines::render(&rows, "", headlines::with_interval),
+        format!(
+            "The table is from one run with the release's static binary: {}.\n\
+             [headlines.json](../../testing/bench/headlines.json) has every figure.\n",
+            run.provenance
+        ),
+        CHART.to_owned(),
+    ];
+    if let Some(installed) = &run.installed {
+        parts.push(format!(
+            "## The build of `cargo install`\n\n\
+             The same run measured the binary that `cargo install` builds, {installed}.\n"
+        ));
+        parts.push(headlines::render_installed(&rows));
+    }
+    Ok(parts.join("\n"))
 }
 
 /// Names the cases without a valid result.

@@ -27,7 +27,7 @@ const IDLE_WINDOW: Duration = Duration::from_millis(50);
 pub(super) struct Server {
     child: Child,
     pub(super) slot: ServerSlot,
-    /// The port of Portcullis's admin endpoint.
+    /// The port that serves `/readyz`, which for Portcullis is its admin endpoint.
     pub(super) admin: Option<u16>,
     /// From the start of the process until it was ready.
     pub(super) start: Duration,
@@ -52,6 +52,12 @@ impl Server {
             Proxy::NginxMainline => peers::nginx(&NginxBuild::mainline()?, site, &slot, backend)?,
             Proxy::Haproxy => peers::haproxy(site, &slot, backend)?,
             Proxy::Envoy => peers::envoy(site, &slot, backend)?,
+            Proxy::Traefik => {
+                let ready_port = harness.port()?;
+                let mut command = peers::traefik(site, &slot, backend, ready_port)?;
+                return Server::start(harness.log_command(&mut command), slot, Some(ready_port));
+            }
+            Proxy::Caddy => peers::caddy(site, &slot, backend)?,
             Proxy::Floor => peers::floor(&slot, backend)?,
             _ => return Server::portcullis(harness, under_test, slot, backend),
         };

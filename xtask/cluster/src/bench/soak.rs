@@ -24,6 +24,11 @@ use super::harness::{Harness, write};
 use super::overload::cgroup::OwnedCgroup;
 use super::overload::loads::{self, Load};
 use super::overload::tenants::Timing;
+use super::provenance::Provenance;
+use super::record::{self, SOAK_BLOCK};
+
+/// The recorded plot, beside the page that shows it.
+const RECORDED_PLOT: &str = "docs/internals/soak.svg";
 
 /// What to run, and for how long.
 #[derive(clap::Args)]
@@ -52,6 +57,9 @@ pub(crate) struct Options {
     /// The folder for the plot, the report and the logs (default: target/soak/ENGINE).
     #[arg(long, value_name = "FOLDER")]
     output: Option<PathBuf>,
+    /// Replace the summary and the plot in docs/internals/measurements.md, whatever the verdict.
+    #[arg(long)]
+    record: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -93,6 +101,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let default = || process::target_directory().join("soak").join(options.engine.name());
     let output = options.output.clone().unwrap_or_else(default);
     fs::create_dir_all(&output).map_err(Failure::file(&output))?;
+    let provenance = Provenance::of(&harness.portcullis)?;
     let recording = run::record(&harness, options, envoy.as_deref(), &output)?;
     let probes = probes::all(options.engine);
     let verdict = verdict::Verdict::of(&recording, &probes);
@@ -103,5 +112,10 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     write(output.join("report.md"), &report)?;
     let plot = write(output.join("soak.svg"), plot::render(&title, &recording.series, recording.seconds))?;
     println!("\n{report}\nThe plot is {}.", plot.display());
+    if options.record {
+        fs::copy(&plot, process::root().join(RECORDED_PLOT)).map_err(Failure::file(RECORDED_PLOT))?;
+        let summary = format!("{provenance}\n\n{}\n![{title}](soak.svg)\n", verdict.summary());
+        record::replace_measurement(SOAK_BLOCK, &summary)?;
+    }
     if verdict.passes() { Ok(()) } else { Err(Failure::other("the soak test failed")) }
 }

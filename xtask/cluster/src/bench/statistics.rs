@@ -33,6 +33,12 @@ impl Summary {
         Summary::of(&subject.iter().zip(peer).map(|(subject, peer)| subject / peer).collect::<Vec<_>>())
     }
 
+    /// The summary of the inverse ratios.
+    pub(super) fn reciprocal(self) -> Summary {
+        let interval = self.interval.map(|[low, high]| [high.recip(), low.recip()]);
+        Summary { median: self.median.recip(), low: self.high.recip(), high: self.low.recip(), interval }
+    }
+
     /// The confidence interval, or the whole range if there is none.
     pub(super) fn bounds(self) -> [f64; 2] {
         self.interval.unwrap_or([self.low, self.high])
@@ -100,6 +106,12 @@ mod tests {
     fn ratios_are_taken_pair_by_pair() {
         assert_eq!(Summary::of_ratios(&[1.0, 4.0, 3.0, 7.0], &[2.0, 8.0, 2.0]).unwrap().median, 0.5);
         assert_eq!(Summary::of_ratios(&[1.0, 0.0], &[1.0, 0.0]), None);
+    }
+
+    #[test]
+    fn a_reciprocal_swaps_the_ends() {
+        let ratios = [0.125, 0.25, 0.5, 0.5, 0.5, 0.5, 0.5, 1.0, 2.0];
+        assert_eq!(Summary::of(&ratios).map(Summary::reciprocal), Summary::of(&ratios.map(f64::recip)));
     }
 
     #[test]

@@ -1,32 +1,40 @@
 //! Selects and runs scenarios, and writes their results.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::builder::PossibleValuesParser;
+use portcullis_cluster_testing::controller;
 use portcullis_workspace::cargo;
 use xtask::process::{self, Failure};
 use xtask::tools::{self, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
 
 use super::baselines::{self, Baselines, Learning};
-use super::builds::{self, NginxBuild};
-use super::case::{Case, Proxy, Scenario};
-use super::harness::Harness;
+use super::case::{Case, OTHER_BUILD, Proxy, Scenario};
+use super::harness::{Harness, evict_from_page_cache};
+use super::headlines::{self, HeadlineRun};
 use super::outcome::{CaseOutcome, Outcome, Validity};
+use super::provenance::{Binary, Provenance};
 use super::runner::{self, RUNS_FOR_TARGET, RunLength};
 use super::workload::Workload;
-use super::{page, record, scenarios};
+use super::{builds, page, record, scenarios};
+
+/// The peers that only `micromamba` installs.
+const CONDA_PEERS: [Proxy; 3] = [Proxy::NginxMainline, Proxy::Traefik, Proxy::Caddy];
 
 /// Which scenarios are run, and how.
 #[derive(clap::Args)]
 pub(super) struct Suite {
     /// The scenarios to run.
-    #[arg(value_name = "NAME", required_unless_present_any = ["all", "quick"])]
+    #[arg(value_name = "NAME", required_unless_present_any = ["all", "quick", "headlines"])]
     #[arg(value_parser = PossibleValuesParser::new(scenarios::all().iter().map(|scenario| scenario.name)))]
     names: Vec<String>,
-    /// Run every scenario in full: about 30 minutes.
+    /// Run every scenario in full: about an hour.
     #[arg(long, conflicts_with_all = ["names", "quick"])]
     all: bool,
+    /// Run the cases of the README's table: about 15 minutes.
+    #[arg(long, conflicts_with_all = ["names", "all", "quick"])]
+    headlines: bool,
     #[command(flatten)]
     run_length: RunLength,
     /// Run only the cases whose name contains this text.
@@ -35,14 +43,16 @@ pub(super) struct Suite {
     /// Measure the binary that `cargo xtask pgo` has built.
     #[arg(long)]
     pgo: bool,
-    /// Compare with another Portcullis binary.
+    /// Compare with another Portcullis binary. With --record, it is the build of `cargo install`, and runs only in the
+    /// cases of the README's table.
     #[arg(long, value_name = "PROGRAM")]
     beside: Option<PathBuf>,
     /// Write the outcomes to this file as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Replace these scenarios in testing/bench/results.json, and write the performance page and the README's table.
-    #[arg(long, conflicts_with_all = ["quick", "case", "beside"])]
+    /// Replace these scenarios in testing/bench/results.json, and write the performance page. With --headlines or --all,
+    /// also replace the README's table.
+    #[arg(long, conflicts_with_all = ["quick", "case"])]
     record: bool,
     /// Record the peers' figures as the baselines for this machine type. The machine must be idle.
     #[arg(long, conflicts_with = "quick", value_name = "WHICH")]
@@ -53,6 +63,13 @@ pub(super) struct Suite {
     keep: bool,
 }
 
+/// The builds of Portcullis in a run that records the headlines.
+#[derive(PartialEq)]
+struct Binaries {
+    release: Binary,
+    installed: Option<Binary>,
+}
+
 impl Suite {
     /// Runs every selected case, then fails if any did not meet a target, was invalid or failed.
     pub(super) fn run(&self) -> Result<(), Failure> {
@@ -61,36 +78,31 @@ impl Suite {
         if chosen.is_empty() {
             return Err(Failure::other("no case is chosen by these options"));
         }
-        if self.record && self.run_length.is_too_short() {
-            return Err(Failure::Other(format!("--record needs at least {RUNS_FOR_TARGET} runs")));
-        }
+        self.check_recording()?;
         if self.needs_peers(&chosen) {
             tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD])?;
-            self.install_mainline(&mut chosen)?;
+            self.install_conda_peers(&mut chosen)?;
         }
-        let harness = match self.pgo {
-            true => Harness::for_program(cargo::profile_guided_binary_path(), self.keep)?,
-            false => Harness::new(self.keep)?,
+        let program = if self.pgo {
+            cargo::profile_guided_binary_path()
+        } else {
+            controller::program().map_err(Failure::other)?
         };
-        let mut baselines = Baselines::read()?;
-        let mut outcomes = Vec::new();
-        for scenario in chosen {
-            if self.learn == Some(Learning::Missing) {
-                self.check_machine(&harness, &mut baselines)?;
-            }
-            let outcome = self.measure(&harness, &mut baselines, scenario)?;
-            if self.learn.is_some() {
-                baselines.write()?;
-            }
-            if self.record {
-                record::replace(&outcome)?;
-            }
-            outcomes.push(outcome);
-            if let Some(path) = &self.json {
-                record::write_json(path, &outcomes)?;
-            }
-        }
+        // Checksums come before the eviction, which they would undo.
+        let binaries = self.records_headlines().then(|| self.binaries(&program)).transpose()?;
+        evict_other_programs(&chosen)?;
+        let harness = Harness::for_program(program, self.keep)?;
+        let outcomes = self.measure_all(&harness, chosen)?;
         println!("{}", page::targets(&outcomes));
+        if let Some(binaries) = binaries {
+            if self.binaries(&harness.portcullis)? != binaries {
+                return Err(Failure::other(
+                    "the headlines are not recorded: a binary changed during the run",
+                ));
+            }
+            let provenance = Provenance::of(&harness.portcullis)?;
+            record::replace_headlines(&HeadlineRun::new(provenance, binaries.installed, &outcomes))?;
+        }
         match outcomes.iter().flat_map(|outcome| &outcome.cases).filter(|case| !case.passes()).count() {
             0 => Ok(()),
             cases => Err(Failure::Other(format!(
@@ -99,21 +111,75 @@ impl Suite {
         }
     }
 
+    /// The README's table is of the build that a release ships, which is not the profile-guided one.
+    fn records_headlines(&self) -> bool {
+        self.record && (self.headlines || self.all) && !self.pgo
+    }
+
+    fn check_recording(&self) -> Result<(), Failure> {
+        if self.record && self.run_length.is_too_short() {
+            return Err(Failure::Other(format!("--record needs at least {RUNS_FOR_TARGET} runs")));
+        }
+        if self.record && (self.headlines || self.beside.is_some()) && !self.records_headlines() {
+            return Err(Failure::other(
+                "the README's table is recorded with --headlines or --all, and without --pgo",
+            ));
+        }
+        Ok(())
+    }
+
+    fn binaries(&self, program: &Path) -> Result<Binaries, Failure> {
+        let release = Binary::of(program)?;
+        let installed = self.beside.as_deref().map(Binary::of).transpose()?;
+        if installed.as_ref().is_some_and(|it| it.version != release.version || it.sha256 == release.sha256) {
+            return Err(Failure::Other(format!(
+                "--beside must be another build of version {}",
+                release.version
+            )));
+        }
+        Ok(Binaries { release, installed })
+    }
+
+    fn measure_all(&self, harness: &Harness, chosen: Vec<Scenario>) -> Result<Vec<Outcome>, Failure> {
+        let mut baselines = Baselines::read()?;
+        let mut outcomes = Vec::new();
+        for scenario in chosen {
+            if self.learn == Some(Learning::Missing) {
+                self.check_machine(harness, &mut baselines)?;
+            }
+            let outcome = self.measure(harness, &mut baselines, scenario)?;
+            if self.learn.is_some() {
+                baselines.write()?;
+            }
+            if self.record && has_every_case(&outcome) {
+                record::replace(&without_other_build(&outcome))?;
+            }
+            outcomes.push(outcome);
+            if let Some(path) = &self.json {
+                record::write_json(path, &outcomes)?;
+            }
+        }
+        Ok(outcomes)
+    }
+
     /// Tenants need only the project's own client and backends.
     fn needs_peers(&self, chosen: &[Scenario]) -> bool {
         let mut cases = chosen.iter().flat_map(|scenario| &scenario.cases);
         self.learn.is_some() || cases.any(|case| !matches!(case.subject.workload, Workload::Beside(_)))
     }
 
-    /// Leaves out nginx's current release if it cannot be installed, unless the results are to be kept.
-    fn install_mainline(&self, chosen: &mut [Scenario]) -> Result<(), Failure> {
-        let Err(failure) = NginxBuild::mainline() else { return Ok(()) };
-        if self.record || self.learn.is_some() {
-            return Err(failure);
-        }
-        println!("{failure}; comparing with Debian's build alone\n");
-        for case in chosen.iter_mut().flat_map(|scenario| &mut scenario.cases) {
-            case.others.retain(|other| other.proxy != Proxy::NginxMainline);
+    /// Leaves out those that cannot be installed, unless the results are to be kept.
+    fn install_conda_peers(&self, chosen: &mut [Scenario]) -> Result<(), Failure> {
+        let needed = proxies(chosen);
+        for peer in CONDA_PEERS.iter().filter(|peer| needed.contains(peer)) {
+            let Err(failure) = builds::program(peer) else { continue };
+            if self.record || self.learn.is_some() {
+                return Err(failure);
+            }
+            println!("{failure}; leaving it out\n");
+            for case in chosen.iter_mut().flat_map(|scenario| &mut scenario.cases) {
+                case.others.retain(|other| other.proxy != *peer);
+            }
         }
         Ok(())
     }
@@ -141,7 +207,22 @@ impl Suite {
             Some(text) => case.name.contains(text),
             None => case.quick || !self.run_length.quick,
         });
+        if self.headlines {
+            scenario.cases.retain(|case| headlines::includes(scenario.name, &case.name));
+        }
+        scenario.cases =
+            scenario.cases.into_iter().map(|case| self.with_beside(scenario.name, case)).collect();
         (named && !scenario.cases.is_empty()).then_some(scenario)
+    }
+
+    /// Only the headlines' record has a place for the other build.
+    fn with_beside(&self, scenario: &str, case: Case) -> Case {
+        match &self.beside {
+            Some(program) if !self.record || headlines::includes(scenario, &case.name) => {
+                case.with_build(program)
+            }
+            _ => case,
+        }
     }
 
     fn measure(
@@ -160,10 +241,6 @@ impl Suite {
         };
         println!("{}", page::heading(&outcome));
         for case in scenario.cases {
-            let case = match &self.beside {
-                Some(program) => case.with_build(program),
-                None => case,
-            };
             let mut attempt = || {
                 let mut measured = measure_case(harness, &case, self.run_length);
                 baselines.review(&outcome, &mut measured, self.learn);
@@ -180,6 +257,42 @@ impl Suite {
         println!("{} took {} s.\n", scenario.name, start.elapsed().as_secs());
         Ok(outcome)
     }
+}
+
+/// Each proxy that the cases compare with, once.
+fn proxies(chosen: &[Scenario]) -> Vec<Proxy> {
+    let mut proxies = Vec::new();
+    for other in chosen.iter().flat_map(|scenario| &scenario.cases).flat_map(|case| &case.others) {
+        if !proxies.contains(&other.proxy) {
+            proxies.push(other.proxy.clone());
+        }
+    }
+    proxies
+}
+
+/// The harness evicts the measured binary. Without the same for the others, their RSS would read too high.
+fn evict_other_programs(chosen: &[Scenario]) -> Result<(), Failure> {
+    for proxy in proxies(chosen) {
+        let program = match proxy {
+            Proxy::OtherBuild(program) => Some(program),
+            peer => builds::program(&peer)?,
+        };
+        program.as_deref().map(evict_from_page_cache).transpose()?;
+    }
+    Ok(())
+}
+
+/// A scenario is recorded whole, so that its table is from one run.
+fn has_every_case(outcome: &Outcome) -> bool {
+    scenarios::all().iter().any(|it| it.name == outcome.scenario && it.cases.len() == outcome.cases.len())
+}
+
+fn without_other_build(outcome: &Outcome) -> Outcome {
+    let mut outcome = outcome.clone();
+    for case in &mut outcome.cases {
+        case.rows.retain(|row| row.label != OTHER_BUILD);
+    }
+    outcome
 }
 
 pub(super) fn today() -> Result<String, Failure> {

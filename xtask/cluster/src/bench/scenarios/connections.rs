@@ -1,6 +1,6 @@
 //! Scenarios for new, passed-through and idle connections, and for UDP.
 
-use super::{HTTP1, HTTP2_OVER_TLS, HTTPS};
+use super::{HTTP1, HTTP2_OVER_TLS, HTTPS, ROUNDS};
 use crate::bench::case::{Case, NGINX, Scenario};
 use crate::bench::metric::Metric::{Connection, Cpu};
 use crate::bench::site::{Key, Protocol, Site};
@@ -8,7 +8,8 @@ use crate::bench::workload::Connections::{self, KeepAlive, New, Resumed};
 use crate::bench::workload::{UdpPattern, Workload};
 
 fn case(name: &str, site: Site, connections: Connections) -> Case {
-    Case::new(name, site, Workload::Client(connections)).with_peers()
+    let case = Case::new(name, site, Workload::Client(connections));
+    if site.protocol == Protocol::Http1 { case.with_all_peers() } else { case.with_peers() }
 }
 
 pub(super) fn http1_close() -> Scenario {
@@ -25,7 +26,10 @@ pub(super) fn tls() -> Scenario {
         description: "TLS 1.3 with X25519 and AES-128-GCM. The client verifies these, and session resumption, on every connection.\n\
                 A handshake includes its TCP connection and one request.",
         cases: vec![
-            case("full handshake, P-256", HTTPS, New).at_most_times(Cpu, 1.0, NGINX).quick(),
+            case("full handshake, P-256", HTTPS, New)
+                .at_most_times(Cpu, 1.0, NGINX)
+                .with_rounds(ROUNDS)
+                .quick(),
             case("full handshake, RSA 2048", HTTP1.with_tls(Key::Rsa2048), New),
             case("resumed handshake", HTTPS, Resumed).at_most_times(Cpu, 1.0, NGINX).quick(),
             case("keep-alive", HTTPS, KeepAlive),
@@ -72,13 +76,15 @@ pub(super) fn udp() -> Scenario {
 }
 
 pub(super) fn idle() -> Scenario {
-    let idle_case = |name, site| Case::new(name, site, Workload::Idle(10_000)).with_peers();
+    /// More than one, because the memory of Traefik and Caddy depends on when they last collected garbage.
+    const HEADLINE_ROUNDS: u32 = 3;
+    let idle_case = |name, site| Case::new(name, site, Workload::Idle(10_000)).with_all_peers();
     Scenario {
         name: "idle",
         description: "Growth of resident memory for 10,000 idle connections that have each served one request and must serve another.\n\
                 Kernel memory, and what nginx preallocates at startup, are not counted.",
         cases: vec![
-            idle_case("HTTP/1.1", HTTP1).at_most(Connection, 1.5).quick(),
+            idle_case("HTTP/1.1", HTTP1).at_most(Connection, 1.5).with_rounds(HEADLINE_ROUNDS).quick(),
             idle_case("HTTP/1.1 over TLS", HTTPS)
                 .at_most(Connection, 13.0)
                 .at_most_times(Connection, 1.0, NGINX),

@@ -1,7 +1,8 @@
 //! Scenarios for requests on keep-alive connections, in each protocol.
 
-use super::{HTTP1, HTTP2_OVER_TLS};
+use super::{HTTP1, HTTP2_OVER_TLS, ROUNDS};
 use crate::bench::case::{Case, ENVOY, FLOOR, HAPROXY, NGINX, Scenario};
+use crate::bench::headlines;
 use crate::bench::metric::Metric::{Cpu, P99, User};
 use crate::bench::site::{Key, Protocol, Site};
 use crate::bench::workload::{Connections, Workload};
@@ -28,7 +29,10 @@ pub(super) fn http1() -> Scenario {
     let gets = SIZES.map(|(size, download)| (format!("GET {size}"), Site { download, ..HTTP1 }));
     let posts = SIZES.map(|(size, upload)| (format!("POST {size}"), Site { upload, ..HTTP1 }));
     let bodies = gets.into_iter().skip(1).chain(posts);
-    cases.extend(bodies.map(|(name, site)| Case::new(name, site, Workload::Wrk).with_peers()));
+    for (name, site) in bodies {
+        let case = Case::new(name, site, Workload::Wrk).with_all_peers();
+        cases.push(if headlines::includes("http1", &case.name) { case.with_rounds(ROUNDS) } else { case });
+    }
     let description = "HTTP/1.1 on 64 keep-alive connections, saturated by wrk. The fixed-rate cases use 12-byte responses, at a fraction\n\
                 of the slowest proxy's maximum rate. The floor is a relay that parses nothing.";
     Scenario { name: "http1", description, cases }
@@ -37,7 +41,7 @@ pub(super) fn http1() -> Scenario {
 /// An h2load case whose target is at most 0.4 times the CPU cost of Envoy.
 fn streams(name: &str, site: Site) -> Case {
     Case::new(name, site, Workload::H2load { connections: 1, streams: 100 })
-        .with_peers()
+        .with_all_peers()
         .at_most_times(Cpu, 0.4, ENVOY)
 }
 
@@ -53,10 +57,17 @@ pub(super) fn http2() -> Scenario {
 }
 
 pub(super) fn grpc() -> Scenario {
+    // With all calls on one connection, a proxy could read and write them in a few large batches.
+    let load = Workload::H2load { connections: 16, streams: 4 };
+    let case = Case::new("unary", Site::new(Protocol::Grpc), load)
+        .with_all_peers()
+        .at_most_times(Cpu, 0.4, ENVOY)
+        .at_most_times(Cpu, 0.9, HAPROXY);
     Scenario {
         name: "grpc",
-        description: "Calls with 12 bytes each way, 100 at a time on one connection, from h2load. Both sides use plaintext HTTP/2.",
-        cases: vec![streams("unary", Site::new(Protocol::Grpc)).at_most_times(Cpu, 0.9, HAPROXY).quick()],
+        description: "Calls with 12 bytes each way, from h2load to a grpc-go server: four at a time on each of 16 connections. Both sides\n\
+                use plaintext HTTP/2.",
+        cases: vec![case.with_rounds(ROUNDS).quick()],
     }
 }
 
@@ -84,6 +95,6 @@ pub(super) fn websocket() -> Scenario {
     Scenario {
         name: "websocket",
         description: "64 WebSockets. A message and its echo count as one request.",
-        cases: vec![case.with_peers().quick()],
+        cases: vec![case.with_all_peers().quick()],
     }
 }

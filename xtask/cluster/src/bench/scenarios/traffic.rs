@@ -2,20 +2,17 @@
 
 use std::time::Duration;
 
-use super::{HTTP1, HTTP2_OVER_TLS};
+use super::{HTTP1, HTTP2_OVER_TLS, ROUNDS};
 use crate::bench::case::{Case, ENVOY, HAPROXY, NGINX, Scenario};
 use crate::bench::metric::Metric::{Cpu, Peak, Scrape, SlowShare, Throughput, Transfer};
 use crate::bench::runner::RUNS_FOR_TARGET;
 use crate::bench::site::{Coding, Key, Policy, Protocol, Routes, Site};
 use crate::bench::workload::{Connections, Workload};
 
-/// Rounds of the main cases. The confidence interval of twelve leaves out the two lowest and the two highest ratios.
-const ROUNDS: u32 = 12;
-
 pub(super) fn browser() -> Scenario {
-    let http1 = Case::new("HTTP/1.1", HTTP1.for_browser(), Workload::Wrk).with_peers().with_floor();
+    let http1 = Case::new("HTTP/1.1", HTTP1.for_browser(), Workload::Wrk).with_all_peers().with_floor();
     let load = Workload::H2load { connections: 16, streams: 4 };
-    let http2 = Case::new("HTTP/2 over TLS", HTTP2_OVER_TLS.for_browser(), load).with_peers();
+    let http2 = Case::new("HTTP/2 over TLS", HTTP2_OVER_TLS.for_browser(), load).with_all_peers();
     Scenario {
         name: "browser",
         description: "A browser's request (13 fields, 1.3 KB with a 600-byte cookie), a response of 3 KB with ten fields, and an access\n\

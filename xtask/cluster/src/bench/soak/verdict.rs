@@ -7,7 +7,7 @@ use super::outages::Dependency;
 use super::probes::Probe;
 use super::run::Recording;
 use crate::bench::overload::report;
-use crate::bench::table::{number, table};
+use crate::bench::table::{number, table, thousands};
 
 /// How long after an outage its failures are still excused, for DNS and JWKS retries.
 const RECOVERY_SECONDS: f64 = 15.0;
@@ -56,33 +56,58 @@ impl<'a> Verdict<'a> {
     }
 
     pub(super) fn report(&self) -> String {
-        let Recording { outages, series, seconds, overloads, .. } = self.recording;
+        let Recording { outages, overloads, .. } = self.recording;
         let mut requests =
             vec![["requests", "correct", "excused", "failed", "changes seen"].map(String::from).to_vec()];
         requests.extend(self.tallies.iter().map(|it| {
             let counts = [it.correct, it.excused, it.failed.len(), it.changes].map(|count| count.to_string());
             std::iter::once(it.probe.name.to_owned()).chain(counts).collect()
         }));
-        let mut levels = vec![
-            ["figure", "warm-up", "2nd quarter", "3rd quarter", "4th quarter"].map(String::from).to_vec(),
-        ];
-        levels.extend(series.iter().map(|it| {
-            let cells = it.levels(*seconds).map(|level| level.map(number).unwrap_or_default());
-            std::iter::once(it.title.to_owned()).chain(cells).collect()
-        }));
         let overloads = if overloads.is_empty() { String::new() } else { report::summary(overloads) + "\n" };
-        let verdict = match self.problems.as_slice() {
-            [] => "**Passed.**".to_owned(),
-            problems => format!("**Failed.**\n\n- {}", problems.join("\n- ")),
-        };
         format!(
-            "{}\n{}\n{overloads}Outages: {}, with {} failed JWKS fetches and {} failed DNS queries.\n\n{verdict}\n",
+            "{}\n{}\n{overloads}Outages: {}, with {} failed JWKS fetches and {} failed DNS queries.\n\n{}\n",
             table(&requests, 1),
-            table(&levels, 1),
+            self.levels(),
             outages.windows.len(),
             outages.failed_jwks_fetches,
             outages.failed_dns_queries,
+            self.conclusion(),
         )
+    }
+
+    /// The report with totals only, for the manual.
+    pub(super) fn summary(&self) -> String {
+        let total = |count: fn(&Tally<'_>) -> usize| self.tallies.iter().map(count).sum::<usize>();
+        let totals = [
+            ("correct responses", total(|it| it.correct)),
+            ("errors that an outage excuses", total(|it| it.excused)),
+            ("failed requests", total(|it| it.failed.len())),
+            ("changes seen", total(|it| it.changes)),
+            ("outages", self.recording.outages.windows.len()),
+            ("overloads", self.recording.overloads.len()),
+        ];
+        let head = totals.map(|(name, _)| name.to_owned()).to_vec();
+        let counts = totals.map(|(_, count)| thousands(count as i64)).to_vec();
+        format!("{}\n{}\n{}\n", table(&[head, counts], 0), self.levels(), self.conclusion())
+    }
+
+    /// A table of each figure in each quarter.
+    fn levels(&self) -> String {
+        let mut levels = vec![
+            ["figure", "warm-up", "2nd quarter", "3rd quarter", "4th quarter"].map(String::from).to_vec(),
+        ];
+        levels.extend(self.recording.series.iter().map(|it| {
+            let cells = it.levels(self.recording.seconds).map(|level| level.map(number).unwrap_or_default());
+            std::iter::once(it.title.to_owned()).chain(cells).collect()
+        }));
+        table(&levels, 1)
+    }
+
+    fn conclusion(&self) -> String {
+        match self.problems.as_slice() {
+            [] => "**Passed.**".to_owned(),
+            problems => format!("**Failed.**\n\n- {}", problems.join("\n- ")),
+        }
     }
 }
 

@@ -23,8 +23,7 @@ pub(super) fn run_once(
         command.args(headers.lines().map(|header| format!("-H{header}")));
     }
     if testbed.site.protocol == Protocol::Grpc {
-        let message = [&[0, 0, 0, 0, BODY.len() as u8], BODY.as_bytes()].concat();
-        command.arg("-d").arg(write(testbed.proxy.slot.folder.join("message"), message)?);
+        command.arg("-d").arg(write(testbed.proxy.slot.folder.join("message"), grpc_message())?);
         command.args(["-Hcontent-type:application/grpc", "-Hte:trailers"]);
     }
     command.arg(testbed.url());
@@ -34,6 +33,15 @@ pub(super) fn run_once(
         let count = count_responses(&printed, size).ok_or_else(wrong)?;
         Ok(Work { count, seconds: time.as_secs_f64(), figures: Sample::new() })
     })
+}
+
+/// [`BODY`] as a `google.protobuf.BytesValue`, in gRPC's framing.
+fn grpc_message() -> Vec<u8> {
+    const UNCOMPRESSED: u8 = 0;
+    const FIRST_FIELD_AS_BYTES: u8 = 0x0a;
+    let message = [&[FIRST_FIELD_AS_BYTES, BODY.len() as u8], BODY.as_bytes()].concat();
+    let length = (message.len() as u32).to_be_bytes();
+    [[UNCOMPRESSED].as_slice(), &length, &message].concat()
 }
 
 /// The number of responses, if none failed and the body bytes add up. In-flight responses are cut off at the end.
