@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::task::{Context, Poll, ready};
 
-use portcullis_http1::Framing;
+use portcullis_http1::{Framing, RequestHead};
 use portcullis_model::{BodyLimit, Reason};
 
 use crate::body::{BodyFilter, BodySource};
@@ -23,7 +23,7 @@ pub(crate) struct BodyLimitFilter {
 
 impl BodyLimitFilter {
     /// Whether the head alone shows that the body is within the limit.
-    pub(crate) fn admits(self, framing: Framing) -> bool {
+    fn admits(self, framing: Framing) -> bool {
         match framing {
             Framing::Length(length) => length <= self.remaining,
             Framing::None | Framing::Tunnel => true,
@@ -51,6 +51,10 @@ impl HttpFilter for BodyLimitFilter {
             _ => host.stream_body(Box::new(*self))?,
         }
         Ok(Next::Continue)
+    }
+
+    fn passes_unchanged(&self, request: &RequestHead) -> bool {
+        self.admits(request.framing())
     }
 }
 

@@ -174,17 +174,13 @@ impl Chain {
         &self.router
     }
 
-    /// Does what [`on_request`](Chain::on_request) would, if that needs neither a host nor state, as for an Ingress with
-    /// default settings. Otherwise it returns false and changes nothing.
+    /// Does what [`on_request`](Chain::on_request) would, if no filter needs a host or state for this request. Otherwise
+    /// it returns false and changes nothing.
     pub fn try_on_request(&self, request: &mut RequestHead, client: IpAddr) -> bool {
-        match &*self.filters {
-            [CompiledFilter::ProxyHeaders(headers)] => headers.try_apply(request, client),
-            [CompiledFilter::BodyLimit(limit)] => limit.admits(request.framing()),
-            [CompiledFilter::BodyLimit(limit), CompiledFilter::ProxyHeaders(headers)] => {
-                limit.admits(request.framing()) && headers.try_apply(request, client)
-            }
-            _ => false,
-        }
+        let Some((last, earlier)) = self.filters.split_last() else { return true };
+        // Only the last may change the request, because a change could not be undone if a later filter needs the host.
+        earlier.iter().all(|filter| filter.passes_unchanged(request))
+            && last.try_on_request_head(request, client)
     }
 
     /// Runs the request hooks in order, adding the filters' state for this request to `active`. Stops early if a filter

@@ -1,8 +1,9 @@
 //! Credential injection. On a rule it is a filter of the chain; on a backend it is part of the router's step.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 
-use portcullis_http1::Fields;
+use portcullis_http1::{Fields, RequestHead};
 use portcullis_model::CredentialInjection;
 
 use crate::chain::CompileError;
@@ -29,6 +30,11 @@ impl HttpFilter for CredentialFilter {
     ) -> Result<Next<Infallible>, Stop> {
         inject(&self.0, &mut host.request().fields);
         Ok(Next::Continue)
+    }
+
+    fn try_on_request_head(&self, request: &mut RequestHead, _: IpAddr) -> bool {
+        inject(&self.0, &mut request.fields);
+        true
     }
 }
 

@@ -1,6 +1,7 @@
 //! The hooks of a filter, and the values that they take and return.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -40,6 +41,18 @@ pub(crate) trait HttpFilter: Sized {
         host: &mut impl Host,
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop>;
+
+    /// Whether [`on_request_head`](Self::on_request_head) would return [`Next::Continue`] and have no other effect.
+    /// `false` is always correct: the hook then runs. A filter whose decisions are counted in metrics must keep that.
+    fn passes_unchanged(&self, _request: &RequestHead) -> bool {
+        false
+    }
+
+    /// Like [`passes_unchanged`](Self::passes_unchanged), but it may also make the hook's changes to the request. If it
+    /// returns `false`, it has made none.
+    fn try_on_request_head(&self, request: &mut RequestHead, _client: IpAddr) -> bool {
+        self.passes_unchanged(request)
+    }
 
     /// Called in place of the request hooks, or after them, if this or an earlier filter ends the request. Returns the
     /// state whose response hooks see that reply, as all of Envoy's filters do. `is_own`: this filter ended it.

@@ -76,6 +76,10 @@ impl HttpFilter for HealthCheckFilter {
         }
         Ok(Next::Continue)
     }
+
+    fn passes_unchanged(&self, request: &RequestHead) -> bool {
+        !is_health_check(&self.0, request)
+    }
 }
 
 /// It is also its own state for a request.

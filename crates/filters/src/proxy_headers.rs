@@ -48,11 +48,8 @@ impl HttpFilter for ProxyHeadersFilter {
         ExpandedHeaders::new(&self.headers, host.request(), &variables)?.apply(host.request());
         Ok(Next::Continue)
     }
-}
 
-impl ProxyHeadersFilter {
-    /// Does what the request hook does. Returns false, and changes nothing, if that needs the host or would fail.
-    pub(crate) fn try_apply(&self, request: &mut RequestHead, client: IpAddr) -> bool {
+    fn try_on_request_head(&self, request: &mut RequestHead, client: IpAddr) -> bool {
         if self.simple.as_ref().and_then(|headers| try_apply_simple(headers, request, client)).is_some() {
             return true;
         }

@@ -1,7 +1,9 @@
 //! The list of filters, and the enums that dispatch to them.
 
+use std::net::IpAddr;
 use std::task::{Context, Poll};
 
+use portcullis_http1::RequestHead;
 use portcullis_model::{Filter, FilterKind};
 
 use crate::active::FilterStates;
@@ -63,6 +65,18 @@ macro_rules! register {
             pub(crate) fn handles_preflight(&self) -> bool {
                 match self {
                     $(Self::$variant(_) => <$filter>::HANDLES_PREFLIGHT,)*
+                }
+            }
+
+            pub(crate) fn passes_unchanged(&self, request: &RequestHead) -> bool {
+                match self {
+                    $(Self::$variant(filter) => filter.passes_unchanged(request),)*
+                }
+            }
+
+            pub(crate) fn try_on_request_head(&self, request: &mut RequestHead, client: IpAddr) -> bool {
+                match self {
+                    $(Self::$variant(filter) => filter.try_on_request_head(request, client),)*
                 }
             }
 
