@@ -139,6 +139,22 @@ impl InBuf {
         Ok(())
     }
 
+    /// Writes the unconsumed bytes, and then returns the memory to the pool.
+    pub(crate) fn poll_write<S: AsyncWrite + Unpin>(
+        &mut self,
+        cx: &mut Context<'_>,
+        stream: &mut S,
+    ) -> Poll<io::Result<()>> {
+        while !self.is_empty() {
+            match ready!(Pin::new(&mut *stream).poll_write(cx, self.filled()))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => self.consume(written),
+            }
+            self.release();
+        }
+        Poll::Ready(Ok(()))
+    }
+
     fn reserve(&mut self, limit: usize) {
         let large = std::mem::take(&mut self.large);
         if self.is_empty() && large != (self.data.len() == BULK_BUFFER_BYTES) {

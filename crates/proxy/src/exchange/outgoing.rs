@@ -24,7 +24,7 @@ pub(super) use self::frames::Frames;
 use self::replay::ReplayBuffer;
 use super::mirror::MirrorSender;
 use crate::budget::Budget;
-use crate::buffers::{Buffers, OutBuf, READ_BUFFER_BYTES};
+use crate::buffers::{Buffers, InBuf, OutBuf, READ_BUFFER_BYTES};
 use crate::error::{ProxyError, Stage};
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -34,6 +34,8 @@ pub(crate) struct Outgoing {
     wire: Wire,
     /// For an HTTP/1 endpoint: the head, and the body with its framing.
     out: OutBuf,
+    /// Body bytes that follow `out`, still in the buffer that they were read into.
+    uncopied: InBuf,
     /// For an HTTP/2 endpoint: the body.
     frames: Frames,
     /// The body so far, for retries.
@@ -66,6 +68,7 @@ impl Outgoing {
         Outgoing {
             wire: Wire::Http1,
             out: OutBuf::new(buffers),
+            uncopied: InBuf::new(buffers),
             frames: Frames::default(),
             replay: ReplayBuffer::new(body_budget, limits.replay_bytes.0),
             mirrors: Vec::new(),
@@ -108,6 +111,7 @@ impl Outgoing {
 
     fn clear(&mut self) {
         self.out.release();
+        self.uncopied.clear();
         self.frames.clear();
         self.replay.reset();
         self.buffered = false;
@@ -239,7 +243,7 @@ impl Outgoing {
 
     /// Changes whenever the endpoint accepts something: the body bytes so far, and the bytes pending.
     pub(crate) fn progress(&self) -> (u64, usize) {
-        (self.body, self.out.pending() + self.frames.pending())
+        (self.body, self.out.pending() + self.uncopied.filled().len() + self.frames.pending())
     }
 
     /// Whether the body has ended; its last bytes may still be waiting here.
@@ -279,6 +283,22 @@ impl Outgoing {
         Ok(())
     }
 
+    /// Whether [`Self::take_data`] can take this many bytes, and they are enough to be worth it.
+    pub(crate) fn can_take_data(&self, len: usize) -> bool {
+        len > READ_BUFFER_BYTES
+            && matches!(self.framing, Framing::Length(_))
+            && !self.is_shared()
+            && self.uncopied.is_empty()
+    }
+
+    /// Like [`Self::data`] with all the bytes of `input`, but takes its memory instead of copying them.
+    pub(crate) fn take_data(&mut self, input: &mut InBuf) -> Result<(), ProxyError> {
+        self.count(input.filled().len())?;
+        self.forget_written();
+        std::mem::swap(&mut self.uncopied, input);
+        Ok(())
+    }
+
     /// Like [`Self::data`], for a reference-counted buffer that need not be copied.
     pub(crate) fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.count(data.len())?;
@@ -292,6 +312,7 @@ impl Outgoing {
     }
 
     fn write(&mut self, data: &[u8]) {
+        debug_assert!(self.uncopied.is_empty(), "these bytes would overtake earlier ones");
         self.forget_written();
         match self.framing {
             Framing::Chunked => write_chunk(self.out.tail(), data),
@@ -370,6 +391,7 @@ impl Outgoing {
             return Poll::Ready(Ok(()));
         }
         ready!(self.out.poll_write(cx, stream))?;
+        ready!(self.uncopied.poll_write(cx, stream))?;
         Pin::new(stream).poll_flush(cx)
     }
 

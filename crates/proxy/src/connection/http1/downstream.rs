@@ -188,9 +188,14 @@ impl Downstream for Http1 {
             let (used, piece) = self.decoder.decode(self.input.filled()).map_err(|_| bad)?;
             match piece {
                 Piece::Data(data) => {
-                    into.data(data)?;
-                    self.input.consume(used);
-                    self.input.release();
+                    let is_all_input = data.len() == self.input.filled().len();
+                    if is_all_input && into.can_take_data(data.len()) {
+                        into.take_data(&mut self.input)?;
+                    } else {
+                        into.data(data)?;
+                        self.input.consume(used);
+                        self.input.release();
+                    }
                     if self.decoder.is_ended() {
                         self.end_request(into); // so that the end is sent with the last bytes
                     }
