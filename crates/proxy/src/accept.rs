@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use crate::connection;
+use crate::connection::{self, Counts};
 use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort, balance};
 use crate::overload::CountedSocket;
@@ -99,12 +99,8 @@ pub(crate) fn serve(
     if worker.overload.limits_socket_buffers() {
         tcp::limit_unsent(&stream, SHORT_UNSENT_BYTES);
     }
-    let serving = connection::serve(worker, stream, peer, slot.port());
-    let guards = (assignment, worker.open_connection(), slot, counted);
-    tokio::task::spawn_local(async move {
-        serving.await;
-        drop(guards);
-    });
+    let counts = Counts { slot, _assignment: assignment, _open: worker.open_connection(), _socket: counted };
+    tokio::task::spawn_local(connection::serve(worker, stream, peer, counts));
 }
 
 /// Ignores aborted connections. If descriptors or memory have run out, pauses, because retrying at once would spin.

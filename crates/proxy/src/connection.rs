@@ -11,6 +11,7 @@ mod linger;
 mod policy;
 mod redirected;
 mod rejection;
+mod task;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -24,6 +25,7 @@ use tokio::net::TcpStream;
 
 use self::policy::ConnectionPolicy;
 pub(crate) use self::redirected::serve as serve_redirected;
+pub(crate) use self::task::{Counts, serve};
 use crate::buffers::InBuf;
 use crate::exchange::Client;
 use crate::l4;
@@ -54,24 +56,6 @@ pub(crate) struct Connection {
 /// The future that serves a connection once its protocol is known. Boxed, so that an idle connection holds only the
 /// state of its own protocol, not that of the others or of the handshake.
 type Serving = Pin<Box<dyn Future<Output = ()>>>;
-
-/// Serves a connection to its end.
-pub(crate) fn serve(
-    worker: &Rc<Worker>,
-    stream: TcpStream,
-    peer: SocketAddr,
-    port: &OpenPort,
-) -> impl Future<Output = ()> + use<> {
-    // Outside the future, which would keep room for the arguments for as long as the connection is open.
-    let starting = Box::pin(Connection::new(worker, peer, port).start(stream, port.proxy_protocol));
-    let worker = Rc::clone(worker);
-    async move {
-        match starting.await {
-            Ok(serving) => serving.await,
-            Err(reason) => worker.metrics.refused(reason),
-        }
-    }
-}
 
 impl Connection {
     fn new(worker: &Rc<Worker>, peer: SocketAddr, port: &OpenPort) -> Connection {
@@ -303,7 +287,8 @@ mod tests {
     /// An open connection holds these two futures even while it is idle. `tests/memory.rs` measures the total.
     #[test]
     fn an_idle_connections_futures_are_small() {
-        let (task, http1) = (size(serve), size(http1::serve));
-        assert!(task <= 64 && http1 <= 512, "{task} and {http1} bytes");
+        let task = size(serve);
+        let http1 = size(http1::serve);
+        assert!(task <= 24 && http1 <= 320, "{task} and {http1} bytes");
     }
 }

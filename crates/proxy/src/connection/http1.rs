@@ -40,7 +40,7 @@ const SMALL_BODY_BYTES: u64 = 2048;
 /// Why [`serve_requests`] returned a connection that is still open.
 enum PausedStream {
     /// No request has arrived.
-    Idle(Stream, InBuf),
+    Idle(Stream),
     /// The HTTP/2 preface has, with whatever was read with it.
     Http2(Stream, Vec<u8>),
 }
@@ -49,15 +49,17 @@ enum PausedStream {
 pub(super) fn serve(
     connection: Connection,
     mut stream: Stream,
-    mut input: InBuf,
+    input: InBuf,
     may_be_http2: bool,
 ) -> impl Future<Output = ()> {
     let mut wait = HeadWait::first(&connection, may_be_http2);
+    // Boxed, because it is rare and an idle connection would keep room for it.
+    let mut read_ahead = (!input.is_empty()).then(|| Box::new(input));
     // An `async fn` would hold each argument twice.
     async move {
         let switched = loop {
-            match Box::pin(serve_requests(&connection, stream, input, &mut wait)).await {
-                Some(PausedStream::Idle(idle, empty)) => (stream, input) = (idle, empty),
+            match Box::pin(serve_requests(&connection, stream, read_ahead.take(), &mut wait)).await {
+                Some(PausedStream::Idle(idle)) => stream = idle,
                 Some(PausedStream::Http2(stream, prefix)) => {
                     break Box::pin(http2::serve(connection, stream, &prefix));
                 }
@@ -79,18 +81,16 @@ fn next_wakeup() -> impl Future<Output = ()> {
 async fn serve_requests(
     connection: &Connection,
     stream: Stream,
-    input: InBuf,
+    read_ahead: Option<Box<InBuf>>,
     wait: &mut HeadWait,
 ) -> Option<PausedStream> {
     let active_permit = connection.worker.active_connections.try_acquire();
+    let input = read_ahead.map_or_else(|| InBuf::new(&connection.worker.buffers), |input| *input);
     let mut http1 = Http1::new(connection, stream, input);
     loop {
         let mut scratch = match head::next(connection, &mut http1, wait).await {
             Next::Request(scratch) => scratch,
-            Next::Idle => {
-                let (stream, input) = http1.into_parts();
-                return Some(PausedStream::Idle(stream, input));
-            }
+            Next::Idle => return Some(PausedStream::Idle(http1.into_stream())),
             Next::Http2(prefix) => return Some(PausedStream::Http2(http1.into_stream(), prefix)),
             Next::Rejected(rejection) => {
                 reject(connection, &mut http1, rejection).await;

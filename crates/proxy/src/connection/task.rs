@@ -1,0 +1,77 @@
+//! The task of a client's TCP connection.
+//!
+//! Tokio rounds the size of a task up to a multiple of 128 bytes, and the smallest has room for a future of 24. An
+//! `async` block would be larger, so this future is written out.
+
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use tokio::net::TcpStream;
+
+use super::{Connection, Serving};
+use crate::listen::ConnectionSlot;
+use crate::listen::balance::Assignment;
+use crate::overload::CountedSocket;
+use crate::reason::Reason;
+use crate::worker::{OpenConnection, Worker};
+
+/// Where a connection is counted for as long as it is open.
+pub(crate) struct Counts {
+    pub(crate) slot: ConnectionSlot,
+    pub(crate) _assignment: Assignment,
+    pub(crate) _open: OpenConnection,
+    pub(crate) _socket: CountedSocket,
+}
+
+struct ConnectionTask<S> {
+    phase: Phase<S>,
+    context: Box<TaskContext>,
+}
+
+enum Phase<S> {
+    /// Detecting the protocol, with any TLS handshake.
+    Starting(Pin<Box<S>>),
+    Serving(Serving),
+}
+
+struct TaskContext {
+    worker: Rc<Worker>,
+    _counts: Counts,
+}
+
+/// Serves a connection to its end.
+pub(crate) fn serve(
+    worker: &Rc<Worker>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    counts: Counts,
+) -> impl Future<Output = ()> + use<> {
+    let port = counts.slot.port();
+    let starting = Connection::new(worker, peer, port).start(stream, port.proxy_protocol);
+    ConnectionTask {
+        phase: Phase::Starting(Box::pin(starting)),
+        context: Box::new(TaskContext { worker: Rc::clone(worker), _counts: counts }),
+    }
+}
+
+impl<S: Future<Output = Result<Serving, Reason>>> Future for ConnectionTask<S> {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
+            let started = match &mut self.phase {
+                Phase::Starting(starting) => ready!(starting.as_mut().poll(cx)),
+                Phase::Serving(serving) => return serving.as_mut().poll(cx),
+            };
+            match started {
+                Ok(serving) => self.phase = Phase::Serving(serving),
+                Err(reason) => {
+                    self.context.worker.metrics.refused(reason);
+                    return Poll::Ready(());
+                }
+            }
+        }
+    }
+}
