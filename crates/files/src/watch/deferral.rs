@@ -4,7 +4,7 @@
 //! rely on a deferred edit of its policy. An added protection waits at most for its own file to be closed.
 
 use crate::catalog::{Impact, PendingChange};
-use crate::limits::{MAX_SETTLE_TIME, SETTLE_TIME};
+use crate::limits::{MAX_SETTLE_LATENESS, MAX_SETTLE_TIME, SETTLE_TIME};
 use portcullis_api::ObjectKey;
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -52,6 +52,15 @@ impl Deferral {
         let latest = *since + MAX_SETTLE_TIME;
         let settled = self.last_change.unwrap_or(*since).max(*since) + SETTLE_TIME;
         Some(if self.open.is_empty() { settled.min(latest) } else { latest })
+    }
+
+    /// Starts the wait again if its end passed unnoticed, because the process was stopped or starved. The files' writer
+    /// may have been too, and its events may not have been read yet.
+    pub(super) fn restart_if_overdue(&mut self, now: Instant) {
+        let is_overdue = self.deadline().is_some_and(|deadline| deadline + MAX_SETTLE_LATENESS < now);
+        if is_overdue && let Some((_, since)) = &mut self.removals {
+            *since = now;
+        }
     }
 
     /// The objects whose changes must wait.

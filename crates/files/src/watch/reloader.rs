@@ -127,6 +127,10 @@ impl Reloader {
     /// Does what is due by the clock, and returns the update that results, if any.
     pub(super) fn run_due_work(&mut self) -> Option<Update> {
         let now = self.clock.now();
+        // A poll is often late, but it reads the files again.
+        if !self.notifier.incomplete() {
+            self.deferral.restart_if_overdue(now);
+        }
         self.check_timers(now);
         if self.next_reload()? <= now { self.reload() } else { None }
     }
@@ -360,6 +364,7 @@ fn is_complete(path: &Path) -> bool {
 mod tests {
     use super::super::manual::advance;
     use super::*;
+    use crate::limits::{MAX_SETTLE_TIME, SETTLE_TIME};
     use notify::Event;
     use notify::event::Flag;
     use portcullis_store::Change;
@@ -424,6 +429,30 @@ mod tests {
         assert!(advance(&mut reloader, POLL_INTERVAL).is_none());
         let update = advance(&mut reloader, DEBOUNCE).expect("it polls");
         assert_eq!(names(&update), ["ConfigMap/default/c"]);
+    }
+
+    #[test]
+    fn a_protection_is_not_removed_at_once_after_a_stall() {
+        let folder = tempfile::tempdir().expect("a temporary folder can be made");
+        let file = folder.path().join("policy.yaml");
+        let policy = "{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: SecurityPolicy, metadata: {name: p}, spec: \
+            {authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: g}]}}";
+        fs::write(&file, policy).expect("it can be written");
+        let (sender, _messages) = std::sync::mpsc::channel();
+        let (_, mut reloader) = Reloader::start(
+            &[folder.path().to_owned()],
+            Notifier::new(Some(sender)),
+            Clock::Manual(Instant::now()),
+        );
+        fs::write(&file, "").expect("it can be emptied");
+        reloader.apply_effect(file, Effect::Completed);
+        assert!(advance(&mut reloader, DEBOUNCE).is_none());
+
+        let resumed = reloader.clock.now() + 3 * SETTLE_TIME;
+        reloader.clock = Clock::Manual(resumed);
+        assert!(reloader.run_due_work().is_none());
+        let update = advance(&mut reloader, MAX_SETTLE_TIME).expect("the files settle");
+        assert_eq!((update.changes.len(), reloader.clock.now() - resumed), (1, SETTLE_TIME));
     }
 
     /// The lost events were those of the directory's replacement, so its watch is that of the old one.
