@@ -135,7 +135,8 @@ fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> Stri
         tally => tally,
     };
     let has_rejections = found.iter().any(|finding| finding.is_error() && is_admission(finding));
-    let rejection_note = if has_rejections { "; rejected objects were treated as missing" } else { "" };
+    let rejection_note =
+        if has_rejections { "; references to rejected objects count as missing" } else { "" };
     let unchecked =
         found.iter().filter(|finding| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&finding.rule));
     let unchecked = match unchecked.map(|finding| finding.omitted.max(1)).sum::<usize>() {
@@ -333,7 +334,7 @@ spec: {{{target}, extAuth: {{{protocol}: {{backendRefs: [{{name: auth, port: 80}
         };
         assert_eq!(checked(&service("80")), "1 object: 1 note (use --notes to show notes)\n");
         let rejected = checked(&service("'80'"));
-        let last = "\n0 objects: 1 error; rejected objects were treated as missing\n";
+        let last = "\n0 objects: 1 error; references to rejected objects count as missing\n";
         assert!(rejected.ends_with(last), "{rejected}");
     }
 }

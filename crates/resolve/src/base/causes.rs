@@ -255,7 +255,7 @@ causes! {
         "fix the problems reported for these listeners";
     UNSUPPORTED_RULE_VALUE = "PC0410" Error "UnsupportedValue",
         "the rule has an unsupported value",
-        "requests that match the rule get 500 until then; the page of supported features lists what each engine supports";
+        "until then the rule responds with 500, and an invalid match of an unprotected rule is left out; the page of supported features lists what each engine supports";
     INCOMPATIBLE_RULE_FILTERS = "PC0411" Error "IncompatibleFilters",
         "the rule has incompatible filters",
         "a rule either redirects or forwards, and has most filters only once; split it into rules with different matches";
@@ -345,6 +345,9 @@ causes! {
     HTPASSWD_LINE_SKIPPED = "PC0462" Warning "IgnoredField",
         "a line of an htpasswd file is skipped, so nobody can log in with its password",
         "set the password again with `htpasswd -B` (with Envoy, `htpasswd -s`), or remove the line";
+    SELECTOR_INVALID = "PC0463" Warning "",
+        "a selector of the policy is invalid, so it selects more than intended",
+        "correct its matchExpressions; until then it excludes nothing, so that no target is left unprotected";
     // HTTPRouteFilters, session persistence and experimental backends.
     ROUTE_FILTER_NOT_FOUND = "PC0470" Error "BackendNotFound",
         "the HTTPRouteFilter does not exist, so the requests that it applies to fail",

@@ -183,15 +183,18 @@ pub(crate) fn unsupported_targets(view: &View<'_>, policy: &ObjectKey) -> Vec<Fi
     warnings
 }
 
-/// The warnings about a policy's selectors that select nothing, or that lack a ReferenceGrant.
+/// The warnings about a policy's selectors that are invalid, select nothing, or lack a ReferenceGrant.
 pub(crate) fn selector_warnings(view: &View<'_>, policy: &ObjectKey) -> Vec<Finding> {
-    let has_selectors =
-        view.object(policy).and_then(Object::policy).is_some_and(|spec| !spec.target_selectors.is_empty());
+    let Some(spec) = view.object(policy).and_then(Object::policy) else { return Vec::new() };
     // The selectors of a rejected version are guesses.
-    if !has_selectors || view.admission_error(policy).is_some() {
+    if spec.target_selectors.is_empty() || view.admission_error(policy).is_some() {
         return Vec::new();
     }
-    view.get(&SelectedTargets { policy: policy.clone() }).warnings.clone()
+    let mut warnings = view.get(&SelectedTargets { policy: policy.clone() }).warnings.clone();
+    for (index, selector) in spec.target_selectors.iter().enumerate() {
+        warnings.extend(selectors::invalid_requirements(index, selector));
+    }
+    warnings
 }
 
 /// Query: the selectors of every version of a policy. Every route of a namespace may depend on them, and editing the

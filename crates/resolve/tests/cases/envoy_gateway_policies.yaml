@@ -58,7 +58,16 @@ then:
         to: [{group: gateway.networking.k8s.io, kind: HTTPRoute}]
     expect: {model: {filters: {a: [[authorization]], b: [[]], c: [[authorization]]}}}
   - given: [{SecurityPolicy: p, authorization: {}, targetSelectors: [{kind: HTTPRoute, matchExpressions: [{key: auth, operator: Is}]}]}]
-    expect: {model: {filters: {a: [[authorization]], b: [[authorization]], c: [[]]}}}
+    expect:
+      SecurityPolicy/p: {findings: [PC0463]}
+      model: {filters: {a: [[authorization]], b: [[authorization]], c: [[]]}}
+  - given:
+      - SecurityPolicy: p
+        authorization: {}
+        targetSelectors: [{kind: HTTPRoute, matchLabels: {auth: sso}, namespaces: {from: Selector, selector: {matchExpressions: [{key: team, operator: In}]}}}]
+    expect:
+      SecurityPolicy/p: {findings: [PC0463]}
+      model: {filters: {a: [[authorization]], b: [[]], c: [[authorization]]}}
 ---
 name: policies that protect nothing warn, and those on another controller's objects are left alone
 engine: [cluster]

@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::label_selector::LabelSelector;
+use portcullis_api::listener::FromNamespaces;
 use portcullis_api::policy::TargetSelector;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::Target;
-use crate::base::causes::{SELECTOR_EMPTY, SELECTOR_NOT_PERMITTED};
+use crate::base::causes::{SELECTOR_EMPTY, SELECTOR_INVALID, SELECTOR_NOT_PERMITTED};
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
@@ -96,6 +97,22 @@ impl Selector {
         }
         selection.targets.extend(permitted.into_iter().map(|object| Target { object, section: None }));
     }
+}
+
+/// The warnings about invalid requirements in one of a policy's `targetSelectors`.
+pub(super) fn invalid_requirements(index: usize, configured: &TargetSelector) -> Vec<Finding> {
+    let path = FieldPath::of("spec").field("targetSelectors").index(index);
+    let mut warnings = Vec::new();
+    if let Err(error) = configured.labels().validate() {
+        let message = format!("{error}: the selector selects every {}", configured.kind.as_str());
+        warnings.push(Finding::new(&SELECTOR_INVALID, path.clone().field("matchExpressions"), message));
+    }
+    let namespaces = configured.namespaces.as_ref().filter(|it| it.from == FromNamespaces::Selector);
+    if let Some(Err(error)) = namespaces.and_then(|it| it.selector.as_ref()).map(LabelSelector::validate) {
+        let message = format!("{error}: the selector covers every namespace");
+        warnings.push(Finding::new(&SELECTOR_INVALID, path.field("namespaces").field("selector"), message));
+    }
+    warnings
 }
 
 /// What the selectors of a policy select.
