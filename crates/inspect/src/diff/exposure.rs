@@ -101,7 +101,7 @@ impl<'c> Exposure<'c> {
                 }
                 OldOutcome::Reached(_) => was_protected = true,
                 OldOutcome::Other(old) => {
-                    was_protected |= is_wider(&mut self.comparer, &old, &new.protections)
+                    was_protected |= is_wider(&mut self.comparer, &old, &new.protections);
                 }
             }
         }

@@ -39,6 +39,9 @@ struct Builder<'b> {
     objects: &'b RefCell<Vec<Origin>>,
 }
 
+/// Builds the tree of one value.
+type Serialization<'v> = dyn Fn(Builder<'_>) -> Result<Value, Error> + 'v;
+
 /// A list that is being built.
 struct Items<'b> {
     builder: Builder<'b>,
@@ -61,12 +64,18 @@ struct Fields<'b> {
 
 impl<'b> Builder<'b> {
     /// The value of a field, or the content of a variant.
+    ///
+    /// It is compiled for each of the model's hundreds of types, so the work is in functions that are not generic.
     fn marked<T: Serialize + ?Sized>(self, type_name: &str, name: &str, value: &T) -> Result<Value, Error> {
-        match marks::of(type_name, name) {
-            None => value.serialize(self),
+        self.with_mark(marks::of(type_name, name), &|builder| value.serialize(builder))
+    }
+
+    fn with_mark(self, mark: Option<Mark>, serialize: &Serialization<'_>) -> Result<Value, Error> {
+        match mark {
+            None => serialize(self),
             Some(Mark::LeftOut | Mark::Separate) => Ok(Value::Absent),
             Some(Mark::Unordered) => {
-                let mut list = value.serialize(self)?;
+                let mut list = serialize(self)?;
                 if let Value::List(items) = &mut list {
                     items.sort_by(|one, other| one.text().cmp(other.text()));
                 }
@@ -74,7 +83,7 @@ impl<'b> Builder<'b> {
             }
             Some(Mark::Hidden(name, provider)) => {
                 let objects = RefCell::default();
-                let content = value.serialize(Builder { form: Form::Exact, objects: &objects })?;
+                let content = serialize(Builder { form: Form::Exact, objects: &objects })?;
                 if content == Value::Absent || content == Value::List(Vec::new()) {
                     return Ok(Value::Absent);
                 }
