@@ -452,7 +452,9 @@ mod tests {
         reloader.clock = Clock::Manual(resumed);
         assert!(reloader.run_due_work().is_none());
         let update = advance(&mut reloader, MAX_SETTLE_TIME).expect("the files settle");
-        assert_eq!((update.changes.len(), reloader.clock.now() - resumed), (1, SETTLE_TIME));
+        assert_eq!(reloader.clock.now() - resumed, SETTLE_TIME);
+        let removes_policy = |change: &Change| matches!(change, Change::Remove(key) if &*key.name == "p");
+        assert!(update.changes.iter().any(removes_policy));
     }
 
     /// The lost events were those of the directory's replacement, so its watch is that of the old one.

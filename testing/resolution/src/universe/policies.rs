@@ -104,7 +104,12 @@ pub(super) fn with_targets(
             policy["targetRefs"][0]["sectionName"] = json!(picks.of(&[section, section, "missing"]));
         }
         _ => {
-            policy["targetSelectors"] = json!([{"kind": picks.of(targets).0, "namespaces": {"from": "All"}}]);
+            let kind = picks.of(targets).0;
+            policy["targetSelectors"] = json!([{"kind": kind, "namespaces": {"from": "All"}}]);
+            if kind == "Gateway" {
+                // An invalid selector selects all objects too.
+                policy["targetSelectors"][0]["matchExpressions"] = json!([{"key": "a", "operator": "In"}]);
+            }
         }
     }
     policy
