@@ -6,12 +6,12 @@
 mod book;
 mod contents;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use xtask::process::{self, Failure};
 use xtask::tools::CondaTool;
 
+use crate::staging;
 use book::Book;
 
 const MDBOOK: CondaTool = CondaTool { program: "mdbook", package: "mdbook", version: "0.5.2" };
@@ -29,11 +29,10 @@ pub(crate) fn run() -> Result<(), Failure> {
 /// Builds the site into `target/site`, checks its links, and returns that directory.
 pub(crate) fn build() -> Result<PathBuf, Failure> {
     let book = Book::read(&process::root(), &repository_files()?)?;
-    let sources = tempfile::tempdir().map_err(Failure::file(std::env::temp_dir()))?;
+    let sources = staging::directory()?;
     book.write(&sources.path().join("src"))?;
     for (name, text) in SETTINGS {
-        let path = sources.path().join(name);
-        fs::write(&path, text).map_err(Failure::file(&path))?;
+        staging::write(&sources.path().join(name), text)?;
     }
 
     let site = process::target_directory().join("site");

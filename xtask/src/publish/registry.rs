@@ -1,6 +1,5 @@
 //! The OCI registry that has the image, the chart and their signatures.
 
-use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::Command;
@@ -10,6 +9,7 @@ use xtask::process::{self, Failure};
 
 use super::Programs;
 use super::release::Release;
+use crate::staging;
 
 const AUTH_FILE: &str = "config.json";
 
@@ -32,7 +32,7 @@ impl<'a> Registry<'a> {
         credentials: &Credentials,
         programs: &'a Programs,
     ) -> Result<Self, Failure> {
-        let directory = tempfile::tempdir().map_err(Failure::file(std::env::temp_dir()))?;
+        let directory = staging::directory()?;
         // Through a pipe, because arguments are visible to other processes and are printed after a failure.
         let (reader, mut writer) = io::pipe().map_err(Failure::other)?;
         writer.write_all(credentials.token.as_bytes()).map_err(Failure::other)?;
@@ -75,7 +75,7 @@ impl<'a> Registry<'a> {
         let skopeo = || self.command(&self.programs.skopeo);
         let manifest = process::output(skopeo().args(["inspect", "--raw", source]))?;
         let path = self.directory.path().join("manifest.json");
-        fs::write(&path, manifest).map_err(Failure::file(&path))?;
+        staging::write(&path, &manifest)?;
         Ok(process::output(skopeo().arg("manifest-digest").arg(path))?.trim().to_owned())
     }
 
