@@ -164,7 +164,8 @@ fn a_response_that_is_not_read_holds_no_more_than_its_windows() {
 #[test]
 fn idle_connections_are_closed() {
     repeat_if_stalled(std::time::Duration::from_millis(200), || {
-        let (backend, ca) = (Backend::named("web"), Ca::new());
+        let backend = Backend::named("web");
+        let ca = Ca::new();
         let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
             limits.idle_timeout = std::time::Duration::from_millis(200);
         });
@@ -195,7 +196,8 @@ fn a_stalled_handshake_times_out() {
 #[test]
 fn slow_clients_time_out() {
     repeat_if_stalled(std::time::Duration::from_secs(1), || {
-        let (backend, ca) = (Backend::named("web"), Ca::new());
+        let backend = Backend::named("web");
+        let ca = Ca::new();
         let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
             limits.head_timeout = std::time::Duration::from_secs(1);
         });

@@ -275,7 +275,8 @@ fn a_tunnel_outlives_the_beginning_of_a_drain() {
 #[test]
 fn an_idle_tunnel_stays_open() {
     repeat_if_stalled(Duration::from_millis(200), || {
-        let (backend, ca) = (upper_case_backend(), Ca::new());
+        let backend = upper_case_backend();
+        let ca = Ca::new();
         let silence = Duration::from_millis(200);
         let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
             (limits.idle_timeout, limits.h3_ping) = (silence, silence / 4);

@@ -91,7 +91,8 @@ fn both_timeouts_end_an_upgraded_connection() {
         let time = Duration::from_millis(500);
         for timeouts in [(Some(time), None), (None, Some(time))] {
             let running = TestProxy::start(&gateway(&backend, (None, None), timeouts));
-            let (mut client, began) = (running.client(), Instant::now());
+            let mut client = running.client();
+            let began = Instant::now();
             client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n");
             assert_eq!((client.head().status, client.read_rest().as_str()), (101, ""));
             assert!(began.elapsed() >= time);
