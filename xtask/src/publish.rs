@@ -18,6 +18,7 @@ use std::process::Command;
 use xtask::process::{self, Failure};
 use xtask::tools::{CondaTool, HELM, SKOPEO};
 
+use crate::release::files::default_directory;
 use crate::runner::set_output;
 use files::ReleaseFiles;
 use github::{GitHub, State};
@@ -80,8 +81,7 @@ pub(crate) fn run(step: &Step) -> Result<(), Failure> {
 /// With the workflow's credentials and files.
 fn publisher<'a>(release: &'a Release, programs: &'a Programs) -> Result<Publisher<'a>, Failure> {
     let credentials = Credentials { user: variable("GITHUB_ACTOR")?, token: variable("GH_TOKEN")? };
-    let directory = process::target_directory().join("release-files");
-    Publisher::new(release, &directory, programs, &credentials)
+    Publisher::new(release, &default_directory(), programs, &credentials)
 }
 
 fn variable(name: &str) -> Result<String, Failure> {

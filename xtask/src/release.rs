@@ -6,7 +6,7 @@
 mod binary;
 mod check;
 mod debian;
-mod files;
+pub(crate) mod files;
 mod kubernetes;
 mod sbom;
 

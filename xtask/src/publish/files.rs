@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use semver::Version;
 use xtask::process::{self, Failure};
 
-pub(super) const CHECKSUMS: &str = "SHA256SUMS";
+use crate::release::files::{CHECKSUMS, chart_name, image_name};
 
 /// The paths of files that match their checksums.
 pub(super) struct ReleaseFiles {
@@ -41,8 +41,8 @@ impl ReleaseFiles {
         Ok(Self {
             checksums,
             signature: directory.join(format!("{CHECKSUMS}.sigstore.json")),
-            image: required(format!("portcullis-{version}-image.tar"))?,
-            chart: required(format!("portcullis-{version}.tgz"))?,
+            image: required(image_name(version))?,
+            chart: required(chart_name(version))?,
             listed: names.iter().map(|name| directory.join(name)).collect(),
         })
     }

@@ -9,8 +9,9 @@ use serde::Deserialize;
 use tempfile::NamedTempFile;
 use xtask::process::{self, Failure};
 
-use super::files::{CHECKSUMS, ReleaseFiles};
+use super::files::ReleaseFiles;
 use super::release::Release;
+use crate::release::files::CHECKSUMS;
 
 /// One release of the repository.
 pub(super) struct GitHub<'a> {

@@ -1,6 +1,7 @@
 //! The names of a release's files, and their directory.
 
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -10,6 +11,22 @@ use super::VERSION;
 use crate::architecture::Architecture;
 use crate::dist;
 
+pub(crate) const CHECKSUMS: &str = "SHA256SUMS";
+
+/// Where the files are unless `--output` is given, and so where `publish` finds them.
+pub(crate) fn default_directory() -> PathBuf {
+    process::target_directory().join("release-files")
+}
+
+pub(crate) fn image_name(version: impl Display) -> String {
+    format!("portcullis-{version}-image.tar")
+}
+
+/// Helm chooses this name.
+pub(crate) fn chart_name(version: impl Display) -> String {
+    format!("portcullis-{version}.tgz")
+}
+
 pub(super) struct Files {
     pub(super) directory: PathBuf,
 }
@@ -17,7 +34,7 @@ pub(super) struct Files {
 impl Files {
     /// Creates the directory. Everything in it gets published, so nothing else may be there.
     pub(super) fn prepare(chosen: Option<&Path>) -> Result<Self, Failure> {
-        let default = process::target_directory().join("release-files");
+        let default = default_directory();
         if chosen.is_none() && default.exists() {
             fs::remove_dir_all(&default).map_err(Failure::file(&default))?;
         }
@@ -46,12 +63,11 @@ impl Files {
     }
 
     pub(super) fn image(&self) -> PathBuf {
-        self.directory.join(format!("portcullis-{VERSION}-image.tar"))
+        self.directory.join(image_name(VERSION))
     }
 
-    /// Helm chooses this name.
     pub(super) fn chart(&self) -> PathBuf {
-        self.directory.join(format!("portcullis-{VERSION}.tgz"))
+        self.directory.join(chart_name(VERSION))
     }
 
     pub(super) fn manifest(&self) -> PathBuf {
@@ -67,7 +83,7 @@ impl Files {
     }
 
     pub(super) fn checksums(&self) -> PathBuf {
-        self.directory.join("SHA256SUMS")
+        self.directory.join(CHECKSUMS)
     }
 
     pub(super) fn all(&self) -> Vec<PathBuf> {
