@@ -54,7 +54,7 @@ END
         [ -n "$2" ] || fail "$1 needs a value" 2
         case $1 in
         --prefix) prefix=$2 ;;
-        --url) url=${2%/} ;;
+        --url) url=$(printf '%s' "${2%/}" | sed 's/ /%20/g') ;; # a directory's name may have spaces
         esac
     }
 

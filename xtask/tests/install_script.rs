@@ -230,3 +230,12 @@ fn a_wrong_argument_is_a_usage_error() {
         assert_eq!(output.status.code(), Some(2));
     }
 }
+
+#[test]
+fn it_installs_from_a_directory_with_a_space_in_its_name() {
+    let fixture = Fixture::new();
+    fixture.shell("mv served 'my downloads'");
+    let url = format!("file://{}", fixture.path("my downloads").display());
+    fixture.pipe(script().as_bytes(), &["--url", &url, "--prefix=the prefix"]);
+    assert_eq!(fixture.shell("'the prefix/bin/portcullis'"), "portcullis for x86_64\n");
+}
