@@ -142,7 +142,7 @@ fn annotation<'a>(object: &'a RawObject, name: &str) -> Option<&'a str> {
 }
 
 /// The uid of the Gateway or GatewayClass that controls an object.
-fn owner(object: &RawObject) -> Option<&str> {
+pub(super) fn owner(object: &RawObject) -> Option<&str> {
     let owners = object.content.pointer("/metadata/ownerReferences")?.as_array()?;
     let is_fleet = |owner: &&Value| {
         let kind = owner.get("kind").and_then(Value::as_str);

@@ -9,7 +9,7 @@ use portcullis_store::PublishedAddress;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::diff::{id, owned_by};
+use super::diff::{id, owned_by, owner};
 use super::json::text;
 use super::load_balancer;
 use super::observed::{ObjectId, ObservedState};
@@ -34,9 +34,13 @@ pub(super) fn fleet_status(
             (owned_by(observed, uid).map(|(id, _)| id.clone()).collect(), Some(why))
         }
     };
-    let service = ids.iter().find(|id| id.resource == Resource::Service);
+    let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired;
+    // When a Gateway is deleted and created again, the old one's objects still have these names for a while.
+    let live =
+        |id: &ObjectId| observed.get(id).filter(|object| owner(object).is_none_or(|owner| owner == &**uid));
+    let service = ids.iter().find(|id| id.resource == Resource::Service && live(id).is_some());
     let workload = ids.iter().find(|id| matches!(id.resource, Resource::Deployment | Resource::DaemonSet));
-    let not_ready = workload.and_then(|workload| not_ready_reason(observed, workload));
+    let not_ready = workload.and_then(|workload| not_ready_reason(workload, live(workload)));
     let is_ready = workload.is_some() && not_ready.is_none();
     FleetStatus {
         fleet: fleet.clone(),
@@ -89,9 +93,9 @@ fn load_balancer_error(observed: &ObservedState, id: &ObjectId) -> Option<Arc<st
 }
 
 /// Why the workload has no ready pod, or `None` if it has one.
-fn not_ready_reason(observed: &ObservedState, id: &ObjectId) -> Option<Arc<str>> {
+fn not_ready_reason(id: &ObjectId, live: Option<&RawObject>) -> Option<Arc<str>> {
     let name = format!("{} {}/{}", id.resource.kind(), id.namespace, id.name);
-    let Some(object) = observed.get(id) else { return Some(format!("{name} is being created").into()) };
+    let Some(object) = live else { return Some(format!("{name} is being created").into()) };
     let count = |field: &str| {
         object.status.as_ref().and_then(|status| status.get(field)?.as_i64()).unwrap_or_default()
     };

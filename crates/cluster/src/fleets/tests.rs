@@ -168,6 +168,23 @@ fn a_running_fleet_that_cannot_be_updated_keeps_its_addresses_and_reports_why() 
     );
 }
 
+#[test]
+fn a_gateway_that_was_created_again_has_neither_the_address_nor_the_pods_of_the_old_one() {
+    let manifests = vec![
+        manifest(Resource::Service, &json!({"type": "LoadBalancer"})),
+        manifest(Resource::Deployment, &json!({})),
+    ];
+    let status =
+        json!({"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}]}, "readyReplicas": 1}});
+    let old = desired_fleet(manifests.clone());
+    let creations = actions(&observed(&[]), OUR_CONTROLLER, &old);
+    let observed = observed(&creations.iter().map(|creation| applied(creation, &status)).collect::<Vec<_>>());
+    assert_eq!(status_of(&observed, &old, None), (Some("[Ip(198.51.100.1)]".into()), None));
+
+    let new = DesiredFleet::Objects { uid: "new".into(), manifests: manifests.into() };
+    assert_eq!(status_of(&observed, &new, None), (None, Some("Deployment n/web is being created".into())));
+}
+
 /// A fleet whose Service exists with this spec and status.
 fn with_service(spec: &Value, status: &Value) -> (ObservedState, DesiredFleet) {
     let desired = desired_fleet(vec![manifest(Resource::Service, spec)]);
