@@ -14,7 +14,10 @@ const NOT_UPDATED: &str = "portcullis.dev/FleetNotUpdated";
 /// The controller rejects the first of these settings, and the API server the second.
 const INVALID_SERVICES: [(&str, &str); 2] = [
     ("patch: {value: {spec: {ports: x}}}", "EnvoyProxy: "),
-    ("loadBalancerSourceRanges: [10.0.0.0/88]", "Service site/web-portcullis cannot be written: "),
+    (
+        "patch: {value: {spec: {loadBalancerSourceRanges: [10.0.0.0/88]}}}",
+        "Service site/web-portcullis cannot be written: ",
+    ),
 ];
 
 #[tokio::test(flavor = "multi_thread")]
