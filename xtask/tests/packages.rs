@@ -66,3 +66,12 @@ fn only_one_package_is_named_portcullis() {
     named.retain(|path| fs::read_to_string(path).unwrap().contains("[package]\nname = \"portcullis\"\n"));
     assert_eq!(named, [root().join("crates/portcullis/Cargo.toml")]);
 }
+
+/// `cargo install --git` does not read the repository's `.cargo/config.toml`.
+#[test]
+fn the_cargo_configuration_sets_nothing_that_a_build_needs() {
+    let text = fs::read_to_string(root().join(".cargo/config.toml")).unwrap();
+    let settings = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let names: Vec<&str> = settings.filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(names, ["[alias]", "xtask", "[env]", "PROPTEST_RNG_SEED"]);
+}

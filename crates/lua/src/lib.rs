@@ -34,11 +34,3 @@ pub use validation::{Coverage, check_syntax, validate};
 
 /// The sandbox, which both engines run.
 const SANDBOX: &str = include_str!("lua/sandbox.lua");
-
-// By default LuaJIT raises its errors with the system's unwinder. With `panic = "abort"`, one that passes a Rust
-// function aborts the process, so any script could. `.cargo/config.toml` sets the flag for LuaJIT's Makefile.
-#[cfg(panic = "abort")]
-const _: () = assert!(
-    option_env!("TARGET_FLAGS").is_some(),
-    "with panic = \"abort\", build with TARGET_FLAGS=-DLUAJIT_NO_UNWIND in the environment"
-);

@@ -11,7 +11,7 @@ use xtask::process::{self, Failure};
 use crate::architecture::Architecture;
 
 /// A build dependency that holds the source of a C library in the binary, after the crate that links it.
-const LINKED_SOURCES: [(&str, &str); 1] = [("mlua-sys", "luajit-src")];
+const LINKED_SOURCES: [(&str, &str); 1] = [("portcullis-lua", "luajit-src")];
 
 /// A name and a version.
 pub(crate) type CrateId = (String, String);

@@ -16,7 +16,7 @@ const MACOS: &str = "aarch64-apple-darwin";
 pub(super) fn check_macos() -> Result<(), Failure> {
     tools::need_rust_target(MACOS)?;
     let mut clippy = process::cargo(&["clippy", "--locked", "--package", "portcullis", "--target", MACOS]);
-    clippy.args(["--config", &format!("target.{MACOS}.lua.rustc-link-lib=[]")]);
+    clippy.args(["--config", &format!("target.{MACOS}.luajit.rustc-link-lib=[]")]);
     for tool in ["CC", "CXX", "AR"] {
         clippy.env(format!("{tool}_{}", MACOS.replace('-', "_")), "true");
     }

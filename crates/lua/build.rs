@@ -1,0 +1,32 @@
+//! Builds LuaJIT without the system's unwinder.
+//!
+//! By default LuaJIT raises its errors with that unwinder. With `panic = "abort"`, one that passes a Rust function
+//! aborts the process, so any script could. The `vendored` feature of `mlua` takes the flag against that only from
+//! cargo's environment, which a package cannot set for `cargo install --git`.
+#![forbid(unsafe_code)]
+
+use std::env;
+use std::error::Error;
+use std::process::{Command, ExitCode};
+
+/// LuaJIT's Makefile reads its flags from this variable.
+const FLAGS_VARIABLE: &str = "TARGET_FLAGS";
+const NO_UNWIND: &str = "-DLUAJIT_NO_UNWIND";
+
+fn main() -> Result<ExitCode, Box<dyn Error + Send + Sync>> {
+    let flags = env::var(FLAGS_VARIABLE).unwrap_or_default();
+    if !flags.split_whitespace().any(|flag| flag == NO_UNWIND) {
+        // A process cannot safely change its own environment.
+        let mut this_script = Command::new(env::current_exe()?);
+        let status = this_script.env(FLAGS_VARIABLE, format!("{flags} {NO_UNWIND}")).status()?;
+        return Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+    }
+    let artifacts = luajit_src::Build::new().try_build()?;
+    println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rustc-link-search=native={}", artifacts.lib_dir().display());
+    for library in artifacts.libs() {
+        // Whole, because the linker reads this crate before `mlua`, which calls it.
+        println!("cargo::rustc-link-lib=static:+whole-archive={library}");
+    }
+    Ok(ExitCode::SUCCESS)
+}
