@@ -58,6 +58,15 @@ pub enum DesiredFleet {
     },
 }
 
+impl DesiredFleet {
+    /// The uid of the fleet's owner.
+    fn uid(&self) -> &Arc<str> {
+        match self {
+            Self::Objects { uid, .. } | Self::Stay { uid, .. } => uid,
+        }
+    }
+}
+
 /// The desired state of every fleet, keyed by its owner.
 pub(crate) type DesiredFleets = BTreeMap<ObjectKey, DesiredFleet>;
 

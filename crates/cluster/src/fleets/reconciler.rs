@@ -216,8 +216,8 @@ impl Reconciler {
     fn write(&mut self, desired: &DesiredFleets) {
         let mut pending_actions: BTreeMap<Arc<str>, Vec<Action>> = BTreeMap::new();
         for desired_fleet in desired.values() {
-            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired_fleet;
-            pending_actions.insert(Arc::clone(uid), actions(&self.observed, &self.controller, desired_fleet));
+            let actions = actions(&self.observed, &self.controller, desired_fleet);
+            pending_actions.insert(Arc::clone(desired_fleet.uid()), actions);
         }
         let owners: BTreeSet<&str> = pending_actions.keys().map(|owner| &**owner).collect();
         for (owner, action) in orphaned(&self.observed, &self.controller, &owners) {
@@ -250,8 +250,8 @@ impl Reconciler {
 
     fn report_statuses(&mut self, desired: &DesiredFleets) {
         let current = desired.iter().map(|(fleet, desired_fleet)| {
-            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired_fleet;
-            (fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, self.failures.get(uid)))
+            let failure = self.failures.get(desired_fleet.uid());
+            (fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, failure))
         });
         let current: BTreeMap<ObjectKey, FleetStatus> = current.collect();
         let removed =

@@ -34,25 +34,24 @@ pub(super) fn fleet_status(
             (owned_by(observed, uid).map(|(id, _)| id.clone()).collect(), Some(why))
         }
     };
-    let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired;
     // When a Gateway is deleted and created again, the old one's objects still have these names for a while.
-    let live =
-        |id: &ObjectId| observed.get(id).filter(|object| owner(object).is_none_or(|owner| owner == &**uid));
-    let service = ids.iter().find(|id| id.resource == Resource::Service && live(id).is_some());
+    let is_current = |object: &&RawObject| owner(object).is_none_or(|owner| owner == &**desired.uid());
+    let live = |id: &ObjectId| observed.get(id).filter(is_current);
+    let mut service_ids = ids.iter().filter(|id| id.resource == Resource::Service);
+    let service = service_ids.find_map(|id| Some((id, live(id)?)));
     let workload = ids.iter().find(|id| matches!(id.resource, Resource::Deployment | Resource::DaemonSet));
     let not_ready = workload.and_then(|workload| not_ready_reason(workload, live(workload)));
     let is_ready = workload.is_some() && not_ready.is_none();
     FleetStatus {
         fleet: fleet.clone(),
-        addresses: service.and_then(|service| addresses(observed, service)),
+        addresses: service.and_then(|(id, object)| addresses(observed, id, object)),
         awaits: if is_ready { None } else { update_error.cloned().or(not_ready) },
-        load_balancer_error: service.and_then(|service| load_balancer_error(observed, service)),
+        load_balancer_error: service.and_then(|(id, object)| load_balancer_error(observed, id, object)),
         update_error: update_error.cloned(),
     }
 }
 
-fn addresses(observed: &ObservedState, id: &ObjectId) -> Option<Arc<[PublishedAddress]>> {
-    let object = observed.get(id)?;
+fn addresses(observed: &ObservedState, id: &ObjectId, object: &RawObject) -> Option<Arc<[PublishedAddress]>> {
     let is_local = text(&object.content, "/spec/externalTrafficPolicy") == "Local";
     let nodes = match text(&object.content, "/spec/type") {
         "NodePort" => observed.node_addresses(id, is_local)?,
@@ -85,8 +84,10 @@ fn truncated(mut addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
     addresses.into()
 }
 
-fn load_balancer_error(observed: &ObservedState, id: &ObjectId) -> Option<Arc<str>> {
-    let object = observed.get(id).filter(|object| text(&object.content, "/spec/type") == "LoadBalancer")?;
+fn load_balancer_error(observed: &ObservedState, id: &ObjectId, object: &RawObject) -> Option<Arc<str>> {
+    if text(&object.content, "/spec/type") != "LoadBalancer" {
+        return None;
+    }
     let status = object.status.as_ref().unwrap_or(&Value::Null);
     let errors = load_balancer::errors(status, observed.attempts(&id.namespace, object.uid()))?;
     Some(format!("the load balancer of Service {}/{} reports: {errors}", id.namespace, id.name).into())

@@ -144,16 +144,23 @@ fn a_fleet_with_unusable_settings_is_left_unchanged() {
     assert_eq!(status_of(&observed, &stay, None).1.unwrap(), "no such EnvoyProxy");
 }
 
-#[test]
-fn a_running_fleet_that_cannot_be_updated_keeps_its_addresses_and_reports_why() {
-    let desired = desired_fleet(vec![
+/// A fleet with a ready pod and the address 198.51.100.1.
+fn running_fleet() -> (ObservedState, Vec<Manifest>) {
+    let manifests = vec![
         manifest(Resource::Service, &json!({"type": "LoadBalancer"})),
         manifest(Resource::Deployment, &json!({})),
-    ]);
+    ];
     let status =
         json!({"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}]}, "readyReplicas": 1}});
-    let creations = actions(&observed(&[]), OUR_CONTROLLER, &desired);
-    let observed = observed(&creations.iter().map(|creation| applied(creation, &status)).collect::<Vec<_>>());
+    let creations = actions(&observed(&[]), OUR_CONTROLLER, &desired_fleet(manifests.clone()));
+    let objects: Vec<_> = creations.iter().map(|creation| applied(creation, &status)).collect();
+    (observed(&objects), manifests)
+}
+
+#[test]
+fn a_running_fleet_that_cannot_be_updated_keeps_its_addresses_and_reports_why() {
+    let (observed, manifests) = running_fleet();
+    let desired = desired_fleet(manifests);
     let gateway = ObjectKey::new(Kind::Gateway, "n", "web");
     let why: Arc<str> = "invalid".into();
     let expected = FleetStatus {
@@ -170,15 +177,8 @@ fn a_running_fleet_that_cannot_be_updated_keeps_its_addresses_and_reports_why() 
 
 #[test]
 fn a_gateway_that_was_created_again_has_neither_the_address_nor_the_pods_of_the_old_one() {
-    let manifests = vec![
-        manifest(Resource::Service, &json!({"type": "LoadBalancer"})),
-        manifest(Resource::Deployment, &json!({})),
-    ];
-    let status =
-        json!({"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}]}, "readyReplicas": 1}});
+    let (observed, manifests) = running_fleet();
     let old = desired_fleet(manifests.clone());
-    let creations = actions(&observed(&[]), OUR_CONTROLLER, &old);
-    let observed = observed(&creations.iter().map(|creation| applied(creation, &status)).collect::<Vec<_>>());
     assert_eq!(status_of(&observed, &old, None), (Some("[Ip(198.51.100.1)]".into()), None));
 
     let new = DesiredFleet::Objects { uid: "new".into(), manifests: manifests.into() };
