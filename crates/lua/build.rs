@@ -12,6 +12,9 @@ use std::process::{Command, ExitCode};
 /// LuaJIT's Makefile reads its flags from this variable.
 const FLAGS_VARIABLE: &str = "TARGET_FLAGS";
 const NO_UNWIND: &str = "-DLUAJIT_NO_UNWIND";
+/// The variables that choose its tools.
+const TOOL_VARIABLES: [&str; 6] =
+    ["HOST_CC", "MACOSX_DEPLOYMENT_TARGET", "STATIC_CC", "TARGET_AR", "TARGET_LD", "TARGET_STRIP"];
 
 fn main() -> Result<ExitCode, Box<dyn Error + Send + Sync>> {
     let flags = env::var(FLAGS_VARIABLE).unwrap_or_default();
@@ -22,7 +25,9 @@ fn main() -> Result<ExitCode, Box<dyn Error + Send + Sync>> {
         return Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
     let artifacts = luajit_src::Build::new().try_build()?;
-    println!("cargo::rerun-if-changed=build.rs");
+    for variable in TOOL_VARIABLES.into_iter().chain([FLAGS_VARIABLE]) {
+        println!("cargo::rerun-if-env-changed={variable}");
+    }
     println!("cargo::rustc-link-search=native={}", artifacts.lib_dir().display());
     for library in artifacts.libs() {
         // Whole, because the linker reads this crate before `mlua`, which calls it.
