@@ -73,7 +73,8 @@ pub(super) fn default(packages: &[Package], names: &[String]) -> Result<Outcome,
 
 pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[MAVEN, NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, REDIS, PROMETHEUS])?;
-    let tests = rust::integration_tests(packages, Some("extended"));
+    // The profile also repeats some tests of the default run.
+    let tests = [None, Some("extended")].map(|step| rust::integration_tests(packages, step)).concat();
     nextest("extended", Build::Dist, packages, &[&tests, names].concat())
 }
 
