@@ -21,6 +21,8 @@ use world::{Change, Fixture};
 
 const CONNECTIONS: usize = 64;
 const CHANGES: usize = 500;
+/// The changes wait for the clients if those fall below this average, so that there is load on any machine.
+const RESPONSES_PER_CHANGE: usize = 10;
 
 #[test]
 fn http1_connections_survive_reloads() {
@@ -39,10 +41,9 @@ fn reload_under_load(protocol: Protocol) {
     let load = Load::start(protocol, CONNECTIONS, &fixture, Arc::clone(&history));
     for number in 0..CHANGES {
         fixture.apply(Change::nth(number));
+        load.wait_for_more_than((number + 1) * RESPONSES_PER_CHANGE);
     }
-    let report = load.stop();
-    assert_eq!(report.failures, Vec::<String>::new(), "failures under load");
-    assert!(report.responses > 10 * CHANGES as u64, "only {} responses: there was no load", report.responses);
+    assert_eq!(load.stop(), Vec::<String>::new(), "failures under load");
 }
 
 /// How long to wait for a change before it counts as lost.

@@ -5,12 +5,13 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use portcullis_testkit::wait_for;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -34,18 +35,10 @@ const PAUSE: Duration = Duration::from_millis(4);
 /// The number of failures kept for the report.
 const MAX_FAILURES_KEPT: usize = 10;
 
-/// The connections' results.
-pub(crate) struct LoadReport {
-    /// Correct responses.
-    pub(crate) responses: u64,
-    /// The first wrong or missing responses.
-    pub(crate) failures: Vec<String>,
-}
-
 struct LoadState {
     history: Arc<History>,
     stopped: AtomicBool,
-    responses: AtomicU64,
+    responses: AtomicUsize,
     failures: Mutex<Vec<String>>,
 }
 
@@ -74,7 +67,7 @@ impl Load {
         let shared = Arc::new(LoadState {
             history,
             stopped: AtomicBool::new(false),
-            responses: AtomicU64::new(0),
+            responses: AtomicUsize::new(0),
             failures: Mutex::default(),
         });
         let address = match protocol {
@@ -110,12 +103,19 @@ impl Load {
         Load { shared, thread }
     }
 
-    /// Stops the load and returns the results.
-    pub(crate) fn stop(self) -> LoadReport {
+    /// Waits until there have been more than this many correct responses, or a failure.
+    pub(crate) fn wait_for_more_than(&self, responses: usize) {
+        wait_for(&format!("the clients have over {responses} responses"), || {
+            let has_failed = !self.shared.failures.lock().unwrap().is_empty();
+            has_failed || self.shared.responses.load(Ordering::Relaxed) > responses
+        });
+    }
+
+    /// Stops the load, and returns the first wrong or missing responses.
+    pub(crate) fn stop(self) -> Vec<String> {
         self.shared.stopped.store(true, Ordering::Relaxed);
         self.thread.join().unwrap();
-        let failures = std::mem::take(&mut *self.shared.failures.lock().unwrap());
-        LoadReport { responses: self.shared.responses.load(Ordering::Relaxed), failures }
+        std::mem::take(&mut *self.shared.failures.lock().unwrap())
     }
 }
 
