@@ -34,6 +34,7 @@ async fn admission_agrees_with_a_real_api_server() {
     {
         cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
+    cluster.install_inference_pool_crd().unwrap();
     cluster.wait_for_crds().unwrap();
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/referee/api_server/stored.yaml");
     let stored: Vec<_> = referee.read(&[stored]).into_iter().map(|document| document.object).collect();

@@ -93,3 +93,11 @@ metadata: {namespace: default, name: stored}
 spec:
   targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}
   type: JSONPatch
+---
+apiVersion: inference.networking.k8s.io/v1
+kind: InferencePool
+metadata: {namespace: default, name: stored}
+spec:
+  selector: {matchLabels: {app: a}}
+  targetPorts: [{number: 8000}]
+  endpointPickerRef: {name: a, port: {number: 9002}}
