@@ -23,7 +23,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 
 pub use self::images::{Image, Images};
-pub(crate) use self::images::{Programs, standard_images};
+pub(crate) use self::images::{Programs, all_images};
 use crate::{Error, image::Blob};
 
 /// The image that holds a pod's namespaces. It does nothing, and exits on SIGTERM.

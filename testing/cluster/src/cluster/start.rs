@@ -15,7 +15,7 @@ use crate::{
     network::Networking,
     node_program, privileges,
     processes::ProcessId,
-    registry::{Images, standard_images},
+    registry::{Images, all_images},
     state,
 };
 
@@ -136,8 +136,7 @@ impl Cluster {
     }
 
     fn start_registry(&mut self, program: &Path, more_images: Images) -> Result<(), Error> {
-        let mut images = standard_images(&make_folder(&self.folder, PROGRAMS)?)?;
-        images.extend(more_images);
+        let images = all_images(&make_folder(&self.folder, PROGRAMS)?, more_images)?;
         let file = self.folder.join("images.json");
         fs::write(&file, serde_json::json!(images).to_string()).map_err(Error::file(&file))?;
         let mut command = self.network.command(program);

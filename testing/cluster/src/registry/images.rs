@@ -95,8 +95,9 @@ impl Image {
     }
 }
 
-/// The images of every cluster. Programs that a cluster builds or links later are in the directory `programs`.
-pub(crate) fn standard_images(programs: &Path) -> Result<Images, Error> {
+/// The images of every cluster, and `additions`, which replace those of the same name. Programs that a cluster builds or
+/// links later are in the directory `programs`.
+pub(crate) fn all_images(programs: &Path, additions: Images) -> Result<Images, Error> {
     let shell_tools = ["bash", "cat", "curl", "dd", "grep", "sh", "sleep", "timeout"];
     let solver = Programs::run("/cert-manager", &programs.join("cert-manager")).argument("acmesolver");
     let mut images = Images::from([
@@ -110,19 +111,27 @@ pub(crate) fn standard_images(programs: &Path) -> Result<Images, Error> {
         ("pause".to_owned(), Programs::run("/pause", &build_pause(programs)?).into()),
         ("portcullis".to_owned(), Image::Portcullis(controller::path())),
     ]);
+    images.extend(additions);
     match portcullis_envoy::program() {
-        Ok(program) => drop(images.insert("envoy".to_owned(), envoy(&program).into())),
+        Ok(program) => {
+            let envoy = envoy(&program, &images);
+            images.entry("envoy".to_owned()).or_insert(envoy.into());
+        }
         Err(error) => tracing::warn!(%error, "there is no Envoy for pods"),
     }
     Ok(images)
 }
 
 /// A substitute for Envoy's distroless image.
-fn envoy(program: &Path) -> Programs {
+fn envoy(program: &Path, other_images: &Images) -> Programs {
     let mut envoy = Programs::run("/usr/local/bin/envoy", program).file(CA_BUNDLE, Path::new(CA_BUNDLE));
     "65532:65532".clone_into(&mut envoy.config.user);
-    // The preStop hook.
-    envoy.mounted_programs.push(controller::path());
+    // The binary of any release can be the preStop hook.
+    for image in other_images.values() {
+        if let Image::Portcullis(binary) = image {
+            envoy.mounted_programs.push(binary.clone());
+        }
+    }
     envoy
 }
 

@@ -225,8 +225,12 @@ impl Installation {
         LoadBalancer::new(nodes, port(&http["nodePort"]), port(&spec["healthCheckNodePort"]))
     }
 
-    /// Asserts that every request so far had its expected response, and that the user's objects are unchanged.
+    /// Asserts that no preStop hook and no request has failed so far, and that the user's objects are unchanged.
     pub(crate) fn assert_unharmed(&self, traffic: &Traffic, step: &str) {
+        // An Envoy that is not drained loses requests only if it exits before kube-proxy has removed it.
+        let events = self.list("events --all-namespaces --field-selector reason=FailedPreStopHook");
+        let pods: Vec<String> = events.iter().map(|event| text(&event["involvedObject"]["name"])).collect();
+        assert_eq!(pods, [""; 0], "preStop hooks failed during {step}");
         traffic.assert_no_failure(step);
         self.assert_users_objects_are_unchanged(step);
     }
