@@ -5,7 +5,7 @@ use std::time::Duration;
 /// How often Envoy's readiness or connection count is polled.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The timeout of a request to Envoy's admin endpoint.
+/// The timeout of a request to Envoy's admin endpoint, except while it drains.
 pub(crate) const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of an admin response, in bytes.

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
@@ -18,13 +19,14 @@ use crate::scrape::{self, BoxError};
 #[derive(Clone, Debug)]
 pub struct Admin {
     socket: Arc<Path>,
+    request_timeout: Duration,
 }
 
 impl Admin {
     /// The endpoint at a Unix socket.
     #[must_use]
     pub fn new(socket: PathBuf) -> Admin {
-        Admin { socket: socket.into() }
+        Admin { socket: socket.into(), request_timeout: limits::ADMIN_TIMEOUT }
     }
 
     /// Its Unix socket.
@@ -50,7 +52,7 @@ impl Admin {
     }
 
     async fn request(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), HostError> {
-        let result = match timeout(limits::ADMIN_TIMEOUT, self.exchange(method, path)).await {
+        let result = match timeout(self.request_timeout, self.exchange(method, path)).await {
             Ok(result) => result,
             Err(elapsed) => Err(elapsed.into()),
         };
@@ -63,17 +65,19 @@ impl Admin {
     }
 
     /// Fails Envoy's health checks and drains its listeners. Returns once no connection carries traffic, the
-    /// timeout expires, or it stops responding.
+    /// timeout expires, or it has exited.
     pub async fn drain(&self, timeouts: ShutdownTimeouts) {
+        // Envoy's workers still serve while its main thread is too busy to respond, so only `at_most` limits the wait.
+        let admin = Admin { request_timeout: Duration::MAX, ..self.clone() };
         let wait = async {
             for step in ["/healthcheck/fail", "/drain_listeners?graceful"] {
-                if let Err(error) = self.post(step).await {
+                if let Err(error) = admin.post(step).await {
                     tracing::warn!(%error, "cannot drain Envoy");
                     return;
                 }
             }
             sleep(timeouts.at_least).await;
-            while self.connections().await.is_ok_and(|connections| connections > 0) {
+            while admin.connections().await.is_ok_and(|connections| connections > 0) {
                 sleep(limits::POLL_INTERVAL).await;
             }
         };

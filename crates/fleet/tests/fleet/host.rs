@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use envoy_types::pb::envoy::config::core::v3::socket_address::PortSpecifier;
 use envoy_types::pb::envoy::config::core::v3::{Address, SocketAddress, address};
@@ -18,9 +18,10 @@ use portcullis_fleet::bootstrap::{Bootstrap, Discovery, Metrics, RemoteDiscovery
 use portcullis_fleet::ca::CertificateAuthority;
 use portcullis_fleet::host::{Envoy, HostError, Options, Paths, ShutdownTimeouts, State};
 use prost::{Message, Name};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UnixListener};
+use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio::time::timeout;
 
 /// Longer than any successful step takes.
@@ -195,17 +196,43 @@ async fn draining_lets_connections_finish() {
     let mut state = envoy.state();
     let mut client = TcpStream::connect(("127.0.0.1", fixture.port)).await.unwrap();
     round_trip(&mut client).await.unwrap();
-    let timeouts = ShutdownTimeouts { at_least: Duration::from_millis(200), at_most: TIMEOUT };
+    let timeouts = ShutdownTimeouts { at_least: Duration::from_millis(200), at_most: TIMEOUT * 10 };
     let draining = tokio::spawn(envoy.drain(timeouts));
     timeout(TIMEOUT, state.wait_for(|state| *state == State::Draining)).await.unwrap().unwrap();
     tokio::time::sleep(timeouts.at_least * 2).await;
     assert_eq!(round_trip(&mut client).await.unwrap(), *b"hi");
     assert!(!draining.is_finished());
     drop(client);
-    let closed = Instant::now();
-    draining.await.unwrap();
-    assert!(closed.elapsed() < TIMEOUT / 2, "it ended {:?} after its last connection", closed.elapsed());
+    timeout(TIMEOUT, draining).await.unwrap().unwrap();
     assert_eq!(*state.borrow(), State::Ended);
+}
+
+#[tokio::test]
+async fn draining_waits_for_a_stalled_envoy_until_the_maximum_drain_time() {
+    /// Longer than the timeout of other requests to the admin endpoint.
+    const STALL: Duration = Duration::from_secs(6);
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let fixture = fixture();
+    let envoy = Envoy::start(&program, fixture.options).await.unwrap();
+    timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
+    let mut client = TcpStream::connect(("127.0.0.1", fixture.port)).await.unwrap();
+    round_trip(&mut client).await.unwrap();
+    let admin = envoy.admin();
+    let peer = UnixStream::connect(admin.socket()).await.unwrap().peer_cred().unwrap();
+    let pid = Pid::from_raw(peer.pid().unwrap()).unwrap();
+    let drain_within = |at_most| admin.drain(ShutdownTimeouts { at_least: Duration::ZERO, at_most });
+
+    kill_process(pid, Signal::STOP).unwrap();
+    let mut long_drain = Box::pin(drain_within(TIMEOUT * 10));
+    let short_drain = drain_within(Duration::from_secs(1));
+    let (long, short) = tokio::join!(timeout(STALL, &mut long_drain), timeout(TIMEOUT, short_drain));
+    assert!(long.is_err(), "the drain ended with a connection open");
+    assert_eq!(short, Ok(()));
+
+    kill_process(pid, Signal::CONT).unwrap();
+    assert_eq!(round_trip(&mut client).await.unwrap(), *b"hi");
+    drop(client);
+    assert_eq!(timeout(TIMEOUT, long_drain).await, Ok(()));
 }
 
 #[tokio::test]
