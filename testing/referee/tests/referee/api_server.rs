@@ -30,11 +30,10 @@ async fn admission_agrees_with_a_real_api_server() {
     let cluster = Cluster::start(Options::default()).await.unwrap();
     // The cluster already has the CRDs of the Gateway API.
     for definition in
-        referee.crds().iter().filter(|file| file.to_string_lossy().contains("gateway.envoyproxy.io_"))
+        referee.crds().iter().filter(|file| !file.to_string_lossy().contains("/gateway.networking."))
     {
         cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
-    cluster.install_inference_pool_crd().unwrap();
     cluster.wait_for_crds().unwrap();
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/referee/api_server/stored.yaml");
     let stored: Vec<_> = referee.read(&[stored]).into_iter().map(|document| document.object).collect();
