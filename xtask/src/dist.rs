@@ -1,7 +1,7 @@
 //! `cargo xtask dist`: the release archive and its checksum.
 
 pub(crate) mod crates;
-mod licences;
+pub(crate) mod licences;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -87,7 +87,7 @@ pub(crate) fn assemble(
     copy(&process::root().join(UNIT), &directory.join("share/portcullis/portcullis@.service"))?;
     let readme = format!(include_str!("dist/README.md"), requests = quick_start_requests()?);
     write(&directory.join("README.md"), &readme)?;
-    write(&directory.join("THIRD-PARTY-LICENSES"), &licences::text()?)
+    write(&directory.join(licences::FILE), &licences::text()?)
 }
 
 /// Writes an archive that has this directory at its top.

@@ -17,6 +17,9 @@ pub(crate) struct Options {
     /// The CAs that `wellKnownCACertificates: System` trusts.
     #[arg(long, value_name = "PATH", default_value = image::CA_BUNDLE)]
     ca_bundle: PathBuf,
+    /// Put this file into /licenses. Can be repeated. The archive is then in the OCI format only.
+    #[arg(long, value_name = "PATH")]
+    licence: Vec<PathBuf>,
     /// The archive to write (default: target/portcullis-image.tar).
     #[arg(long, value_name = "PATH")]
     output: Option<PathBuf>,
@@ -39,8 +42,12 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let archive =
         options.output.clone().unwrap_or_else(|| process::target_directory().join("portcullis-image.tar"));
     let written = match binaries.as_slice() {
-        [binary] => image::write(binary, &options.ca_bundle, &options.tag, &archive),
-        several => image::write_index(several, &options.ca_bundle, &options.tag, &archive),
+        [binary] if options.licence.is_empty() => {
+            image::write(binary, &options.ca_bundle, &options.tag, &archive)
+        }
+        binaries => {
+            image::write_index(binaries, &options.ca_bundle, &options.licence, &options.tag, &archive)
+        }
     };
     let digest = written.map_err(Failure::other)?;
     println!("{}: {}@{digest}", archive.display(), options.tag);

@@ -8,6 +8,12 @@ use xtask::process::Failure;
 
 use super::crates::{self, Crate};
 
+/// The name under which [`text`] is distributed.
+pub(crate) const FILE: &str = "THIRD-PARTY-LICENSES";
+
+/// The C library's licence on Debian, where releases are made. Elsewhere the text only names it.
+const GLIBC_LICENCE: &str = "/usr/share/common-licenses/LGPL-2.1";
+
 /// How the names of licence files start, in upper case.
 const PREFIXES: [&str; 5] = ["COPYING", "COPYRIGHT", "LICENCE", "LICENSE", "NOTICE"];
 
@@ -19,7 +25,7 @@ with another version of them, build it from its source with `cargo xtask dist`.
 ";
 
 /// A list of the crates with their SPDX expressions, followed by each distinct licence text.
-pub(super) fn text() -> Result<String, Failure> {
+pub(crate) fn text() -> Result<String, Failure> {
     let mut output = format!("{RUNTIME_NOTICE}\nPortcullis links these crates:\n\n");
     let mut crates_by_text: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let third_party = crates::linked()?.into_iter().filter(|linked| linked.source.is_some());
@@ -28,6 +34,9 @@ pub(super) fn text() -> Result<String, Failure> {
         for text in licence_texts(&manifest_path.with_file_name(""))? {
             crates_by_text.entry(text).or_default().insert(name.clone());
         }
+    }
+    if let Ok(text) = fs::read_to_string(GLIBC_LICENCE) {
+        crates_by_text.entry(text).or_default().insert("glibc".to_owned());
     }
     for (text, crates) in crates_by_text {
         output += &format!("\n======== {} ========\n\n{text}\n", Vec::from_iter(crates).join(", "));

@@ -8,6 +8,7 @@ use xtask::tools::{self, HELM, MOZILLA_CAS};
 
 use super::binary::Binary;
 use super::{DEFAULT_IMAGE, VERSION, read_replacing};
+use crate::dist::licences;
 use crate::{cluster_tasks, staging};
 
 /// What `kubectl apply -f deploy/` installs besides `controller.yaml`, which comes first because it has the Namespace.
@@ -21,8 +22,13 @@ pub(super) fn write_image(binaries: &[Binary], repository: &str, archive: &Path)
     let temporary = staging::directory()?;
     let ca_bundle = temporary.path().join("ca-certificates.crt");
     staging::write(&ca_bundle, &public_cas()?)?;
+    let third_party_licences = temporary.path().join(licences::FILE);
+    staging::write(&third_party_licences, &licences::text()?)?;
     let mut image = cluster_tasks::command("image")?;
     image.args(["--tag", &image_name(repository)]).arg("--ca-bundle").arg(ca_bundle);
+    for licence in [process::root().join("LICENSE"), third_party_licences] {
+        image.arg("--licence").arg(licence);
+    }
     for binary in binaries {
         image.arg("--binary").arg(&binary.path);
     }

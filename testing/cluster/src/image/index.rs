@@ -3,6 +3,7 @@
 //! Source: OCI Image Format Specification v1.1, "Image Index".
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, Write},
     path::{Path, PathBuf},
@@ -12,23 +13,24 @@ use flate2::{Compression, write::GzEncoder};
 use serde_json::{Value, json};
 use tar::Builder;
 
-use super::{Blob, Built, append_blob, append_layout, build};
+use super::{Blob, Built, append, append_blob, append_layout, build};
 use crate::Error;
 
 /// Writes an index with the image of each binary to `archive`, and returns its digest. Layers are compressed, so that a
-/// registry can serve them under the same digests.
+/// registry can serve them under the same digests. If there are `licences`, a second layer has those files in `/licenses`.
 ///
 /// # Errors
 /// As for [`super::write`], or if two binaries have the same architecture.
 pub fn write_index(
     binaries: &[PathBuf],
     ca_bundle: &Path,
+    licences: &[PathBuf],
     name: &str,
     archive: &Path,
 ) -> Result<String, Error> {
     let mut images: Vec<Built> = Vec::new();
     for binary in binaries {
-        let image = build(binary, ca_bundle, None)?;
+        let image = build(binary, ca_bundle, licence_layer(licences)?)?;
         if images.iter().any(|other| other.architecture == image.architecture) {
             let cause = io::Error::other(format!("a second binary for {}", image.architecture));
             return Err(Error::file(binary)(cause));
@@ -36,6 +38,22 @@ pub fn write_index(
         images.push(compress(image).map_err(Error::file(binary))?);
     }
     write_archive(images, name, archive).map_err(Error::file(archive))
+}
+
+fn licence_layer(files: &[PathBuf]) -> Result<Option<Blob>, Error> {
+    const DIRECTORY: &str = "licenses/";
+    if files.is_empty() {
+        return Ok(None);
+    }
+    let mut layer = Builder::new(Vec::new());
+    append(&mut layer, DIRECTORY, 0o755, &[]).map_err(Error::file(DIRECTORY))?;
+    for file in files {
+        let path = format!("{DIRECTORY}{}", file.file_name().unwrap_or_default().display());
+        let content = fs::read(file).map_err(Error::file(file))?;
+        append(&mut layer, &path, 0o644, &content).map_err(Error::file(file))?;
+    }
+    let archive = layer.into_inner().map_err(Error::file(DIRECTORY))?;
+    Ok(Some(Blob::layer(archive)))
 }
 
 /// The configuration stays the same, because it has the digests of the uncompressed layers.
@@ -59,8 +77,10 @@ fn write_archive(images: Vec<Built>, name: &str, path: &Path) -> io::Result<Stri
     let mut archive = Builder::new(fs::File::create(path)?);
     append_layout(&mut archive, &index, name)?;
     append_blob(&mut archive, &index)?;
-    for blob in images.into_iter().flat_map(Built::into_blobs) {
-        append_blob(&mut archive, &blob)?;
+    let blobs = images.into_iter().flat_map(Built::into_blobs);
+    let distinct_blobs: BTreeMap<String, Blob> = blobs.map(|blob| (blob.digest(), blob)).collect();
+    for blob in distinct_blobs.values() {
+        append_blob(&mut archive, blob)?;
     }
     archive.finish()?;
     Ok(index.digest())

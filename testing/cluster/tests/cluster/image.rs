@@ -126,7 +126,7 @@ fn each_architecture_of_an_index_has_those_contents_with_its_own_binary() {
         fs::write(folder.join(architecture), program).unwrap();
         folder.join(architecture)
     });
-    image::write_index(&binaries, Path::new(CA_BUNDLE), image::NAME, &folder.join("index.tar")).unwrap();
+    image::write_index(&binaries, Path::new(CA_BUNDLE), &[], image::NAME, &folder.join("index.tar")).unwrap();
     for (architecture, _) in machines {
         let id = buildah(folder, &format!("pull --quiet --arch {architecture} oci-archive:index.tar"));
         buildah(folder, &format!("push --quiet {} oci-archive:{architecture}.tar", id.trim()));

@@ -1,7 +1,7 @@
 //! skopeo reads the image, Helm the chart, and kubectl the manifest.
 //!
-//! The cluster tests show the rest: that each architecture's image equals the Containerfile's, that the chart's objects
-//! equal the manifest's, and that they serve traffic.
+//! The cluster tests show the rest: that each architecture's image without the licences equals the Containerfile's, that
+//! the chart's objects equal the manifest's, and that they serve traffic.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,6 +11,7 @@ use xtask::process::{self, Failure};
 use xtask::tools::{HELM, KUBECTL, SKOPEO};
 
 use super::{expect, expect_same_file};
+use crate::dist::licences;
 use crate::release::VERSION;
 use crate::release::binary::Binary;
 use crate::release::files::Files;
@@ -38,13 +39,31 @@ pub(super) fn image(
         expect("the architecture", &config.get("architecture"), &Some(&json!(architecture)))?;
         expect("the user", &config.pointer("/config/User"), &Some(&json!("65532:65532")))?;
 
-        let manifest = parse(&staging::read(&directory.join("manifest.json"))?)?;
-        let layer = manifest.pointer("/layers/0/digest").and_then(Value::as_str).unwrap_or_default();
-        let mut extract = Command::new("tar");
-        process::run(extract.args(["-xf", layer.trim_start_matches("sha256:")]).current_dir(&directory))?;
+        extract_layers(&directory)?;
         expect_same_file(&directory.join("portcullis"), &binary.path)?;
         let cas = staging::read(&directory.join("etc/ssl/certs/ca-certificates.crt"))?;
         expect("whether the CAs are the public ones", &(cas == public_cas()?), &true)?;
+        expect_licences(&directory.join("licenses"))?;
+    }
+    Ok(())
+}
+
+/// Extracts the layers of an image in skopeo's `dir` format, into the same directory.
+fn extract_layers(directory: &Path) -> Result<(), Failure> {
+    let manifest = parse(&staging::read(&directory.join("manifest.json"))?)?;
+    for layer in manifest.get("layers").and_then(Value::as_array).into_iter().flatten() {
+        let digest = layer.get("digest").and_then(Value::as_str).unwrap_or_default();
+        let mut extract = Command::new("tar");
+        process::run(extract.args(["-xf", digest.trim_start_matches("sha256:")]).current_dir(directory))?;
+    }
+    Ok(())
+}
+
+fn expect_licences(directory: &Path) -> Result<(), Failure> {
+    expect_same_file(&directory.join("LICENSE"), &process::root().join("LICENSE"))?;
+    let third_party = staging::read(&directory.join(licences::FILE))?;
+    for part in ["\ntokio ", "= glibc ="] {
+        expect(&format!("whether the licences contain {part:?}"), &third_party.contains(part), &true)?;
     }
     Ok(())
 }
