@@ -73,17 +73,20 @@ pub(super) fn default(packages: &[Package], names: &[String]) -> Result<Outcome,
 
 pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[MAVEN, NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, REDIS, PROMETHEUS])?;
-    // The profile also repeats some tests of the default run.
-    let tests = [None, Some("extended")].map(|step| rust::integration_tests(packages, step)).concat();
+    let tests = default_tests_and_those_of("extended", packages);
     nextest("extended", Build::Dist, packages, &[&tests, names].concat())
 }
 
 pub(super) fn portable(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
-    // The profile also repeats some tests of the default run.
-    let tests = [None, Some("portable")].map(|step| rust::integration_tests(packages, step)).concat();
+    let tests = default_tests_and_those_of("portable", packages);
     // The tests of the fallbacks are ignored otherwise, because they fail against any other binary.
     let arguments = [&tests, names, &["--run-ignored=all".to_owned()]].concat();
     nextest("portable", Build::Portable, packages, &arguments)
+}
+
+/// For a step whose nextest profile repeats some integration tests of the default run.
+fn default_tests_and_those_of(step: &str, packages: &[Package]) -> Vec<String> {
+    [rust::integration_tests(packages, None), rust::integration_tests(packages, Some(step))].concat()
 }
 
 pub(super) fn upgrade(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
