@@ -58,7 +58,7 @@ fn headline_section(run: &HeadlineRun) -> Result<String, Failure> {
     let mut parts = vec![
         headlines::render(&rows, "", headlines::with_interval),
         format!(
-            "The table is from one run with the release's static binary: {}.\n\
+            "The table is from one run with a static binary, built as for a release: {}.\n\
              [headlines.json](../../testing/bench/headlines.json) has every figure.\n",
             run.provenance
         ),
