@@ -5,6 +5,7 @@
 //! Source: OCI Image Format Specification v1.1, "Image Layout".
 
 mod index;
+pub(crate) mod layer;
 mod unpack;
 
 use std::{
@@ -31,9 +32,6 @@ pub const CA_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt";
 /// The default `PATH` of container runtimes.
 pub(crate) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// `cap_net_bind_service=p` as a `struct vfs_cap_data`: revision 2 without the effective bit, and bit 10 permitted.
-const FILE_CAPABILITIES: [u8; 20] = [0, 0, 0, 2, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-
 /// Writes the image of a binary and a CA bundle to `archive`, and returns its digest.
 ///
 /// # Errors
@@ -47,7 +45,7 @@ pub(crate) fn build(binary: &Path, ca_bundle: &Path, second_layer: Option<Blob>)
     let program = fs::read(binary).map_err(Error::file(binary))?;
     let certificates = fs::read(ca_bundle).map_err(Error::file(ca_bundle))?;
     let architecture = architecture(&program).map_err(Error::file(binary))?;
-    let mut layers = vec![Blob::layer(layer(&program, &certificates).map_err(Error::file(binary))?)];
+    let mut layers = vec![layer::of_portcullis(&program, &certificates).map_err(Error::file(binary))?];
     layers.extend(second_layer);
     let config = Config {
         user: "65532:65532".to_owned(),
@@ -78,17 +76,6 @@ fn architecture(program: &[u8]) -> io::Result<&'static str> {
         Some([183, 0]) => Ok("arm64"),
         _ => Err(io::Error::other("not a Linux executable for amd64 or arm64")),
     }
-}
-
-fn layer(program: &[u8], certificates: &[u8]) -> io::Result<Vec<u8>> {
-    let mut layer = Builder::new(Vec::new());
-    for folder in ["etc/", "etc/ssl/", "etc/ssl/certs/"] {
-        append(&mut layer, folder, 0o755, &[])?;
-    }
-    append(&mut layer, CA_BUNDLE.trim_start_matches('/'), 0o644, certificates)?;
-    layer.append_pax_extensions([("SCHILY.xattr.security.capability", &FILE_CAPABILITIES[..])])?;
-    append(&mut layer, "portcullis", 0o755, program)?;
-    layer.into_inner()
 }
 
 fn write_archive(image: Built, name: &str, path: &Path) -> io::Result<String> {
@@ -134,12 +121,7 @@ fn qualified(name: &str) -> String {
 }
 
 /// Appends a file, or a directory if the path ends in a slash. It belongs to root and has no timestamp.
-pub(crate) fn append(
-    archive: &mut Builder<impl io::Write>,
-    path: &str,
-    mode: u32,
-    content: &[u8],
-) -> io::Result<()> {
+fn append(archive: &mut Builder<impl io::Write>, path: &str, mode: u32, content: &[u8]) -> io::Result<()> {
     let mut header = Header::new_ustar();
     header.set_entry_type(if path.ends_with('/') { EntryType::Directory } else { EntryType::Regular });
     header.set_mode(mode);
@@ -182,6 +164,7 @@ impl Built {
 }
 
 /// Content that is addressed by its hash.
+#[derive(Clone)]
 pub(crate) struct Blob {
     /// The media type, after `application/vnd.oci.image.`.
     kind: &'static str,
@@ -207,7 +190,7 @@ impl Blob {
     }
 
     /// A layer, from an uncompressed tar archive.
-    pub(crate) fn layer(archive: Vec<u8>) -> Self {
+    fn layer(archive: Vec<u8>) -> Self {
         Self::new("layer.v1.tar", archive)
     }
 

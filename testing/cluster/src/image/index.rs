@@ -13,14 +13,14 @@ use flate2::{Compression, write::GzEncoder};
 use serde_json::{Value, json};
 use tar::Builder;
 
-use super::{Blob, Built, append, append_blob, append_layout, build};
+use super::{Blob, Built, append_blob, append_layout, build, layer};
 use crate::Error;
 
 /// Writes an index with the image of each binary to `archive`, and returns its digest. Layers are compressed, so that a
 /// registry can serve them under the same digests. If there are `licences`, a second layer has those files in `/licenses`.
 ///
 /// # Errors
-/// As for [`super::write`], or if two binaries have the same architecture.
+/// As for [`super::write`], or if two binaries have the same architecture, or two licences the same name.
 pub fn write_index(
     binaries: &[PathBuf],
     ca_bundle: &Path,
@@ -28,9 +28,10 @@ pub fn write_index(
     name: &str,
     archive: &Path,
 ) -> Result<String, Error> {
+    let licences = licence_layer(licences)?;
     let mut images: Vec<Built> = Vec::new();
     for binary in binaries {
-        let image = build(binary, ca_bundle, licence_layer(licences)?)?;
+        let image = build(binary, ca_bundle, licences.clone())?;
         if images.iter().any(|other| other.architecture == image.architecture) {
             let cause = io::Error::other(format!("a second binary for {}", image.architecture));
             return Err(Error::file(binary)(cause));
@@ -41,19 +42,17 @@ pub fn write_index(
 }
 
 fn licence_layer(files: &[PathBuf]) -> Result<Option<Blob>, Error> {
-    const DIRECTORY: &str = "licenses/";
     if files.is_empty() {
         return Ok(None);
     }
-    let mut layer = Builder::new(Vec::new());
-    append(&mut layer, DIRECTORY, 0o755, &[]).map_err(Error::file(DIRECTORY))?;
+    let mut sources = BTreeMap::new();
     for file in files {
-        let path = format!("{DIRECTORY}{}", file.file_name().unwrap_or_default().display());
-        let content = fs::read(file).map_err(Error::file(file))?;
-        append(&mut layer, &path, 0o644, &content).map_err(Error::file(file))?;
+        let path_in_image = Path::new("/licenses").join(file.file_name().unwrap_or_default());
+        if sources.insert(path_in_image, file.clone()).is_some() {
+            return Err(Error::file(file)(io::Error::other("a second licence with this name")));
+        }
     }
-    let archive = layer.into_inner().map_err(Error::file(DIRECTORY))?;
-    Ok(Some(Blob::layer(archive)))
+    layer::of_files(&sources, layer::READABLE).map(Some)
 }
 
 /// The configuration stays the same, because it has the digests of the uncompressed layers.
@@ -93,4 +92,32 @@ fn descriptor_with_platform(image: &Built) -> Value {
         "size": image.manifest.content.len(),
         "platform": {"architecture": image.architecture, "os": "linux"},
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn licence() -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml")
+    }
+
+    #[test]
+    fn everyone_can_read_a_licence_in_its_directory() {
+        let layer = licence_layer(&[licence()]).unwrap().unwrap();
+        let mut archive = tar::Archive::new(&layer.content[..]);
+        let entries = archive.entries().unwrap().map(|entry| {
+            let entry = entry.unwrap();
+            (entry.path().unwrap().into_owned(), entry.header().mode().unwrap(), entry.size())
+        });
+        let size = fs::metadata(licence()).unwrap().len();
+        let expected = [(PathBuf::from("licenses"), 0o755, 0), ("licenses/Cargo.toml".into(), 0o644, size)];
+        assert_eq!(Vec::from_iter(entries), expected);
+    }
+
+    #[test]
+    fn one_licence_does_not_replace_another() {
+        let error = licence_layer(&[licence(), "other/Cargo.toml".into()]).err().unwrap();
+        assert_eq!(error.to_string(), "other/Cargo.toml: a second licence with this name");
+    }
 }

@@ -1,18 +1,19 @@
 //! What the registry's images are made from.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs, io,
+    collections::BTreeMap,
     path::{Path, PathBuf},
     process::Command,
 };
 
 use serde::{Deserialize, Serialize};
-use tar::Builder;
 
 use crate::{
     Error, conformance, control_plane, controller,
-    image::{self, Blob, Built, CA_BUNDLE, Config, PATH},
+    image::{
+        self, Built, CA_BUNDLE, Config, PATH,
+        layer::{self, EXECUTABLE},
+    },
     programs,
 };
 
@@ -72,7 +73,7 @@ impl Programs {
         let mut config = self.config.clone();
         config.env.push(format!("PATH={PATH}"));
         let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-        Ok(Built::new(vec![layer(&files)?], architecture, &config))
+        Ok(Built::new(vec![layer::of_files(&files, EXECUTABLE)?], architecture, &config))
     }
 }
 
@@ -88,7 +89,8 @@ impl Image {
             Self::Programs(programs) => programs.build(),
             Self::Portcullis(binary) => {
                 let libraries = libraries(binary)?;
-                let second_layer = if libraries.is_empty() { None } else { Some(layer(&libraries)?) };
+                let second_layer =
+                    if libraries.is_empty() { None } else { Some(layer::of_files(&libraries, EXECUTABLE)?) };
                 image::build(binary, Path::new(CA_BUNDLE), second_layer)
             }
         }
@@ -147,24 +149,4 @@ fn build_pause(folder: &Path) -> Result<PathBuf, Error> {
 fn libraries(program: &Path) -> Result<BTreeMap<PathBuf, PathBuf>, Error> {
     let libraries = image::shared_libraries(program)?;
     Ok(libraries.into_iter().map(|library| (library.clone(), library)).collect())
-}
-
-/// A layer with these files, which everyone can read and execute.
-fn layer(files: &BTreeMap<PathBuf, PathBuf>) -> Result<Blob, Error> {
-    let relative = |path: &Path| path.to_string_lossy().trim_start_matches('/').to_owned();
-    let parents = files.keys().flat_map(|path| path.ancestors().skip(1));
-    let folders: BTreeSet<String> = parents.map(relative).filter(|folder| !folder.is_empty()).collect();
-    let mut layer = Builder::new(Vec::new());
-    let mut append = |path: &str, content: io::Result<Vec<u8>>| {
-        content
-            .and_then(|content| image::append(&mut layer, path, 0o755, &content))
-            .map_err(Error::file(path))
-    };
-    for folder in folders {
-        append(&format!("{folder}/"), Ok(Vec::new()))?;
-    }
-    for (path, source) in files {
-        append(&relative(path), fs::read(source))?;
-    }
-    layer.into_inner().map(Blob::layer).map_err(Error::file("a layer"))
 }
