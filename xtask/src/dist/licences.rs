@@ -35,8 +35,11 @@ pub(crate) fn text() -> Result<String, Failure> {
             crates_by_text.entry(text).or_default().insert(name.clone());
         }
     }
-    if let Ok(text) = fs::read_to_string(GLIBC_LICENCE) {
-        crates_by_text.entry(text).or_default().insert("glibc".to_owned());
+    match fs::read_to_string(GLIBC_LICENCE) {
+        Ok(text) => {
+            crates_by_text.entry(text).or_default().insert("glibc".to_owned());
+        }
+        Err(cause) => eprintln!("warning: {FILE} lacks the C library's licence: {GLIBC_LICENCE}: {cause}"),
     }
     for (text, crates) in crates_by_text {
         output += &format!("\n======== {} ========\n\n{text}\n", Vec::from_iter(crates).join(", "));
