@@ -39,7 +39,8 @@ For the control plane and the soak test, see [Other measurements](measurements.m
 ## Where a peer wins
 
 Portcullis's figure divided by the peer's, for each case's main figure and p99 latency, and for the memory of a busy proxy. If the interval
-includes 1, the difference may be noise.
+includes 1, the difference may be noise. The rows come from the scenarios below, some of which measured an older build. Where one differs from
+the first table, that table has the figure of the release.
 ";
 
 pub(super) fn render(headline_run: Option<&HeadlineRun>, outcomes: &[Outcome]) -> Result<String, Failure> {

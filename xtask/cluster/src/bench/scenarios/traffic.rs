@@ -120,9 +120,7 @@ pub(super) fn metrics() -> Scenario {
     Scenario {
         name: "metrics",
         description: "One uncompressed scrape of `/metrics`, with `--limit metric-series` raised so that every route has its own series.\n\
-                Metrics by route cannot be turned off, so their cost per request is part of every other scenario. In the\n\
-                [profile of a whole request](instructions.md#the-check), `Record::count_routed`, which updates all metrics, has 0.9 % of the\n\
-                instructions.",
+                Metrics by route cannot be turned off, so their cost per request is part of every other scenario.",
         cases: vec![case.at_most(Scrape, 50.0)],
     }
 }

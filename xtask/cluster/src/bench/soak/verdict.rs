@@ -36,7 +36,10 @@ impl<'a> Verdict<'a> {
             tallies.iter().filter_map(|tally| tally.problem(recording.started)).collect();
         problems.extend(recording.series.iter().filter_map(|series| series.problem(recording.seconds)));
         for outcome in &recording.overloads {
-            problems.extend(outcome.problems().iter().map(|problem| format!("{}: {problem}", outcome.name)));
+            let overload_problems = outcome.problems();
+            if !overload_problems.is_empty() {
+                problems.push(format!("{}: {}", outcome.name, overload_problems.join("; ")));
+            }
         }
         // An outage that the proxy never met tests nothing.
         let on_backend = tallies.iter().filter(|it| it.probe.dependency == Some(Dependency::Backend));
