@@ -6,8 +6,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
-use std::time::{Duration, Instant};
 
+use portcullis_testkit::wait_for;
 pub use portcullis_testkit::workspace::root;
 use portcullis_workspace::{cargo, releases};
 
@@ -199,17 +199,12 @@ impl Portcullis {
     }
 
     fn wait_until(&mut self, ready: impl Fn(&Portcullis) -> bool) {
-        let end = Instant::now() + Duration::from_secs(30);
-        while Instant::now() < end {
+        wait_for("portcullis is ready", || {
             if let Some(status) = self.child.try_wait().expect("it can be waited for") {
                 panic!("portcullis exited during startup: {status}");
             }
-            if ready(self) {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(5)); // readiness has no event to wait for
-        }
-        panic!("portcullis is not ready after 30 s");
+            ready(self)
+        });
     }
 }
 

@@ -10,6 +10,8 @@ use portcullis_testkit::certificates::CertificateBuilder;
 use portcullis_testkit::wait_for;
 use tempfile::NamedTempFile;
 
+const ERASE_LINE: &str = "\r\u{1b}[2K";
+
 /// A shell command line of `portcullis` on a terminal without colours.
 struct Terminal {
     script: Child,
@@ -53,6 +55,11 @@ impl Drop for Terminal {
     }
 }
 
+/// What stays on the screen. Any command shows progress, and erases it, if the machine is slow enough.
+fn visible(output: &str) -> String {
+    output.split_inclusive('\n').filter_map(|line| line.rsplit(ERASE_LINE).next()).collect()
+}
+
 #[test]
 fn status_is_a_table_on_a_terminal_and_text_in_a_pipe() {
     let folder = tempfile::tempdir().unwrap();
@@ -65,7 +72,7 @@ fn status_is_a_table_on_a_terminal_and_text_in_a_pipe() {
     let file = folder.path().join("all.yaml");
     fs::write(&file, yaml.concat()).unwrap();
 
-    let on_terminal = |line| Terminal::start(folder.path(), line).finish();
+    let on_terminal = |line| visible(&Terminal::start(folder.path(), line).finish());
     let piped = |options: &[&str]| {
         let output = program::output([&["status", file.to_str().unwrap()], options].concat());
         String::from_utf8(output.stdout).unwrap()
@@ -105,7 +112,7 @@ fn slow_commands_show_progress_on_a_terminal_only() {
         drop(File::create(folder.join(name)).unwrap());
     }
     let erased = files.finish();
-    assert!(erased.ends_with(&format!("\r\u{1b}[2K{summary}")), "{erased:?}");
+    assert!(erased.ends_with(&format!("{ERASE_LINE}{summary}")), "{erased:?}");
     assert_eq!(redirected.finish(), summary);
     assert_eq!(fs::read_to_string(folder.join("errors")).unwrap(), "");
     assert_eq!(typing.text(), "");
