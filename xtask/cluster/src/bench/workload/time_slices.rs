@@ -90,7 +90,8 @@ mod tests {
     use super::*;
 
     fn start(script: &str) -> Result<Generator, Failure> {
-        Generator::start(Command::new("sh").args(["-c", script]))
+        // A background job inherits SIGINT as ignored, and a shell cannot trap such a signal.
+        Generator::start(Command::new("env").args(["--default-signal=INT", "sh", "-c", script]))
     }
 
     #[test]
@@ -110,6 +111,7 @@ mod tests {
 
     #[test]
     fn a_generator_that_ends_before_it_is_ready_is_an_error() {
-        assert_eq!(start("true").err().unwrap().to_string(), "`sh -c true` has ended early");
+        let error = start("true").err().unwrap();
+        assert_eq!(error.to_string(), "`env --default-signal=INT sh -c true` has ended early");
     }
 }
