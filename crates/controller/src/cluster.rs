@@ -388,6 +388,7 @@ impl ControlLoop {
                 }
                 status = next_fleet_status(&mut self.objects) => self.reconcile(engines.observe(&status), false).await?,
                 report = self.gateways.published() => {
+                    self.statuses.resume_addresses();
                     self.reconcile(vec![Change::Report(report)], false).await?;
                 }
             }
@@ -406,7 +407,14 @@ impl ControlLoop {
         {
             tracing::info!("initial cluster sync complete");
             reallocate = true;
-            changes = [self.gateways.initial_reports().await, buffered, changes].concat();
+            let addresses = self.gateways.initial_addresses().await;
+            if addresses.is_published_unknown {
+                tracing::warn!(
+                    "the statuses of Gateways and Ingresses wait until the published Service is read"
+                );
+                self.statuses.withhold_addresses();
+            }
+            changes = [addresses.reports, buffered, changes].concat();
         }
         self.reconcile(changes, reallocate).await
     }

@@ -19,6 +19,13 @@ use crate::reconciler::Reconciler;
 /// How long the first resolution waits for the published Service. Its watch may be backing off after an outage.
 const PUBLISHED_SERVICE_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// What is known of the addresses at the first resolution.
+pub(super) struct InitialAddresses {
+    pub(super) reports: Vec<Change>,
+    /// The published Service could not be read. The reports then have no addresses for it, which no status may show.
+    pub(super) is_published_unknown: bool,
+}
+
 /// Allocates addresses and maintains the Services.
 pub(super) struct Gateways {
     /// `None` without an address pool.
@@ -68,16 +75,17 @@ impl Gateways {
         }
     }
 
-    /// The address reports to start with.
-    pub(super) async fn initial_reports(&mut self) -> Vec<Change> {
+    /// Waits a limited time for the published Service, so that traffic is served without it too.
+    pub(super) async fn initial_addresses(&mut self) -> InitialAddresses {
         let mut reports = vec![Report::DefaultAddresses(self.node.as_slice().into())];
-        // Starting without the published Service would withdraw its addresses from every Gateway until it is read.
+        let mut is_published_unknown = false;
         if let Some(receiver) = &mut self.published {
             let read = timeout(PUBLISHED_SERVICE_TIMEOUT, receiver.wait_for(Option::is_some)).await;
             let published = read.ok().and_then(|read| read.ok()?.clone());
+            is_published_unknown = published.is_none();
             reports.push(published.unwrap_or_else(|| Report::Published([].into())));
         }
-        reports.into_iter().map(Change::Report).collect()
+        InitialAddresses { reports: reports.into_iter().map(Change::Report).collect(), is_published_unknown }
     }
 
     /// The next addresses of the published Service. Never completes without one.

@@ -37,6 +37,8 @@ pub(super) struct Statuses {
     deferred: DeferredStatuses,
     /// The end of the period in which proxies may still be reconnecting.
     reconnect_deadline: Instant,
+    /// While the addresses of Gateways are unknown, the objects whose statuses depend on them.
+    withheld: Option<BTreeSet<ObjectKey>>,
 }
 
 impl Statuses {
@@ -56,7 +58,18 @@ impl Statuses {
             owned: BTreeSet::new(),
             deferred: DeferredStatuses::default(),
             reconnect_deadline,
+            withheld: None,
         }
+    }
+
+    /// Leaves the statuses that depend on the Gateways' addresses as they are, until [`Self::resume_addresses`].
+    pub(super) fn withhold_addresses(&mut self) {
+        self.withheld.get_or_insert_default();
+    }
+
+    /// Includes the withheld statuses in the next update.
+    pub(super) fn resume_addresses(&mut self) {
+        self.observed.extend(self.withheld.take().into_iter().flatten());
     }
 
     /// The counters of status writes.
@@ -82,6 +95,12 @@ impl Statuses {
             let was_ours = self.track_ownership(&object, status);
             // The two built-in names share a field manager, so the other one's statuses would look like ours to withdraw.
             if status.is_none() && !was_ours && has_built_in_class(reconciler.store(), &object) {
+                continue;
+            }
+            if let Some(withheld) =
+                self.withheld.as_mut().filter(|_| status.is_some_and(depends_on_addresses))
+            {
+                withheld.insert(object);
                 continue;
             }
             if !status.is_some_and(awaits_the_proxy) {
@@ -133,6 +152,10 @@ fn has_built_in_class(store: &Store, key: &ObjectKey) -> bool {
         }
         _ => false,
     }
+}
+
+fn depends_on_addresses(status: &Status) -> bool {
+    matches!(status, Status::Gateway(_) | Status::ListenerSet(_) | Status::Ingress(_))
 }
 
 /// Whether a `Programmed` condition is still `Unknown`.

@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::StreamExt;
-use http::{Method, Request, Response, StatusCode, header};
+use http::{Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyExt, BodyStream, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -58,7 +58,7 @@ pub struct ApiRelay {
 #[derive(Debug, Default)]
 struct State {
     hidden: Option<Hidden>,
-    /// By plural.
+    /// By plural, or by `PLURAL/NAME`.
     resources: BTreeMap<String, ResourceState>,
 }
 
@@ -74,6 +74,15 @@ struct ResourceState {
 impl State {
     fn of(&self, plural: &str) -> ResourceState {
         self.resources.get(plural).copied().unwrap_or_default()
+    }
+
+    /// The key of the state that applies to a request.
+    fn subject_of(&self, uri: &Uri) -> String {
+        let plural = plural(uri.path()).unwrap_or_default();
+        let mut parameters = uri.query().unwrap_or_default().split('&');
+        let name = parameters.find_map(|parameter| parameter.strip_prefix("fieldSelector=metadata.name%3D"));
+        let of_object = name.map(|name| format!("{plural}/{name}"));
+        of_object.filter(|key| self.resources.contains_key(key)).unwrap_or_else(|| plural.to_owned())
     }
 
     fn entry(&mut self, plural: &str) -> &mut ResourceState {
@@ -115,7 +124,8 @@ impl ApiRelay {
         self.state.send_modify(|state| state.hidden = hidden);
     }
 
-    /// Sets the fault of a resource. A new one also ends its watches.
+    /// Sets the fault of a resource. A new one also ends its watches. `PLURAL/NAME` affects only the requests that select
+    /// that name by a field.
     pub fn set_fault(&self, plural: &str, fault: Option<KindFault>) {
         self.state.send_modify(|state| state.entry(plural).fault = fault);
         if fault.is_some() {
@@ -182,7 +192,7 @@ impl Upstream {
         if request.uri().path() == "/apis" {
             return self.discovery(request).await;
         }
-        let plural = plural(request.uri().path()).unwrap_or_default().to_owned();
+        let plural = self.state.borrow().subject_of(request.uri());
         let is_read = request.method() == Method::GET;
         let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
 

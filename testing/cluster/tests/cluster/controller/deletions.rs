@@ -1,8 +1,9 @@
-//! A mistake in a Gateway stops it, but costs it neither its Service nor its address.
+//! A mistake in a Gateway stops it, but costs it neither its Service nor its address. Nor does a failed read.
 
 use k8s_openapi::api::core::v1::Service;
 use kube::Api;
 use portcullis_cluster_testing::controller::{CLASS, ENVOY_CLASS};
+use portcullis_cluster_testing::relay::{ApiRelay, KindFault};
 use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
@@ -122,4 +123,39 @@ async fn an_embedded_gateway_keeps_its_address_across_restarts_and_new_gateways(
     };
     fixture.assert_mistakes_cost_nothing(CLASS, restart_with_a_rival).await;
     fixture.assert_another_controllers_class_releases_both(CLASS).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_published_service_that_cannot_be_read_withdraws_no_address() {
+    let Some(mut fixture) = Fixture::start_dedicated("unread-service").await else { return };
+    fixture.serve_site().await;
+    fixture.kubectl(&["create", "service", "nodeport", "front", "--tcp=80", "--namespace", SITE]);
+    let node = fixture.cluster.network().address().to_string();
+    let relay = ApiRelay::start(&fixture.cluster, "relay", &fixture.kubeconfig).await.unwrap();
+    let restart = |fixture: &mut Fixture| {
+        assert!(fixture.cluster.terminate(CONTROLLER));
+        let mut command = fixture.cluster.network().command(&fixture.program);
+        command.args(["controller", &format!("--publish-service={SITE}/front"), "--node-address", &node]);
+        fixture.cluster.run(CONTROLLER, command.arg("--kubeconfig").arg(relay.kubeconfig())).unwrap();
+    };
+    restart(&mut fixture);
+    let has_address = |status: &Value| status["addresses"][0]["value"] == node.as_str();
+    fixture.wait_for_status("Gateway", SITE, "web", "at the node's address", has_address).await;
+
+    relay.set_fault("services/front", Some(KindFault::Unavailable));
+    restart(&mut fixture);
+    // The second route's status is written after all those of the first resolution.
+    for name in ["one", "two"] {
+        fixture.cluster.apply(&route(name, &format!("{name}.example"))).unwrap();
+        fixture.accepted(SITE, name).await;
+    }
+    wait_for_async("it is served", async || matches!(get(&node, "two.example", "/").await, Ok((200, _))))
+        .await;
+    let gateway = fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap();
+    assert_eq!(status(&gateway)["addresses"][0]["value"], node);
+    assert_eq!(status(&gateway)["listeners"][0]["attachedRoutes"], 1);
+
+    relay.set_fault("services/front", None);
+    fixture.wait_for_attached_routes(3).await;
+    assert_eq!(fixture.address(SITE, "web").await, node);
 }
