@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use portcullis_cluster::CHANGE_WAITS;
 use portcullis_controller_core::conditions;
 use portcullis_files::rules::{IO_FAILING, NOT_WATCHED, UNREADABLE};
 use serde_json::Value;
@@ -27,7 +28,7 @@ impl Overview {
     }
 
     fn io_failures_text(&self) -> String {
-        let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED];
+        let rules = [&IO_FAILING, &UNREADABLE, &NOT_WATCHED, &CHANGE_WAITS];
         let failures = self.admission().iter().filter(|found| rules.contains(&found.rule));
         diagnostics_text(&Vec::from_iter(failures.cloned()), Paint::PLAIN)
     }

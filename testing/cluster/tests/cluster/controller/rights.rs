@@ -75,6 +75,32 @@ async fn a_revoked_permission_is_reported_and_not_fatal() {
     assert!(fixture.cluster.terminate(CONTROLLER), "the controller exited unexpectedly");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn every_format_of_status_names_a_route_that_waits_for_an_unreadable_kind() {
+    let Some(mut fixture) = Fixture::start_dedicated("waiting-route").await else { return };
+    fixture.serve_site().await;
+    let roles: Api<ClusterRole> = Api::all(fixture.client.clone());
+    let mut role = roles.get("portcullis").await.unwrap();
+    for resources in role.rules.iter_mut().flatten().filter_map(|rule| rule.resources.as_mut()) {
+        resources.retain(|resource| resource != "backendtlspolicies");
+    }
+    replace(&roles, role).await;
+    let is_reported = || fixture.log(CONTROLLER).lines().any(|line| warns_about(line, "backendtlspolicies"));
+    wait_for_async("the next watch is forbidden", async || is_reported()).await;
+
+    fixture.cluster.apply(&route("new", "new.example")).unwrap();
+    for format in ["table", "text", "json", "yaml"] {
+        let mut status = fixture.cluster.network().command(&fixture.program);
+        status.args(["status", "--admin=127.0.0.1:9975", "--output", format]);
+        wait_for_async(&format!("the {format} names the route"), async || {
+            let output = status.output().unwrap();
+            let text = if format == "table" { output.stdout } else { output.stderr };
+            String::from_utf8(text).unwrap().contains("changes wait: HTTPRoute/site/new")
+        })
+        .await;
+    }
+}
+
 /// Each resource of each rule, with the rule's index.
 fn rule_resources(role: &ClusterRole) -> Vec<(usize, String)> {
     let rules = role.rules.iter().flatten().enumerate();
