@@ -95,7 +95,7 @@ fleet:
   strategy: {}
   # How long a new pod must be ready before a rollout removes an old one, so that a load balancer can start to use it.
   minReadySeconds: 0
-  # A terminating pod accepts connections for at least this long, while a load balancer still sends them. Defaults to 10s.
+  # A terminating pod accepts connections for at least this long, while a load balancer still sends them. Defaults to 10s, or to a shorter drainTimeout.
   minDrainDuration: ""
   # It then drains until its connections have ended, or until this much time has passed in all. Defaults to 60s.
   drainTimeout: ""
