@@ -1,7 +1,5 @@
 //! `cargo xtask public-api`: compares the public items of the product's crates with those of the last release.
 
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use xtask::process::{self, Failure};
@@ -10,7 +8,6 @@ use crate::test;
 
 /// The program that compares. It is a workspace of its own.
 const MANIFEST: &str = "--manifest-path=xtask/public-api/Cargo.toml";
-const BINARY: &str = "portcullis";
 const RELEASED: &str = "xtask/public-api/released.txt";
 const UPGRADE_PAGE: &str = "docs/start/upgrading.md";
 
@@ -24,8 +21,7 @@ pub(crate) struct Options {
 
 /// Compares or records the items.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    let crates = product_crates()?;
-    test::document(&crates)?;
+    let descriptions = test::document_libraries()?;
 
     let mut compare = cargo("run", &["--quiet", "--locked", "--"]);
     if options.record {
@@ -33,8 +29,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     } else {
         compare.args(["check", RELEASED, UPGRADE_PAGE]);
     }
-    let documentation = process::target_directory().join("doc");
-    compare.args(crates.iter().map(|name| json_file(&documentation, name)));
+    compare.args(descriptions);
     process::run(&mut compare).map_err(|_| Failure::other("the comparison of the public items failed"))
 }
 
@@ -43,25 +38,6 @@ pub(crate) fn check_program() -> Result<(), Failure> {
     process::run(&mut cargo("fmt", &["--check"]))?;
     process::run(&mut cargo("clippy", &["--quiet", "--locked", "--all-targets", "--", "-Dwarnings"]))?;
     process::run(&mut cargo("test", &["--quiet", "--locked", "--test=breaks"]))
-}
-
-/// The libraries under `crates`.
-fn product_crates() -> Result<Vec<String>, Failure> {
-    let directory = process::root().join("crates");
-    let mut names = Vec::new();
-    for entry in fs::read_dir(&directory).map_err(Failure::file(&directory))? {
-        let entry = entry.map_err(Failure::file(&directory))?;
-        if entry.path().join("src/lib.rs").exists() {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            names.push(if name == BINARY { name } else { format!("{BINARY}-{name}") });
-        }
-    }
-    names.sort();
-    Ok(names)
-}
-
-fn json_file(directory: &Path, package: &str) -> PathBuf {
-    directory.join(package.replace('-', "_")).with_extension("json")
 }
 
 fn cargo(subcommand: &str, arguments: &[&str]) -> Command {

@@ -27,6 +27,7 @@ mod subprocess;
 mod suites;
 mod workflows;
 
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Instant;
 
@@ -146,11 +147,16 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     report.check(&options.names)
 }
 
-/// Lints the documentation of these crates, and writes their items to `doc/CRATE.json` in the target directory.
-pub(crate) fn document(names: &[String]) -> Result<(), Failure> {
-    let workspace = Workspace::read()?;
-    let packages: Result<Vec<_>, Failure> = names.iter().map(|name| workspace.find(name).cloned()).collect();
-    rust::rustdoc(&packages?)
+/// Lints the documentation of the product's libraries. Returns the files in which rustdoc has described their items.
+pub(crate) fn document_libraries() -> Result<Vec<PathBuf>, Failure> {
+    let packages = Workspace::read()?.product_libraries();
+    rust::rustdoc(&packages)?;
+
+    let directory = process::target_directory().join("doc");
+    let libraries = packages.iter().flat_map(|package| package.targets("lib"));
+    let mut files: Vec<PathBuf> = libraries.map(|name| directory.join(name).with_extension("json")).collect();
+    files.sort();
+    Ok(files)
 }
 
 fn execute(step: &Step, scope: &Scope) -> StepResult {

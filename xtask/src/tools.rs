@@ -79,7 +79,7 @@ pub const VALGRIND: Tool = Tool::new("valgrind", "valgrind");
 pub const OPENSSL: Tool = Tool::new("openssl", "openssl").relocatable(&["openssl"]);
 /// A browser.
 pub const CHROMIUM: Tool = Tool::new("chromium", "chromium");
-/// For the OpenID provider of tests. It brings Node.js, of which ESLint needs 20.19 or later.
+/// For the OpenID provider of tests. It comes with a Node.js of 20.19 or later, which ESLint needs.
 pub const NPM: Tool = Tool::new("npm", "npm").installed_by(toolchains::need_node);
 /// For downloading Keycloak. It brings Java, of which Keycloak needs 17 or later.
 pub const MAVEN: Tool = Tool::new("mvn", "maven");
@@ -165,18 +165,18 @@ fn need_packages(tools: &[Tool]) -> Result<(), Failure> {
     Err(Failure::Missing(format!("needs more programs: {}", debian::instruction(&missing))))
 }
 
-/// Like [`need`], for tools without which tests skip themselves. Returns whether all are installed.
+/// Like [`need`], for tools without which tests skip themselves.
 ///
 /// # Errors
 /// In CI, when a tool cannot be installed.
-pub fn try_install(tools: &[Tool]) -> Result<bool, Failure> {
+pub fn try_install(tools: &[Tool]) -> Result<(), Failure> {
     match need(tools) {
-        Err(Failure::Missing(_)) if !process::is_ci() => Ok(false),
+        Err(Failure::Missing(_)) if !process::is_ci() => Ok(()),
         Err(failure) if !process::is_ci() => {
             println!("{failure}; continuing without these tools");
-            Ok(false)
+            Ok(())
         }
-        result => result.map(|()| true),
+        result => result,
     }
 }
 

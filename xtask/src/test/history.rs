@@ -43,23 +43,18 @@ impl Trees for Git {
     }
 }
 
-/// On this tree, a step has passed for all crates but the unfinished ones.
+/// The result of a step on this tree.
 #[derive(Serialize, Deserialize)]
 struct Record {
     tree: String,
-    unfinished_crates: BTreeSet<String>,
     result: StepResult,
 }
 
-impl Record {
-    /// `None` if it is unknown what has passed.
-    fn new(tree: String, result: &StepResult) -> Option<Self> {
-        let unfinished_crates = match &result.outcome {
-            Outcome::Tests(TestRun { unfinished_crates: Some(crates), .. }) => crates.clone(),
-            outcome if outcome.verdict() == Verdict::Passed => BTreeSet::new(),
-            _ => return None,
-        };
-        Some(Self { tree, unfinished_crates, result: result.clone() })
+/// The crates for which a step has not passed. `None` if that is unknown.
+fn unfinished_crates(outcome: &Outcome) -> Option<BTreeSet<String>> {
+    match outcome {
+        Outcome::Tests(TestRun { unfinished_crates: Some(crates), .. }) => Some(crates.clone()),
+        outcome => (outcome.verdict() == Verdict::Passed).then(BTreeSet::new),
     }
 }
 
@@ -72,7 +67,7 @@ impl<'a> History<'a> {
         Ok(Self { directory, workspace, scope, trees: &Git })
     }
 
-    /// Executes the step, with `resume` only for what is left since its last run. Records what has passed, unless a file
+    /// Executes the step, with `resume` only for what is left since its last run. Records the result, unless a file
     /// changes meanwhile.
     pub(super) fn run(
         &self,
@@ -98,19 +93,20 @@ impl<'a> History<'a> {
         if scope.is_part_of(self.scope, step) {
             result.resumed = Resumed::Partly;
         }
-        if self.trees.current().as_ref() == Some(&tree)
-            && let Some(record) = Record::new(tree, &result)
+        let record = Record { tree, result };
+        if self.trees.current().as_ref() == Some(&record.tree)
             && let Err(error) = fs::write(&file, serde_json::json!(record).to_string())
         {
             eprintln!("--resume will repeat this step: {}: {error}", file.display());
         }
-        result
+        record.result
     }
 
     /// What is left to check, and the earlier result.
     fn resume(&self, record: Record, tree: &str) -> Option<(Scope, StepResult)> {
         let changed_files = self.trees.changed_between(&record.tree, tree)?;
-        let remainder = self.scope.remainder(self.workspace, changed_files, &record.unfinished_crates);
+        let unfinished_crates = unfinished_crates(&record.result.outcome)?;
+        let remainder = self.scope.remainder(self.workspace, changed_files, &unfinished_crates);
         Some((remainder, record.result))
     }
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use portcullis_workspace::cargo::FEATURES_PACKAGE;
 use serde::Deserialize;
 use xtask::process::{self, Failure};
+use xtask::tools::{self, Tool};
 
 /// The output of `cargo metadata --no-deps`.
 #[derive(Deserialize)]
@@ -50,6 +51,32 @@ struct TestInputs {
     reads: Vec<PathBuf>,
     /// The crates whose binaries they run.
     runs: Vec<String>,
+    /// The other programs that they run, beyond those of the end-to-end tests.
+    programs: Vec<Program>,
+}
+
+/// A program that a crate's own tests run.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Program {
+    Curl,
+    Envoy,
+    Go,
+    Ip,
+    Nft,
+}
+
+impl Program {
+    pub(super) fn tool(self) -> Tool {
+        match self {
+            Self::Curl => tools::CURL,
+            // The tests download it themselves.
+            Self::Envoy => tools::PIP,
+            Self::Go => tools::GO,
+            Self::Ip => tools::IP,
+            Self::Nft => tools::NFT,
+        }
+    }
 }
 
 /// How directly a change affects a crate.
@@ -79,6 +106,15 @@ impl Workspace {
         };
         let found = self.packages.iter().find(is_named);
         found.ok_or_else(|| Failure::Other(format!("the workspace has no crate `{name}`")))
+    }
+
+    /// The product's crates that have a library.
+    pub(super) fn product_libraries(&self) -> Vec<Package> {
+        let directory = self.workspace_root.join("crates");
+        let is_selected = |package: &&Package| {
+            package.manifest_path.starts_with(&directory) && !package.targets("lib").is_empty()
+        };
+        self.packages.iter().filter(is_selected).cloned().collect()
     }
 
     /// The crates that these files can affect, or all crates for `None`. Paths are relative to the workspace.
@@ -153,6 +189,10 @@ impl Package {
     /// Whether its tests run the binaries of other crates.
     pub(super) fn runs_binaries(&self) -> bool {
         self.inputs().is_some_and(|inputs| !inputs.runs.is_empty())
+    }
+
+    pub(super) fn programs(&self) -> &[Program] {
+        self.inputs().map_or(&[], |inputs| &inputs.programs)
     }
 
     /// The names of its targets of a kind, such as `lib` or `bin`.

@@ -1,12 +1,12 @@
 //! The steps that run tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs, thread};
 
 use portcullis_workspace::releases::{
-    ALL, DIRECTORY_VARIABLE, HELM_VARIABLE, OLDEST_KUBERNETES_VARIABLE, THIRD,
+    ALL, DIRECTORY_VARIABLE, FOURTH, HELM_VARIABLE, OLDEST_KUBERNETES_VARIABLE, THIRD,
 };
 use portcullis_workspace::{cargo, skip};
 use tempfile::NamedTempFile;
@@ -16,7 +16,7 @@ use xtask::tools::{
     NFT, NGINX, NGINX_DAV, NPM, OPENSSL, PIP, PROMETHEUS, PS, REDIS, SETCAP, Tool,
 };
 
-use super::packages::Package;
+use super::packages::{Package, Program};
 use super::report::{Outcome, TestRun};
 use super::steps::{BINARY, CLUSTER, REFEREE};
 use super::{junit, libtest, portability, releases, rust};
@@ -25,24 +25,11 @@ use crate::cluster_tasks;
 
 const CARGO_NEXTEST: &str = "0.9.132";
 const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
-/// `.config/nextest.toml` counts a test that does not mostly wait as two.
-const TESTS_PER_CORE: usize = 2;
+/// `.config/nextest.toml` gives two slots to a test that does not mostly wait.
+const SLOTS_PER_CORE: usize = 3;
 
 /// What the tests of a built binary need.
 const END_TO_END_TOOLS: [Tool; 10] = [CHROMIUM, CURL, GO, IP, NFT, NPM, OPENSSL, NC, PIP, PS];
-
-/// The crates whose own tests run other programs, with those.
-const TOOLS_OF_CRATES: [(&str, &[Tool]); 9] = [
-    ("portcullis-controller", &[PIP]),
-    ("portcullis-envoy", &[PIP]),
-    ("portcullis-fleet", &[PIP]),
-    ("portcullis-mesh-agent", &[NFT]),
-    ("portcullis-proxy", &[IP, NFT]),
-    ("portcullis-resolution-testing", &[PIP]),
-    ("portcullis-resolve", &[GO]),
-    ("portcullis-xds", &[IP, PIP]),
-    ("xtask", &[CURL]),
-];
 
 /// A build of the binary under test.
 #[derive(Clone, Copy)]
@@ -89,7 +76,7 @@ pub(super) fn default(packages: &[Package], names: &[String]) -> Result<Outcome,
     let mut run = nextest_command("default", Build::Debug, packages, &arguments)?;
     if env::var_os(THREADS_VARIABLE).is_none() {
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        run.env(THREADS_VARIABLE, (cores * TESTS_PER_CORE).to_string());
+        run.env(THREADS_VARIABLE, (cores * SLOTS_PER_CORE).to_string());
     }
     run_nextest("default", &mut run)
 }
@@ -151,7 +138,7 @@ pub(super) fn manual(packages: &[Package], names: &[String]) -> Result<Outcome, 
     test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("manual")));
     test.env(HELM_VARIABLE, helm);
     test.env(OLDEST_KUBERNETES_VARIABLE, kubernetes.join("bin"));
-    test.env(DIRECTORY_VARIABLE, releases::build(&[THIRD])?);
+    test.env(DIRECTORY_VARIABLE, releases::build(&[THIRD, FOURTH])?);
     Build::Dist.prepare_with_node(test.args(["--", "--test-threads=1"]).args(names))?;
     count_tests(&mut test, libtest::run)
 }
@@ -201,11 +188,8 @@ fn nextest_command(
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
     let mut run = process::command(&nextest.to_string_lossy(), &["nextest", "run", "--locked"]);
     run.args(["--no-tests=pass", "--profile", profile]).args(rust::select(packages)).args(arguments);
-    for (name, tools) in TOOLS_OF_CRATES {
-        if packages.iter().any(|package| package.name == name) {
-            tools::try_install(tools)?;
-        }
-    }
+    let programs: BTreeSet<Program> = packages.iter().flat_map(Package::programs).copied().collect();
+    tools::try_install(&programs.into_iter().map(Program::tool).collect::<Vec<_>>())?;
     if packages.iter().any(|package| [CLUSTER, REFEREE].contains(&package.name.as_str())) {
         build.prepare_with_node(&mut run)?;
     } else if packages.iter().any(Package::runs_binaries) {

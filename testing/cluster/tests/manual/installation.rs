@@ -32,9 +32,6 @@ const REPOSITORY: &str = "registry.example/portcullis";
 /// The chart in the install page's command.
 const PUBLISHED_CHART: &str = "oci://IMAGE/charts/portcullis --version VERSION";
 
-/// The image of the previous release, as its chart names it.
-const PREVIOUS_IMAGE: &str = "portcullis:0.2.0";
-
 /// For the controllers and then the fleets to be replaced, one pod at a time.
 const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -54,7 +51,20 @@ pub(crate) enum KubernetesRelease {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Release {
     Current,
-    Previous,
+    Earlier { commit: &'static str },
+}
+
+impl Release {
+    pub(crate) const V0_2_0: Self = Self::Earlier { commit: releases::THIRD };
+    pub(crate) const V0_3_0: Self = Self::Earlier { commit: releases::FOURTH };
+
+    /// An earlier release's tag is its commit, because its version may still be the current one.
+    fn image(self) -> String {
+        match self {
+            Self::Current => image::NAME.to_owned(),
+            Self::Earlier { commit } => format!("portcullis:{commit}"),
+        }
+    }
 }
 
 pub(crate) struct Installation {
@@ -78,9 +88,12 @@ impl Installation {
                 Kubernetes::Installed(provided(releases::OLDEST_KUBERNETES_VARIABLE))
             }
         };
-        let previous = releases::binary(&provided(releases::DIRECTORY_VARIABLE), releases::THIRD);
+        let earlier_image = |commit| {
+            let binary = releases::binary(&provided(releases::DIRECTORY_VARIABLE), commit);
+            (Release::Earlier { commit }.image(), Image::Portcullis(binary))
+        };
         let additions = Additions {
-            images: [(PREVIOUS_IMAGE.to_owned(), Image::Portcullis(previous))].into(),
+            images: [releases::THIRD, releases::FOURTH].map(earlier_image).into(),
             kubernetes: Some(kubernetes.clone()),
             second_node: true,
             ..Additions::default()
@@ -118,17 +131,19 @@ impl Installation {
         let (command, url) = crds.trim().rsplit_once(' ').unwrap();
         let module = GATEWAY_API.at(url.rsplit('/').nth(1).unwrap()).folder().unwrap();
         self.run(&format!("{command} {}/config/crd/standard", module.display()));
-        if release == Release::Current {
-            let of_clone = format!("deploy/helm --set image.repository={REPOSITORY}");
+        let of_clone = format!("deploy/helm --set image.repository={REPOSITORY}");
+        let Release::Earlier { commit } = release else {
             assert!(INSTALL.0.contains(&of_clone), "the page says how to use the chart of a clone");
             self.run(&INSTALL.block("helm install").replace(PUBLISHED_CHART, &of_clone));
             return;
-        }
-        let root = workspace::root();
-        let archive = format!("git -C {} archive {} deploy docs", root.display(), releases::THIRD);
-        let page =
-            self.run(&format!("mkdir previous; cd previous; {archive} | tar -x; cat docs/start/install.md"));
-        self.run(&format!("cd previous; {}", Page(&page).block("helm install")));
+        };
+
+        let archive = format!("git -C {} archive {commit} deploy docs", workspace::root().display());
+        self.run(&format!("mkdir earlier; {archive} | tar -x -C earlier"));
+        self.run(&format!("sed -i 's/^appVersion: .*/appVersion: {commit}/' earlier/deploy/helm/Chart.yaml"));
+        let page = self.run("cat earlier/docs/start/install.md");
+        let install = Page(&page).block("helm install").replace(PUBLISHED_CHART, &of_clone);
+        self.run(&format!("cd earlier; {install}"));
     }
 
     /// Runs commands in the cluster's network, asserts that they succeed, and returns their output.
@@ -166,10 +181,7 @@ impl Installation {
 
     /// Waits until both Gateways have their fleets, and every pod of Portcullis is ready and has this release's image.
     pub(crate) fn await_fleets(&self, release: Release) {
-        let image = match release {
-            Release::Current => format!("/{}\"", image::NAME),
-            Release::Previous => format!("/{PREVIOUS_IMAGE}\""),
-        };
+        let image = format!("/{}\"", release.image());
         wait_within(ROLLOUT_TIMEOUT, "the controllers and the fleets are rolled out", || {
             let mut deployments = self.list("deployments --all-namespaces");
             deployments.retain(|deployment| deployment["spec"].to_string().contains(REPOSITORY));

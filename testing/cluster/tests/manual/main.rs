@@ -1,6 +1,6 @@
 //! Runs the commands of the manual with the real Helm and kubectl, on real nodes, while clients send requests.
 //!
-//! `cargo xtask test --only manual` provides Helm, the oldest supported Kubernetes and the binary of 0.2.0.
+//! `cargo xtask test --only manual` provides Helm, the oldest supported Kubernetes and the binaries of 0.2.0 and 0.3.0.
 //! Read in this order: [`manual`] (finding the commands), [`installation`] (running them), [`traffic`] (the clients),
 //! [`load_balancer`] (how they reach the nodes).
 #![forbid(unsafe_code)]
@@ -65,6 +65,16 @@ async fn upgrade_roll_back_and_recover_with_envoy_fleets_on_the_oldest_kubernete
     upgrade_roll_back_and_recover(Engine::Envoy, KubernetesRelease::Oldest).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn upgrade_from_the_last_release_and_roll_back_with_native_fleets() {
+    upgrade_from_the_last_release_and_roll_back(Engine::Native).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upgrade_from_the_last_release_and_roll_back_with_envoy_fleets() {
+    upgrade_from_the_last_release_and_roll_back(Engine::Envoy).await;
+}
+
 async fn install_migrate_drain_and_uninstall(engine: Engine, kubernetes: KubernetesRelease) {
     let Some(installation) = Installation::start(engine, kubernetes).await else { return };
     let traffic = install_and_serve(&installation, Release::Current);
@@ -91,14 +101,30 @@ async fn install_migrate_drain_and_uninstall(engine: Engine, kubernetes: Kuberne
     });
 }
 
+async fn upgrade_from_the_last_release_and_roll_back(engine: Engine) {
+    let Some(installation) = Installation::start(engine, KubernetesRelease::Newest).await else { return };
+    let traffic = install_and_serve(&installation, Release::V0_3_0);
+    publish_statuses(&installation, &traffic);
+    let addresses = || ["default", "ingress-nginx"].map(|namespace| installation.gateway_address(namespace));
+    let first_addresses = addresses();
+
+    upgrade(&installation, &traffic);
+    assert_eq!(addresses(), first_addresses, "after the upgrade");
+
+    installation.run(&UPGRADING.block("helm rollback"));
+    installation.await_fleets(Release::V0_3_0);
+    installation.assert_unharmed(&traffic, "the rollback");
+    assert_eq!(addresses(), first_addresses, "after the rollback");
+}
+
 async fn upgrade_roll_back_and_recover(engine: Engine, kubernetes: KubernetesRelease) {
     let Some(installation) = Installation::start(engine, kubernetes).await else { return };
-    let traffic = install_and_serve(&installation, Release::Previous);
+    let traffic = install_and_serve(&installation, Release::V0_2_0);
     upgrade(&installation, &traffic);
     publish_statuses(&installation, &traffic);
 
     installation.run(&UPGRADING.block("helm rollback"));
-    installation.await_fleets(Release::Previous);
+    installation.await_fleets(Release::V0_2_0);
     installation.assert_unharmed(&traffic, "the rollback");
 
     // Against the manual's advice, 0.2.0 writes a status. That also shows that this test would notice the damage.
