@@ -25,7 +25,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
 
     let mut compare = cargo("run", &["--quiet", "--locked", "--"]);
     if options.record {
-        compare.args(["record", RELEASED]);
+        compare.args(["record", RELEASED, env!("CARGO_PKG_VERSION")]);
     } else {
         compare.args(["check", RELEASED, UPGRADE_PAGE]);
     }

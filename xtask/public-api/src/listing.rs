@@ -1,10 +1,11 @@
 //! The public items of some crates, and the file that keeps those of a release.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 /// The first line of the file.
 const HEADER: &str = "# Format 1. Written by `cargo xtask public-api --record`.";
+/// The start of the second, which ends with the version.
+const RELEASE_PREFIX: &str = "# Release ";
 
 /// What other crates can rely on, by the path of the item: its signature, the traits of a type, and the members of an
 /// exhaustive one. A path that only re-exports an item has no facts.
@@ -26,19 +27,23 @@ impl Listing {
         }
         listing
     }
+
+    /// A line for each path, with its facts after tabs.
+    pub(crate) fn to_text(&self, release: &str) -> String {
+        let mut text = format!("{HEADER}\n{RELEASE_PREFIX}{release}\n");
+        for (path, facts) in &self.0 {
+            text.push_str(path);
+            for fact in facts {
+                text.push('\t');
+                text.push_str(fact);
+            }
+            text.push('\n');
+        }
+        text
+    }
 }
 
-/// A line for each path, with its facts after tabs.
-impl fmt::Display for Listing {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(formatter, "{HEADER}")?;
-        for (path, facts) in &self.0 {
-            write!(formatter, "{path}")?;
-            for fact in facts {
-                write!(formatter, "\t{fact}")?;
-            }
-            writeln!(formatter)?;
-        }
-        Ok(())
-    }
+/// The version whose items a file has.
+pub(crate) fn release(text: &str) -> Option<&str> {
+    text.lines().find_map(|line| line.strip_prefix(RELEASE_PREFIX))
 }

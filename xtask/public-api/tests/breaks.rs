@@ -45,7 +45,7 @@ fn breaks(edits: &[Edit<'_>], upgrade_page: &str) -> Vec<String> {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     document(directory, &modules(edits, 0), "");
-    run(directory, PROGRAM, "record listing portcullis_a.json portcullis_b.json");
+    run(directory, PROGRAM, "record listing 0.3.0 portcullis_a.json portcullis_b.json");
 
     document(directory, &modules(edits, 1), &modules(edits, 2));
     fs::write(directory.join("page"), upgrade_page).unwrap();
@@ -112,7 +112,9 @@ fn an_item_that_changes_as_it_moves_is_reported() {
 }
 
 #[test]
-fn a_break_is_accepted_only_if_the_upgrade_page_has_its_full_path() {
-    let page = "`portcullis_a::edit0::f` is gone, and so is `g`.";
-    assert_eq!(breaks(&[["pub fn f() {} pub fn g() {}", "", ""]], page), ["g is gone"]);
+fn a_break_is_accepted_only_if_the_changes_from_the_release_have_its_full_path() {
+    let page = "# Upgrade\n\n## Changes from 0.3.0\n\n`portcullis_a::edit0::f` and `g` are gone.\n\n\
+                ## Changes from 0.2.0\n\n`portcullis_a::edit1::h` has another type.\n";
+    let edits = [["pub fn f() {} pub fn g() {}", "", ""], ["pub fn h() {}", "", ""]];
+    assert_eq!(breaks(&edits, page), ["g is gone", "h is gone"]);
 }
