@@ -66,6 +66,14 @@ pub fn is_ci() -> bool {
     std::env::var("CI").as_deref() == Ok("true")
 }
 
+/// Whether this process may install packages and start clusters.
+///
+/// # Errors
+/// When `id` fails.
+pub fn is_root() -> Result<bool, Failure> {
+    Ok(output(&mut command("id", &["-u"]))?.trim() == "0")
+}
+
 /// Prints a task's failure, if any, and returns the exit code.
 #[must_use]
 pub fn exit_code(result: Result<(), Failure>) -> ExitCode {

@@ -129,7 +129,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let invocation = Invocation::current()?;
     let start = Instant::now();
     // The earlier steps leave a core idle while they download, link or wait.
-    let starts_cluster = steps.iter().any(|step| step.name == CONFORMANCE);
+    let starts_cluster = steps.iter().any(|step| step.name == CONFORMANCE) && process::is_root()?;
     let programs = [control_plane(), conformance_suite(), echo_basic()];
     let go_build = Mutex::new(starts_cluster.then(|| BackgroundBuilds::start(programs.into())));
     let keep_going = options.all || options.part.is_some();

@@ -19,7 +19,7 @@ pub(super) fn install(tools: &[&Tool]) -> Result<(), Failure> {
     }
     // apt-get fails if another step is running it.
     let _lock = lock_directory(&cache_folder().join("apt")).map_err(Failure::other)?;
-    if is_root()? {
+    if process::is_root()? {
         return download_and_install(tools, apt_get, &[]);
     }
 
@@ -39,11 +39,6 @@ pub(super) fn instruction(tools: &[&Tool]) -> String {
     } else {
         format!("install what Debian has as `{packages}`")
     }
-}
-
-fn is_root() -> Result<bool, Failure> {
-    let user = process::output(&mut process::command("id", &["-u"]))?;
-    Ok(user.trim() == "0")
 }
 
 fn packages(tools: &[&Tool]) -> Vec<&'static str> {
