@@ -25,8 +25,8 @@ use crate::cluster_tasks;
 
 const CARGO_NEXTEST: &str = "0.9.132";
 const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
-/// `.config/nextest.toml` gives two slots to a test that does not mostly wait.
-const SLOTS_PER_CORE: usize = 3;
+/// `.config/nextest.toml` gives two slots to a test that does not mostly wait. A third slot only adds load.
+const SLOTS_PER_CORE: usize = 2;
 
 /// What the tests of a built binary need.
 const END_TO_END_TOOLS: [Tool; 10] = [CHROMIUM, CURL, GO, IP, NFT, NPM, OPENSSL, NC, PIP, PS];
