@@ -32,8 +32,8 @@ struct Offered {
 }
 
 impl Offered {
-    /// Parses a ClientHello as a server with this key type would. `None` if it is not one.
-    fn read(bytes: &[u8], algorithm: KeyAlgorithm) -> Option<Offered> {
+    /// Parses a ClientHello, and tries it with the server for each version. `None` if it is not one.
+    fn read(bytes: &[u8], servers: &[(&'static str, Arc<ServerConfig>)]) -> Option<Offered> {
         let accepted = || {
             let mut acceptor = Acceptor::default();
             acceptor.read_tls(&mut &*bytes).ok()?;
@@ -41,16 +41,15 @@ impl Offered {
         };
         let first = accepted()?;
         let hello = first.client_hello();
-        let versions = [("1.2", &rustls::version::TLS12), ("1.3", &rustls::version::TLS13)];
-        let is_negotiable = |version| {
-            accepted().is_some_and(|hello| hello.into_connection(server(version, algorithm)).is_ok())
+        let is_negotiable = |server: &Arc<ServerConfig>| {
+            accepted().is_some_and(|hello| hello.into_connection(Arc::clone(server)).is_ok())
         };
         let alpn = hello.alpn().into_iter().flatten();
         Some(Offered {
-            versions: versions
-                .into_iter()
-                .filter(|(_, one)| is_negotiable(one))
-                .map(|(name, _)| name)
+            versions: servers
+                .iter()
+                .filter(|(_, server)| is_negotiable(server))
+                .map(|(name, _)| *name)
                 .collect(),
             alpn: alpn.map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
             // The renegotiation signalling value is not a cipher suite.
@@ -83,12 +82,15 @@ fn backend(algorithm: KeyAlgorithm) -> (u16, Receiver<Offered>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     let (sender, client_hellos) = channel();
+    // Beforehand, because generating RSA keys for each of Envoy's retries can outlast the request.
+    let versions = [("1.2", &rustls::version::TLS12), ("1.3", &rustls::version::TLS13)];
+    let servers = versions.map(|(name, version)| (name, server(version, algorithm)));
     thread::spawn(move || {
         while let Ok((mut stream, _)) = listener.accept() {
             let (mut bytes, mut part) = (Vec::new(), [0; 4096]);
             while let Ok(length @ 1..) = stream.read(&mut part) {
                 bytes.extend_from_slice(&part[..length]);
-                if let Some(offered) = Offered::read(&bytes, algorithm) {
+                if let Some(offered) = Offered::read(&bytes, &servers) {
                     let _ = sender.send(offered); // the test may have ended
                     break;
                 }
