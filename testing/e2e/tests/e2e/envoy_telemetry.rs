@@ -75,6 +75,9 @@ fn only_matching_metrics_are_kept() {
 /// The native proxy does the same.
 #[test]
 fn metrics_exposition_follows_its_settings() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (native, envoy) = (None, Some(&*envoy));
     for (engine, kind, coding) in [

@@ -66,6 +66,9 @@ fn assert_redirects(port: u16, https_port: u16) {
 
 #[test]
 fn the_printed_commands_serve_the_application_over_https_on_both_engines() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("hello"));
     let envoy = portcullis_envoy::for_test().map(|path| format!("--envoy {}", path.display()));
     for (index, engine) in [Some(String::new()), envoy].into_iter().flatten().enumerate() {
@@ -108,6 +111,9 @@ fn serve_on_socket(path: &Path, text: &'static str) {
 
 #[test]
 fn further_sites_join_a_running_gateway_and_share_a_ca_only_within_its_domain() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("first"));
     let (root, socket) = (folder.path().join("sites"), folder.path().join("blog.sock"));
     let (port, https_port, to) = (ports::free(), ports::free(), app.address.port());
@@ -140,6 +146,9 @@ fn further_sites_join_a_running_gateway_and_share_a_ca_only_within_its_domain() 
 
 #[test]
 fn sites_outlive_the_first_one_and_losing_their_class_is_logged_as_an_error() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let app = Backend::named("hello");
     let root = folder.path().join("sites");
@@ -256,6 +265,9 @@ fn on_a_terminal_secret_asks_twice_and_shows_no_password() {
 
 #[test]
 fn the_manuals_password_protects_only_the_admin_pages_and_keeps_its_allow_list() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("hello"));
     let (site, port) = (folder.path().join("gateway"), ports::free());
     let ports = format!("--http-port {} --https-port {port}", ports::free());
@@ -407,6 +419,9 @@ fn commands_take_a_path_with_and_without_from_and_test_takes_a_folder() {
 
 #[test]
 fn pem_files_are_served_at_an_offset_and_secret_renews_them() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("hello"));
     let (folder, first, second) = (folder.path(), TestCa::default(), TestCa::default());
     // Key and chain in one file, as PowerShell's `>` writes it.

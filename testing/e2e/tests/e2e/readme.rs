@@ -16,7 +16,8 @@ const ADMIN: &str = "localhost:9975";
 fn run_steps(steps: &[Step], running: &Portcullis, source: &str) {
     assert!(!steps.is_empty(), "{source} has nothing to try");
     for Step { command, answer } in steps {
-        if command.contains("| nc ") && !portcullis_workspace::skip::has_program("nc") {
+        let mut programs = command.split([' ', '(']).filter(|word| ["curl", "nc", "openssl"].contains(word));
+        if !programs.all(portcullis_workspace::skip::has_program) {
             continue;
         }
         let step =

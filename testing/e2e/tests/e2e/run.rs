@@ -163,6 +163,9 @@ fn a_second_signal_exits_immediately() {
 
 #[test]
 fn startup_prints_curl_commands_that_work() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();

@@ -66,6 +66,9 @@ impl Client<'_> {
 
 #[test]
 fn the_commands_of_the_manual_change_a_running_gateway_on_both_engines() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let page = fs::read_to_string(program::root().join("docs/start/https.md")).unwrap();
     let app = Backend::named("hello");
     let to = format!("--to {}", app.address);
@@ -130,6 +133,9 @@ fn assert_blog_is_protected(client: &Client<'_>) {
 /// The folders must never be regenerated. That in `v4/site` has every setting.
 #[test]
 fn sites_of_each_format_version_take_settings_and_can_be_removed() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let settings = "--password /admin --user ann --allow 10.0.0.1 --www --upload-limit 1MB --path /api=4000 --compress \
                     --rate-limit 5/s --timeout 9s --error-pages";
     let listed = "app.example.com, www.app.example.com  ./gateway.yaml

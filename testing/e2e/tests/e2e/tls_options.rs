@@ -54,6 +54,9 @@ fn check_cases(cases: &[Case]) {
 
 /// Like [`check_cases`], with the arguments that select an engine, and these `certificateRefs`.
 fn check_cases_on(engine: &[&str], certificates: &str, cases: &[Case]) {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let ca = TestCa::default();
     let algorithms: [(&str, KeyAlgorithm); 5] = [
         ("p256", KeyAlgorithm::P256),
@@ -168,6 +171,9 @@ fn has_hybrids() -> bool {
 
 #[test]
 fn curves() {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let mut groups = declared().curves;
     if !has_hybrids() {
         eprintln!(

@@ -94,6 +94,9 @@ fn check_all(gateway_suffix: &str, engine: &[&str]) -> Gateway {
 
 #[test]
 fn backends_can_have_any_certificate_that_has_their_name() {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let gateway = check_all("", &[]);
     let cause = "it is X.509 v1, so it has no subjectAltName to verify";
     wait_for(cause, || gateway.log().matches(cause).count() == TLS_VERSION_FLAGS.len());
@@ -101,6 +104,9 @@ fn backends_can_have_any_certificate_that_has_their_name() {
 
 #[test]
 fn backends_can_have_any_certificate_that_has_their_name_on_envoy() {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     on_envoy(|engine| {
         let log = tempfile::NamedTempFile::new().unwrap();
         let access_log = format!(
@@ -124,6 +130,9 @@ spec: {{telemetry: {{accessLog: {{settings: [{{sinks: [{{type: File, file: {{pat
 
 #[test]
 fn the_log_says_why_a_weak_backend_certificate_is_rejected() {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let pki = Pki::new();
     pki.ca("ca", CertKind::Rsa, None);
     let cases = WEAK_CERTIFICATES.map(|(kind, _)| {

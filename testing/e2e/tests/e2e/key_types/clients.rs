@@ -15,6 +15,9 @@ fn handshake_succeeds(pki: &Pki, port: u16, host: &str, arguments: &str) -> bool
 
 /// Serves each `leaf-KIND` under its own hostname, and connects to it with each TLS version.
 fn check_listener_certificates(engine: &[&str]) {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let (pki, port) = (pki_with_all_kinds(), ports::free());
     let names = CertKind::ALL.map(|kind| format!("leaf-{}", kind.name()));
     let listeners = names.each_ref().map(|name| {
@@ -60,6 +63,9 @@ fn mtls_gateway(pki: &Pki, port: u16) -> String {
 
 /// Every supported kind is accepted as a client certificate and as its CA. Invalid X.509 v1 chains are rejected.
 fn check_client_certificates(engine: &[&str]) {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let (pki, port) = (pki_with_all_kinds(), ports::free());
     let _gateway = Gateway::start(&mtls_gateway(&pki, port), engine);
     let assert_handshake = |name: &str, chain: &str, expected: bool| {
@@ -103,6 +109,9 @@ fn mtls_accepts_every_supported_kind_of_client_certificate_and_ca_on_envoy() {
 
 #[test]
 fn the_debug_log_says_why_a_weak_client_certificate_is_rejected() {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let (pki, port) = (pki_with_all_kinds(), ports::free());
     let gateway = Gateway::start(&mtls_gateway(&pki, port), &["--log", "debug"]);
     for (kind, cause) in WEAK_CERTIFICATES {

@@ -87,6 +87,9 @@ fn only_the_native_proxy_responds_after_a_half_close() {
 /// curl 7.88 discards a response that arrives together with RST_STREAM, which Envoy sends at once.
 #[test]
 fn curl_shows_an_error_response_during_an_http2_upload_natively() {
+    if !portcullis_workspace::skip::has_program("curl") {
+        return;
+    }
     let Some(engines) = plain() else { return };
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(LARGE as u64).unwrap();

@@ -132,6 +132,9 @@ fn guesses_beyond_the_bcrypt_queue_get_503_and_cached_logins_pass() {
 
 #[test]
 fn the_hashes_that_openssl_writes_are_verified_natively() {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let (mut file, mut cases) = (String::from("damaged line\n"), Vec::new());
     let passwords = ["a", "sixteen bytes ok", "pässword: of more than thirty-two bytes"];
     for (index, scheme) in ["-apr1", "-1", "-5", "-6", "-6 -salt rounds=1000$salt"].into_iter().enumerate() {

@@ -70,6 +70,9 @@ fn listeners_negotiate_exactly_the_versions_in_their_range() {
 
 #[test]
 fn backends_are_reached_with_what_the_envoy_proxy_names() {
+    if !portcullis_workspace::skip::has_program("openssl") {
+        return;
+    }
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let pki = Pki::new();
     pki.ca("ca", CertKind::P256, None);
