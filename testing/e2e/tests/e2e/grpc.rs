@@ -176,7 +176,8 @@ spec: {{ports: [{{port: 80}}]}}
         service.port()
     );
     fs::write(folder.path().join("all.yaml"), resources).unwrap();
-    let running = Portcullis::run(folder.path(), [] as [&str; 0]);
+    // On a busy machine the round trips are long, so each window could grow to 16 MiB, which is no cost of a stream's length.
+    let running = Portcullis::run(folder.path(), ["--limit", "max-window-bytes=1Mi"]);
     (folder, running)
 }
 

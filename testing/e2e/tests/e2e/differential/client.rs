@@ -59,7 +59,7 @@ impl<'s> Client<'s> {
                     return Ok(());
                 }
                 client.connections.clear();
-                Err(format!("{outcome:?}"))
+                Err(format!("{outcome:?}\n{}", client.last_head))
             });
         }
         client
