@@ -17,13 +17,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-cel", &[]),
     ("portcullis-http-server", &[]),
     ("portcullis-io", &[]),
+    ("portcullis-dns", &["portcullis-io"]),
     ("portcullis-mesh-agent", &["portcullis-io"]),
     ("portcullis-lua", &["portcullis-model"]),
     ("portcullis-store", &["portcullis-api"]),
     ("portcullis-files", &["portcullis-io", "portcullis-api", "portcullis-store"]),
     ("portcullis-fleet", &["portcullis-io", "portcullis-api"]),
     // `fleet` only builds a fleet's objects as values; `cluster` writes them, like every other object.
-    ("portcullis-cluster", &["portcullis-io", "portcullis-api", "portcullis-store", "portcullis-fleet"]),
+    (
+        "portcullis-cluster",
+        &["portcullis-dns", "portcullis-io", "portcullis-api", "portcullis-store", "portcullis-fleet"],
+    ),
     (
         "portcullis-resolve",
         &[
@@ -36,7 +40,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-routing",
         ],
     ),
-    ("portcullis-downloads", &["portcullis-io", "portcullis-store", "portcullis-model"]),
+    ("portcullis-downloads", &["portcullis-dns", "portcullis-io", "portcullis-store", "portcullis-model"]),
     ("portcullis-acme", &["portcullis-io", "portcullis-downloads", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
     // `routing` only so that a tap parses hosts as the router does.
@@ -58,6 +62,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "portcullis-proxy",
         &[
+            "portcullis-dns",
             "portcullis-io",
             "portcullis-filters",
             "portcullis-model",
@@ -68,7 +73,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-telemetry",
         ],
     ),
-    ("portcullis-ads", &["portcullis-model"]),
+    ("portcullis-ads", &["portcullis-dns", "portcullis-model"]),
     ("portcullis-wire", &["portcullis-model", "portcullis-ads"]),
     // `wire` only for the deprecated re-exports.
     (

@@ -2,6 +2,7 @@
 
 mod credentials;
 mod exec;
+mod http_client;
 mod kubeconfig;
 mod proxy;
 mod transport;
@@ -9,7 +10,7 @@ mod transport;
 use std::path::PathBuf;
 
 use kube::Client;
-use kube::config::{Config, Kubeconfig};
+use kube::config::{Config, Kubeconfig, KubeconfigError};
 
 /// How to reach and authenticate to the API server. With neither field set, the in-cluster configuration is used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,9 +26,18 @@ impl ConnectOptions {
     /// With neither field set: the current context of the default kubeconfig, if there is one.
     #[must_use]
     pub fn or_current_context(self) -> ConnectOptions {
-        let current = || Kubeconfig::read().ok()?.current_context;
+        let current = || default_kubeconfig().ok()?.current_context;
         if self == ConnectOptions::default() { ConnectOptions { context: current(), ..self } } else { self }
     }
+}
+
+/// `$KUBECONFIG`, or else `$HOME/.kube/config`, as for kubectl. Without `HOME`, [`Kubeconfig::read`] would look the user up
+/// through NSS, which can crash a statically linked binary.
+fn default_kubeconfig() -> Result<Kubeconfig, KubeconfigError> {
+    if std::env::var_os("HOME").is_some_and(|home| !home.is_empty()) {
+        return Kubeconfig::read();
+    }
+    Kubeconfig::from_env()?.ok_or(KubeconfigError::FindPath)
 }
 
 /// Why a client could not be created.
@@ -35,7 +45,7 @@ impl ConnectOptions {
 pub enum ConnectError {
     /// The kubeconfig cannot be read, or lacks the requested context.
     #[error("kubeconfig: {0}")]
-    Kubeconfig(#[from] kube::config::KubeconfigError),
+    Kubeconfig(#[from] KubeconfigError),
     /// Not in a pod, or its ServiceAccount is not mounted.
     #[error("not in a pod, and no kubeconfig was given: {0}")]
     InCluster(#[from] kube::config::InClusterError),
@@ -62,7 +72,7 @@ pub async fn connect(connect_options: &ConnectOptions) -> Result<Client, Connect
     let (mut config, proxy_url) = match (&connect_options.kubeconfig, context) {
         (None, None) => (Config::incluster()?, None),
         (Some(path), _) => kubeconfig::load(Kubeconfig::read_from(path)?, context)?,
-        (None, Some(_)) => kubeconfig::load(Kubeconfig::read()?, context)?,
+        (None, Some(_)) => kubeconfig::load(default_kubeconfig()?, context)?,
     };
     config.proxy_url =
         proxy::select(&config.cluster_url, proxy_url.as_deref(), |name| std::env::var(name).ok())?;

@@ -17,7 +17,7 @@ use portcullis_model::UpstreamScope;
 use portcullis_store::ServerTrust;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use url::{Position, Url};
@@ -116,9 +116,9 @@ impl Client<'_> {
 
     /// Connects to the first allowed address of a host that accepts.
     async fn connect(&self, host: &str, port: u16) -> Result<TcpStream, DownloadError> {
-        let addresses = lookup_host((host, port)).await.map_err(DownloadError::Dns)?;
+        let addresses = portcullis_dns::lookup_host(host, port).await.map_err(DownloadError::Dns)?;
         let (allowed, blocked): (Vec<SocketAddr>, Vec<_>) =
-            addresses.partition(|address| self.scope.admits(address.ip()));
+            addresses.into_iter().partition(|address| self.scope.admits(address.ip()));
         let mut error = match blocked.iter().map(SocketAddr::ip).min() {
             Some(address) => DownloadError::Blocked(address),
             None => DownloadError::Dns(io::ErrorKind::NotFound.into()),

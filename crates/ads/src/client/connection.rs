@@ -41,8 +41,11 @@ impl Client {
         let tls = TlsConnector::from(tls.ok_or(ConnectError::NoTlsConfig)?);
         let name = ServerName::try_from(self.host.clone());
         let name = name.map_err(|_| ConnectError::Name(self.host.clone()))?;
-        let connected =
-            timeout(limits::HANDSHAKE_TIMEOUT, TcpStream::connect((self.host.as_str(), self.port))).await;
+        let connecting = async {
+            let addresses = portcullis_dns::lookup_host(&self.host, self.port).await?;
+            TcpStream::connect(addresses.as_slice()).await
+        };
+        let connected = timeout(limits::HANDSHAKE_TIMEOUT, connecting).await;
         let stream = connected.map_err(|_| ConnectError::Timeout)?.map_err(ConnectError::Connect)?;
         let _ = stream.set_nodelay(true);
         let handshake_result = timeout(limits::HANDSHAKE_TIMEOUT, handshake(tls, name, stream)).await;

@@ -19,8 +19,8 @@ use kube::{Client, Config};
 use tokio::time::{Instant, timeout};
 use tower::BoxError;
 
-use super::ConnectError;
 use super::credentials::{ClientCertificate, Credential, Credentials};
+use super::{ConnectError, http_client};
 use crate::limits::{SILENCE_TIMEOUT, SUSPECT_AFTER, WATCH_SECONDS};
 
 type ResponseBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, BoxError>>>;
@@ -90,7 +90,7 @@ impl Pool {
             config.auth_info.client_key_data = Some(STANDARD.encode(format!("{key}\n")).into());
         }
         Ok(Arc::new(Pool {
-            client: Client::try_from(config)?,
+            client: http_client::new(&config)?,
             certificate,
             is_suspect: AtomicBool::new(false),
         }))

@@ -1,6 +1,6 @@
 //! Parsers for option values.
 
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 pub(crate) use portcullis_controller::parse_duration as duration;
@@ -38,8 +38,11 @@ pub(crate) fn host_and_port(text: &str) -> Result<(String, u16), String> {
 
 /// `HOST:PORT`, resolved. IPv4 comes first, since `localhost` usually means the default admin address.
 pub(crate) fn resolved_address(text: &str) -> Result<SocketAddr, String> {
-    let addresses = host_and_port(text)?.to_socket_addrs().map_err(|error| error.to_string())?;
-    addresses.min_by_key(SocketAddr::is_ipv6).ok_or_else(|| "the name has no address".to_owned())
+    let (host, port) = host_and_port(text)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let addresses = runtime.and_then(|runtime| runtime.block_on(portcullis_dns::lookup_host(&host, port)));
+    let addresses = addresses.map_err(|error| error.to_string())?;
+    addresses.first().copied().ok_or_else(|| "the name has no address".to_owned())
 }
 
 /// A DNS name or an IPv4 address, without a trailing dot.

@@ -4,7 +4,9 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use portcullis_model::{DnsFamily, EndpointAddress, UpstreamScope};
 use rustix::io::Errno;
@@ -25,6 +27,9 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::overload::CountedSocket;
 use crate::platform;
 use crate::reason::Reason;
+
+/// How long the addresses of a name may be silent before it is looked up again: TCP's initial retransmission timeout.
+const SILENT_CONNECT_TIME: Duration = Duration::from_secs(1);
 
 /// The addresses that backends may not have, and where connections to them start.
 #[derive(Clone, Debug, Default)]
@@ -236,8 +241,36 @@ async fn tcp_by_name(
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
     let (addresses, name) = resolve(address, settings, dns, policy).await?;
+    let mut connecting = pin!(tcp_to_any(&addresses, &name, policy));
+    let failure = match tokio::time::timeout(SILENT_CONNECT_TIME, &mut connecting).await {
+        Ok(Ok(socket)) => return Ok(socket),
+        Ok(Err(error)) => Some(error),
+        Err(_) => None,
+    };
+
+    // The host may have moved, as a container does that is created again.
+    dns.refresh_early(&name).await;
+    let (current, name) = resolve(address, settings, dns, policy).await?;
+    if current.iter().any(|address| !addresses.contains(address)) {
+        return tcp_to_any(&current, &name, policy).await;
+    }
+    match failure {
+        Some(error) => Err(error),
+        None => connecting.await,
+    }
+}
+
+/// Connects to one of a name's addresses.
+async fn tcp_to_any(
+    addresses: &[SocketAddr],
+    name: &CachedName,
+    policy: &AddressPolicy,
+) -> Result<Socket, ConnectError> {
+    let attempt = |address| async move {
+        Ok::<_, ConnectError>(tcp(address, policy).await?.leased(name.lease(address)))
+    };
     let record = |address, is_reachable| name.record(address, is_reachable);
-    let connected = happy_eyeballs::connect(&addresses, |address| tcp(address, policy), record).await;
+    let connected = happy_eyeballs::connect(addresses, attempt, record).await;
     // The preferred address has the most telling error; the others may only be unroutable.
     connected.map_err(|errors| errors.into_iter().next().unwrap_or(Reason::ResolveFailed.into()))
 }

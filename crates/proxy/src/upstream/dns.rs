@@ -1,10 +1,9 @@
 //! The DNS cache, shared by all workers.
 //!
 //! Only the first connection to a name waits for DNS. After that the name is refreshed in the background when its TTL
-//! expires, and the last answer is used meanwhile (RFC 8767).
+//! or the refresh rate expires, and the last answer is used meanwhile (RFC 8767). A failed connect refreshes it too.
 
 mod entry;
-mod resolver;
 #[cfg(test)]
 mod tests;
 
@@ -12,29 +11,36 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use portcullis_io::{Operation, RetriedLoad};
+pub(crate) use portcullis_dns::LookupError;
+use portcullis_dns::{Resolver, Settings};
+use portcullis_io::{LoadAttempt, Operation, RetriedLoad};
 use tokio::sync::watch;
 
+pub(super) use entry::AddressLease;
 use entry::Entry;
-pub(crate) use resolver::LookupError;
-use resolver::{Resolver, SharedResolver};
 
 use super::settings::ConnectionSettings;
 
 type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
+
+/// The resolver that all lookups share, or why there is none.
+type SharedResolver = Result<Arc<Resolver>, LookupError>;
 
 /// How long an unused name is kept and refreshed.
 const FORGET_AFTER: Duration = Duration::from_secs(300);
 
 /// The number of cached names beyond which those that clients choose are looked up without being cached.
 const MAX_ON_DEMAND_NAMES: usize = 4096;
-/// The refresh rate of a policy that ignores TTLs and sets none. The same as Envoy Gateway's.
+/// The longest time between two lookups, unless a policy sets it. The same as Envoy Gateway's. Docker's TTL is ten
+/// minutes, however soon a container is replaced.
 const DEFAULT_REFRESH_RATE: Duration = Duration::from_secs(30);
+/// How long a failed connect waits for a new answer. It fails quickly even if DNS is down too.
+const REFRESH_WAIT: Duration = Duration::from_millis(250);
 
 /// How a name is cached. Clusters share an entry only if they agree on this.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LookupOptions {
-    /// The time until the next lookup, if the TTL is zero or ignored.
+    /// The time until the next lookup, unless the TTL is shorter and not zero.
     refresh_rate: Option<Duration>,
     ignore_ttl: bool,
     /// A client chose the name, so it is refreshed only when it is used.
@@ -54,11 +60,9 @@ impl LookupOptions {
 
     /// When an answer is to be refreshed, given the end of its TTL.
     fn valid_until(self, ttl_end: Instant, now: Instant) -> Instant {
-        let rate = match self.ignore_ttl {
-            true => Some(self.refresh_rate.unwrap_or(DEFAULT_REFRESH_RATE)),
-            false => self.refresh_rate.filter(|_| ttl_end <= now),
-        };
-        rate.map_or(ttl_end, |rate| now + rate.min(entry::MAX_STALE))
+        let latest = now + self.refresh_rate.unwrap_or(DEFAULT_REFRESH_RATE).min(entry::MAX_STALE);
+        let replaces_zero_ttl = self.refresh_rate.is_some() && ttl_end <= now;
+        if self.ignore_ttl || replaces_zero_ttl { latest } else { ttl_end.min(latest) }
     }
 }
 
@@ -96,10 +100,19 @@ impl Dns {
         Ok((addresses?, cached))
     }
 
-    /// Keeps a name in the cache while pooled connections make lookups unnecessary.
+    /// Looks a name up before its time, because none of its addresses could be reached.
+    pub(super) async fn refresh_early(&self, cached: &CachedName) {
+        cached.update(Entry::expire);
+        self.refresh_if_due(cached, Instant::now());
+        let mut entry = cached.entry.subscribe();
+        drop(tokio::time::timeout(REFRESH_WAIT, entry.wait_for(|entry| !entry.is_looking_up())).await);
+    }
+
+    /// Keeps a name cached and current while it has pooled connections.
     pub(super) fn mark_used(&self, name: &str, options: LookupOptions, now: Instant) {
         if let Some(cached) = self.names().get(&(Arc::from(name), options)) {
             cached.update(|entry| entry.last_used = now);
+            self.refresh_if_due(cached, now);
         }
     }
 
@@ -132,7 +145,7 @@ impl Dns {
         if !cached.entry.send_if_modified(|entry| entry.start_lookup(now)) {
             return;
         }
-        let load = || RetriedLoad::start(Operation::ReadDnsConfiguration, Resolver::system);
+        let load = || RetriedLoad::start(Operation::ReadDnsConfiguration, system_resolver);
         match self.resolver.get_or_init(load).get() {
             Ok(resolver) => drop(tokio::spawn(cached.clone().refresh(resolver))),
             Err(error) => cached.entry.send_modify(|entry| _ = entry.finish_lookup(Err(error), now)),
@@ -140,7 +153,21 @@ impl Dns {
     }
 }
 
+fn system_resolver() -> LoadAttempt<SharedResolver> {
+    let settings = Settings::system();
+    let value = Resolver::new(&settings.value).map(Arc::new);
+    let error = settings.error.or_else(|| value.as_ref().err().map(ToString::to_string));
+    LoadAttempt { value, error }
+}
+
 impl CachedName {
+    /// For a new connection to one of its addresses.
+    pub(super) fn lease(&self, address: SocketAddr) -> AddressLease {
+        let mut lease = AddressLease::default();
+        self.update(|entry| lease = entry.lease(address.ip(), Instant::now()));
+        lease
+    }
+
     /// Records whether an address could be reached. One that could not is tried last for a while.
     pub(crate) fn record(&self, address: SocketAddr, is_reachable: bool) {
         self.update(|entry| entry.record(address, is_reachable, Instant::now()));
@@ -170,7 +197,7 @@ impl CachedName {
     async fn refresh(self, resolver: Arc<Resolver>) {
         let previous = self.entry.borrow().absolute_name(Instant::now());
         let on_partial = |answer| self.entry.send_modify(|entry| entry.store_partial(answer, Instant::now()));
-        let mut result = resolver.lookup(&self.name, previous.as_ref(), on_partial).await;
+        let mut result = resolver.lookup(&self.name, previous.as_deref(), on_partial).await;
         if let Ok(answer) = &mut result {
             answer.valid_until = self.options.valid_until(answer.valid_until, Instant::now());
         }

@@ -1,6 +1,7 @@
 //! The socket under a connection to an endpoint.
 
 use std::io;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -10,6 +11,7 @@ use rustix::net::RecvFlags;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
+use super::dns::AddressLease;
 use super::pod_network::PodStream;
 use super::policy::ConnectionPermit;
 use super::settings::{ConnectionSettings, is_exhausted};
@@ -22,19 +24,21 @@ pub(crate) enum Socket {
     Unix(UnixStream, CountedSocket),
     /// A TCP socket in a client pod.
     Pod(Box<PodStream>, CountedSocket),
-    /// One of the others, in a cluster with connection settings. Boxed, so that no other connection pays for its size.
+    /// One of the others, to a DNS name or with connection settings. Boxed, so that no other connection pays for its size.
     Managed(Box<ManagedSocket>),
 }
 
-/// A socket, and what its cluster's settings need to know about it.
+/// A socket, and what limits its use.
 #[derive(Debug)]
 pub(crate) struct ManagedSocket {
     socket: Socket,
-    settings: Arc<ConnectionSettings>,
+    settings: Option<Arc<ConnectionSettings>>,
+    /// Set if its address is from DNS.
+    pub(super) lease: Option<AddressLease>,
     opened: Instant,
     /// Its completed HTTP/1 requests.
     requests: u32,
-    _permit: Option<ConnectionPermit>,
+    permit: Option<ConnectionPermit>,
 }
 
 impl ManagedSocket {
@@ -42,14 +46,17 @@ impl ManagedSocket {
         self.requests = self.requests.saturating_add(1);
     }
 
-    /// Whether it has reached its maximum age or number of requests.
+    /// Whether it has reached its maximum age or number of requests, or its name has lost its address.
     pub(super) fn is_exhausted(&self, now: Instant) -> bool {
-        is_exhausted(&self.settings.options, now.duration_since(self.opened), self.requests)
+        let age = now.duration_since(self.opened);
+        self.settings.as_ref().is_some_and(|settings| is_exhausted(&settings.options, age, self.requests))
+            || self.lease.as_ref().is_some_and(AddressLease::has_ended)
     }
 
     /// The proxy reads on only once it has passed on what it has, so limiting a read limits what it buffers.
     fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let limit = self.settings.buffer_bytes().filter(|limit| *limit < buf.remaining());
+        let limit = self.settings.as_deref().and_then(ConnectionSettings::buffer_bytes);
+        let limit = limit.filter(|limit| *limit < buf.remaining());
         let Some(limit) = limit else { return Pin::new(&mut self.socket).poll_read(cx, buf) };
         let mut part = ReadBuf::new(buf.initialize_unfilled_to(limit));
         ready!(Pin::new(&mut self.socket).poll_read(cx, &mut part))?;
@@ -67,14 +74,45 @@ impl Socket {
         permit: Option<ConnectionPermit>,
     ) -> io::Result<Socket> {
         self.tcp().map_or(Ok(()), |stream| settings.configure(stream))?;
-        let (settings, opened) = (Arc::clone(settings), Instant::now());
-        Ok(Socket::Managed(Box::new(ManagedSocket {
-            socket: self,
-            settings,
-            opened,
-            requests: 0,
-            _permit: permit,
-        })))
+        let mut managed = self.into_managed();
+        managed.settings = Some(Arc::clone(settings));
+        managed.permit = permit;
+        Ok(Socket::Managed(managed))
+    }
+
+    /// Makes a new socket take no further request once its name has lost its address.
+    pub(super) fn leased(self, lease: AddressLease) -> Socket {
+        let mut managed = self.into_managed();
+        managed.lease = Some(lease);
+        Socket::Managed(managed)
+    }
+
+    fn into_managed(self) -> Box<ManagedSocket> {
+        match self {
+            Socket::Managed(managed) => managed,
+            socket => Box::new(ManagedSocket {
+                socket,
+                settings: None,
+                lease: None,
+                opened: Instant::now(),
+                requests: 0,
+                permit: None,
+            }),
+        }
+    }
+
+    /// Moves it to the reactor of the calling worker. It duplicates the descriptor, because TLS does not give up its socket.
+    pub(super) fn register_here(&mut self) -> io::Result<()> {
+        let register = |stream: &TcpStream| TcpStream::from_std(stream.as_fd().try_clone_to_owned()?.into());
+        match self {
+            Socket::Tcp(stream, _) => *stream = register(stream)?,
+            Socket::Pod(pod, _) => pod.stream = register(&pod.stream)?,
+            Socket::Unix(stream, _) => {
+                *stream = UnixStream::from_std(stream.as_fd().try_clone_to_owned()?.into())?
+            }
+            Socket::Managed(managed) => managed.socket.register_here()?,
+        }
+        Ok(())
     }
 
     pub(super) fn tcp(&self) -> Option<&TcpStream> {

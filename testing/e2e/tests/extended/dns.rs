@@ -26,8 +26,12 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// In the outer test process, runs the calling test again in new namespaces and returns `None`. Inside the
 /// namespaces, starts and returns the DNS server.
 fn isolate() -> Option<DnsServer> {
+    isolate_with_ttl(1)
+}
+
+fn isolate_with_ttl(seconds: u32) -> Option<DnsServer> {
     if namespaces::is_inside() {
-        return Some(DnsServer::start((Ipv4Addr::LOCALHOST, 53).into(), 1));
+        return Some(DnsServer::start((Ipv4Addr::LOCALHOST, 53).into(), seconds));
     }
     if !namespaces::are_available() {
         portcullis_workspace::skip::report("no namespaces, or no iproute2");
@@ -300,5 +304,49 @@ fn an_endpoint_slice_may_hold_names_beside_another_with_addresses() {
             wait_for(address, || gateway.get() == address);
             wait_for(address, || exchange(&gateway.flow()).unwrap() == address);
         }
+    }
+}
+
+/// Responds to HTTP requests with the address, and keeps its connections open.
+fn serve_with_keepalive(address: &'static str) {
+    let listener = TcpListener::bind((address, PORT)).unwrap();
+    let respond = move |mut stream: TcpStream| {
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{address}", address.len());
+        while stream.read(&mut [0; 4096]).is_ok_and(|read| read > 0) {
+            let _ = std::io::Write::write_all(&mut stream, response.as_bytes());
+        }
+    };
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            thread::spawn(move || respond(stream));
+        }
+    });
+}
+
+#[test]
+fn steady_traffic_follows_a_changed_address_although_the_old_one_still_responds() {
+    let Some(dns) = isolate() else { return };
+    ["127.0.0.2", "127.0.0.3"].into_iter().for_each(serve_with_keepalive);
+    for envoy in engines() {
+        dns.set("app.test", &["127.0.0.2"]);
+        let gateway = Gateway::to_backend(envoy.as_ref(), "app.test.");
+        let is_served_by = |address| (0..20).all(|_| gateway.get() == address);
+        wait_for("the first address", || is_served_by("127.0.0.2"));
+        dns.set("app.test", &["127.0.0.3"]);
+        wait_for("the second address", || is_served_by("127.0.0.3"));
+    }
+}
+
+#[test]
+fn the_native_proxy_looks_a_name_up_again_when_its_address_fails() {
+    let Some(dns) = isolate_with_ttl(600) else { return };
+    serve("127.0.0.3");
+    let _silent = silent("127.0.0.4");
+    for gone in ["127.0.0.2", "127.0.0.4"] {
+        dns.set("app.test", &[gone]);
+        let gateway = Gateway::to_backend(None, "app.test.");
+        assert_eq!(gateway.get(), "503");
+        dns.set("app.test", &["127.0.0.3"]);
+        assert_prompt(|| wait_for("the new address", || gateway.get() == "127.0.0.3"));
     }
 }

@@ -1,11 +1,12 @@
 //! What the DNS cache knows of one name: its last answer, and which addresses failed. It does no I/O.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use hickory_resolver::proto::rr::Name;
-
-use super::resolver::{Answer, LookupError};
+use portcullis_dns::{Answer, LookupError};
 
 /// How long an expired answer is used while DNS fails (RFC 8767 §5 suggests one to three days).
 pub(super) const MAX_STALE: Duration = Duration::from_secs(24 * 60 * 60);
@@ -16,6 +17,16 @@ const MIN_TTL: Duration = Duration::from_secs(1);
 /// How long an address that failed is tried after the others.
 const FAILURE_MEMORY: Duration = Duration::from_secs(30);
 
+/// Tells a connection whether its name still has the address that it was opened to.
+#[derive(Clone, Debug, Default)]
+pub(in crate::upstream) struct AddressLease(Arc<AtomicBool>);
+
+impl AddressLease {
+    pub(in crate::upstream) fn has_ended(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 pub(super) struct Entry {
     answer: Option<Answer>,
     /// When the answer is too stale to use.
@@ -24,6 +35,10 @@ pub(super) struct Entry {
     error: Option<LookupError>,
     /// When the next lookup is due; `None` while one runs.
     refresh_at: Option<Instant>,
+    /// No lookup starts before this.
+    earliest_refresh: Instant,
+    /// Of the addresses that have been connected to.
+    leases: BTreeMap<IpAddr, AddressLease>,
     pub(super) last_used: Instant,
     /// Rotates the addresses, to spread connections over them.
     rotation: usize,
@@ -40,6 +55,8 @@ impl Entry {
             usable_until: now,
             error: None,
             refresh_at: Some(now),
+            earliest_refresh: now,
+            leases: BTreeMap::new(),
             last_used: now,
             rotation: 0,
             failures: Vec::new(),
@@ -52,13 +69,42 @@ impl Entry {
     }
 
     /// The absolute name of the answer in use.
-    pub(super) fn absolute_name(&self, now: Instant) -> Option<Name> {
+    pub(super) fn absolute_name(&self, now: Instant) -> Option<String> {
         self.usable(now).map(|answer| answer.name.clone())
     }
 
     /// Whether a connection has to wait for the running lookup.
     pub(super) fn is_pending(&self, now: Instant) -> bool {
-        self.refresh_at.is_none() && self.usable(now).is_none()
+        self.is_looking_up() && self.usable(now).is_none()
+    }
+
+    pub(super) fn is_looking_up(&self) -> bool {
+        self.refresh_at.is_none()
+    }
+
+    /// Makes the next lookup due as soon as one may start.
+    pub(super) fn expire(&mut self) {
+        if let Some(due) = &mut self.refresh_at {
+            *due = self.earliest_refresh;
+        }
+    }
+
+    pub(super) fn lease(&mut self, ip: IpAddr, now: Instant) -> AddressLease {
+        let lease = self.leases.entry(ip).or_default().clone();
+        self.end_leases(now); // the answer may have changed during the connect
+        lease
+    }
+
+    /// Ends the leases of the addresses that the name no longer has.
+    fn end_leases(&mut self, now: Instant) {
+        let answer = self.answer.as_ref().filter(|_| now < self.usable_until);
+        self.leases.retain(|ip, lease| {
+            let is_current = answer.is_some_and(|answer| answer.addresses.contains(ip));
+            if !is_current {
+                lease.0.store(true, Ordering::Relaxed);
+            }
+            is_current
+        });
     }
 
     /// Whether a lookup is due. If so, the caller runs it and calls [`Self::finish_lookup`].
@@ -76,7 +122,8 @@ impl Entry {
     /// Stores the result of a lookup. Returns whether it is the first failure that leaves a stale answer in use.
     pub(super) fn finish_lookup(&mut self, result: Result<Answer, LookupError>, now: Instant) -> bool {
         let was_failing = self.error.take().is_some();
-        self.refresh_at = Some(now + MIN_TTL);
+        self.earliest_refresh = now + MIN_TTL;
+        self.refresh_at = Some(self.earliest_refresh);
         match result {
             Ok(answer) => self.store(answer, now),
             Err(error) => {
@@ -86,6 +133,7 @@ impl Entry {
                 self.error = Some(error);
             }
         }
+        self.end_leases(now);
         self.error.is_some() && !was_failing && self.usable(now).is_some()
     }
 
@@ -132,6 +180,7 @@ impl Entry {
         self.failures.retain(|(failed, _)| *failed != address);
         if !is_reachable {
             self.failures.push((address, now));
+            self.expire();
         }
     }
 }
@@ -144,7 +193,7 @@ mod tests {
 
     fn answer(addresses: &[&str], now: Instant) -> Answer {
         let addresses = addresses.iter().map(|ip| ip.parse().unwrap()).collect();
-        Answer { name: Name::root(), addresses, valid_until: now + TTL, is_partial: false }
+        Answer::new(String::new(), addresses, now + TTL)
     }
 
     fn entry(addresses: &[&str], now: Instant) -> Entry {
@@ -196,7 +245,9 @@ mod tests {
     fn a_family_whose_query_fails_keeps_its_addresses() {
         let now = Instant::now();
         let mut entry = entry(&["10.0.0.1", "fd00::1"], now);
-        entry.finish_lookup(Ok(Answer { is_partial: true, ..answer(&["fd00::2"], now) }), now);
+        let mut partial = answer(&["fd00::2"], now);
+        partial.is_partial = true;
+        entry.finish_lookup(Ok(partial), now);
         assert_eq!(order(&mut entry, now), "10.0.0.1 fd00::2");
         entry.finish_lookup(Ok(answer(&["fd00::2"], now)), now);
         assert_eq!(order(&mut entry, now), "fd00::2");
@@ -207,7 +258,28 @@ mod tests {
         let now = Instant::now();
         let mut entry = Entry::new(now);
         assert_eq!([entry.start_lookup(now), entry.start_lookup(now + TTL)], [true, false]);
-        entry.finish_lookup(Ok(Answer { valid_until: now, ..answer(&["10.0.0.1"], now) }), now);
+        entry.finish_lookup(Ok(answer(&["10.0.0.1"], now - TTL)), now);
         assert_eq!([entry.start_lookup(now), entry.start_lookup(now + MIN_TTL)], [false, true]);
+    }
+
+    #[test]
+    fn a_failed_connect_brings_the_next_lookup_forward() {
+        let now = Instant::now();
+        let mut entry = entry(&["10.0.0.1"], now);
+        assert!(!entry.start_lookup(now + MIN_TTL));
+        entry.record("10.0.0.1:80".parse().unwrap(), false, now);
+        assert_eq!([entry.start_lookup(now), entry.start_lookup(now + MIN_TTL)], [false, true]);
+    }
+
+    #[test]
+    fn a_lease_ends_with_its_address_and_survives_an_outage() {
+        let now = Instant::now();
+        let mut entry = entry(&["10.0.0.1", "10.0.0.2"], now);
+        let leases = ["10.0.0.1", "10.0.0.2", "10.0.0.3"].map(|ip| entry.lease(ip.parse().unwrap(), now));
+        let ended = || leases.each_ref().map(AddressLease::has_ended);
+        entry.finish_lookup(Err(LookupError::NoResponse(String::new())), now + TTL);
+        assert_eq!(ended(), [false, false, true]);
+        entry.finish_lookup(Ok(answer(&["10.0.0.2"], now)), now);
+        assert_eq!(ended(), [true, false, true]);
     }
 }

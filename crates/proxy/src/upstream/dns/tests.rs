@@ -2,10 +2,6 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use hickory_resolver::Hosts;
-use hickory_resolver::config::{NameServerConfig, ResolverConfig, ResolverOpts};
-use hickory_resolver::proto::rr::Name;
-use portcullis_io::LoadAttempt;
 use portcullis_testkit::dns::{DnsServer, Fault};
 use portcullis_testkit::{Stopwatch, wait_for_async};
 use tokio::time::sleep;
@@ -17,14 +13,12 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn start(ttl: u32, ndots: usize) -> (DnsServer, Dns) {
     let server = DnsServer::start((Ipv4Addr::LOCALHOST, 0).into(), ttl);
-    let mut name_server = NameServerConfig::udp(server.address.ip());
-    name_server.connections[0].port = server.address.port();
-    let search = ["shop.svc.test", "svc.test"].map(|domain| Name::from_ascii(domain).unwrap());
-    let config = ResolverConfig::from_parts(None, search.into(), vec![name_server]);
-    let (mut options, mut hosts) = (ResolverOpts::default(), Hosts::default());
-    options.ndots = ndots;
-    hosts.read_hosts_conf(&b"127.0.0.9 db\n"[..]).unwrap();
-    let resolver = Arc::new(Resolver::new(config, options, hosts).unwrap());
+    let mut settings = Settings::default();
+    settings.nameservers = vec![server.address];
+    settings.search = vec!["shop.svc.test".into(), "svc.test".into()];
+    settings.ndots = ndots;
+    settings.hosts = "127.0.0.9 db\n".into();
+    let resolver = Arc::new(Resolver::new(&settings).unwrap());
     let load = move || LoadAttempt { value: Ok(Arc::clone(&resolver)), error: None };
     let resolver = RetriedLoad::start(Operation::ReadDnsConfiguration, load);
     (server, Dns { resolver: OnceLock::from(resolver), ..Dns::default() })
@@ -152,12 +146,14 @@ async fn unanswered_aaaa_queries_do_not_delay_ipv4() {
 }
 
 #[test]
-fn the_refresh_rate_replaces_a_ttl_that_is_zero_or_ignored() {
+fn the_refresh_rate_replaces_a_ttl_that_is_longer_or_zero_or_ignored() {
     let now = Instant::now();
     for (rate, ignore_ttl, ttl, expected) in [
         (Some(7), false, 5, 5),
         (Some(7), false, 0, 7),
         (Some(7), true, 5, 7),
+        (Some(7), false, 600, 7),
+        (None, false, 600, 30),
         (None, true, 5, 30),
         (None, false, 0, 0),
     ] {

@@ -1,97 +1,117 @@
 //! DNS queries, in the order that `/etc/hosts` and `resolv.conf(5)` prescribe.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::{Either, select};
-use hickory_resolver::config::{ResolveHosts, ResolverConfig, ResolverOpts};
+use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts};
 use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::{Name, RecordType};
-use hickory_resolver::{Hosts, TokioResolver, system_conf};
-use portcullis_io::{LoadAttempt, is_absent};
+use hickory_resolver::{Hosts, TokioResolver};
 use tokio::time::timeout;
+
+use crate::Settings;
 
 /// How long the addresses of one family wait for those of the other (RFC 8305 §3, "Resolution Delay").
 const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 
+/// The TTL of `localhost`, which never changes.
+const LOCALHOST_TTL: Duration = Duration::from_secs(24 * 60 * 60);
+
 /// A stub resolver without a cache.
-pub(super) struct Resolver {
-    client: TokioResolver,
+pub struct Resolver {
+    /// A client for each nameserver. One client for all would share one timeout among them, and give up at a SERVFAIL.
+    nameservers: Vec<TokioResolver>,
+    attempts: usize,
     hosts: Hosts,
     search: Vec<Name>,
     ndots: usize,
 }
 
-/// The resolver that all lookups share, or why there is none.
-pub(super) type SharedResolver = Result<Arc<Resolver>, LookupError>;
-
 /// The addresses of a name.
 #[derive(Clone, Debug)]
-pub(super) struct Answer {
+#[non_exhaustive]
+pub struct Answer {
     /// The absolute name that has them, with its search domain.
-    pub(super) name: Name,
-    pub(super) addresses: Vec<IpAddr>,
-    pub(super) valid_until: Instant,
+    pub name: String,
+    /// Never empty.
+    pub addresses: Vec<IpAddr>,
+    /// The end of their TTL.
+    pub valid_until: Instant,
     /// Whether the query for the other address family has failed or is still pending.
-    pub(super) is_partial: bool,
+    pub is_partial: bool,
+}
+
+impl Answer {
+    /// An answer for both address families.
+    #[must_use]
+    pub fn new(name: String, addresses: Vec<IpAddr>, valid_until: Instant) -> Answer {
+        Answer { name, addresses, valid_until, is_partial: false }
+    }
 }
 
 /// Why a name has no addresses.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum LookupError {
+#[non_exhaustive]
+pub enum LookupError {
+    /// NXDOMAIN, or no record of either address family.
     #[error("the name does not exist or has no address")]
     NotFound,
+    /// Such as SERVFAIL or REFUSED.
     #[error("the DNS server responded with an error: {0}")]
     ErrorResponse(String),
+    /// No nameserver could be reached in time.
     #[error("no response from a DNS server: {0}")]
     NoResponse(String),
 }
 
-impl From<NetError> for LookupError {
-    fn from(error: NetError) -> LookupError {
-        match error {
-            NetError::Dns(DnsError::NoRecordsFound(_)) => LookupError::NotFound,
-            NetError::Dns(error) => LookupError::ErrorResponse(error.to_string()),
-            error => LookupError::NoResponse(error.to_string()),
-        }
+fn lookup_error(error: NetError) -> LookupError {
+    match error {
+        NetError::Dns(DnsError::NoRecordsFound(_)) => LookupError::NotFound,
+        NetError::Dns(error) => LookupError::ErrorResponse(error.to_string()),
+        error => LookupError::NoResponse(error.to_string()),
     }
 }
 
-impl Resolver {
-    /// Reads `/etc/resolv.conf` and `/etc/hosts`. Without a usable `resolv.conf`, only the hosts file and `localhost`
-    /// resolve.
-    pub(super) fn system() -> LoadAttempt<SharedResolver> {
-        let mut failure = None;
-        let hosts = Hosts::from_system().unwrap_or_else(|error| {
-            if !is_absent(&error) {
-                failure = Some(format!("/etc/hosts: {error}"));
-            }
-            Hosts::default()
-        });
-        let (config, options) = system_conf::read_system_conf().unwrap_or_else(|error| {
-            failure = Some(format!("/etc/resolv.conf: {error}"));
-            (ResolverConfig::from_parts(None, Vec::new(), Vec::new()), ResolverOpts::default())
-        });
-        let value = Resolver::new(config, options, hosts).map(Arc::new).map_err(LookupError::from);
-        let error = failure.or_else(|| value.as_ref().err().map(ToString::to_string));
-        LoadAttempt { value, error }
+/// A client that queries one nameserver once.
+fn client(nameserver: SocketAddr, settings: &Settings) -> Result<TokioResolver, LookupError> {
+    let mut server = NameServerConfig::udp_and_tcp(nameserver.ip());
+    for connection in &mut server.connections {
+        connection.port = nameserver.port();
     }
 
-    pub(super) fn new(
-        config: ResolverConfig,
-        mut options: ResolverOpts,
-        hosts: Hosts,
-    ) -> Result<Resolver, NetError> {
-        let (search, ndots) = (config.search.clone(), options.ndots);
-        options.cache_size = 0;
-        options.use_hosts_file = ResolveHosts::Never;
-        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-        Ok(Resolver { client: builder.with_options(options).build()?, hosts, search, ndots })
+    let mut options = ResolverOpts::default();
+    options.timeout = settings.timeout;
+    options.attempts = 0;
+    options.edns0 = settings.edns0;
+    options.cache_size = 0;
+    options.use_hosts_file = ResolveHosts::Never;
+
+    let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
+    let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+    builder.with_options(options).build().map_err(lookup_error)
+}
+
+impl Resolver {
+    /// Opens no socket yet.
+    ///
+    /// # Errors
+    /// When the client of a nameserver cannot be set up.
+    pub fn new(settings: &Settings) -> Result<Resolver, LookupError> {
+        let nameservers = settings.nameservers.iter().map(|nameserver| client(*nameserver, settings));
+        let mut hosts = Hosts::default();
+        let _ = hosts.read_hosts_conf(settings.hosts.as_bytes()); // it skips invalid lines, and text has no I/O errors
+        Ok(Resolver {
+            nameservers: nameservers.collect::<Result<_, _>>()?,
+            attempts: settings.attempts.max(1),
+            hosts,
+            search: settings.search.iter().filter_map(|domain| Name::from_ascii(domain).ok()).collect(),
+            ndots: settings.ndots,
+        })
     }
 
     /// Resolves a name, which is absolute if it ends with a dot. `on_partial` gets the addresses of one family early
@@ -99,21 +119,32 @@ impl Resolver {
     ///
     /// As in glibc, the search continues after an error response and ends if no server responds. It also ends at an
     /// error for `previous`, the absolute name of the last answer: a later match would be another host.
-    pub(super) async fn lookup(
+    ///
+    /// # Errors
+    /// When the name has no address, or no nameserver says which.
+    pub async fn lookup(
         &self,
         name: &str,
-        previous: Option<&Name>,
+        previous: Option<&str>,
         on_partial: impl Fn(Answer),
     ) -> Result<Answer, LookupError> {
         let name = Name::from_ascii(name).map_err(|_| LookupError::NotFound)?;
         if let Some(answer) = self.lookup_hosts(&name) {
             return Ok(answer);
         }
+        // RFC 6761 §6.3.
+        if name.is_localhost() {
+            let loopback = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+            return Ok(Answer::new(name.to_ascii(), loopback, Instant::now() + LOCALHOST_TTL));
+        }
+
         let mut failure = LookupError::NotFound;
         for candidate in self.candidates(&name) {
             match self.query_both(&candidate, &on_partial).await {
                 Err(LookupError::NotFound) => {}
-                Err(error @ LookupError::ErrorResponse(_)) if previous != Some(&candidate) => failure = error,
+                Err(error @ LookupError::ErrorResponse(_)) if previous != Some(&candidate.to_ascii()) => {
+                    failure = error;
+                }
                 result => return result,
             }
         }
@@ -132,7 +163,7 @@ impl Resolver {
     fn candidates(&self, name: &Name) -> Vec<Name> {
         let mut absolute = name.clone();
         absolute.set_fqdn(true);
-        if name.is_fqdn() || absolute.is_localhost() {
+        if name.is_fqdn() {
             return vec![absolute];
         }
         let searched = self.search.iter().filter_map(|domain| name.clone().append_domain(domain).ok());
@@ -155,15 +186,28 @@ impl Resolver {
         merge(first, other.await)
     }
 
+    /// Queries the nameservers in order. The first that knows decides, also that the name does not exist: a public
+    /// fallback does not know private names.
     async fn query(&self, name: &Name, kind: RecordType) -> Result<Answer, LookupError> {
-        answer(name, &self.client.lookup(name.clone(), kind).await?).ok_or(LookupError::NotFound)
+        let mut failure = LookupError::NoResponse("no nameserver is configured".to_owned());
+        let queries = self.nameservers.len().saturating_mul(self.attempts);
+        for nameserver in self.nameservers.iter().cycle().take(queries) {
+            match nameserver.lookup(name.clone(), kind).await.map_err(lookup_error) {
+                Ok(lookup) => return answer(name, &lookup).ok_or(LookupError::NotFound),
+                Err(LookupError::NotFound) => return Err(LookupError::NotFound),
+                // An error response lets the search continue, even if another nameserver is silent.
+                Err(_) if matches!(failure, LookupError::ErrorResponse(_)) => {}
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
     }
 }
 
 fn answer(name: &Name, lookup: &Lookup) -> Option<Answer> {
     let addresses: Vec<IpAddr> = lookup.answers().iter().filter_map(|record| record.data.ip_addr()).collect();
     let valid_until = lookup.valid_until();
-    (!addresses.is_empty()).then(|| Answer { name: name.clone(), addresses, valid_until, is_partial: false })
+    (!addresses.is_empty()).then(|| Answer::new(name.to_ascii(), addresses, valid_until))
 }
 
 /// Combines the results of the two address families.

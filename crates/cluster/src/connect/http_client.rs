@@ -1,0 +1,66 @@
+//! The connections to the API server, direct or through a proxy. kube's own client would resolve names with `getaddrinfo`.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use futures::FutureExt;
+use http::{HeaderValue, Uri};
+use hyper_util::client::legacy;
+use hyper_util::client::legacy::connect::dns::Name;
+use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
+use hyper_util::client::legacy::connect::{Connection, HttpConnector};
+use hyper_util::rt::TokioExecutor;
+use kube::client::retry::RetryPolicy;
+use kube::client::{Body, ConfigExt};
+use kube::{Client, Config};
+use percent_encoding::percent_decode_str;
+use tower::{BoxError, Service, ServiceBuilder};
+
+/// A client with a connection pool of its own. The transport adds credentials and times the responses.
+pub(super) fn new(config: &Config) -> Result<Client, kube::Error> {
+    // kube takes the process's default. This fails if there is one already.
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+
+    let resolver = tower::service_fn(|name: Name| {
+        // The connector fills in the port.
+        async move { portcullis_dns::lookup_host(name.as_str(), 0).await.map(Vec::into_iter) }.boxed()
+    });
+    let mut tcp = HttpConnector::new_with_resolver(resolver);
+    tcp.enforce_http(false);
+    tcp.set_connect_timeout(config.connect_timeout);
+
+    let Some(proxy) = &config.proxy_url else { return over(tcp, config) };
+    if proxy.scheme_str() == Some("socks5") {
+        return over(SocksV5::new(proxy.clone(), tcp), config);
+    }
+    // It uses TLS only if the proxy's URL is an https one.
+    let to_proxy = config.rustls_https_connector_with_connector(tcp)?;
+    let mut tunnel = Tunnel::new(proxy.clone(), to_proxy);
+    if let Some(credentials) = proxy_authorization(proxy) {
+        tunnel = tunnel.with_auth(credentials);
+    }
+    over(tunnel, config)
+}
+
+fn over<C>(connector: C, config: &Config) -> Result<Client, kube::Error>
+where
+    C: Service<Uri, Future: Send, Error: Into<BoxError>> + Clone + Send + Sync + 'static,
+    C::Response: Connection + hyper::rt::Read + hyper::rt::Write + Send + Unpin,
+{
+    let connector = config.rustls_https_connector_with_connector(connector)?;
+    let pool = legacy::Client::builder(TokioExecutor::new()).build::<_, Body>(connector);
+    let service = ServiceBuilder::new()
+        .layer(config.base_uri_layer())
+        .retry(RetryPolicy::server_retry())
+        .option_layer(config.auth_layer()?)
+        .layer(config.extra_headers_layer()?)
+        .map_err(BoxError::from)
+        .service(pool);
+    Ok(Client::new(service, &config.default_namespace))
+}
+
+/// The `Proxy-Authorization` for the user and password in a proxy's URL (RFC 7617 §2).
+fn proxy_authorization(proxy: &Uri) -> Option<HeaderValue> {
+    let (userinfo, _) = proxy.authority()?.as_str().rsplit_once('@')?;
+    let credentials: Vec<u8> = percent_decode_str(userinfo).collect();
+    format!("Basic {}", STANDARD.encode(credentials)).parse().ok()
+}

@@ -1,0 +1,58 @@
+//! The order of nameservers, with DNS servers on loopback.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use portcullis_testkit::dns::{DnsServer, Fault};
+
+use super::*;
+
+fn two_servers() -> ([DnsServer; 2], Settings) {
+    let servers = [(); 2].map(|()| DnsServer::start((Ipv4Addr::LOCALHOST, 0).into(), 30));
+    let nameservers = servers.iter().map(|server| server.address).collect();
+    (servers, Settings { nameservers, ..Settings::default() })
+}
+
+async fn resolve(settings: &Settings, name: &str) -> String {
+    match first_answer(settings, name).await {
+        Ok(answer) => format!("{:?}", answer.addresses),
+        Err(error) => error.to_string(),
+    }
+}
+
+#[tokio::test]
+async fn the_second_nameserver_is_not_queried_while_the_first_responds() {
+    let ([private, public], settings) = two_servers();
+    private.set("db.test", &["127.0.0.1"]);
+    public.set("other.test", &["127.0.0.2"]);
+    for _ in 0..10 {
+        assert_eq!(resolve(&settings, "db.test").await, "[127.0.0.1]");
+        assert_eq!(resolve(&settings, "other.test").await, "the name does not exist or has no address");
+    }
+    assert_eq!(public.queries(), [""; 0]);
+}
+
+#[tokio::test]
+async fn the_second_nameserver_follows_a_timeout_or_a_server_failure() {
+    for fault in [Fault::Silent, Fault::ServerFailure] {
+        let ([first, second], mut settings) = two_servers();
+        settings.timeout = Duration::from_secs(1);
+        first.fail("", Some(fault));
+        second.set("db.test", &["127.0.0.2"]);
+        assert_eq!(resolve(&settings, "db.test").await, "[127.0.0.2]", "{fault:?}");
+    }
+}
+
+#[tokio::test]
+async fn without_a_nameserver_only_local_names_resolve() {
+    let settings =
+        Settings { hosts: "nonsense\r\n127.0.0.9 my_db # a comment\r\n".into(), ..Settings::default() };
+    for (name, expected) in [
+        ("my_db", "[127.0.0.9]"),
+        ("localhost", "[127.0.0.1, ::1]"),
+        ("shop.localhost", "[127.0.0.1, ::1]"),
+        ("db.test", "no response from a DNS server: no nameserver is configured"),
+    ] {
+        assert_eq!(resolve(&settings, name).await, expected);
+    }
+}
