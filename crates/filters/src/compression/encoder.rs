@@ -26,12 +26,19 @@ const ZSTD_WINDOW_BITS: u32 = 18;
 /// RFC 7932 §9.1: a window has at least 10 bits, and is 16 bytes smaller than they say.
 const BROTLI_MIN_WINDOW_BITS: u32 = 10;
 const BROTLI_WINDOW_GAP: u64 = 16;
+/// With a window of up to 16 bits, the library does not size its hash table by the quality from 5 on, and its default takes
+/// 32 MiB. These are the dimensions that it chooses for larger windows: 1 MiB at quality 5, and 2 MiB at 6.
+const BROTLI_BUCKET_BITS: u32 = 14;
+const BROTLI_LAST_DISTANCES: i32 = 4;
 /// The least room for output that an encoder is called with, in bytes.
 const MIN_OUTPUT_BYTES: usize = 256;
 /// The memory of a gzip encoder, and at most that of the others for a short body.
 const MIN_MEMORY_BYTES: usize = 400 << 10;
 /// The memory of a Brotli or Zstandard encoder with the full window.
-const MAX_MEMORY_BYTES: usize = 1280 << 10;
+const MAX_BROTLI_MEMORY_BYTES: usize = 1280 << 10;
+const MAX_ZSTD_MEMORY_BYTES: usize = 1792 << 10;
+/// What they take beyond the minimum for each byte of a shorter body. Their tables grow in powers of two.
+const MEMORY_PER_BODY_BYTE: usize = 12;
 /// At most that of one whose settings are the highest that [`EncoderOptions`] allows.
 const MAX_TUNED_MEMORY_BYTES: usize = 6 << 20;
 
@@ -82,15 +89,15 @@ impl Encoder {
     /// About the most memory that an encoder from [`new`](Encoder::new) takes, in bytes.
     pub(super) fn memory(coding: ContentCoding, options: EncoderOptions, length: Option<u64>) -> usize {
         let length = length.and_then(|length| usize::try_from(length).ok()).unwrap_or(usize::MAX);
+        let for_length = length.saturating_mul(MEMORY_PER_BODY_BYTE).saturating_add(MIN_MEMORY_BYTES);
         let has_larger_tables = options.level > Some(BROTLI_QUALITY.min(ZSTD_LEVEL))
             || options.window_bits.map(u32::from) > Some(BROTLI_WINDOW_BITS)
             || options.strategy.is_some();
         match coding {
             ContentCoding::Gzip => MIN_MEMORY_BYTES,
             ContentCoding::Brotli | ContentCoding::Zstd if has_larger_tables => MAX_TUNED_MEMORY_BYTES,
-            ContentCoding::Brotli | ContentCoding::Zstd => {
-                length.saturating_mul(4).saturating_add(MIN_MEMORY_BYTES).min(MAX_MEMORY_BYTES)
-            }
+            ContentCoding::Brotli => for_length.min(MAX_BROTLI_MEMORY_BYTES),
+            ContentCoding::Zstd => for_length.min(MAX_ZSTD_MEMORY_BYTES),
         }
     }
 
@@ -154,6 +161,9 @@ fn new_brotli(options: EncoderOptions, length: Option<u64>) -> Box<BrotliState> 
     let params = &mut encoder.params;
     params.quality = options.level.unwrap_or(BROTLI_QUALITY).into();
     params.lgwin = bits.cast_signed();
+    params.hasher.bucket_bits = bits.min(BROTLI_BUCKET_BITS).cast_signed();
+    params.hasher.block_bits = (params.quality - 1).max(0);
+    params.hasher.num_last_distances_to_check = BROTLI_LAST_DISTANCES;
     params.lgblock = options.input_block_bits.map_or(0, i32::from);
     params.disable_literal_context_modeling = options.omits_context_modeling.into();
     params.mode = match options.strategy {
@@ -314,15 +324,13 @@ mod tests {
             (Gzip, lowest(1)),
             (Brotli, lowest(0)),
             (Brotli, lowest(1)),
+            (Brotli, lowest(5)),
             (Brotli, EncoderOptions { window_bits: Some(20), input_block_bits: Some(18), ..highest }),
             (Brotli, EncoderOptions { strategy: Some(EncoderStrategy::Font), ..highest }),
             (Zstd, EncoderOptions { strategy: Some(EncoderStrategy::Lazy2), has_checksum: true, ..highest }),
         ] {
             let mut encoder = Encoder::new(coding, options, None).unwrap();
             let mut encoded = encoder.compress(&body).unwrap();
-            if let Codec::Zstd(context) = &encoder.codec {
-                assert!(context.sizeof() <= Encoder::memory(coding, options, None), "{}", context.sizeof());
-            }
             encoded.extend(encoder.finish(&noise(3000)).unwrap());
             assert!(
                 decode(coding, &encoded) == [body.clone(), noise(3000)].concat(),
@@ -352,5 +360,58 @@ mod tests {
         }
         let idle = [IDLE_GZIP.with_borrow(Vec::len), IDLE_ZSTD.with_borrow(Vec::len)];
         assert_eq!(idle, [MAX_IDLE_ENCODERS; 2]);
+    }
+
+    /// What an encoder holds after it has compressed this, in bytes. Zstandard allocates in C, and keeps its own count.
+    fn allocated(coding: ContentCoding, options: EncoderOptions, body: &[u8], length: Option<u64>) -> usize {
+        let mut open = None;
+        let counted = allocation_counter::measure(|| {
+            let encoder = open.insert(Encoder::new(coding, options, length).unwrap());
+            for step in body.chunks(crate::limits::MAX_COMPRESSION_STEP_BYTES) {
+                encoder.compress(step).unwrap();
+            }
+        });
+        match open.unwrap().codec {
+            Codec::Zstd(context) => context.sizeof(),
+            Codec::Gzip(_) | Codec::Brotli(_) => usize::try_from(counted.bytes_current).unwrap(),
+        }
+    }
+
+    #[test]
+    fn no_encoder_holds_more_than_it_reserves() {
+        let mut settings = Vec::new();
+        for level in 0..=EncoderOptions::MAX_LEVEL {
+            let plain = EncoderOptions { level: Some(level), ..EncoderOptions::default() };
+            let largest = EncoderOptions {
+                window_bits: Some(EncoderOptions::MAX_WINDOW_BITS),
+                input_block_bits: Some(EncoderOptions::MAX_INPUT_BLOCK_BITS),
+                strategy: Some(EncoderStrategy::Lazy2),
+                ..plain
+            };
+            settings.extend([
+                (Gzip, plain),
+                (Brotli, plain),
+                (Brotli, largest),
+                (Zstd, plain),
+                (Zstd, largest),
+            ]);
+        }
+
+        let body = noise(3_000).repeat(100);
+        let mut excesses = Vec::new();
+        for (coding, options) in settings {
+            for length in [Some(1_000), Some(17_000), Some(53_000), Some(70_000), Some(140_000), None] {
+                let sent = &body[..length.map_or(body.len(), |length| length as usize)];
+                let held = allocated(coding, options, sent, length);
+                let reserved = Encoder::memory(coding, options, length);
+                if held > reserved {
+                    let EncoderOptions { level, window_bits, .. } = options;
+                    excesses.push(format!(
+                        "{coding:?} {level:?} {window_bits:?} {length:?}: {held} > {reserved}"
+                    ));
+                }
+            }
+        }
+        assert_eq!(excesses, [""; 0]);
     }
 }
