@@ -39,8 +39,8 @@ pub use metrics::{
     ControllerMetrics, Counter, Decision, Decisions, Durations, Fault, FleetProxyCounts, MetricFamily,
     MetricSources, NginxMetricSources, NginxPathKey, NginxPathSeries, NginxRequest, NginxSeriesLimit,
     OpenKey, OverloadAction, OverloadReport, RequestOutcome, Resource, RouteCounters, SeriesId, SeriesSlot,
-    StatusWriteMetrics, Traffic, TrafficCounters, TrafficKey, TrafficReading, TrafficRegistry, TrafficTotals,
-    UnmatchedCounts, WorkerMetrics, XdsMetrics, encode_prometheus,
+    StatusWriteMetrics, Traffic, TrafficCounters, TrafficKey, TrafficReading, TrafficRegistry, TrafficSeries,
+    TrafficTotals, UnmatchedCounts, WorkerMetrics, XdsMetrics, encode_prometheus,
 };
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
 pub use request_id::RequestId;

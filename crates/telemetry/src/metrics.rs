@@ -10,6 +10,7 @@ mod nginx;
 mod overload;
 mod prometheus;
 mod route;
+mod sharded;
 mod traffic;
 mod xds;
 
@@ -27,6 +28,6 @@ pub use prometheus::encode_prometheus;
 pub use route::RouteCounters;
 pub use traffic::{
     Decision, Decisions, Fault, OpenKey, RequestOutcome, SeriesId, SeriesSlot, Traffic, TrafficCounters,
-    TrafficKey, TrafficReading, TrafficRegistry, TrafficTotals, UnmatchedCounts,
+    TrafficKey, TrafficReading, TrafficRegistry, TrafficSeries, TrafficTotals, UnmatchedCounts,
 };
 pub use xds::XdsMetrics;

@@ -22,9 +22,9 @@ impl<D: Downstream> Exchange<'_, D> {
     pub(super) fn set_backend(&mut self, matched: Option<&RouteMatch<'_>>, index: u32) {
         self.record.backend = Some(index);
         if let Some(RouteMatch { listener, entry, .. }) = matched
-            && let Some(counters) = traffic::counters(self.ctx.worker, listener, entry, Some(index))
+            && let Some(series) = traffic::series(self.ctx.worker, listener, entry, Some(index))
         {
-            let key = OpenKey::Series(counters.series());
+            let key = OpenKey::Series(series.id());
             self.update_progress(|progress| progress.count_in(key, self.record.started));
         }
     }

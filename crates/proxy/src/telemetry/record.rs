@@ -143,15 +143,15 @@ impl Record {
         let elapsed = self.started.elapsed();
         self.count_totals(&worker.metrics, elapsed);
         if let Some((listener, entry)) = matched
-            && let Some(counters) = traffic::counters(worker, listener, entry, self.backend)
+            && let Some(series) = traffic::series(worker, listener, entry, self.backend)
         {
             let Record { status, received, sent, retries, decisions, .. } = *self;
-            counters.count(&RequestOutcome { status, elapsed, received, sent, retries, decisions });
-            if self.reason != Reason::Ok
-                && let Some(fault) = Fault::of(self.reason, status, self.is_server_error)
-            {
-                counters.count_fault(fault);
-            }
+            let outcome = RequestOutcome { status, elapsed, received, sent, retries, decisions };
+            let fault = match self.reason {
+                Reason::Ok => None,
+                reason => Fault::of(reason, status, self.is_server_error),
+            };
+            series.count(worker.index, &outcome, fault);
         }
         if self.nginx.is_some() {
             self.count_as_nginx(worker, elapsed);

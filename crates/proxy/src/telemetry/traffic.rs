@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use hashbrown::{HashMap, HashSet};
 use portcullis_model::{Listener, Origin, Route};
 use portcullis_routing::Entry;
-use portcullis_telemetry::{Traffic, TrafficCounters, TrafficKey, TrafficReader, TrafficReading};
+use portcullis_telemetry::{Traffic, TrafficKey, TrafficReader, TrafficReading, TrafficSeries};
 
 use crate::shared::ProxyState;
 use crate::tables::{self, CompiledRule, Config};
@@ -24,20 +24,16 @@ pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReader {
     TrafficReader::new(move || shared.upgrade().map_or_else(Vec::new, |shared| read(&shared)))
 }
 
-/// This worker's counters for a rule's backend. Only the first request reads the listener and the route.
+/// The series of a rule's backend. Only the first request reads the listener and the route.
 #[inline]
-pub(crate) fn counters<'s>(
+pub(crate) fn series<'s>(
     worker: &'s Worker,
     listener: &tables::Listener,
     entry: &'s Entry<CompiledRule>,
     backend: Option<u32>,
-) -> Option<&'s TrafficCounters> {
+) -> Option<&'s TrafficSeries> {
     let slot = entry.compiled().series.slot(entry.rule(), backend)?;
-    worker
-        .shared
-        .traffic
-        .counters(slot, || key(worker, listener.listener(), entry, backend))
-        .get(worker.index)
+    Some(worker.shared.traffic.series(slot, || key(worker, listener.listener(), entry, backend)))
 }
 
 #[cold]

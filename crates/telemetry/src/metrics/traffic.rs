@@ -21,7 +21,7 @@ pub use counters::{Decision, Decisions, RequestOutcome, TrafficCounters};
 pub use faults::Fault;
 pub use reading::{OpenKey, TrafficReading};
 pub(super) use registry::has_share;
-pub use registry::{SeriesSlot, TrafficRegistry};
+pub use registry::{SeriesSlot, TrafficRegistry, TrafficSeries};
 pub use unmatched::UnmatchedCounts;
 
 /// Identifies a series within its registry. It is cheaper to keep than a [`TrafficKey`], and is never used again.

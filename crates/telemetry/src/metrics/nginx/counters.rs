@@ -6,6 +6,7 @@ use portcullis_http1::Method;
 
 use crate::metrics::Counter;
 use crate::metrics::counters::count;
+use crate::metrics::sharded::Shard;
 
 /// The buckets of a histogram, and the unit in which it counts.
 pub(super) struct Scale {
@@ -74,6 +75,12 @@ pub(super) struct Counters {
     pub(super) response_duration: Histogram,
     pub(super) request_size: Histogram,
     pub(super) response_size: Histogram,
+}
+
+impl Shard for Counters {
+    fn sibling(&self) -> Counters {
+        Counters::default()
+    }
 }
 
 impl Counters {

@@ -12,6 +12,7 @@ use super::counters::{BYTES, Counters, Histogram, SECONDS, Scale};
 use super::process;
 use super::series::{NginxPathKey, NginxPathSeries, NginxSeriesLimit, RequestLabels};
 use crate::metrics::prometheus::Page;
+use crate::metrics::sharded::Sharded;
 use crate::metrics::{Counter, Labels, WorkerMetrics, series};
 
 /// Everything that the `nginx_ingress_controller_*` metrics are read from.
@@ -30,8 +31,8 @@ pub struct NginxMetricSources<'s> {
     pub certificates: BTreeMap<String, &'s Certificate>,
 }
 
-/// The labels of a series, and each worker's counters.
-type Row<'s> = (Labels, &'s [Counters]);
+/// The labels of a series, and its counters.
+type Row<'s> = (Labels, &'s Sharded<Counters>);
 
 struct HistogramMetric {
     name: &'static str,
@@ -92,11 +93,11 @@ impl NginxMetricSources<'_> {
         let paths: Vec<_> = self.paths.iter().map(|(key, series)| (*key, series.all())).collect();
         let mut rows: Vec<Row<'_>> = Vec::new();
         for (key, all) in &paths {
-            rows.extend(all.iter().map(|(request, one)| (writer.labels_of(key, *request), &*one.workers)));
+            rows.extend(all.iter().map(|(request, one)| (writer.labels_of(key, *request), &one.workers)));
         }
         for (class, workers) in (1..=5).zip(&self.limit.overflow) {
             if requests(workers) > 0 {
-                rows.push((writer.overflow_labels(class), &**workers));
+                rows.push((writer.overflow_labels(class), workers));
             }
         }
         writer.start("requests", "counter", "Requests of Ingresses.");
@@ -159,7 +160,7 @@ impl NginxMetricSources<'_> {
     }
 }
 
-fn requests(workers: &[Counters]) -> u64 {
+fn requests(workers: &Sharded<Counters>) -> u64 {
     workers.iter().map(|counters| counters.requests.get()).sum()
 }
 

@@ -8,6 +8,7 @@ use portcullis_http1::Method;
 use portcullis_model::{NginxMetricLabels, Origin};
 
 use super::counters::{Counters, NginxRequest};
+use crate::metrics::sharded::Sharded;
 use crate::metrics::traffic::has_share;
 
 /// What nginx reports for a request that ended without a response.
@@ -73,20 +74,16 @@ impl RequestLabels {
 pub struct NginxPathSeries(ArcSwap<BTreeMap<RequestLabels, Arc<Series>>>);
 
 impl NginxPathSeries {
-    /// Counts a request on a worker. It takes a lock only if its series does not exist.
+    /// Counts a request on a worker. A busy series takes no lock.
     pub fn count(&self, key: &NginxPathKey, limit: &NginxSeriesLimit, worker: usize, request: &NginxRequest) {
         let labels = RequestLabels::of(request);
-        let count = |workers: &[Counters]| {
-            if let Some(counters) = workers.get(worker) {
-                counters.count(request);
-            }
-        };
+        let count = |workers: &Sharded<Counters>| workers.write(worker, |counters| counters.count(request));
         if let Some(series) = self.0.load().get(&labels) {
             count(&series.workers);
         } else if let Some(series) = self.insert(labels, &key.ingress.namespace, limit) {
             count(&series.workers);
-        } else {
-            count(limit.overflow_of(labels.status));
+        } else if let Some(overflow) = limit.overflow_of(labels.status) {
+            count(overflow);
         }
     }
 
@@ -126,10 +123,10 @@ impl NginxPathSeries {
     }
 }
 
-/// Each worker's counters of a series. Dropping it makes room for another.
+/// The counters of a series. Dropping it makes room for another.
 #[derive(Debug)]
 pub(super) struct Series {
-    pub(super) workers: Box<[Counters]>,
+    pub(super) workers: Sharded<Counters>,
     namespace: Arc<str>,
     usage: Arc<Mutex<Usage>>,
 }
@@ -158,7 +155,7 @@ pub struct NginxSeriesLimit {
     limit: usize,
     usage: Arc<Mutex<Usage>>,
     /// For each status class from 1xx to 5xx, so that the overall error rate stays right.
-    pub(super) overflow: [Box<[Counters]>; 5],
+    pub(super) overflow: [Sharded<Counters>; 5],
 }
 
 impl NginxSeriesLimit {
@@ -169,15 +166,15 @@ impl NginxSeriesLimit {
         NginxSeriesLimit { workers, limit, usage: Arc::default(), overflow }
     }
 
-    fn overflow_of(&self, status: u16) -> &[Counters] {
+    fn overflow_of(&self, status: u16) -> Option<&Sharded<Counters>> {
         // RFC 9110 §15: a status above 599 is to be treated as a server error.
         let class = usize::from(status / 100).clamp(1, 5);
-        self.overflow.get(class - 1).map(Box::as_ref).unwrap_or_default()
+        self.overflow.get(class - 1)
     }
 }
 
-fn new_counters(workers: usize) -> Box<[Counters]> {
-    (0..workers).map(|_| Counters::default()).collect()
+fn new_counters(workers: usize) -> Sharded<Counters> {
+    Sharded::new(workers, Counters::default())
 }
 
 fn lock(usage: &Mutex<Usage>) -> MutexGuard<'_, Usage> {
@@ -210,7 +207,10 @@ mod tests {
         let limit = NginxSeriesLimit::new(1, 8);
         let paths = ["a", "b", "c"].map(|namespace| path_with_traffic(namespace, &limit));
         assert_eq!(paths.each_ref().map(|path| path.all().len()), [8, 4, 2]);
-        assert_eq!(limit.overflow.each_ref().map(|workers| workers[0].requests.get()), [0, 0, 0, 0, 46]);
+        assert_eq!(
+            limit.overflow.each_ref().map(|workers| workers.iter().next().unwrap().requests.get()),
+            [0, 0, 0, 0, 46]
+        );
         drop(paths);
         assert_eq!(lock(&limit.usage).by_namespace, BTreeMap::new());
         assert_eq!(path_with_traffic("c", &limit).all().len(), 8);

@@ -9,6 +9,7 @@ use super::{Fault, SeriesId, TrafficTotals};
 use crate::metrics::Counter;
 use crate::metrics::counters::count;
 use crate::metrics::histogram::DurationHistogram;
+use crate::metrics::sharded::Shard;
 
 /// What authentication, authorization or a rate limit decided about a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +94,7 @@ pub struct RequestOutcome {
 
 /// One worker's counters of a series. They are aligned so that no two workers write to the same cache line.
 #[derive(Debug, Default)]
-#[repr(C, align(128))] // in this order, so that `series` shares a cache line with what each request writes
+#[repr(C, align(128))] // in this order, so that what each request writes is in few cache lines
 pub struct TrafficCounters {
     series: SeriesId,
     responses: [Counter; 6],
@@ -104,6 +105,12 @@ pub struct TrafficCounters {
     auth: [Counter; Decision::ALL.len()],
     rate_limit: [Counter; Decision::ALL.len()],
     pub(super) faults: FaultCounts,
+}
+
+impl Shard for TrafficCounters {
+    fn sibling(&self) -> TrafficCounters {
+        TrafficCounters::new(self.series)
+    }
 }
 
 impl TrafficCounters {
@@ -159,7 +166,7 @@ mod tests {
 
     /// The manual states this size.
     #[test]
-    fn a_series_takes_896_bytes_per_worker() {
+    fn a_busy_series_takes_896_bytes_per_worker() {
         assert_eq!(size_of::<TrafficCounters>(), 896);
     }
 

@@ -8,16 +8,44 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::reading::SeriesReading;
-use super::{SeriesId, Traffic, TrafficCounters, TrafficKey, TrafficTotals};
+use super::{Fault, RequestOutcome, SeriesId, Traffic, TrafficCounters, TrafficKey, TrafficTotals};
+use crate::metrics::sharded::Sharded;
 use crate::{OpenRequests, SeriesKey};
 
-/// The counters of each worker.
-type Series = Arc<[TrafficCounters]>;
+type Series = Arc<TrafficSeries>;
+
+/// The counters of one combination of Gateway, route and backend.
+#[derive(Debug)]
+pub struct TrafficSeries {
+    id: SeriesId,
+    counters: Sharded<TrafficCounters>,
+}
+
+impl TrafficSeries {
+    /// Unique within its registry.
+    #[inline]
+    #[must_use]
+    pub fn id(&self) -> SeriesId {
+        self.id
+    }
+
+    /// Counts a request, and what went wrong with it. Only the worker with this index may call this with it.
+    #[inline]
+    pub fn count(&self, worker: usize, request: &RequestOutcome, fault: Option<Fault>) {
+        self.counters.write(worker, |counters| {
+            counters.count(request);
+            if let Some(fault) = fault {
+                counters.count_fault(fault);
+            }
+        });
+    }
+}
 
 /// All series of a proxy.
 #[derive(Debug)]
 pub struct TrafficRegistry {
     entries: Mutex<BTreeMap<TrafficKey, Entry>>,
+    workers: usize,
     limit: usize,
     overflow: Series,
     /// Starts at 1, and increases whenever series are removed, so that slots that overflowed try again.
@@ -48,6 +76,7 @@ impl TrafficRegistry {
     pub fn new(workers: usize, limit: usize) -> TrafficRegistry {
         TrafficRegistry {
             entries: Mutex::default(),
+            workers,
             limit,
             overflow: new_series(workers, SeriesId(0)),
             epoch: AtomicU64::new(1),
@@ -56,12 +85,18 @@ impl TrafficRegistry {
     }
 
     /// Each worker's counters of a slot's series, or of the overflow series. `key` is called if the slot is empty.
-    #[inline]
+    #[deprecated(note = "it allocates counters for every worker; use `series`")]
     pub fn counters<'s>(
         &'s self,
         slot: &'s SeriesSlot,
         key: impl FnOnce() -> TrafficKey,
     ) -> &'s [TrafficCounters] {
+        self.series(slot, key).counters.split()
+    }
+
+    /// A slot's series, or the overflow series. `key` is called if the slot is empty.
+    #[inline]
+    pub fn series<'s>(&'s self, slot: &'s SeriesSlot, key: impl FnOnce() -> TrafficKey) -> &'s TrafficSeries {
         match slot.series.get() {
             Some(series) => series,
             None if slot.overflowed_at.load(Ordering::Relaxed) == self.epoch.load(Ordering::Relaxed) => {
@@ -72,16 +107,15 @@ impl TrafficRegistry {
     }
 
     #[cold]
-    fn fill<'s>(&'s self, slot: &'s SeriesSlot, key: TrafficKey) -> &'s [TrafficCounters] {
+    fn fill<'s>(&'s self, slot: &'s SeriesSlot, key: TrafficKey) -> &'s TrafficSeries {
         let mut entries = self.entries();
         if !entries.contains_key(&key) && !self.has_room(&entries, key.namespace()) {
             slot.overflowed_at.store(self.epoch.load(Ordering::Relaxed), Ordering::Relaxed);
             return &self.overflow;
         }
-        let workers = self.overflow.len();
         let entry = entries.entry(key).or_insert_with(|| {
             let id = SeriesId(self.next_id.fetch_add(1, Ordering::Relaxed));
-            Entry { series: new_series(workers, id), examined_at: None }
+            Entry { series: new_series(self.workers, id), examined_at: None }
         });
         entry.examined_at = None;
         slot.series.get_or_init(|| Arc::clone(&entry.series))
@@ -139,7 +173,7 @@ impl TrafficRegistry {
     /// What each series counts, except for the overflow series.
     #[must_use]
     pub fn keys(&self) -> HashMap<SeriesId, SeriesKey> {
-        self.entries().iter().map(|(key, entry)| (id_of(&entry.series), key.clone().into())).collect()
+        self.entries().iter().map(|(key, entry)| (entry.series.id, key.clone().into())).collect()
     }
 
     /// Reads all series, without their requests in flight.
@@ -149,11 +183,11 @@ impl TrafficRegistry {
         all.push((TrafficKey::Overflow, Arc::clone(&self.overflow)));
         let readings = all.into_iter().map(|(key, series)| {
             let mut totals = TrafficTotals::default();
-            series.iter().for_each(|counters| totals.add(&counters.read()));
+            series.counters.iter().for_each(|counters| totals.add(&counters.read()));
             SeriesReading {
-                id: id_of(&series),
+                id: series.id,
                 traffic: Traffic { key, totals },
-                faults: series.iter().flat_map(|counters| counters.faults.read()).collect(),
+                faults: series.counters.iter().flat_map(|counters| counters.faults.read()).collect(),
                 open: OpenRequests::default(),
             }
         });
@@ -177,11 +211,7 @@ pub(in crate::metrics) fn has_share(own: usize, total: usize, limit: usize) -> b
 }
 
 fn new_series(workers: usize, id: SeriesId) -> Series {
-    (0..workers).map(|_| TrafficCounters::new(id)).collect()
-}
-
-fn id_of(series: &Series) -> SeriesId {
-    series.first().map(TrafficCounters::series).unwrap_or_default()
+    Arc::new(TrafficSeries { id, counters: Sharded::new(workers, TrafficCounters::new(id)) })
 }
 
 #[cfg(test)]
@@ -189,7 +219,6 @@ mod tests {
     use portcullis_model::Origin;
 
     use super::*;
-    use crate::RequestOutcome;
 
     fn key(name: &str) -> TrafficKey {
         let (namespace, name) = name.split_once('/').unwrap_or(("shop", name));
@@ -204,7 +233,7 @@ mod tests {
     }
 
     fn count(registry: &TrafficRegistry, slot: &SeriesSlot, name: &str, worker: usize) {
-        registry.counters(slot, || key(name))[worker].count(&RequestOutcome::default());
+        registry.series(slot, || key(name)).count(worker, &RequestOutcome::default(), None);
     }
 
     fn requests(registry: &TrafficRegistry) -> Vec<(TrafficKey, u64)> {
@@ -217,7 +246,7 @@ mod tests {
         assert_eq!(requests(&registry), []);
         for (slot, name) in slots.iter().zip(["a", "b"]) {
             count(&registry, slot, name, 0);
-            registry.counters(slot, || unreachable!())[1].count(&RequestOutcome::default());
+            registry.series(slot, || unreachable!()).count(1, &RequestOutcome::default(), None);
         }
         assert_eq!(requests(&registry), [(key("a"), 2), (TrafficKey::Overflow, 2)]);
     }

@@ -1,0 +1,129 @@
+//! The counters of a series: one set for all workers, until it is so busy that each needs its own. Most series are
+//! quiet, so their memory does not grow with the number of workers.
+
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A series is busy once it has been written this often within [`BUSY_PERIOD`]. Below that, workers hardly ever meet at
+/// its lock.
+const BUSY_WRITES: u32 = 1000;
+const BUSY_PERIOD: Duration = Duration::from_secs(1);
+
+/// Counters that allow one writer at a time.
+#[derive(Debug)]
+pub(super) struct Sharded<T> {
+    workers: usize,
+    per_worker: OnceLock<Box<[T]>>,
+    /// Boxed, so that its alignment does not pad the other fields.
+    shared: Box<T>,
+    /// Locked while `shared` is written.
+    rate: Mutex<WriteRate>,
+}
+
+#[derive(Debug)]
+struct WriteRate {
+    writes: u32,
+    since: Instant,
+}
+
+impl WriteRate {
+    /// Counts a write, and returns whether the series is busy.
+    fn count(&mut self, now: impl FnOnce() -> Instant) -> bool {
+        self.writes += 1;
+        if self.writes < BUSY_WRITES {
+            return false;
+        }
+        let now = now();
+        let is_busy = now.duration_since(self.since) <= BUSY_PERIOD;
+        *self = WriteRate { writes: 0, since: now };
+        is_busy
+    }
+}
+
+/// A set of counters.
+pub(super) trait Shard {
+    /// Another set for the same series, at zero.
+    fn sibling(&self) -> Self;
+}
+
+impl<T: Shard> Sharded<T> {
+    pub(super) fn new(workers: usize, shared: T) -> Sharded<T> {
+        let rate = Mutex::new(WriteRate { writes: 0, since: Instant::now() });
+        Sharded { workers, per_worker: OnceLock::new(), shared: Box::new(shared), rate }
+    }
+
+    /// Calls `write` with counters that no other worker writes meanwhile.
+    #[inline]
+    pub(super) fn write(&self, worker: usize, write: impl FnOnce(&T)) {
+        if self.workers == 1 {
+            write(&self.shared);
+        } else if let Some(own) = self.per_worker.get().and_then(|all| all.get(worker)) {
+            write(own);
+        } else {
+            self.write_shared(write);
+        }
+    }
+
+    #[inline(never)]
+    fn write_shared(&self, write: impl FnOnce(&T)) {
+        let mut rate = self.rate.lock().unwrap_or_else(PoisonError::into_inner);
+        write(&self.shared);
+        if rate.count(Instant::now) {
+            self.split();
+        }
+    }
+
+    /// Gives each worker its own counters, and returns them.
+    pub(super) fn split(&self) -> &[T] {
+        self.per_worker.get_or_init(|| (0..self.workers).map(|_| self.shared.sibling()).collect())
+    }
+
+    /// The sets whose sum is the series.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
+        std::iter::once(&*self.shared).chain(self.per_worker.get().into_iter().flatten())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Counter;
+
+    impl Shard for Counter {
+        fn sibling(&self) -> Counter {
+            Counter::default()
+        }
+    }
+
+    #[test]
+    fn a_quiet_series_has_one_set_for_all_workers() {
+        let series = Sharded::new(64, Counter::default());
+        (0..64).for_each(|worker| series.write(worker, |counter| counter.add(1)));
+        assert_eq!(series.iter().map(Counter::get).collect::<Vec<_>>(), [64]);
+    }
+
+    #[test]
+    fn a_thousand_writes_within_a_second_are_busy() {
+        let start = Instant::now();
+        let mut rate = WriteRate { writes: 0, since: start };
+        let busy_at = [1001, 5000, 6000]
+            .map(|millis| (1..=1000).find(|_| rate.count(|| start + Duration::from_millis(millis))));
+        assert_eq!(busy_at, [None, None, Some(1000)]);
+    }
+
+    #[test]
+    fn no_count_is_lost_before_or_after_the_split() {
+        let series = &Sharded::new(4, Counter::default());
+        let count = |worker| (0..50_000).for_each(|_| series.write(worker, |counter| counter.add(1)));
+        std::thread::scope(|scope| {
+            for worker in 0..4 {
+                scope.spawn(move || {
+                    count(worker);
+                    series.split();
+                    count(worker);
+                });
+            }
+        });
+        assert_eq!((series.iter().count(), series.iter().map(Counter::get).sum()), (5, 400_000_u64));
+    }
+}
