@@ -22,7 +22,6 @@ pub(crate) mod x509_v1;
 
 pub(crate) use client_auth::ClientAuth;
 pub(crate) use clients::requires_certificate;
-pub(crate) use config::TlsListener;
 pub(crate) use forwarded::{CachedPrincipal, hex, server_certificate};
 pub(crate) use handshake::{Selection, accept, choose};
 pub(crate) use sessions::TlsPort;

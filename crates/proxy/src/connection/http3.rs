@@ -189,7 +189,7 @@ async fn run(
         opened: Cell::new(0),
     });
     let control = Control::new(control, shared.limits());
-    let mut driver = Driver::new(Rc::clone(&shared), control, timer, &selection.tls);
+    let mut driver = Driver::new(Rc::clone(&shared), control, timer);
     drop(selection.tls); // a connection must not keep an old configuration alive
     tokio::select! {
         biased; // so that the connection sees a revocation in the same poll

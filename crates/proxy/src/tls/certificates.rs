@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use portcullis_model::{Certificate, HostPattern, SignatureScheme as ModelScheme, TlsServer};
+use portcullis_model::{
+    Certificate, HostPattern, HostTls, Hostname, SignatureScheme as ModelScheme, TlsServer,
+};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, Signer, SigningKey};
 use rustls::{SignatureAlgorithm, SignatureScheme};
@@ -14,7 +16,9 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 pub(super) struct Certificates {
     /// In the order of its `certificateRefs`.
     own: Vec<Candidate>,
-    by_host: BTreeMap<HostPattern, Arc<CertifiedKey>>,
+    /// The model's own map. A handshake prepares its one certificate, so that a new host does not copy all the others'.
+    by_host: Arc<BTreeMap<HostPattern, HostTls>>,
+    schemes: Arc<[SignatureScheme]>,
 }
 
 struct Candidate {
@@ -26,21 +30,33 @@ impl Certificates {
     pub(super) fn new(server: &TlsServer) -> Certificates {
         let schemes: Arc<[SignatureScheme]> =
             server.options.signature_schemes.iter().map(|scheme| scheme_of(*scheme)).collect();
-        let to_candidate = |certificate: &Arc<Certificate>| {
-            let certified = certificate.certified_key();
-            let key = RestrictedKey { key: Arc::clone(&certified.key), schemes: Arc::clone(&schemes) };
-            let mut key = CertifiedKey::new(certified.cert.clone(), Arc::new(key));
-            key.ocsp.clone_from(&certified.ocsp);
-            Candidate { certificate: Arc::clone(certificate), key: Arc::new(key) }
+        let to_candidate = |certificate: &Arc<Certificate>| Candidate {
+            certificate: Arc::clone(certificate),
+            key: restricted(certificate, &schemes),
         };
-        Certificates {
-            own: server.certificates.iter().map(to_candidate).collect(),
-            by_host: server
-                .host_certificates()
-                .map(|(host, one)| (host.clone(), to_candidate(one).key))
-                .collect(),
-        }
+        let own = server.certificates.iter().map(to_candidate).collect();
+        Certificates { own, by_host: Arc::clone(&server.by_host), schemes }
     }
+}
+
+/// The settings of Ingresses that cover a server name, the most specific first.
+pub(super) fn settings_of_host<'m>(
+    by_host: &'m BTreeMap<HostPattern, HostTls>,
+    name: &str,
+) -> Vec<&'m HostTls> {
+    if by_host.is_empty() {
+        return Vec::new();
+    }
+    let Some(hostname) = Hostname::new(name) else { return Vec::new() };
+    HostPattern::Exact(hostname).covering().filter_map(|pattern| by_host.get(&pattern)).collect()
+}
+
+fn restricted(certificate: &Certificate, schemes: &Arc<[SignatureScheme]>) -> Arc<CertifiedKey> {
+    let certified = certificate.certified_key();
+    let key = RestrictedKey { key: Arc::clone(&certified.key), schemes: Arc::clone(schemes) };
+    let mut key = CertifiedKey::new(certified.cert.clone(), Arc::new(key));
+    key.ocsp.clone_from(&certified.ocsp);
+    Arc::new(key)
 }
 
 impl ResolvesServerCert for Certificates {
@@ -50,8 +66,9 @@ impl ResolvesServerCert for Certificates {
     /// Source: `Listener.tls` field documentation, "the longest matching SNI out of all available certificates".
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let host = hello.server_name().unwrap_or_default();
-        if let Some(key) = HostPattern::find_in(&self.by_host, host) {
-            return Some(Arc::clone(key));
+        let of_host = settings_of_host(&self.by_host, host);
+        if let Some(certificate) = of_host.iter().find_map(|settings| settings.certificate.as_ref()) {
+            return Some(restricted(certificate, &self.schemes));
         }
         let verifiable = |one: &&Candidate| one.key.key.choose_scheme(hello.signature_schemes()).is_some();
         let closest =

@@ -12,6 +12,7 @@ use portcullis_model::{
 };
 use portcullis_routing::ByListener;
 
+use super::certificates::settings_of_host;
 use super::config::TlsListener;
 use super::resumption::ResumptionState;
 use super::tickets::TicketKeys;
@@ -43,6 +44,21 @@ impl TlsPort {
     /// A listener's TLS settings. `None` if it has no usable certificate.
     pub(crate) fn listener(&self, id: &ListenerId) -> Option<&Arc<TlsListener>> {
         self.listeners.get(id).and_then(|prepared| prepared.tls.as_ref())
+    }
+
+    /// Whether a handshake for this server name would have the settings that it had on an earlier version of a listener.
+    pub(crate) fn is_unchanged_for(&self, earlier: &Listener, server_name: &str) -> bool {
+        let state = self.listeners.get(&earlier.id).filter(|state| state.tls.is_some());
+        let Some((current, earlier)) =
+            state.and_then(|state| state.server.as_ref()).zip(earlier.protocol.tls())
+        else {
+            return false;
+        };
+        let TlsServer { certificates, options, clients, by_host } = &**current;
+        *certificates == earlier.certificates
+            && *options == earlier.options
+            && *clients == earlier.clients
+            && settings_of_host(by_host, server_name) == settings_of_host(&earlier.by_host, server_name)
     }
 
     /// The `Alt-Svc` value, if the listener also serves HTTP/3 (RFC 7838 §3).

@@ -6,7 +6,6 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::{self, Rc};
-use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -19,7 +18,6 @@ use super::{stream, unidirectional};
 use crate::connection::http1::NO_TIMEOUT;
 use crate::shared::ClosingLimit;
 use crate::timer::{ClientWait, Timer};
-use crate::tls::TlsListener;
 use crate::view::ConfigSnapshot;
 use crate::window::GrowingWindow;
 use crate::worker::Worker;
@@ -44,7 +42,6 @@ pub(super) struct Driver {
     shared: Rc<SharedConnectionState>,
     control: Control,
     timer: Timer,
-    listener: Weak<TlsListener>,
     /// The configuration that was last checked. Weak, so that it is not kept alive.
     checked_config: rc::Weak<ConfigSnapshot>,
     phase: Phase,
@@ -74,19 +71,12 @@ enum Event {
 }
 
 impl Driver {
-    pub(super) fn new(
-        shared: Rc<SharedConnectionState>,
-        control: Control,
-        timer: Timer,
-        listener: &Arc<TlsListener>,
-    ) -> Driver {
-        let listener = Arc::downgrade(listener);
+    pub(super) fn new(shared: Rc<SharedConnectionState>, control: Control, timer: Timer) -> Driver {
         Driver {
             awaits_first_request: shared.worker.draining() && shared.worker.is_accepting(),
             shared,
             control,
             timer,
-            listener,
             checked_config: rc::Weak::new(),
             phase: Phase::Open,
             next_stream_id: 0,
@@ -137,7 +127,7 @@ impl Driver {
     }
 
     /// Whether to shut down: the proxy is draining, the client's certificate is no longer accepted, the connection has
-    /// reached its maximum duration or requests, or the listener's TLS settings changed.
+    /// reached its maximum duration or requests, or the TLS settings of its server name changed.
     fn should_drain(&mut self) -> bool {
         let SharedConnectionState { worker, address, client, policy, .. } = &*self.shared;
         let heeds_drain = worker.draining() && !self.awaits_first_request;
@@ -149,9 +139,9 @@ impl Driver {
             return false;
         }
         self.checked_config = Rc::downgrade(&config);
-        let id = client.tls_listener.as_ref().map(|listener| &listener.id);
-        let served = config.port(address).zip(id).and_then(|(served, id)| served.tls.listener(id));
-        served.is_none_or(|tls| !std::ptr::eq(Arc::as_ptr(tls), self.listener.as_ptr()))
+        let server_name = client.server_name.as_deref().unwrap_or_default();
+        let served = config.port(address).zip(client.tls_listener.as_ref());
+        served.is_none_or(|(served, listener)| !served.tls.is_unchanged_for(listener, server_name))
     }
 
     /// Sends the first GOAWAY. Open streams continue.

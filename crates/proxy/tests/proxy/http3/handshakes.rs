@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_model::{CaSet, ClientMode, ClientValidation, Curve, ListenerProtocol, TlsOptions, TlsServer};
+use portcullis_model::{
+    CaSet, ClientMode, ClientValidation, Curve, HostPattern, HostTls, Hostname, ListenerProtocol, TlsOptions,
+    TlsServer,
+};
 use portcullis_proxy::Drain;
 use quinn::ConnectionError;
 use rustls::client::{ClientConfig, Resumption};
@@ -313,4 +316,27 @@ fn connections_survive_unrelated_changes() {
         running.apply(&with(Some(&format!("change-{change}.test"))));
         assert_eq!(client.get("a.test", "/").status, 200);
     }
+}
+
+#[test]
+fn a_connection_ends_only_for_the_certificate_of_its_own_host() {
+    let backend = Backend::named("web");
+    let ca = Ca::new();
+    let certificates = vec![ca.server(&["default.test"])];
+    let mut server =
+        TlsServer { certificates, options: TlsOptions::default(), clients: None, by_host: Arc::default() };
+    let mut with_new_certificate = |host: &str| {
+        let settings = HostTls { certificate: Some(ca.server(&[host])), clients: None };
+        Arc::make_mut(&mut server.by_host).insert(HostPattern::Exact(Hostname::new(host).unwrap()), settings);
+        let protocol = ListenerProtocol::Http3(Some(Arc::new(server.clone())));
+        Gateway::new().listener("", protocol, rules()).backend("web", &[backend.address])
+    };
+    let mut running = TestProxy::start(&with_new_certificate("a.test"));
+    let client = connect(&running, &ca);
+    for change in 0..20 {
+        running.apply(&with_new_certificate(&format!("other-{change}.test")).model());
+        assert_eq!(client.get("a.test", "/").status, 200);
+    }
+    running.apply(&with_new_certificate("a.test").model());
+    assert_eq!(client.closed_with(), NO_ERROR);
 }
