@@ -11,6 +11,7 @@ use std::os::fd::OwnedFd;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::Interest;
 
+use super::socket_options;
 use crate::platform::tcp;
 
 /// How many connections of a burst are each followed by a `poll`. More would cost more than one failed `accept`.
@@ -27,6 +28,10 @@ pub(crate) struct Acceptor {
 impl Acceptor {
     /// Registers a non-blocking socket with the current runtime.
     pub(crate) fn new(listener: TcpListener) -> io::Result<Acceptor> {
+        // Here and not where it is bound, because it may come from systemd or from an earlier release.
+        if let Err(error) = socket_options::set_default_keepalive(&(&listener).into()) {
+            tracing::warn!(%error, "cannot set TCP keepalive on a listening socket");
+        }
         Ok(Acceptor { socket: tokio::net::TcpStream::from_std(OwnedFd::from(listener).into())?, burst: 0 })
     }
 
@@ -81,5 +86,21 @@ mod tests {
             assert!(acceptor.accept().now_or_never().is_none());
             assert_eq!(acceptor.burst, 0);
         }
+    }
+
+    #[tokio::test]
+    async fn a_connection_has_tcp_keepalive_by_default() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut acceptor = Acceptor::new(listener).unwrap();
+        let _client = TcpStream::connect(address).unwrap();
+        let (stream, _) = acceptor.accept().await.unwrap();
+
+        let socket = socket2::SockRef::from(&stream);
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(socket.tcp_keepalive_time().unwrap().as_secs(), 120);
+        assert_eq!(socket.tcp_keepalive_interval().unwrap().as_secs(), 30);
+        assert_eq!(socket.tcp_keepalive_retries().unwrap(), 6);
     }
 }

@@ -11,6 +11,19 @@ const MIN_KEEPALIVE_TIME: Duration = Duration::from_secs(1);
 const MAX_KEEPALIVE_TIME: Duration = Duration::from_secs(32_767);
 const MAX_KEEPALIVE_PROBES: u32 = 127;
 
+/// Finds a client that has vanished within five minutes. The first probe precedes the idle timeouts of clouds' load
+/// balancers, which are a few minutes.
+const DEFAULT_KEEPALIVE: TcpKeepalive = TcpKeepalive {
+    idle_time: Some(Duration::from_secs(120)),
+    interval: Some(Duration::from_secs(30)),
+    probes: Some(6),
+};
+
+/// Sets the default TCP keepalive on a listening socket, from which its connections inherit it at no cost.
+pub(super) fn set_default_keepalive(listener: &SockRef<'_>) -> io::Result<()> {
+    listener.set_tcp_keepalive(&keepalive(&DEFAULT_KEEPALIVE))
+}
+
 /// Sets TCP keepalive and the kernel's buffer sizes. They are set per connection, so a reload needs no new socket.
 pub(crate) fn apply(options: &SocketOptions, socket: &SockRef<'_>) -> io::Result<()> {
     if let Some(configured) = &options.tcp_keepalive {
