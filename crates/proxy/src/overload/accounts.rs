@@ -12,7 +12,7 @@ use portcullis_model::Origin;
 use portcullis_telemetry::Resource;
 use slab::Slab;
 
-use super::ledger::{Ledger, PARTS_PER_DESCRIPTOR, Usage};
+use super::ledger::{Ledger, PARTS_PER_DESCRIPTOR, Usage, WeightedUsage};
 use super::manager::OverloadManager;
 use super::progress::RequestProgress;
 use crate::error::ProxyError;
@@ -76,7 +76,7 @@ pub(super) struct Account {
     /// Set once the route is heavy: a new request can then only take the place of one that has ended.
     cap: Cell<Option<Cap>>,
     /// What the ledger has for it.
-    published: Cell<Usage>,
+    published: Cell<WeightedUsage>,
 }
 
 #[derive(Clone, Copy)]
@@ -106,15 +106,18 @@ impl OpenRequest {
         }
     }
 
-    fn usage(&self) -> Usage {
+    fn usage(&self) -> WeightedUsage {
         if self.is_cancelled {
-            return Usage::default(); // it ends when its task runs next
+            return WeightedUsage::default(); // it ends when its task runs next
         }
         let endpoint_parts = if self.has_endpoint_socket { PARTS_PER_DESCRIPTOR } else { 0 };
-        Usage {
+        let held = Usage {
             bytes: REQUEST_BYTES + HEAD_COPIES * self.head_bytes + self.backlog_bytes,
             descriptor_parts: self.client_socket.descriptor_parts() + endpoint_parts,
-        }
+        };
+        // A request without a waker has only just arrived, and has yet to say what it waits for.
+        let is_working = self.waker.is_some() && self.progress.is_running() && self.backlog_bytes == 0;
+        if is_working { WeightedUsage::working(held) } else { WeightedUsage::stalled(held) }
     }
 
     #[inline]
@@ -160,8 +163,8 @@ impl Account {
         self.cap.set(self.cap.get().map(raised));
     }
 
-    pub(super) fn usage(&self) -> Usage {
-        let mut total = Usage::default();
+    pub(super) fn usage(&self) -> WeightedUsage {
+        let mut total = WeightedUsage::default();
         for (_, request) in self.requests.borrow().iter() {
             total += request.usage();
         }
@@ -169,17 +172,18 @@ impl Account {
     }
 
     /// Reports this usage in place of the previous one.
-    pub(super) fn publish(&self, ledger: &mut Ledger, usage: Usage) {
+    pub(super) fn publish(&self, ledger: &mut Ledger, usage: WeightedUsage) {
         ledger.replace(&self.route, self.published.replace(usage), usage);
     }
 
-    /// Cancels one in `divisor` of the requests that hold a resource: those that hold the most, and of those the
+    /// Cancels one in `divisor` of the requests that hold a resource: those that weigh the most, and of those the
     /// newest, which lose the least work. Returns their number.
     pub(super) fn cancel(&self, resource: Resource, divisor: usize) -> usize {
         let mut requests = self.requests.borrow_mut();
         let open = requests.iter_mut().map(|(_, request)| request);
-        let mut holders: Vec<_> = open.filter(|request| request.usage().of(resource) > 0).collect();
-        holders.sort_unstable_by_key(|request| Reverse((request.usage().of(resource), request.number)));
+        let mut holders: Vec<_> = open.filter(|request| request.usage().weighted.of(resource) > 0).collect();
+        holders
+            .sort_unstable_by_key(|request| Reverse((request.usage().weighted.of(resource), request.number)));
         holders.truncate(holders.len().div_ceil(divisor));
         for request in &mut holders {
             request.is_cancelled = true;
@@ -204,7 +208,7 @@ impl Account {
     pub(super) fn sweep(&self) -> bool {
         let mut requests = self.requests.borrow_mut();
         requests.shrink_to_fit();
-        !requests.is_empty() || self.published.get() != Usage::default()
+        !requests.is_empty() || self.published.get() != WeightedUsage::default()
     }
 }
 

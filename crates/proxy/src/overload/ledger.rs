@@ -15,6 +15,10 @@ const HEAVY_NAMESPACE: usize = 75;
 /// The same for a route within its namespace.
 const HEAVY_ROUTE: usize = 50;
 
+/// In comparisons, what is stalled weighs this many times as much as what is working. With a higher weight, a namespace
+/// with many WebSockets could leave the others too little for their ordinary requests, which all wait for a moment.
+const STALLED_WEIGHT: usize = 4;
+
 /// The requests of an HTTP/2 connection share its descriptor.
 pub(super) const PARTS_PER_DESCRIPTOR: usize = 1024;
 
@@ -43,6 +47,36 @@ impl Usage {
     }
 }
 
+/// What some requests hold, and what that weighs against others.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct WeightedUsage {
+    pub(super) actual: Usage,
+    pub(super) weighted: Usage,
+}
+
+impl WeightedUsage {
+    /// Of tunnels and responses whose receivers keep up.
+    pub(super) fn working(actual: Usage) -> WeightedUsage {
+        WeightedUsage { actual, weighted: actual }
+    }
+
+    /// Of requests without a response, and transfers that wait for their receivers.
+    pub(super) fn stalled(actual: Usage) -> WeightedUsage {
+        let weighted = Usage {
+            bytes: actual.bytes * STALLED_WEIGHT,
+            descriptor_parts: actual.descriptor_parts * STALLED_WEIGHT,
+        };
+        WeightedUsage { actual, weighted }
+    }
+}
+
+impl AddAssign for WeightedUsage {
+    fn add_assign(&mut self, other: WeightedUsage) {
+        self.actual += other.actual;
+        self.weighted += other.weighted;
+    }
+}
+
 impl AddAssign for Usage {
     fn add_assign(&mut self, other: Usage) {
         self.bytes += other.bytes;
@@ -57,9 +91,10 @@ impl SubAssign for Usage {
     }
 }
 
-/// The usage of namespaces and routes that have any.
+/// The weighted usage of namespaces and routes that have any.
 #[derive(Default)]
 pub(super) struct Ledger {
+    /// Not weighted.
     total: Usage,
     namespaces: HashMap<Arc<str>, NamespaceUsage>,
     /// For each resource, as of [`Ledger::rank`].
@@ -81,15 +116,18 @@ impl Ledger {
     }
 
     /// Replaces what one worker has reported for a route.
-    pub(super) fn replace(&mut self, route: &Origin, previous: Usage, current: Usage) {
+    pub(super) fn replace(&mut self, route: &Origin, previous: WeightedUsage, current: WeightedUsage) {
         if previous == current {
             return;
         }
+        self.total -= previous.actual;
+        self.total += current.actual;
+
         let namespace = self.namespaces.entry(Arc::clone(&route.namespace)).or_default();
         let of_route = namespace.routes.entry(Arc::clone(&route.name)).or_default();
-        for usage in [&mut self.total, &mut namespace.total, of_route] {
-            *usage -= previous;
-            *usage += current;
+        for usage in [&mut namespace.total, of_route] {
+            *usage -= previous.weighted;
+            *usage += current.weighted;
         }
         if *of_route == Usage::default() {
             namespace.routes.remove(&route.name);
@@ -128,8 +166,8 @@ mod tests {
         Origin { kind: "HTTPRoute".into(), namespace: namespace.into(), name: name.into() }
     }
 
-    fn descriptors(descriptors: usize) -> Usage {
-        Usage { bytes: 1, descriptor_parts: descriptors }
+    fn descriptors(descriptors: usize) -> WeightedUsage {
+        WeightedUsage::stalled(Usage { bytes: 1, descriptor_parts: descriptors })
     }
 
     #[test]
@@ -149,7 +187,7 @@ mod tests {
         for (usages, expected) in cases {
             let mut ledger = Ledger::default();
             for (path, held) in usages {
-                ledger.replace(&route(path), Usage::default(), descriptors(*held));
+                ledger.replace(&route(path), WeightedUsage::default(), descriptors(*held));
             }
             ledger.rank();
             let paths = usages.iter().map(|(path, _)| *path);
@@ -163,13 +201,32 @@ mod tests {
     fn the_reports_of_workers_add_up_and_leave_nothing_behind() {
         let mut ledger = Ledger::default();
         let route = route("a/one");
-        let none = Usage::default();
+        let none = WeightedUsage::default();
         ledger.replace(&route, none, descriptors(5));
         ledger.replace(&route, none, descriptors(7));
         ledger.replace(&route, descriptors(5), descriptors(1));
         assert_eq!(ledger.total(), Usage { bytes: 2, descriptor_parts: 8 });
         ledger.replace(&route, descriptors(1), none);
         ledger.replace(&route, descriptors(7), none);
-        assert_eq!((ledger.total(), ledger.namespaces.len()), (none, 0));
+        assert_eq!((ledger.total(), ledger.namespaces.len()), (none.actual, 0));
+    }
+
+    #[test]
+    fn a_stalled_route_is_heavy_before_a_larger_one_that_works() {
+        let routes = [route("a/websockets"), route("b/hanging")];
+        for (stalled, expected) in [(200, [false, true]), (125, [true, true]), (50, [true, false])] {
+            let mut ledger = Ledger::default();
+            ledger.replace(
+                &routes[0],
+                WeightedUsage::default(),
+                WeightedUsage::working(descriptors(500).actual),
+            );
+            ledger.replace(&routes[1], WeightedUsage::default(), descriptors(stalled));
+            ledger.rank();
+            assert_eq!(
+                routes.each_ref().map(|route| ledger.is_heavy(route, Resource::Descriptors)),
+                expected
+            );
+        }
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use super::accounts::{Account, Admission, OpenRequest, RequestCost};
 use super::descriptors::Descriptors;
 use super::idle::WaitingConnections;
-use super::ledger::{PARTS_PER_DESCRIPTOR, Usage};
+use super::ledger::{PARTS_PER_DESCRIPTOR, Usage, WeightedUsage};
 use super::memory::{MAX_SAMPLE_INTERVAL, MemorySample};
 use super::pressure::{CONNECTION_DESCRIPTORS, Level, MEMORY, REQUEST_DESCRIPTORS, WORTH_SHEDDING, share};
 use super::{OverloadState, RequestProgress, lock};
@@ -408,7 +408,7 @@ impl OverloadManager {
     fn stop_shedding(&self) {
         let mut ledger = lock(&self.shared.ledger);
         for account in self.accounts.borrow().values() {
-            account.publish(&mut ledger, Usage::default());
+            account.publish(&mut ledger, WeightedUsage::default());
             account.set_cap(None);
         }
         self.connection_level.set((Level::Normal, Resource::Descriptors));

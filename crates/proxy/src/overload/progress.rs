@@ -106,6 +106,10 @@ impl RequestProgress {
         self.counted.as_ref().map(|(key, _)| key)
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        self.activity == Activity::Running
+    }
+
     /// What it waits for, and since when.
     pub(crate) fn wait(&self) -> Option<(Wait, Instant)> {
         match (self.activity, &self.counted) {

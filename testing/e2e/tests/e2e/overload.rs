@@ -194,6 +194,18 @@ fn wait_for_share(backend: &Hanging, total: usize, count_shed: impl Fn() -> Vec<
 }
 
 #[test]
+fn a_hanging_route_cuts_no_tunnel_of_a_namespace_that_holds_more() {
+    let site = Site::start(FEW_DESCRIPTORS, &[]);
+    let tunnels: Vec<_> = (0..DESCRIPTORS / 5).map(|_| TcpStream::connect(site.tcp).unwrap()).collect();
+    wait_for("the tunnels are open", || site.first.connections() == tunnels.len());
+
+    let clients = site.send(DESCRIPTORS, "/second");
+    let waiting = wait_for_outcomes(&clients, &site.second);
+    assert!(waiting < tunnels.len(), "{waiting}");
+    assert_eq!(site.first.connections(), tunnels.len());
+}
+
+#[test]
 fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_are_served() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
     let clients = site.send(DESCRIPTORS * 2, "/first");
