@@ -271,6 +271,31 @@ spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: 
     }
 
     #[test]
+    fn a_health_check_that_differs_only_by_many_hostnames_is_noted() {
+        let note = "/healthz is checked separately for 5 hostnames of routes";
+        for (routes, setting, expected) in
+            [(5, "", Some(note)), (4, "", None), (5, ", hostname: app.test", None)]
+        {
+            let route = |number| {
+                format!(
+                    "{{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {{name: r{number}}}, spec: \
+                     {{parentRefs: [{{name: web}}], hostnames: [h{number}.test], rules: [{{backendRefs: [{{name: app, port: 80}}]}}]}}}}\n---\n"
+                )
+            };
+            let others = format!(
+                "{{apiVersion: v1, kind: Service, metadata: {{name: app}}, spec: {{ports: [{{port: 80}}]}}}}\n---\n\
+                 {{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: BackendTrafficPolicy, metadata: {{name: p}}, spec: \
+                 {{targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: web}}], \
+                 healthCheck: {{active: {{type: HTTP, http: {{path: /healthz{setting}}}}}}}}}}}"
+            );
+            let report =
+                report_of(&(sample::shop() + &(0..routes).map(route).collect::<String>() + &others), false);
+            let found = report.diagnostics.iter().find(|found| found.rule.code == "PC0742");
+            assert_eq!(found.map(|found| found.message.as_str()), expected, "{routes} {setting}");
+        }
+    }
+
+    #[test]
     fn a_missing_class_and_a_misspelt_list_of_backends_are_warnings() {
         let route = "{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: r}, \
                      spec: {parentRefs: [{name: web}], rules: [{backendRef: [{name: app, port: 80}]}]}}";

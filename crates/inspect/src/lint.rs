@@ -3,6 +3,7 @@
 mod certificates;
 mod client_ip;
 mod fleets;
+mod health_checks;
 mod host_certificates;
 mod hostnames;
 mod namespace_budgets;
@@ -43,6 +44,7 @@ pub(crate) fn lint(
     let ports = distinct_ports(&resolved.model);
     let mut found = lint_ports(&ports, store, now, known);
     found.extend(host_certificates::lint(&ports, store, resolved));
+    found.extend(health_checks::lint(&resolved.model));
     found.extend(route_annotations::lint(store));
     found.extend(unused::lint(store, resolved));
     found

@@ -70,6 +70,8 @@ rules! {
         "lower it, and limit large uploads with the route's annotation portcullis.dev/max-body-size, unless the proxy runs with a higher --limit copied-bytes";
     ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation for routes is misspelt or in the wrong place, so it has no effect",
         "write it in metadata.annotations of each HTTPRoute or GRPCRoute that it is meant for";
+    PROBES_PER_HOST = "PC0742" Info: "a backend's health check is repeated for each hostname of its routes",
+        "set healthCheck.active.http.hostname in the BackendTrafficPolicy, so that the routes share one probe";
     FLEET_SETTING_INVALID = "PC0760" Error: "a setting cannot be applied to a fleet's objects, or would cost a listener its traffic",
         "until it is corrected, the fleet is neither created nor updated; the reference on fleet objects lists its containers and ports";
     FLEET_SETTING_DANGLING = "PC0761" Warning: "a setting names a port or a volume that a fleet's objects lack, or leaves a listener without its port",

@@ -8,6 +8,7 @@ mod client;
 mod load_stream;
 mod log;
 mod probe;
+mod shared_probe;
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -22,6 +23,7 @@ use tokio::sync::{mpsc, oneshot};
 use self::check::EndpointCheck;
 use self::client::ProbeClient;
 pub(crate) use self::log::HealthLogs;
+use self::shared_probe::SharedProbes;
 use super::cluster::{ClusterTargets, Target};
 use super::services::UpstreamServices;
 use crate::budget::Throttle;
@@ -131,7 +133,12 @@ fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     let (jobs, received) = mpsc::unbounded_channel();
     let (dns, addresses) = (Arc::clone(&services.dns), services.addresses.clone());
     let body = move || {
-        let client = ProbeClient { dns, addresses, checks: Throttle::new(TaskLimit::HEALTH_CHECKS) };
+        let client = ProbeClient {
+            dns,
+            addresses,
+            checks: Throttle::new(TaskLimit::HEALTH_CHECKS),
+            probes: SharedProbes::default(),
+        };
         if let Some(runtime) = build_runtime(&received) {
             runtime.block_on(run_jobs(Rc::new(client), received));
         }

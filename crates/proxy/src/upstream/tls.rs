@@ -39,6 +39,8 @@ pub(crate) struct TlsClient {
     /// The same, with only HTTP/1.1 in ALPN.
     http1: Arc<ClientConfig>,
     names: Names,
+    /// What it was built from.
+    source: (Arc<UpstreamTls>, GatewayTls),
 }
 
 /// Why TLS to a backend cannot be set up.
@@ -81,7 +83,18 @@ impl TlsClient {
         config.alpn_protocols = offered(tls.alpn.as_deref(), protocol);
         http1.alpn_protocols = offered(tls.alpn.as_deref(), UpstreamProtocol::Http1);
         http1.alpn_protocols.retain(|offered| offered == Alpn::Http11.as_str().as_bytes());
-        Ok(TlsClient { id: next_id(), config: Arc::new(config), http1: Arc::new(http1), names })
+        Ok(TlsClient {
+            id: next_id(),
+            config: Arc::new(config),
+            http1: Arc::new(http1),
+            names,
+            source: (Arc::clone(tls), gateway.clone()),
+        })
+    }
+
+    /// Whether both present the same certificate, and accept the same endpoints.
+    pub(super) fn has_settings_of(&self, other: &TlsClient) -> bool {
+        self.source == other.source
     }
 
     /// Performs the handshake on a new connection.

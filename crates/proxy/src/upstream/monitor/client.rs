@@ -11,6 +11,7 @@ use portcullis_http1::Known;
 use portcullis_http2::{Body, Config, Connection, HeaderBlock, RequestLine, Role, Stream, StreamError};
 use portcullis_model::Hostname;
 
+use super::shared_probe::SharedProbes;
 use crate::budget::Throttle;
 use crate::http2::Transport;
 use crate::reason::Reason;
@@ -34,6 +35,7 @@ pub(super) struct ProbeClient {
     pub(super) dns: Arc<Dns>,
     pub(super) addresses: AddressPolicy,
     pub(super) checks: Throttle,
+    pub(super) probes: SharedProbes,
 }
 
 /// Why a check failed.

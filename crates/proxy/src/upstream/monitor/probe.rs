@@ -41,8 +41,7 @@ pub(super) async fn probe(client: &ProbeClient, target: &Target, probe: &Probe) 
         Probe::Tcp { send, receive } => tcp(stream, send, receive).await,
         Probe::Grpc { service, authority } => grpc(stream, target, service, authority.as_deref()).await,
         Probe::Http(probe) => {
-            let hostname = target.hostname.as_ref().map(Hostname::as_str);
-            let host = probe.host.as_deref().or(hostname).unwrap_or(&probe.default_host);
+            let host = http_host(probe, target);
             let is_http2 = match probe.version {
                 Some(version) => version == ProbeVersion::Http2,
                 None => target.protocol == UpstreamProtocol::Http2 || stream.chose_http2(),
@@ -50,6 +49,12 @@ pub(super) async fn probe(client: &ProbeClient, target: &Target, probe: &Probe) 
             if is_http2 { http2(stream, target, probe, host).await } else { http1(stream, probe, host).await }
         }
     }
+}
+
+/// The `Host` that an HTTP probe sends to an endpoint.
+pub(super) fn http_host<'a>(probe: &'a HttpProbe, target: &'a Target) -> &'a str {
+    let hostname = target.hostname.as_ref().map(Hostname::as_str);
+    probe.host.as_deref().or(hostname).unwrap_or(&probe.default_host)
 }
 
 async fn tcp(mut stream: UpstreamStream, send: &[u8], expected: &[u8]) -> Result<(), ProbeError> {

@@ -2,13 +2,15 @@
 //!
 //! `shares(proxy, n)` sends `n` requests, and counts the responses from each of the endpoints `a`, `b` and `c`.
 
-use portcullis_model::{Action, HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, Probe};
+use portcullis_model::{
+    Action, HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, Probe, Target, UpstreamProtocol,
+};
 use portcullis_proxy::EndpointsReport;
 
 use super::*;
 use crate::support::admin;
 use crate::support::http2_backend::Http2Backend;
-use crate::support::model::forward;
+use crate::support::model::{cluster_key, forward};
 
 fn http_probe() -> HttpProbe {
     HttpProbe {
@@ -261,4 +263,62 @@ fn a_fallback_backend_takes_the_share_that_lacks_healthy_endpoints() {
     status_b.store(500, Ordering::SeqCst);
     await_unhealthy(&running, &[a.address, b.address]);
     assert_eq!(shares(&running, 10), [0, 0, 10]);
+}
+
+/// For each check, a rule for `/NAME` with a cluster of its own, which never panics.
+fn model_with_checks(backend: &Backend, checks: &[(&str, HealthCheck)]) -> Arc<Model> {
+    let mut rules = Rules::new();
+    let mut clusters = Vec::new();
+    for (name, check) in checks {
+        let mut key = cluster_key("web", UpstreamProtocol::Http1);
+        key.variant = Some((*name).into());
+        rules = rules.to(&format!("/{name}"), "web").with_last(|rule| {
+            let Action::Forward(forward) = &mut rule.action else { unreachable!() };
+            forward.backends[0].target = Target::Cluster(key.clone());
+        });
+        let policy = Arc::new(TrafficPolicy { panic_threshold: Some(0), ..checked_by(check.clone()) });
+        clusters.push(Arc::new(Cluster { policy, ..Cluster::new(key, None) }));
+    }
+    let mut model = Model::clone(&Gateway::new().http("", rules).backend("web", &[backend.address]).model());
+    for cluster in clusters {
+        Arc::make_mut(&mut model.clusters).insert(cluster.key.clone(), cluster);
+    }
+    Arc::new(model)
+}
+
+#[test]
+fn equal_checks_share_one_probe() {
+    let once = |host: Option<&str>, default_host: &str| {
+        let probe =
+            HttpProbe { host: host.map(Into::into), default_host: default_host.into(), ..http_probe() };
+        HealthCheck { interval: Duration::from_secs(3600), ..check(Probe::Http(probe)) }
+    };
+    let checks = [
+        ("a", once(None, "one.test")),
+        ("b", HealthCheck { healthy_threshold: 7, ..once(None, "one.test") }),
+        ("c", once(Some("one.test"), "c.test")),
+        ("d", once(None, "other.test")),
+    ];
+    let (backend, _) = with_status("a", 500);
+    let running = start_model(&model_with_checks(&backend, &checks), options(1));
+    for (name, _) in &checks {
+        eventually(|| running.client().get("a", &format!("/{name}")).status == 503);
+    }
+
+    // A last request marks the end of the heads.
+    Client::connect(backend.address).get("a", "/end");
+    let heads = std::iter::repeat_with(|| backend.head()).take_while(|head| !head.starts_with("GET /end"));
+    assert_eq!(heads.filter(|head| head.starts_with("GET /health")).count(), 2);
+}
+
+#[test]
+fn a_shared_probe_outlives_the_check_that_started_it() {
+    let checks = ["a", "b"].map(|name| (name, check(Probe::Http(http_probe()))));
+    let (backend, status) = with_status("a", 500);
+    let mut running = start_model(&model_with_checks(&backend, &checks[..1]), options(1));
+    running.apply(&model_with_checks(&backend, &checks));
+    eventually(|| running.client().get("a", "/b").status == 503);
+    running.apply(&model_with_checks(&backend, &checks[1..]));
+    status.store(200, Ordering::SeqCst);
+    eventually(|| running.client().get("a", "/b").status == 200);
 }

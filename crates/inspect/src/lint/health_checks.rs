@@ -1,0 +1,33 @@
+//! Health checks that probe an endpoint many times over, only because each route has another hostname.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_api::{Diagnostic, FieldPath};
+use portcullis_controller_core::object_key;
+use portcullis_model::{EndpointsKey, Model, Probe};
+
+use super::rules::PROBES_PER_HOST;
+
+/// A few hosts may well be different sites of one server.
+const MIN_HOSTS: usize = 5;
+
+/// A note for each backend and path.
+pub(super) fn lint(model: &Model) -> Vec<Diagnostic> {
+    let mut hosts: BTreeMap<(&EndpointsKey, &str), BTreeSet<&str>> = BTreeMap::new();
+    for (key, cluster) in model.clusters.iter() {
+        if let Some(check) = &cluster.policy.health_check
+            && let Probe::Http(probe) = &check.probe
+            && probe.host.is_none()
+        {
+            hosts.entry((&key.endpoints, &probe.path)).or_default().insert(&probe.default_host);
+        }
+    }
+
+    hosts.retain(|_, hosts| hosts.len() >= MIN_HOSTS);
+    let diagnostics = hosts.into_iter().map(|((backend, path), hosts)| {
+        let message = format!("{path} is checked separately for {} hostnames of routes", hosts.len());
+        let diagnostic = Diagnostic::new(&PROBES_PER_HOST, FieldPath::of("spec"), message);
+        Diagnostic { object: object_key(&backend.origin), ..diagnostic }
+    });
+    diagnostics.collect()
+}

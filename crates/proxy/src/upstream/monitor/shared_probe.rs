@@ -1,0 +1,144 @@
+//! One probe for all equal health checks of an endpoint. A backend has a cluster for each policy, rule or host that needs
+//! one, and hundreds of them may ask the endpoint the same.
+
+use std::cell::{Cell, RefCell};
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use portcullis_model::{HealthCheck, HttpProbe, Probe};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::client::{ProbeClient, ProbeError};
+use super::probe::{http_host, probe};
+use crate::upstream::balancer::Random;
+use crate::upstream::cluster::Target;
+
+/// The shortest pause between probes, so that a zero interval cannot occupy a core.
+const MIN_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The latest result of a probe, once there is one.
+type LatestResult = Option<Result<(), ProbeError>>;
+
+/// The running probes.
+#[derive(Default)]
+pub(super) struct SharedProbes {
+    running: RefCell<HashMap<ProbeKey, Vec<Weak<SharedProbe>>, foldhash::fast::RandomState>>,
+    /// The number of keys after the last sweep. The next is due at twice as many, for amortized constant cost.
+    swept: Cell<usize>,
+}
+
+/// What most unequal probes differ in. Namespaces share none, because each has its own budget for them.
+#[derive(PartialEq, Eq, Hash)]
+struct ProbeKey {
+    namespace: Arc<str>,
+    address_hash: u64,
+    host: Option<Arc<str>>,
+}
+
+struct SharedProbe {
+    config: Arc<HealthCheck>,
+    /// That of `config`, with the `Host` that is sent.
+    probe: Probe,
+    target: Arc<Target>,
+    results: watch::Sender<LatestResult>,
+}
+
+/// The results of probing an endpoint, starting with the latest. The probe ends with its last receiver.
+pub(super) fn subscribe(
+    client: &Rc<ProbeClient>,
+    namespace: &Arc<str>,
+    config: &Arc<HealthCheck>,
+    target: &Arc<Target>,
+) -> watch::Receiver<LatestResult> {
+    let mut key =
+        ProbeKey { namespace: Arc::clone(namespace), address_hash: target.address_hash(), host: None };
+    let mut probe = config.probe.clone();
+    if let Probe::Http(http) = &mut probe {
+        key.host = Some(http_host(http, target).into());
+        *http = HttpProbe { host: key.host.clone(), default_host: Arc::default(), ..http.clone() };
+    }
+    let (results, receiver) = watch::channel(None);
+    let wanted =
+        Rc::new(SharedProbe { config: Arc::clone(config), probe, target: Arc::clone(target), results });
+
+    client.probes.sweep_if_due();
+    let mut running = client.probes.running.borrow_mut();
+    let similar = running.entry(key).or_default();
+    similar.retain(|other| other.strong_count() > 0);
+    let is_usable = |other: &Rc<SharedProbe>| !other.results.is_closed() && other.equals(&wanted);
+    if let Some(equal) = similar.iter().filter_map(Weak::upgrade).find(is_usable) {
+        let mut receiver = equal.results.subscribe();
+        receiver.mark_changed();
+        return receiver;
+    }
+
+    similar.push(Rc::downgrade(&wanted));
+    tokio::task::spawn_local(wanted.run(Rc::clone(client), Arc::clone(namespace)));
+    receiver
+}
+
+impl SharedProbes {
+    fn sweep_if_due(&self) {
+        let mut running = self.running.borrow_mut();
+        if running.len() > 2 * self.swept.get() {
+            running.retain(|_, similar| similar.iter().any(|probe| probe.strong_count() > 0));
+            self.swept.set(running.len());
+        }
+    }
+}
+
+impl SharedProbe {
+    /// Thresholds and logs may differ, since each check applies its own.
+    fn equals(&self, other: &SharedProbe) -> bool {
+        self.probe == other.probe
+            && self.config.interval == other.config.interval
+            && self.config.timeout == other.config.timeout
+            && self.config.initial_jitter == other.config.initial_jitter
+            && connect_alike(&self.target, &other.target)
+    }
+
+    async fn run(self: Rc<Self>, client: Rc<ProbeClient>, namespace: Arc<str>) {
+        tokio::select! {
+            biased;
+            () = self.results.closed() => {}
+            () = self.repeat(&client, &namespace) => {}
+        }
+    }
+
+    /// Probes for ever. The interval runs from the end of each probe.
+    async fn repeat(&self, client: &ProbeClient, namespace: &Arc<str>) {
+        if let Some(jitter) = self.config.initial_jitter {
+            sleep(jitter.mul_f64(Random::default().fraction())).await;
+        }
+        loop {
+            // The timeout starts after the wait, so that a delayed probe does not fail.
+            let check = || timeout(self.config.timeout, probe(client, &self.target, &self.probe));
+            let result = client.checks.run(namespace, check).await;
+            self.results.send_replace(Some(result.unwrap_or(Err(ProbeError::Timeout))));
+            sleep(self.config.interval.max(MIN_INTERVAL)).await;
+        }
+    }
+}
+
+/// Whether a probe's connections to both would be the same.
+fn connect_alike(one: &Target, other: &Target) -> bool {
+    let has_same_tls = match (&one.tls, &other.tls) {
+        (Some(one), Some(other)) => one.has_settings_of(other),
+        (one, other) => one.is_none() && other.is_none(),
+    };
+    let settings = |target: &Target| {
+        target
+            .settings
+            .as_ref()
+            .map(|settings| (settings.options.proxy_protocol, settings.dns))
+            .unwrap_or_default()
+    };
+    one.address == other.address
+        && one.hostname == other.hostname
+        && one.protocol == other.protocol
+        && has_same_tls
+        && settings(one) == settings(other)
+}
