@@ -304,7 +304,7 @@ limits! {
         "Idle time of a TCPRoute or TLSRoute connection in both directions, including when one side does not read. \
          Longer than the keepalive of databases and message brokers. Frees the connections of dead peers.";
     connect_timeout: Duration = Duration::from_secs(5), "connect-timeout",
-        "Time to connect to an endpoint, including DNS resolution. On expiry another endpoint is tried once.";
+        "Time to connect to an endpoint, including DNS resolution. On expiry another endpoint is tried.";
     upstream_send_timeout: Duration = Duration::from_secs(60), "upstream-send-timeout",
         "Time that an endpoint may stall while a request is sent to it. On expiry the client gets 504. Long enough \
          for a busy backend; frees uploads to one that hangs.";
@@ -351,7 +351,7 @@ limits! {
     compression_bytes: Bytes = Bytes(64 << 20), in BUDGET_SIZE_RANGE, "compression-bytes",
         "Memory per worker for the encoders of responses that are being compressed, [shared by \
          namespaces](#namespaces). Beyond it, responses are sent uncompressed. Enough for 160 large gzip responses at \
-         once, or 50 with Brotli or Zstandard.";
+         once, 50 with Brotli, or 36 with Zstandard.";
     lua_bytes: Bytes = Bytes(128 << 20), in BUDGET_SIZE_RANGE, "lua-bytes",
         "Memory per worker for Lua scripts, [shared by namespaces](#namespaces). Beyond it, a script that is not yet \
          loaded gives 503, and one that needs more memory fails. Enough for hundreds of typical scripts.";
@@ -376,7 +376,8 @@ limits! {
         "Silence of an HTTP/2 endpoint with open streams before a keepalive PING is sent. gRPC servers treat \
          intervals below five minutes as abuse.";
     upstream_h2_ping_timeout: Duration = Duration::from_secs(20), "upstream-h2-ping-timeout",
-        "Time to wait for the reply to that PING. On expiry the connection is closed and its requests fail.";
+        "Time to wait for the reply to that PING, or for TCP to acknowledge any data. On expiry the connection is \
+         closed and its requests fail.";
     mirror_requests: usize = 1_000, "mirror-requests",
         "Concurrent mirrored requests per worker, [shared by namespaces](#namespaces). Further requests are not \
          mirrored. Keeps slow mirrors from using every connection. All workers together use at most an eighth of \

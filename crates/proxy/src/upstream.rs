@@ -1,8 +1,8 @@
 //! Backends: load balancing, health checks, circuit breakers and connection pools.
 //!
 //! Read in this order: [`cluster`] (a backend's endpoints), [`pool`] (a worker's connections), [`picker`] (the
-//! endpoints of one request), [`health`] (outlier detection). A cluster without a traffic policy uses nothing else. One
-//! with a policy adds [`policy`], [`balancer`], [`settings`] and [`monitor`] (active health checks).
+//! endpoints of one request), [`balancer`], [`health`] (outlier detection), [`idle`] (borrowing connections). A cluster
+//! with a traffic policy adds [`policy`], [`settings`] and [`monitor`] (active health checks).
 
 mod balancer;
 mod cluster;
@@ -15,6 +15,7 @@ mod happy_eyeballs;
 mod hash;
 mod health;
 mod http2;
+mod idle;
 mod load_report;
 mod monitor;
 mod picker;
@@ -28,7 +29,7 @@ mod settings;
 mod socket;
 mod tls;
 
-pub(crate) use balancer::pick_weighted;
+pub(crate) use balancer::{DefaultAlgorithm, pick_weighted};
 pub(crate) use cluster::{Cluster, ClusterTargets, Target, TargetTemplate, Targets, capacity};
 pub(crate) use connect::{Alternatives, DatagramSocket};
 pub(crate) use connection::{Upstream, UpstreamStream};
@@ -40,14 +41,12 @@ pub(crate) use health::{EndpointSet, EndpointSets, EndpointStatus};
 pub(crate) use http2::{StreamSlot, UpstreamTunnel};
 pub use load_report::orca_weight;
 pub(crate) use monitor::Monitors;
-pub(crate) use picker::EndpointPicker;
+pub(crate) use picker::{ActiveRequest, EndpointPicker};
 pub(crate) use pinned::{PinnedConnections, authenticates_connection};
 pub(crate) use pod_network::PodNetwork;
 pub use pod_network::PodSockets;
-pub(crate) use policy::{
-    ActiveRequest, ClusterPolicy, ClusterState, PolicyRequest, RetryRefusal, RetryWindows,
-};
-pub(crate) use pool::{ConnectionSlot, LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
+pub(crate) use policy::{ClusterPolicy, ClusterState, PolicyRequest, RetryRefusal, RetryWindows};
+pub(crate) use pool::{ConnectionSlot, LocalTarget, Pools, ProtocolRequirement, Reuse, UpstreamConnection};
 pub(crate) use services::UpstreamServices;
 pub(crate) use settings::ConnectionSettings;
 pub(crate) use tls::{GatewayTls, TlsClient};

@@ -202,7 +202,7 @@ impl Worker {
         requirement: ProtocolRequirement,
     ) {
         for planned in self.pools.plan_preconnections(picker, endpoint) {
-            let (worker, timeout) = (Rc::clone(self), picker.connect_timeout());
+            let (worker, timeout) = (Rc::clone(self), self.pools.connect_timeout(picker));
             self.tasks.spawn(async move {
                 worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
             });

@@ -12,7 +12,7 @@ use crate::HeaderName;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum LoadBalancer {
-    /// Round robin in the native proxy, least request in Envoy.
+    /// Least request. For an Ingress the native proxy uses round robin, as nginx does.
     #[default]
     EngineDefault,
     /// Each endpoint in turn.

@@ -18,7 +18,8 @@ use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
 use crate::upstream::{
-    BalancerInput, Cluster, EndpointPicker, LocalTarget, ProtocolRequirement, RetryRefusal,
+    BalancerInput, Cluster, DefaultAlgorithm, EndpointPicker, LocalTarget, ProtocolRequirement, RetryRefusal,
+    Reuse,
 };
 
 /// How often a request is sent again because its HTTP/2 connection had reached the endpoint's limit. The endpoint has
@@ -42,8 +43,7 @@ pub(super) struct Attempts<'r> {
     failovers: u32,
     /// Counts towards [`MAX_RESENDS`].
     resends: u8,
-    /// Whether to bypass the connection pool.
-    pub(super) bypass_pool: bool,
+    pub(super) reuse: Reuse,
     /// Set if the backend has `BackendOptions`, such as stream timeouts, session persistence or a Host rewrite.
     pub(super) options: Option<Box<StreamOptions<'r>>>,
 }
@@ -76,7 +76,7 @@ impl<'r> Attempts<'r> {
             retries: 0,
             failovers: 0,
             resends: 0,
-            bypass_pool: false,
+            reuse: Reuse::Allowed,
             options: None,
         };
         if backend.options.is_some() || attempts.picker.policy().is_some() {
@@ -114,7 +114,7 @@ impl<'r> Attempts<'r> {
         request: &RequestHead,
     ) -> Result<Rc<LocalTarget>, ProxyError> {
         let no_endpoint = ProxyError::upstream(Stage::Connect, Replay::NothingSent, Reason::NoEndpoint);
-        let endpoint = self.picker.endpoint().cloned().ok_or(no_endpoint)?;
+        let endpoint = self.picker.endpoint().ok_or(no_endpoint)?;
         if endpoint.target.settings.is_none() {
             return Ok(endpoint);
         }
@@ -128,9 +128,9 @@ impl<'r> Attempts<'r> {
             policy.on_final_response(response);
         }
         if let Some(session) = self.options.as_ref().and_then(|options| options.session.as_ref())
-            && let Some(endpoint) = self.picker.endpoint()
+            && let Some(target) = self.picker.target()
         {
-            session.write(ctx, self.cluster, &endpoint.target, response);
+            session.write(ctx, self.cluster, target, response);
         }
     }
 
@@ -181,7 +181,8 @@ impl<'r> Attempts<'r> {
             return Ok(Next::Reconnect);
         }
         // At most one other reconnect per request: from then on the pool is bypassed.
-        if self.is_stale_connection(&error, outgoing) && !std::mem::replace(&mut self.bypass_pool, true) {
+        if self.is_stale_connection(&error, outgoing) && self.reuse == Reuse::Allowed {
+            self.reuse = Reuse::Forbidden;
             if error.replay == Replay::Unprocessed {
                 self.picker.next(false); // another endpoint may accept what this one refused
             }
@@ -193,8 +194,8 @@ impl<'r> Attempts<'r> {
                     .is_some_and(|policy| retry_triggers::covers_failure(policy, &error, self.idempotent))
                     && self.admit_retry()?
             }
-            // Without a policy, a failed connect is retried once on another endpoint.
-            None => self.retries == 0 && self.picker.endpoints() > 1 && error.stage == Stage::Connect,
+            // Without a policy, a failed connect is retried on other endpoints.
+            None => error.stage == Stage::Connect && self.retries as usize + 1 < self.picker.connect_tries(),
         };
         if retried { Ok(self.next_retry(error.stage == Stage::Connect)) } else { Err(error) }
     }
@@ -211,7 +212,7 @@ impl<'r> Attempts<'r> {
             .options
             .as_ref()
             .is_some_and(|options| options.deadline.is_some() && options.deadline == self.deadline);
-        let chose_host = self.picker.endpoint().is_some_and(|endpoint| endpoint.target.is_dynamic_resolver());
+        let chose_host = self.picker.target().is_some_and(|target| target.is_dynamic_resolver());
         match error.reason {
             Reason::RequestTimeout if is_too_long => {
                 ProxyError { reason: Reason::MaxDuration, ..error }.into()
@@ -313,7 +314,16 @@ fn new_picker(
     record: &Record,
 ) -> Result<EndpointPicker, ProxyError> {
     let has_fallback = backend.options.as_ref().is_some_and(|options| options.fallback.is_some());
-    let input = BalancerInput { source: &record.client, request: Some(request), picked, has_fallback };
+    let proxies_as_nginx = backend.options.as_ref().is_some_and(|options| options.proxying.is_some());
+    let default_algorithm =
+        if proxies_as_nginx { DefaultAlgorithm::RoundRobin } else { DefaultAlgorithm::LeastRequest };
+    let input = BalancerInput {
+        source: &record.client,
+        request: Some(request),
+        picked,
+        has_fallback,
+        default_algorithm,
+    };
     let picker = ctx.worker.pools.new_picker(cluster, input);
     picker.inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))
 }

@@ -32,7 +32,7 @@ use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::timer::with_timeout;
 use crate::tunnel::TunnelStart;
 use crate::upstream::{
-    ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamConnection, UpstreamStream,
+    ConnectionSlot, LocalTarget, ProtocolRequirement, Reuse, Upstream, UpstreamConnection, UpstreamStream,
     authenticates_connection,
 };
 
@@ -70,6 +70,9 @@ impl<D: Downstream> Exchange<'_, D> {
         let picked = self.filters.picked.as_deref();
         let mut attempts =
             Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), picked, self.record)?;
+        if self.filters.terminates_connect {
+            attempts.reuse = Reuse::Forbidden;
+        }
         loop {
             let outcome = self.attempt(&attempts).await;
             self.trace_end_of_attempt(&outcome);
@@ -90,9 +93,7 @@ impl<D: Downstream> Exchange<'_, D> {
                     self.ctx.worker.metrics.replays.add(1);
                 }
                 Next::Retry => {
-                    self.ctx.worker.metrics.retries.add(1);
-                    self.record.retries += 1;
-                    self.note_wait(Wait::Retry);
+                    self.record_retry();
                     let cancelled = self.cancelled();
                     let waited = cancellable(cancelled, pin!(attempts.backoff(self.ctx, self.down))).await;
                     waited.map_err(|error| attempts.final_error(error))?;
@@ -100,6 +101,13 @@ impl<D: Downstream> Exchange<'_, D> {
                 }
             }
         }
+    }
+
+    /// Counts a retry, whose backoff begins.
+    fn record_retry(&mut self) {
+        self.ctx.worker.metrics.retries.add(1);
+        self.record.retries += 1;
+        self.note_wait(Wait::Retry);
     }
 
     /// Moves a retry to a fallback backend, if its rule says so.
@@ -164,9 +172,7 @@ impl<D: Downstream> Exchange<'_, D> {
         }
         self.record_attempt(&target);
         let deadlines = attempts.deadlines();
-        if let Some(policy) = attempts.picker.policy() {
-            policy.start_attempt(&target);
-        }
+        let _active = attempts.picker.start_attempt(&target);
         // After the request counts as active, or a whole batch would select one endpoint.
         let polled = match waits_for_batch(self.ctx, &target) {
             true if shares_idle_check(attempts, &self.scratch.outgoing, &target) => {
@@ -178,10 +184,9 @@ impl<D: Downstream> Exchange<'_, D> {
             }
             false => None,
         };
-        let reused = if attempts.bypass_pool || self.filters.terminates_connect {
-            None
-        } else {
-            reuse(self.ctx, &target, attempts.requirement, polled)
+        let reused = match attempts.reuse {
+            Reuse::Allowed => reuse(self.ctx, &target, attempts.requirement, polled),
+            Reuse::Forbidden => None,
         };
         if attempts.picker.policy().is_some() {
             self.ctx.worker.preconnect(&attempts.picker, &target, attempts.requirement);
@@ -359,7 +364,7 @@ async fn reserve<D: Downstream>(
     let deadline = deadlines.first().into_iter().chain(idle).min_by_key(|(at, _)| *at);
     deadline.map_or_else(|| ctx.timer.clear(), |(at, _)| ctx.timer.set_at(at));
     let policy = attempts.picker.policy().map(Rc::as_ref);
-    let reserving = pin!(ctx.worker.pools.reserve(endpoint, attempts.requirement, policy));
+    let reserving = pin!(ctx.worker.pools.reserve(endpoint, attempts.requirement, attempts.reuse, policy));
     let reserved = with_timeout(ctx.timer, until_disconnected(down, reserving)).await;
     ctx.timer.clear();
     let reason = deadline.map_or(Reason::RequestTimeout, |(_, reason)| reason);
@@ -381,7 +386,7 @@ async fn connect<D: Downstream>(
             ConnectionSlot::New(permit) => permit,
         },
     };
-    let (requirement, limit) = (attempts.requirement, attempts.picker.connect_timeout());
+    let (requirement, limit) = (attempts.requirement, ctx.worker.pools.connect_timeout(&attempts.picker));
     let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
     let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);

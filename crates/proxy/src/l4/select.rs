@@ -49,10 +49,7 @@ pub(crate) fn backend(
 fn start_attempt(picker: &EndpointPicker, endpoint: &Rc<LocalTarget>, record: &mut SessionRecord) {
     record.endpoint = Some(Rc::clone(endpoint));
     record.attempts += 1;
-    if let Some(policy) = picker.policy() {
-        policy.start_attempt(endpoint);
-        record.active = policy.take_active();
-    }
+    record.active = picker.start_attempt(endpoint);
 }
 
 /// A UDP socket connected to an endpoint of the backend, and the endpoint's ID.
@@ -61,16 +58,11 @@ pub(crate) async fn datagrams(
     cluster: &Cluster,
     record: &mut SessionRecord,
 ) -> Result<(DatagramSocket, u64), Reason> {
-    let picker = worker
-        .pools
-        .new_picker(
-            cluster,
-            BalancerInput { source: &record.client, request: None, picked: None, has_fallback: false },
-        )
-        .map_err(|error| error.reason)?;
-    let endpoint = picker.endpoint().ok_or(Reason::NoEndpoint)?;
+    let picker =
+        worker.pools.new_picker(cluster, BalancerInput::l4(&record.client)).map_err(|error| error.reason)?;
+    let endpoint = &picker.endpoint().ok_or(Reason::NoEndpoint)?;
     start_attempt(&picker, endpoint, record);
-    let (timer, timeout) = (worker.timer(), picker.connect_timeout());
+    let (timer, timeout) = (worker.timer(), worker.pools.connect_timeout(&picker));
     let socket = worker.pools.datagrams(endpoint, &timer, timeout).await.map_err(|error| {
         endpoint.target.health.note_failure(&error);
         error.reason
@@ -78,7 +70,7 @@ pub(crate) async fn datagrams(
     Ok((socket, endpoint.target.id))
 }
 
-/// Connects to an endpoint of the backend. As for HTTP, a failure is retried once on another endpoint.
+/// Connects to an endpoint of the backend. As for HTTP, other endpoints are tried after a failure.
 ///
 /// A dynamic resolver connects to `server_name`, the SNI of TLS that is passed through, and fails without one.
 pub(crate) async fn connect(
@@ -88,17 +80,12 @@ pub(crate) async fn connect(
     (client, timer): (&Client, &Timer),
     record: &mut SessionRecord,
 ) -> Result<UpstreamStream, Reason> {
-    let picker = worker
-        .pools
-        .new_picker(
-            cluster,
-            BalancerInput { source: &record.client, request: None, picked: None, has_fallback: false },
-        )
-        .map_err(|error| error.reason);
+    let picker =
+        worker.pools.new_picker(cluster, BalancerInput::l4(&record.client)).map_err(|error| error.reason);
     let mut picker = picker.inspect_err(|reason| record.log_failure(*reason, worker))?;
     let mut failed = Reason::NoEndpoint;
-    for _ in 0..picker.endpoints().min(2) {
-        let Some(endpoint) = picker.endpoint() else { break };
+    for _ in 0..picker.connect_tries() {
+        let Some(endpoint) = &picker.endpoint() else { break };
         let host = endpoint
             .target
             .is_dynamic_resolver()

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
+use std::time::Duration;
 
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -26,3 +27,6 @@ pub(crate) fn queue_before_fin(_: &TcpStream, _: &[u8]) -> usize {
 
 /// Leaves the limit to the socket's send buffer.
 pub(crate) fn limit_unsent(_: &TcpStream, _: u32) {}
+
+/// Leaves it to the system when to give up retransmitting.
+pub(crate) fn limit_unacknowledged_time(_: &TcpStream, _: Duration) {}

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
+use std::time::Duration;
 
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType};
@@ -44,4 +45,10 @@ pub(crate) fn queue_before_fin(stream: &TcpStream, bytes: &[u8]) -> usize {
 pub(crate) fn limit_unsent(stream: &TcpStream, bytes: u32) {
     // On failure the kernel only buffers more.
     let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(bytes);
+}
+
+/// Fails the connection if sent data is not acknowledged within this time (`TCP_USER_TIMEOUT`).
+pub(crate) fn limit_unacknowledged_time(stream: &TcpStream, timeout: Duration) {
+    // On failure the kernel only retransmits for longer.
+    let _ = socket2::SockRef::from(stream).set_tcp_user_timeout(Some(timeout));
 }

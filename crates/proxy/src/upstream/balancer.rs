@@ -1,16 +1,19 @@
 //! Load balancing under a traffic policy: first a zone, then one of its endpoints by the policy's algorithm.
 
+mod hash_cache;
 mod random;
 #[cfg(test)]
 mod tests;
 mod utilization;
 mod zones;
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use portcullis_model::{LoadBalancer, TrafficPolicy};
 
-pub(super) use self::random::Random;
+use self::hash_cache::HashCache;
+pub(super) use self::random::{Random, spread};
 use self::utilization::WeightCache;
 use self::zones::Zones;
 use super::cluster::Target;
@@ -23,6 +26,26 @@ const DEFAULT_PANIC_THRESHOLD: u8 = 50;
 
 /// The most endpoints that least request compares. Each is a read of a counter that other workers write.
 const LEAST_REQUEST_CHOICES: usize = 8;
+
+/// The algorithm of a rule whose cluster sets none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DefaultAlgorithm {
+    /// That of routes, as on Envoy.
+    LeastRequest,
+    /// That of nginx.
+    RoundRobin,
+}
+
+impl DefaultAlgorithm {
+    /// The algorithm in effect for a cluster's setting.
+    pub(super) fn unless_set(self, setting: &LoadBalancer) -> &LoadBalancer {
+        match (setting, self) {
+            (LoadBalancer::EngineDefault, DefaultAlgorithm::LeastRequest) => &LoadBalancer::LeastRequest,
+            (LoadBalancer::EngineDefault, DefaultAlgorithm::RoundRobin) => &LoadBalancer::RoundRobin,
+            _ => setting,
+        }
+    }
+}
 
 /// A cluster's endpoints, prepared for its load balancing policy.
 #[derive(Debug)]
@@ -39,12 +62,14 @@ struct EndpointGroup {
     indexes: Vec<usize>,
     /// The hash of each one's address.
     hashes: Vec<u64>,
+    hash_cache: HashCache,
     weights: WeightCache,
 }
 
 /// The inputs of one selection.
 pub(super) struct PickContext<'a> {
     pub(super) policy: &'a TrafficPolicy,
+    pub(super) default_algorithm: DefaultAlgorithm,
     /// The hash of the request, if the policy hashes and the request has a key.
     pub(super) key: Option<u64>,
     /// The worker's count of selections.
@@ -68,7 +93,7 @@ impl Balancer {
             return None;
         }
         let group = self.zones.as_ref().and_then(|zones| zones.pick(ctx)).unwrap_or(&self.all);
-        let position = match (&ctx.policy.load_balancer, ctx.key) {
+        let position = match (ctx.default_algorithm.unless_set(&ctx.policy.load_balancer), ctx.key) {
             (LoadBalancer::ConsistentHash(_), Some(key)) => self.by_hash(group, key, ctx),
             (LoadBalancer::Random, _) => self.by_turn(group, ctx.random.index(), ctx),
             (LoadBalancer::LeastRequest, _) => self.by_least_request(group, ctx),
@@ -112,34 +137,19 @@ impl Balancer {
         round_robin.pick(turn).filter(|position| !round_robin.is_unavailable(*position, ctx.clock.now()))
     }
 
-    /// A random endpoint, unless one of its [`least_request_rivals`] has fewer active requests.
-    ///
-    /// Ties are broken randomly, so that workers that read the same counts do not all pick the same endpoint.
     fn by_least_request(&self, group: &EndpointGroup, ctx: &PickContext<'_>) -> Option<usize> {
-        let first = self.by_turn(group, ctx.random.index(), ctx)?;
-        let health = group.healths.get(first)?;
-        let active = health.active.get();
-        if active == 0 {
-            return Some(first);
-        }
-        // An endpoint in slow start is nearly idle, so it would win far more than its share against healthy ones.
-        let is_usable = (!health.is_healthy()).then(|| self.usable(ctx));
-        let rivals = least_request_rivals(first, group.healths.len(), ctx.random).filter_map(|position| {
-            let rival = group.healths.get(position)?;
-            let is_eligible =
-                is_usable.as_ref().map_or_else(|| rival.is_healthy(), |is_usable| is_usable(rival));
-            is_eligible.then(|| (rival.active.get(), position))
-        });
-        let less_busy = rivals.filter(|(rival_active, _)| *rival_active < active);
-        Some(
-            less_busy
-                .min_by_key(|(active, _)| (*active, ctx.random.next()))
-                .map_or(first, |(_, position)| position),
-        )
+        least_request(&group.healths, self.by_turn(group, ctx.turn, ctx)?, ctx.random, || self.usable(ctx))
     }
 
     /// Slow start does not apply, because it would move keys back and forth.
     fn by_hash(&self, group: &EndpointGroup, key: u64, ctx: &PickContext<'_>) -> Option<usize> {
+        let best = group.hash_cache.best(key, &group.hashes)?;
+        let health = group.healths.get(best)?;
+        if health.is_healthy() || health.is_available(ctx.clock.now()) {
+            return Some(best);
+        }
+
+        // Only now does the health of the others matter.
         let is_usable = self.usable(ctx);
         hash::pick(key, &group.hashes, |position| {
             group.healths.get(position).is_some_and(|one| is_usable(one))
@@ -153,6 +163,7 @@ impl EndpointGroup {
             healths: Vec::with_capacity(capacity),
             indexes: Vec::with_capacity(capacity),
             hashes: Vec::with_capacity(capacity),
+            hash_cache: HashCache::default(),
             weights: WeightCache::default(),
         }
     }
@@ -167,6 +178,38 @@ impl EndpointGroup {
     fn available(&self, now: u64) -> usize {
         self.healths.iter().filter(|health| health.is_available(now)).count()
     }
+}
+
+/// The endpoint `first`, whose turn it is, unless one of its [`least_request_rivals`] has fewer active requests. So idle
+/// endpoints share evenly. `usable` makes the test for rivals, if `first` itself is not healthy.
+///
+/// Ties are broken randomly, so that workers that read the same counts do not all pick the same endpoint.
+pub(super) fn least_request<H: Deref<Target: AsRef<Health>>, U: Fn(&Health) -> bool>(
+    endpoints: &[H],
+    first: usize,
+    random: &Random,
+    usable: impl FnOnce() -> U,
+) -> Option<usize> {
+    let health_at = |position: usize| endpoints.get(position).map(|endpoint| (**endpoint).as_ref());
+    let health = health_at(first)?;
+    let active = health.active.get();
+    if active == 0 {
+        return Some(first);
+    }
+
+    // An endpoint in slow start is nearly idle, so it would win far more than its share against healthy ones. So would one
+    // that fails at once.
+    let is_usable = (!health.is_healthy()).then(usable);
+    let rivals = least_request_rivals(first, endpoints.len(), random).filter_map(|position| {
+        let rival = health_at(position)?;
+        let is_eligible = is_usable
+            .as_ref()
+            .map_or_else(|| rival.is_healthy() && !rival.is_failing(), |is_usable| is_usable(rival));
+        is_eligible.then(|| (rival.active.get(), position))
+    });
+    let less_busy = rivals.filter(|(rival_active, _)| *rival_active < active);
+    let least_busy = less_busy.min_by_key(|(active, _)| (*active, random.next()));
+    Some(least_busy.map_or(first, |(_, position)| position))
 }
 
 /// The positions to compare with `first`: all others in a small group, and random ones in a large group.

@@ -5,7 +5,7 @@
 //! Targets are interned, so an endpoint that stays keeps its pooled connections.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -13,11 +13,13 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use hashbrown::HashMap;
 use portcullis_model::{ClusterKey, EndpointAddress, Hostname, UpstreamProtocol};
 
+use super::balancer::spread;
 use super::failures::FailureLog;
 use super::hash::hash;
 use super::health::{EndpointSet, Health, Member};
+use super::idle::IdleLists;
 use super::monitor::Monitors;
-use super::policy::ClusterPolicy;
+use super::policy::{ClusterPolicy, ConnectionQueue};
 use super::settings::ConnectionSettings;
 use super::tls::TlsClient;
 use crate::clock::Clock;
@@ -34,6 +36,8 @@ pub(crate) struct Cluster {
     /// Incremented when `targets` changes.
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
+    /// How often a worker has started its round robin.
+    starts: AtomicU64,
     pub(super) failures: FailureLog,
     backend_hash: OnceLock<u64>,
     clock: Clock,
@@ -51,7 +55,7 @@ impl Drop for Cluster {
 #[derive(Debug, Default)]
 pub(crate) struct ClusterTargets {
     /// The endpoints that take requests.
-    pub(crate) used: Vec<Arc<Target>>,
+    pub(crate) used: Arc<[Arc<Target>]>,
     /// Endpoints that take no new requests but keep their sessions: they are terminating, or others are closer.
     pub(crate) kept: Vec<Arc<Target>>,
     /// The traffic policy, compiled for `used`, so that workers see both change together. `None` for the default one.
@@ -74,7 +78,7 @@ impl ClusterTargets {
     pub(crate) fn dynamic(template: &TargetTemplate) -> ClusterTargets {
         let placeholder = Health::standalone(&EndpointAddress::Socket(([0; 4], 0).into()));
         ClusterTargets {
-            used: vec![Arc::new(Target::new(&placeholder, template))],
+            used: Arc::new([Arc::new(Target::new(&placeholder, template))]),
             ..ClusterTargets::default()
         }
     }
@@ -103,6 +107,15 @@ pub(crate) struct Target {
     address_hash: u64,
     /// Why the last connect failed, for the log.
     connect_error: ArcSwapOption<(Reason, String)>,
+    chooses_http1: AtomicBool,
+    pub(super) idle_lists: IdleLists,
+    pub(super) queue: ConnectionQueue,
+}
+
+impl AsRef<Health> for Target {
+    fn as_ref(&self) -> &Health {
+        &self.health
+    }
 }
 
 impl Target {
@@ -121,6 +134,9 @@ impl Target {
             requested_host: None,
             zone: None,
             connect_error: ArcSwapOption::empty(),
+            chooses_http1: AtomicBool::new(false),
+            idle_lists: IdleLists::default(),
+            queue: ConnectionQueue::default(),
         }
     }
 
@@ -166,6 +182,15 @@ impl Target {
         self.tls.is_some()
     }
 
+    /// Whether ALPN last selected HTTP/1, so that requests open their own connections instead of waiting for a shared one.
+    pub(super) fn chooses_http1(&self) -> bool {
+        self.chooses_http1.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_chooses_http1(&self, chooses_http1: bool) {
+        self.chooses_http1.store(chooses_http1, Ordering::Relaxed);
+    }
+
     /// Stores the system or TLS error of a failed connect, which has more detail than the reason code.
     pub(super) fn note_connect_error(&self, reason: Reason, cause: String) {
         self.connect_error.store(Some(Arc::new((reason, cause))));
@@ -203,6 +228,7 @@ impl Cluster {
             id: next_id(),
             version: AtomicU64::new(0),
             targets: ArcSwap::default(),
+            starts: AtomicU64::new(0),
             failures: FailureLog::default(),
             backend_hash: OnceLock::new(),
             clock: clock.clone(),
@@ -222,6 +248,11 @@ impl Cluster {
 
     pub(crate) fn targets(&self) -> Arc<ClusterTargets> {
         self.targets.load_full()
+    }
+
+    /// The endpoint at which the next worker starts its round robin, far from where the others have.
+    pub(super) fn next_start(&self) -> usize {
+        spread(self.starts.fetch_add(1, Ordering::Relaxed), self.targets.load().used.len())
     }
 
     /// Identifies the backend, in the same way in every proxy.
@@ -265,12 +296,13 @@ impl Targets {
         if self.known.len() > 2 * self.swept {
             self.sweep();
         }
-        let mut targets = ClusterTargets::default();
+        let mut used = Vec::new();
+        let mut kept = Vec::new();
         for member in set.members() {
-            let list = if member.used { &mut targets.used } else { &mut targets.kept };
+            let list = if member.used { &mut used } else { &mut kept };
             list.push(self.target(member, template));
         }
-        targets
+        ClusterTargets { used: used.into(), kept, ..ClusterTargets::default() }
     }
 
     fn target(&mut self, member: Member, template: &TargetTemplate) -> Arc<Target> {

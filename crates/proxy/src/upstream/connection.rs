@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::Duration;
 
 use rustix::net::RecvFlags;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
@@ -79,17 +79,27 @@ impl UpstreamStream {
 
     /// Keeps the kernel from taking much more than `bytes` that the endpoint is not ready for.
     pub(crate) fn limit_unsent(&self, bytes: u32) {
-        let socket = match self {
-            UpstreamStream::Plaintext(socket) => socket.tcp(),
-            UpstreamStream::Tls(stream) => stream.get_ref().0.tcp(),
-            UpstreamStream::Tunnel(_) => None,
-        };
-        if let Some(socket) = socket {
+        if let Some(socket) = self.tcp() {
             platform::tcp::limit_unsent(socket, bytes);
         }
     }
 
-    /// Its socket, if its cluster has connection settings.
+    /// Fails the connection if the endpoint's host does not acknowledge data within this time.
+    pub(super) fn limit_unacknowledged_time(&self, timeout: Duration) {
+        if let Some(socket) = self.tcp() {
+            platform::tcp::limit_unacknowledged_time(socket, timeout);
+        }
+    }
+
+    fn tcp(&self) -> Option<&TcpStream> {
+        match self {
+            UpstreamStream::Plaintext(socket) => socket.tcp(),
+            UpstreamStream::Tls(stream) => stream.get_ref().0.tcp(),
+            UpstreamStream::Tunnel(_) => None,
+        }
+    }
+
+    /// Its socket, if that leads to a DNS name or its cluster has connection settings.
     pub(super) fn managed(&mut self) -> Option<&mut ManagedSocket> {
         let socket = match self {
             UpstreamStream::Plaintext(socket) => socket,
@@ -97,11 +107,6 @@ impl UpstreamStream {
             UpstreamStream::Tunnel(_) => return None,
         };
         if let Socket::Managed(managed) = socket { Some(managed) } else { None }
-    }
-
-    /// Whether it has reached its cluster's maximum age or number of requests.
-    pub(super) fn is_exhausted(&mut self, now: Instant) -> bool {
-        self.managed().is_some_and(|managed| managed.is_exhausted(now))
     }
 
     /// Whether the endpoint chose HTTP/2 (RFC 7301).

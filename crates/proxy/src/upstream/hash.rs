@@ -11,7 +11,7 @@ use portcullis_http1::RequestHead;
 use portcullis_model::{HashCookie, HashKey};
 use portcullis_routing::decoded;
 
-use super::balancer::Random;
+use super::balancer::{DefaultAlgorithm, Random};
 use super::cookies::cookie_values;
 
 /// What a load balancer may know about the request, connection or UDP flow that it places.
@@ -25,6 +25,15 @@ pub(crate) struct BalancerInput<'r> {
     pub(crate) picked: Option<&'r PickedEndpoints>,
     /// Whether the rule has fallback backends for this one.
     pub(crate) has_fallback: bool,
+    pub(crate) default_algorithm: DefaultAlgorithm,
+}
+
+impl BalancerInput<'_> {
+    /// That of a connection or UDP flow.
+    pub(crate) fn l4(source: &SocketAddr) -> BalancerInput<'_> {
+        let default_algorithm = DefaultAlgorithm::LeastRequest;
+        BalancerInput { source, request: None, picked: None, has_fallback: false, default_algorithm }
+    }
 }
 
 /// The hash of a request.
@@ -123,12 +132,8 @@ mod tests {
 
     fn pick(source: IpAddr) -> Option<usize> {
         let addresses = ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80"];
-        let input = BalancerInput {
-            source: &SocketAddr::new(source, 1),
-            request: None,
-            picked: None,
-            has_fallback: false,
-        };
+        let source = SocketAddr::new(source, 1);
+        let input = BalancerInput::l4(&source);
         let key = RequestHash::new(&[HashKey::SourceAddress], input, &Random::default()).key?;
         super::pick(key, &addresses.map(|address| hash(0, address.as_bytes())), |_| true)
     }

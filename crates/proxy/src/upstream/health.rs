@@ -69,7 +69,7 @@ pub(crate) struct Health {
     state: AtomicU64,
     /// Consecutive failures that count toward the next ejection.
     failures: AtomicU32,
-    /// Failures since its last response. Unlike `failures`, it does not restart at the ejection threshold. Only reported.
+    /// Failures since its last response. Unlike `failures`, it does not restart at the ejection threshold.
     failure_streak: AtomicU64,
     /// When the last of those was, in the clock's milliseconds.
     failed_at: AtomicU64,
@@ -81,7 +81,7 @@ pub(crate) struct Health {
     /// Set if a traffic policy replaces the default outlier detection.
     detection: ArcSwapOption<OutlierDetection>,
     outliers: OutlierCounters,
-    /// Its requests on all workers, if a policy reads that.
+    /// Its requests on all workers, if anything reads that.
     pub(super) active: Gauge,
     /// Its connections on all workers, if a circuit breaker counts them.
     pub(super) connections: Gauge,
@@ -222,10 +222,14 @@ impl Health {
         self.eject();
     }
 
+    /// Whether it has failed since its last response.
+    pub(super) fn is_failing(&self) -> bool {
+        self.failure_streak.load(Ordering::Acquire) > 0
+    }
+
     /// The whole seconds since its last failure, if it has not responded since.
     fn seconds_since_failure(&self, now: u64) -> Option<u64> {
-        let has_failed = self.failure_streak.load(Ordering::Acquire) > 0;
-        has_failed.then(|| now.saturating_sub(self.failed_at.load(Ordering::Relaxed)) / 1000)
+        self.is_failing().then(|| now.saturating_sub(self.failed_at.load(Ordering::Relaxed)) / 1000)
     }
 
     fn eject(&self) {

@@ -19,6 +19,7 @@ pub(super) use self::opening::{OpenDecision, Opener, PendingConnection};
 pub(crate) use self::tunnel::UpstreamTunnel;
 use super::balancer::Random;
 use super::connection::UpstreamStream;
+use super::dns::AddressLease;
 use super::settings::{ConnectionSettings, is_exhausted};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::http2::{BodyMeter, SEND_BUFFER, Transport};
@@ -50,6 +51,8 @@ pub(super) struct Settings {
     /// The keepalive interval.
     ping: Duration,
     ping_timeout: Duration,
+    /// How long the endpoint's host has to acknowledge data. Zero leaves that to the system.
+    ack_timeout: Duration,
     /// PINGs are sent even without open streams.
     pings_when_idle: bool,
 }
@@ -81,6 +84,8 @@ pub(crate) struct Http2Connection {
     last_stream_end: Cell<Instant>,
     /// Set if its cluster has connection settings.
     managed: Option<Box<ManagedState>>,
+    /// Set if its address is from DNS.
+    lease: Option<AddressLease>,
 }
 
 /// What a cluster's settings need to know about a connection.
@@ -127,6 +132,7 @@ impl Settings {
             idle_timeout: limits.upstream_h2_idle_timeout,
             ping: limits.upstream_h2_ping,
             ping_timeout: limits.upstream_h2_ping_timeout,
+            ack_timeout: limits.upstream_h2_ping_timeout,
             pings_when_idle: false,
         }
     }
@@ -252,13 +258,17 @@ impl Http2Pool {
     /// SETTINGS, which costs a round trip that only extended CONNECT needs.
     pub(super) async fn establish(
         &self,
-        stream: UpstreamStream,
+        mut stream: UpstreamStream,
         (defaults, cluster): (&Settings, Option<&Arc<ConnectionSettings>>),
         (window_budget, tasks): (&Rc<WindowBudget>, &Tasks),
         timer: Timer,
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
         let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
+        // Requests would keep going to a host that has vanished, since PINGs are rare and TCP gives up only after minutes.
+        stream.limit_unacknowledged_time(settings.ack_timeout);
+        let lease = stream.managed().and_then(|managed| managed.lease.clone());
+
         let config = settings.codec_config(self.endpoint_max_streams());
         let connection = Connection::new(Role::Client, &config, Instant::now());
         let mut transport = Transport::new(connection.clone(), stream);
@@ -275,6 +285,7 @@ impl Http2Pool {
             used: Cell::new(false),
             last_stream_end: Cell::new(Instant::now()),
             managed: cluster.map(|cluster| Box::new(ManagedState::new(cluster))),
+            lease,
         });
         tasks.spawn(driver::drive(
             transport,
@@ -324,6 +335,7 @@ impl Http2Connection {
     fn is_open(&self) -> bool {
         !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
+            && !self.lease.as_ref().is_some_and(AddressLease::has_ended)
             && self.connection.accepts_requests()
             && !self.connection.is_backlogged()
     }

@@ -3,26 +3,30 @@
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use portcullis_http1::RequestHead;
 use portcullis_model::{EndpointAddress, HeaderName, LoadBalancer};
 
-use super::balancer::{PickContext, Random};
+use super::balancer::{self, DefaultAlgorithm, PickContext, Random};
+use super::cluster::Target;
 use super::hash::{BalancerInput, RequestHash};
-use super::health::RoundRobin;
+use super::health::{Health, RoundRobin};
 use super::policy::{ClusterPolicy, PolicyRequest};
-use super::pool::{LocalCluster, LocalTarget};
+use super::pool::{ClusterVersion, LocalCluster, LocalTarget};
 use crate::clock::Clock;
 use crate::reason::Reason;
 
 /// The most endpoints that a request may name.
 const MAX_OVERRIDES: usize = 8;
 
+/// Without a retry policy, the most endpoints that a request or connection tries to connect to. The same as in
+/// ingress-nginx.
+const MAX_CONNECT_TRIES: usize = 3;
+
 /// Selects the endpoints of one request. It counts against the cluster's request limit until it is dropped.
 pub(crate) struct EndpointPicker {
     cluster: Rc<LocalCluster>,
-    targets: Rc<[Rc<LocalTarget>]>,
+    version: Rc<ClusterVersion>,
     clock: Clock,
     /// The current endpoint.
     index: usize,
@@ -30,6 +34,26 @@ pub(crate) struct EndpointPicker {
     tried: Vec<u64>,
     /// Set if the cluster has a traffic policy.
     policy: Option<Rc<PolicyRequest>>,
+    /// Whether anything reads the number of an endpoint's active requests, which all workers write.
+    counts_active: bool,
+}
+
+/// Counts a request as active at its endpoint until it is dropped.
+pub(crate) struct ActiveRequest(Rc<LocalTarget>);
+
+impl ActiveRequest {
+    fn new(endpoint: &Rc<LocalTarget>) -> ActiveRequest {
+        endpoint.active.set(endpoint.active.get() + 1);
+        endpoint.target.health.active.increment();
+        ActiveRequest(Rc::clone(endpoint))
+    }
+}
+
+impl Drop for ActiveRequest {
+    fn drop(&mut self) {
+        self.0.active.set(self.0.active.get() - 1);
+        self.0.target.health.active.decrement();
+    }
 }
 
 impl Drop for EndpointPicker {
@@ -39,10 +63,22 @@ impl Drop for EndpointPicker {
 }
 
 impl EndpointPicker {
-    /// Selects by round robin, for a cluster without a policy. `None` if there is no endpoint.
-    pub(super) fn new(cluster: Rc<LocalCluster>, clock: &Clock) -> Option<EndpointPicker> {
-        let index = RoundRobin { endpoints: &cluster.targets.borrow(), clock }.pick(cluster.next_turn())?;
-        Some(EndpointPicker::at(index, cluster, clock, None))
+    /// Selects for a cluster without a policy. `None` if there is no endpoint.
+    pub(super) fn new(
+        cluster: Rc<LocalCluster>,
+        algorithm: DefaultAlgorithm,
+        random: &Random,
+        clock: &Clock,
+    ) -> Option<EndpointPicker> {
+        let mut picker = EndpointPicker::at(0, cluster, clock, None);
+        let endpoints = &*picker.version.targets;
+        picker.index = RoundRobin { endpoints, clock }.pick(picker.cluster.next_turn())?;
+        if algorithm == DefaultAlgorithm::LeastRequest && endpoints.len() > 1 {
+            picker.counts_active = true;
+            let is_available = |health: &Health| health.is_available(clock.now());
+            picker.index = balancer::least_request(endpoints, picker.index, random, || is_available)?;
+        }
+        Some(picker)
     }
 
     /// Admits the request and selects as the policy says.
@@ -56,12 +92,12 @@ impl EndpointPicker {
         let (mut request, traffic) = (PolicyRequest::new(Arc::clone(policy), clock), &*policy.traffic);
         if let Some(head) = input.request {
             request.admit(random)?;
-            let targets = cluster.targets.borrow();
+            let version = cluster.current();
             if let Some(picked) = input.picked {
-                request.overrides = endpoint_ids(picked.addresses.iter().copied(), &targets);
+                request.overrides = endpoint_ids(picked.addresses.iter().copied(), &version.targets);
                 request.is_exclusive = picked.is_exclusive;
             } else if !traffic.is_picked {
-                request.overrides = named_endpoints(&traffic.endpoint_override, head, &targets);
+                request.overrides = named_endpoints(&traffic.endpoint_override, head, &version.targets);
             }
         }
         let RequestHash { key, set_cookie } = match &traffic.load_balancer {
@@ -69,11 +105,20 @@ impl EndpointPicker {
             _ => RequestHash::default(),
         };
         request.set_cookie = set_cookie;
-        let (turn, has_fallback) = (cluster.next_turn(), input.has_fallback);
-        let index =
-            policy.balancer.pick(&PickContext { policy: traffic, key, turn, has_fallback, random, clock });
+        let turn = cluster.next_turn();
+        let BalancerInput { has_fallback, default_algorithm, .. } = input;
+        let index = policy.balancer.pick(&PickContext {
+            policy: traffic,
+            default_algorithm,
+            key,
+            turn,
+            has_fallback,
+            random,
+            clock,
+        });
         let mut picker =
             EndpointPicker::at(index.ok_or(Reason::NoEndpoint)?, cluster, clock, Some(Rc::new(request)));
+        picker.counts_active = policy.counts_active_requests(default_algorithm);
         match picker.next_override() {
             Some(index) => picker.index = index,
             None if picker.is_exclusive() => return Err(Reason::PickerNoEndpoint),
@@ -88,9 +133,31 @@ impl EndpointPicker {
         clock: &Clock,
         policy: Option<Rc<PolicyRequest>>,
     ) -> EndpointPicker {
-        let targets = Rc::clone(&cluster.targets.borrow());
+        let version = cluster.current();
         cluster.requests.set(cluster.requests.get() + 1);
-        EndpointPicker { cluster, targets, clock: clock.clone(), index, tried: Vec::new(), policy }
+        EndpointPicker {
+            cluster,
+            version,
+            clock: clock.clone(),
+            index,
+            tried: Vec::new(),
+            policy,
+            counts_active: false,
+        }
+    }
+
+    fn targets(&self) -> &[Arc<Target>] {
+        &self.version.targets
+    }
+
+    fn position(&self, target: u64) -> Option<usize> {
+        self.targets().iter().position(|one| one.id == target)
+    }
+
+    /// Counts an attempt as active at its endpoint, if anything reads that.
+    #[inline]
+    pub(crate) fn start_attempt(&self, endpoint: &Rc<LocalTarget>) -> Option<ActiveRequest> {
+        self.counts_active.then(|| ActiveRequest::new(endpoint))
     }
 
     /// The request's state under the cluster's traffic policy, if that has one.
@@ -104,8 +171,8 @@ impl EndpointPicker {
 
     /// The endpoints that the request names and that are healthy, in order.
     fn overrides(&self) -> impl Iterator<Item = usize> {
-        let position = |id: &u64| self.targets.iter().position(|one| one.target.id == *id);
-        let round_robin = RoundRobin { endpoints: &self.targets, clock: &self.clock };
+        let position = |id: &u64| self.position(*id);
+        let round_robin = RoundRobin { endpoints: self.targets(), clock: &self.clock };
         let named = self.policy.iter().flat_map(|policy| &policy.overrides).filter_map(position);
         named.filter(move |index| !round_robin.is_unavailable(*index, self.clock.now()))
     }
@@ -116,17 +183,19 @@ impl EndpointPicker {
     }
 
     /// Selects this endpoint, even if it takes no new requests.
-    pub(super) fn select(&mut self, endpoint: Rc<LocalTarget>) {
-        self.index =
-            self.targets.iter().position(|one| Rc::ptr_eq(one, &endpoint)).unwrap_or(self.targets.len());
-        if self.index == self.targets.len() {
-            self.targets = self.targets.iter().cloned().chain([endpoint]).collect();
+    pub(super) fn select(&mut self, target: &Arc<Target>) {
+        self.index = self.position(target.id).unwrap_or(self.targets().len());
+        if self.index == self.targets().len() {
+            let targets = self.targets().iter().chain([target]).cloned().collect();
+            Rc::make_mut(&mut self.version).targets = targets;
         }
     }
 
     /// The other endpoints, in the order of their next turns.
-    pub(super) fn upcoming(&self) -> impl Iterator<Item = &Rc<LocalTarget>> {
-        self.targets.iter().cycle().skip(self.index + 1).take(self.targets.len().saturating_sub(1))
+    pub(super) fn upcoming(&self) -> impl Iterator<Item = Rc<LocalTarget>> {
+        let others =
+            self.targets().iter().cycle().skip(self.index + 1).take(self.targets().len().saturating_sub(1));
+        others.map(|target| self.cluster.pool(target))
     }
 
     /// The worker's requests to the cluster, this one included.
@@ -135,31 +204,37 @@ impl EndpointPicker {
     }
 
     /// The endpoint for the current attempt.
-    pub(crate) fn endpoint(&self) -> Option<&Rc<LocalTarget>> {
-        self.targets.get(self.index)
+    pub(crate) fn target(&self) -> Option<&Arc<Target>> {
+        self.targets().get(self.index)
+    }
+
+    /// The worker's connections to that endpoint.
+    #[inline]
+    pub(crate) fn endpoint(&self) -> Option<Rc<LocalTarget>> {
+        self.target().map(|target| self.cluster.pool(target))
     }
 
     /// Selects the endpoint with this ID, if it still takes requests.
     pub(crate) fn prefer(&mut self, target: u64) {
-        self.index = self.targets.iter().position(|one| one.target.id == target).unwrap_or(self.index);
+        self.index = self.position(target).unwrap_or(self.index);
     }
 
     /// Moves to the next untried endpoint, or simply the next if all were tried. Ejected endpoints are skipped, but
     /// are a last resort if the previous one was unreachable.
     pub(crate) fn next(&mut self, unreachable: bool) {
-        self.tried.extend(self.endpoint().map(|endpoint| endpoint.target.id));
+        self.tried.extend(self.target().map(|target| target.id));
         self.index = self.pick_for_retry(unreachable);
     }
 
     /// An exclusive list starts over when it is used up. If none of it is left, the index is that of no endpoint.
     fn pick_for_retry(&self, last_resort: bool) -> usize {
         if self.is_exclusive() {
-            return self.overrides().min_by_key(|index| self.tries(*index)).unwrap_or(self.targets.len());
+            return self.overrides().min_by_key(|index| self.tries(*index)).unwrap_or(self.targets().len());
         }
         if let Some(index) = self.next_override() {
             return index;
         }
-        let round_robin = RoundRobin { endpoints: &self.targets, clock: &self.clock };
+        let round_robin = RoundRobin { endpoints: self.targets(), clock: &self.clock };
         round_robin.pick_for_retry(self.index, |index| self.was_tried(index), last_resort)
     }
 
@@ -168,37 +243,32 @@ impl EndpointPicker {
     }
 
     fn tries(&self, index: usize) -> usize {
-        let Some(endpoint) = self.targets.get(index) else { return 0 };
-        self.tried.iter().filter(|id| **id == endpoint.target.id).count()
+        let Some(endpoint) = self.targets().get(index) else { return 0 };
+        self.tried.iter().filter(|id| **id == endpoint.id).count()
     }
 
     /// Switches to a new list of endpoints.
-    pub(super) fn refresh(&mut self, targets: &Rc<[Rc<LocalTarget>]>) {
-        if Rc::ptr_eq(targets, &self.targets) {
+    pub(super) fn refresh(&mut self, version: Rc<ClusterVersion>) {
+        if Rc::ptr_eq(&version, &self.version) {
             return;
         }
-        let current = self.endpoint().cloned();
-        let position = current.and_then(|current| targets.iter().position(|one| Rc::ptr_eq(one, &current)));
-        self.targets = Rc::clone(targets);
+        let current = self.target().map(|target| target.id);
+        self.version = version;
+        let position = current.and_then(|current| self.position(current));
         self.index = position.unwrap_or(self.index);
         if position.is_none() || self.was_tried(self.index) {
             self.index = self.pick_for_retry(false);
         }
     }
 
-    /// The cluster's connect timeout, or else the `connect-timeout` limit.
-    pub(crate) fn connect_timeout(&self) -> Duration {
-        self.cluster.connect_timeout.get()
-    }
-
-    /// The number of endpoints.
-    pub(crate) fn endpoints(&self) -> usize {
-        self.targets.len()
+    /// How many endpoints to try to connect to, if no retry policy says.
+    pub(crate) fn connect_tries(&self) -> usize {
+        self.targets().len().min(MAX_CONNECT_TRIES)
     }
 }
 
 /// The IDs of the endpoints that these headers name.
-fn named_endpoints(headers: &[HeaderName], request: &RequestHead, targets: &[Rc<LocalTarget>]) -> Vec<u64> {
+fn named_endpoints(headers: &[HeaderName], request: &RequestHead, targets: &[Arc<Target>]) -> Vec<u64> {
     let lists = headers.iter().flat_map(|name| request.fields.get_all(name.as_str().as_bytes()));
     let items = lists.filter_map(|list| std::str::from_utf8(list).ok()).flat_map(|list| list.split(','));
     let addresses = items.take(MAX_OVERRIDES).filter_map(|item| item.trim().parse::<SocketAddr>().ok());
@@ -206,7 +276,7 @@ fn named_endpoints(headers: &[HeaderName], request: &RequestHead, targets: &[Rc<
 }
 
 /// The IDs of the endpoints with these addresses. Those outside the cluster are ignored.
-fn endpoint_ids(addresses: impl Iterator<Item = SocketAddr>, targets: &[Rc<LocalTarget>]) -> Vec<u64> {
-    let find = |address| targets.iter().find(|one| one.target.address == EndpointAddress::Socket(address));
-    addresses.filter_map(find).map(|endpoint| endpoint.target.id).collect()
+fn endpoint_ids(addresses: impl Iterator<Item = SocketAddr>, targets: &[Arc<Target>]) -> Vec<u64> {
+    let find = |address| targets.iter().find(|one| one.address == EndpointAddress::Socket(address));
+    addresses.filter_map(find).map(|target| target.id).collect()
 }

@@ -12,11 +12,11 @@ use portcullis_model::{LoadBalancer, TrafficPolicy};
 
 use self::admission::AdmissionWindow;
 pub(crate) use self::circuit_breaker::CircuitCounters;
-pub(super) use self::circuit_breaker::{ConnectionPermit, Gauge};
-pub(crate) use self::request::{ActiveRequest, PolicyRequest, RetryRefusal};
+pub(super) use self::circuit_breaker::{ConnectionPermit, ConnectionQueue, Gauge, GaugeGuard};
+pub(crate) use self::request::{PolicyRequest, RetryRefusal};
 use self::retry_budget::RetryWindow;
 pub(crate) use self::retry_budget::RetryWindows;
-use super::balancer::Balancer;
+use super::balancer::{Balancer, DefaultAlgorithm};
 use super::cluster::Target;
 
 /// The counters of a cluster. All workers share them, and they are kept when its policy or endpoints change.
@@ -54,8 +54,8 @@ impl ClusterPolicy {
     }
 
     /// Whether anything reads the number of an endpoint's active requests.
-    fn counts_active_requests(&self) -> bool {
-        self.traffic.load_balancer == LoadBalancer::LeastRequest
+    pub(super) fn counts_active_requests(&self, default: DefaultAlgorithm) -> bool {
+        matches!(default.unless_set(&self.traffic.load_balancer), LoadBalancer::LeastRequest)
             || self.traffic.connection.preconnect.per_endpoint_percent.is_some()
     }
 }

@@ -1,9 +1,10 @@
 //! A worker's connection pools and load balancing state.
 //!
 //! All workers share each `Cluster` and each `Target` (an endpoint). A worker keeps its own `LocalCluster` and
-//! `LocalTarget` for them, created on first use, so pooled connections need no locks.
+//! `LocalTarget` for them, created on first use, so workers do not compete for locks.
 
 mod limits;
+mod local_cluster;
 mod on_demand;
 mod preconnect;
 
@@ -15,7 +16,9 @@ use std::time::{Duration, Instant};
 
 use portcullis_model::UpstreamProtocol;
 
-pub(crate) use self::limits::ConnectionSlot;
+pub(crate) use self::limits::{ConnectionSlot, Reuse};
+use self::local_cluster::PoolIndex;
+pub(super) use self::local_cluster::{ClusterVersion, LocalCluster};
 use self::on_demand::PoolKey;
 use super::balancer::Random;
 use super::cluster::{Cluster, Target};
@@ -23,11 +26,11 @@ use super::connect::{self, AddressPolicy, ConnectRequest, DatagramSocket, Socket
 use super::connection::{Upstream, UpstreamStream};
 use super::dns::LookupOptions;
 use super::hash::BalancerInput;
-use super::health::Health;
 use super::http2::{Http2Pool, OpenDecision, Opener, Settings, StreamSlot, TunnelSlot};
+use super::idle::IdleList;
 use super::picker::EndpointPicker;
 use super::pod_network::PodNetwork;
-use super::policy::{ClusterPolicy, ConnectionPermit};
+use super::policy::ConnectionPermit;
 use super::proxy_header::ClientAddresses;
 use super::services::UpstreamServices;
 use crate::batching::IoPolled;
@@ -41,15 +44,15 @@ use crate::window::WindowBudget;
 
 type Map<V, K = u64> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
 
-/// How long a worker keeps the state of an unused cluster.
-const FORGET_AFTER: Duration = Duration::from_secs(60);
+/// How long a connection must have been idle before another worker takes it. Busy workers would otherwise pass theirs
+/// back and forth, at four system calls each.
+const MIN_IDLE_TIME_TO_BORROW: Duration = Duration::from_millis(20);
 
 /// A worker's pools for the clusters that it has used.
 pub(crate) struct Pools {
     /// By cluster ID.
     clusters: RefCell<Map<Rc<LocalCluster>>>,
-    /// By target ID, so that clusters with the same target share its connections.
-    endpoints: RefCell<Map<Weak<LocalTarget>>>,
+    endpoints: Rc<PoolIndex>,
     /// Pools for one requested host, or for one client that a PROXY header names.
     on_demand: RefCell<Map<Rc<LocalTarget>, PoolKey>>,
     services: Arc<UpstreamServices>,
@@ -67,34 +70,16 @@ pub(crate) struct Pools {
     window_budget: Rc<WindowBudget>,
 }
 
-/// A cluster's state on one worker.
-pub(super) struct LocalCluster {
-    /// The version of the cluster that was last copied here. `u64::MAX` before the first copy.
-    version: Cell<u64>,
-    pub(super) targets: RefCell<Rc<[Rc<LocalTarget>]>>,
-    /// Endpoints that take no new requests, but that sessions have led to.
-    resumed: RefCell<Vec<Rc<LocalTarget>>>,
-    policy: RefCell<Option<Arc<ClusterPolicy>>>,
-    pub(super) connect_timeout: Cell<Duration>,
-    /// The round robin counter.
-    next_index: Cell<usize>,
-    /// The requests in progress.
-    pub(super) requests: Cell<usize>,
-    /// When it was last seen in use, for `FORGET_AFTER`.
-    used: Cell<Instant>,
-}
-
 /// An endpoint's connections on one worker.
 pub(crate) struct LocalTarget {
     pub(crate) target: Arc<Target>,
-    /// Idle connections other than HTTP/2 ones, oldest first.
-    idle: RefCell<Vec<Idle>>,
+    idle: Arc<IdleList>,
+    /// Whether workers borrow idle connections from each other. On-demand pools do not.
+    is_shared: bool,
     h2_pool: Http2Pool,
-    /// ALPN last selected HTTP/1, so requests open their own connections instead of waiting for a shared one.
-    chooses_http1: Cell<bool>,
     /// The only client whose requests the connections carry, if they start with a PROXY header.
     client: Option<ClientAddresses>,
-    /// Its requests, if a policy reads that.
+    /// Its requests, if anything reads that.
     pub(super) active: Cell<usize>,
     /// The connections that are being opened ahead of demand.
     preconnecting: Cell<usize>,
@@ -121,41 +106,35 @@ pub(crate) enum UpstreamConnection {
     Http2(StreamSlot),
 }
 
-struct Idle {
-    stream: UpstreamStream,
-    since: Instant,
-}
-
-impl AsRef<Health> for LocalTarget {
-    fn as_ref(&self) -> &Health {
-        &self.target.health
-    }
-}
-
 impl std::fmt::Display for LocalTarget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.target.label)
     }
 }
 
-impl LocalCluster {
-    /// Counts a selection.
-    pub(super) fn next_turn(&self) -> usize {
-        self.next_index.replace(self.next_index.get().wrapping_add(1))
-    }
+/// Frees the room that a burst has left in a map.
+fn shrink<V>(map: &mut Map<V>) {
+    map.shrink_to(2 * map.len());
 }
 
 impl LocalTarget {
     fn new(target: Arc<Target>) -> LocalTarget {
         LocalTarget {
             target,
-            idle: RefCell::default(),
+            idle: Arc::default(),
+            is_shared: false,
             h2_pool: Http2Pool::default(),
-            chooses_http1: Cell::new(false),
             client: None,
             active: Cell::new(0),
             preconnecting: Cell::new(0),
         }
+    }
+
+    /// A pool whose connections any request to the target may use.
+    fn shared(target: Arc<Target>) -> LocalTarget {
+        let pool = LocalTarget { is_shared: true, ..LocalTarget::new(target) };
+        pool.target.idle_lists.register(&pool.idle);
+        pool
     }
 
     /// The protocol for a request.
@@ -177,10 +156,7 @@ impl LocalTarget {
 
     /// Closes the connections that have been idle for this long, for HTTP/1 and for HTTP/2.
     fn close_idle(&self, http1_timeout: Duration, http2_timeout: Duration) {
-        let (mut idle, now) = (self.idle.borrow_mut(), Instant::now());
-        let expired = idle.partition_point(|idle| now.duration_since(idle.since) >= http1_timeout);
-        idle.drain(..expired);
-        idle.retain_mut(|idle| !idle.stream.is_exhausted(now));
+        self.idle.close_expired(http1_timeout);
         self.h2_pool.sweep(http2_timeout);
     }
 
@@ -203,7 +179,7 @@ impl LocalTarget {
 
     /// Decides whether this request opens a connection or waits for one.
     fn open_or_wait(&self) -> OpenDecision<'_> {
-        if self.chooses_http1.get() {
+        if self.target.chooses_http1() {
             OpenDecision::Open(Opener::standalone())
         } else {
             self.h2_pool.open_or_wait()
@@ -212,7 +188,7 @@ impl LocalTarget {
 
     /// Whether the pool holds no connection.
     fn is_unused(&self) -> bool {
-        self.idle.borrow().is_empty() && self.h2_pool.is_empty()
+        self.idle.len() == 0 && self.h2_pool.is_empty() && self.preconnecting.get() == 0
     }
 }
 
@@ -225,7 +201,7 @@ impl Pools {
     ) -> Pools {
         Pools {
             clusters: RefCell::default(),
-            endpoints: RefCell::default(),
+            endpoints: Rc::default(),
             on_demand: RefCell::default(),
             addresses: services.addresses.clone(),
             tasks: Tasks::default(),
@@ -254,7 +230,8 @@ impl Pools {
         input: BalancerInput<'_>,
     ) -> Result<EndpointPicker, ProxyError> {
         let local = self.cluster(cluster);
-        let policy = local.policy.borrow().clone();
+        let version = local.current();
+        let policy = &version.policy;
         // A circuit breaker replaces the process-wide limit.
         let has_circuit_breaker =
             || policy.as_ref().is_some_and(|policy| policy.traffic.circuit_breaker.is_some());
@@ -262,30 +239,33 @@ impl Pools {
             return Err(connect::failed(Reason::UpstreamOverflow));
         }
         let picker = match policy {
-            None => EndpointPicker::new(local, &self.clock).ok_or(Reason::NoEndpoint),
-            Some(policy) => EndpointPicker::with_policy(local, &policy, input, (&self.random, &self.clock)),
+            None => EndpointPicker::new(local, input.default_algorithm, &self.random, &self.clock)
+                .ok_or(Reason::NoEndpoint),
+            Some(policy) => EndpointPicker::with_policy(local, policy, input, (&self.random, &self.clock)),
         };
         picker.map_err(connect::failed)
     }
 
     /// Selects the endpoint with this address hash, if it is healthy. It may be terminating, or in another zone.
     pub(crate) fn resume_session(&self, cluster: &Cluster, picker: &mut EndpointPicker, address_hash: u64) {
-        let (local, now) = (self.cluster(cluster), self.clock.now());
-        let is_match =
-            |target: &Target| target.address_hash() == address_hash && target.health.is_available(now);
-        let (used, mut resumed) = (local.targets.borrow(), local.resumed.borrow_mut());
-        if let Some(endpoint) = used.iter().chain(resumed.iter()).find(|one| is_match(&one.target)) {
-            picker.select(Rc::clone(endpoint));
-        } else if let Some(target) = cluster.targets().kept.iter().find(|target| is_match(target)) {
-            let endpoint = self.endpoint(target);
-            resumed.push(Rc::clone(&endpoint));
-            picker.select(endpoint);
+        let now = self.clock.now();
+        let targets = cluster.targets();
+        let mut all = targets.used.iter().chain(&targets.kept);
+        if let Some(target) =
+            all.find(|target| target.address_hash() == address_hash && target.health.is_available(now))
+        {
+            picker.select(target);
         }
+    }
+
+    /// The connect timeout of a picker's cluster, or else the `connect-timeout` limit.
+    pub(crate) fn connect_timeout(&self, picker: &EndpointPicker) -> Duration {
+        picker.policy().and_then(|policy| policy.traffic().connect_timeout).unwrap_or(self.connect_timeout)
     }
 
     /// Updates a request's picker with the cluster's current endpoints.
     pub(crate) fn refresh(&self, cluster: &Cluster, picker: &mut EndpointPicker) {
-        picker.refresh(&self.cluster(cluster).targets.borrow());
+        picker.refresh(self.cluster(cluster).current());
     }
 
     /// Applies endpoint changes without waiting for a request. Idle connections to removed endpoints are closed;
@@ -293,7 +273,7 @@ impl Pools {
     pub(crate) fn refresh_all(&self, clusters: &[Arc<Cluster>]) {
         for cluster in clusters {
             if let Some(local) = self.clusters.borrow().get(&cluster.id) {
-                self.update(local, cluster);
+                local.update(cluster);
             }
         }
     }
@@ -301,52 +281,20 @@ impl Pools {
     /// This worker's state for a cluster, created or brought up to date.
     fn cluster(&self, cluster: &Cluster) -> Rc<LocalCluster> {
         let mut clusters = self.clusters.borrow_mut();
-        let local = clusters.entry(cluster.id).or_insert_with(|| {
-            Rc::new(LocalCluster {
-                version: Cell::new(u64::MAX),
-                targets: RefCell::new(Rc::default()),
-                resumed: RefCell::default(),
-                policy: RefCell::default(),
-                connect_timeout: Cell::new(self.connect_timeout),
-                next_index: Cell::new(self.first_turn()),
-                requests: Cell::new(0),
-                used: Cell::new(Instant::now()),
-            })
-        });
-        if self.update(local, cluster) {
-            local.used.set(Instant::now());
-        }
+        let new = || Rc::new(LocalCluster::new(cluster, &self.endpoints, self.first_turn(cluster)));
+        let local = clusters.entry(cluster.id).or_insert_with(new);
+        local.update(cluster);
         Rc::clone(local)
     }
 
-    /// Where round robin starts. Pods that make only a few requests must not all send them to the first endpoint.
-    fn first_turn(&self) -> usize {
-        if matches!(self.addresses.source, SocketSource::Pod(_)) { self.random.index() } else { 0 }
-    }
-
-    /// Copies the cluster's endpoints and policy if they changed, and returns whether they did.
-    fn update(&self, local: &LocalCluster, cluster: &Cluster) -> bool {
-        let version = cluster.version();
-        let is_new = local.version.replace(version) != version;
-        if is_new {
-            let targets = cluster.targets();
-            *local.targets.borrow_mut() = targets.used.iter().map(|target| self.endpoint(target)).collect();
-            local.resumed.borrow_mut().clear();
-            local.policy.borrow_mut().clone_from(&targets.policy);
-            let connect_timeout = targets.policy.as_ref().and_then(|policy| policy.traffic.connect_timeout);
-            local.connect_timeout.set(connect_timeout.unwrap_or(self.connect_timeout));
+    /// Where round robin starts. Workers and pods that make only a few requests must not all send them to the first
+    /// endpoint. Each pod has clusters of its own, so pods cannot agree on their starts.
+    fn first_turn(&self, cluster: &Cluster) -> usize {
+        if matches!(self.addresses.source, SocketSource::Pod(_)) {
+            self.random.index()
+        } else {
+            cluster.next_start()
         }
-        is_new
-    }
-
-    fn endpoint(&self, target: &Arc<Target>) -> Rc<LocalTarget> {
-        let mut endpoints = self.endpoints.borrow_mut();
-        let slot = endpoints.entry(target.id).or_default();
-        slot.upgrade().unwrap_or_else(|| {
-            let local = Rc::new(LocalTarget::new(Arc::clone(target)));
-            *slot = Rc::downgrade(&local);
-            local
-        })
     }
 
     /// An existing connection, if one is available.
@@ -366,7 +314,9 @@ impl Pools {
         match (shared, endpoint.protocol(requirement)) {
             (Some(slot), _) => Some(UpstreamConnection::Http2(slot)),
             // Idle connections may be those of HTTP/1 clients, to an endpoint that also has HTTP/2.
-            (None, _) if requirement == ProtocolRequirement::Http2 && !endpoint.chooses_http1.get() => None,
+            (None, _) if requirement == ProtocolRequirement::Http2 && !endpoint.target.chooses_http1() => {
+                None
+            }
             (None, UpstreamProtocol::Http1) => {
                 self.reuse_idle(endpoint, polled).map(UpstreamConnection::Http1)
             }
@@ -379,17 +329,29 @@ impl Pools {
     /// may be too late for the check, and cannot be distinguished from a response.
     fn reuse_idle(&self, endpoint: &LocalTarget, polled: Option<IoPolled>) -> Option<Upstream> {
         let now = Instant::now();
-        let mut idle = endpoint.idle.borrow_mut();
-        while let Some(Idle { mut stream, since }) = idle.pop() {
-            if now.duration_since(since) >= endpoint.idle_timeout(self.idle_timeout) {
-                idle.clear(); // the others are even older
-                return None;
-            }
-            if !stream.is_exhausted(now) && stream.is_idle(polled) {
+        let timeout = endpoint.idle_timeout(self.idle_timeout);
+        while let Some(mut stream) = endpoint.idle.pop(now, timeout) {
+            if stream.is_idle(polled) {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
         }
-        None
+        self.borrow_idle(endpoint, MIN_IDLE_TIME_TO_BORROW)
+    }
+
+    /// Like [`Self::reuse_idle`], for a connection of another worker.
+    #[inline(never)]
+    fn borrow_idle(&self, endpoint: &LocalTarget, min_idle_time: Duration) -> Option<Upstream> {
+        // In the mesh, a connection has the identity of the pod that it starts in.
+        if !endpoint.is_shared || !matches!(self.addresses.source, SocketSource::Process) {
+            return None;
+        }
+        loop {
+            let mut stream =
+                endpoint.target.idle_lists.take(min_idle_time, endpoint.idle_timeout(self.idle_timeout))?;
+            if stream.is_idle(None) {
+                return Some(Upstream { stream, reused: true, pinned: false });
+            }
+        }
     }
 
     /// Opens a connection, or waits for a stream on one that another request is opening.
@@ -430,7 +392,7 @@ impl Pools {
         let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref))?;
         let client = Some(&ClientAddresses { source, destination });
         let request = ConnectRequest { requirement: ProtocolRequirement::Any, client, permit };
-        timer.set(picker.connect_timeout());
+        timer.set(self.connect_timeout(picker));
         let opened = with_timeout(timer, self.open(endpoint, request)).await;
         timer.clear();
         opened.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
@@ -535,7 +497,7 @@ impl Pools {
             UpstreamProtocol::Http2 => true,
             _ => stream.chose_http2(),
         };
-        endpoint.chooses_http1.set(!http2);
+        endpoint.target.set_chooses_http1(!http2);
         if !http2 {
             return Ok(UpstreamConnection::Http1(Upstream::new(stream)));
         }
@@ -552,18 +514,12 @@ impl Pools {
         let now = Instant::now();
         if let Some(managed) = upstream.stream.managed() {
             managed.count_request();
-            if managed.is_exhausted(now) || endpoint.is_wanted() {
+            if managed.is_exhausted(now) || endpoint.must_make_room() {
                 return;
             }
         }
-        self.keep_idle(endpoint, upstream, now);
-    }
-
-    fn keep_idle(&self, endpoint: &LocalTarget, upstream: Upstream, since: Instant) {
-        let mut idle = endpoint.idle.borrow_mut();
-        if idle.len() < self.max_idle {
-            idle.push(Idle { stream: upstream.stream, since });
-        }
+        endpoint.idle.push(upstream.stream, now, self.max_idle);
+        endpoint.target.queue.on_connection_returned();
     }
 
     fn for_each_pool(&self, mut visit: impl FnMut(&LocalTarget)) {
@@ -589,16 +545,17 @@ impl Pools {
                 endpoint.idle_timeout(self.http2.idle_timeout),
             );
         });
-        self.endpoints.borrow_mut().retain(|_, endpoint| endpoint.strong_count() > 0);
         self.on_demand.borrow_mut().retain(|_, pool| Rc::strong_count(pool) > 1 || !pool.is_unused());
-        self.clusters.borrow_mut().retain(|_, cluster| {
-            let busy = cluster.requests.get() > 0;
-            let idle = cluster.targets.borrow().iter().all(|target| target.is_unused());
-            if busy || !idle {
-                cluster.used.set(Instant::now());
-            }
-            busy || cluster.used.get().elapsed() < FORGET_AFTER
-        });
+
+        let now = Instant::now();
+        let mut clusters = self.clusters.borrow_mut();
+        clusters.retain(|_, cluster| cluster.sweep(now));
+        shrink(&mut clusters);
+
+        // After the clusters, which own these pools.
+        let mut endpoints = self.endpoints.borrow_mut();
+        endpoints.retain(|_, endpoint| endpoint.strong_count() > 0);
+        shrink(&mut endpoints);
     }
 }
 
@@ -612,6 +569,7 @@ mod tests {
     use super::*;
     use crate::options::ProxyOptions;
     use crate::upstream::TargetTemplate;
+    use crate::upstream::health::Health;
 
     /// A pool with one connection, and its other end.
     async fn pooled() -> (Pools, LocalTarget, std::net::TcpStream) {
@@ -645,7 +603,7 @@ mod tests {
         other.write_all(b"HTTP/1.1 200 OK\r\n").unwrap();
         assert!(pools.reuse_idle(&endpoint, None).is_none());
         let _ = other.read(&mut [0; 1]); // a close or a reset: it is gone
-        assert!(endpoint.idle.borrow().is_empty());
+        assert_eq!(endpoint.idle.len(), 0);
     }
 
     /// A busy worker leaves the check to the reactor, whether or not that has seen the connection before.
@@ -680,5 +638,28 @@ mod tests {
         let (pools, endpoint, other) = pooled().await;
         drop(other);
         assert!(pools.reuse_idle(&endpoint, None).is_none());
+    }
+
+    /// A PROXY header names one client, whose pool has the endpoint's target.
+    #[tokio::test(flavor = "current_thread")]
+    async fn an_on_demand_pool_neither_lends_nor_borrows() {
+        let (pools, on_demand, _other) = pooled().await;
+        let [lender, borrower] = [(); 2].map(|()| LocalTarget::shared(Arc::clone(&on_demand.target)));
+        assert!(pools.borrow_idle(&borrower, Duration::ZERO).is_none());
+
+        pools.give_back(&lender, pools.reuse_idle(&on_demand, None).unwrap());
+        assert!(pools.borrow_idle(&on_demand, Duration::ZERO).is_none());
+        assert!(pools.borrow_idle(&borrower, Duration::from_secs(3600)).is_none(), "it was used just now");
+        assert!(pools.borrow_idle(&borrower, Duration::ZERO).is_some());
+    }
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn a_connection_with_unsolicited_data_is_not_borrowed() {
+        let (pools, first, mut other) = pooled().await;
+        let [lender, borrower] = [(); 2].map(|()| LocalTarget::shared(Arc::clone(&first.target)));
+        pools.give_back(&lender, pools.reuse_idle(&first, None).unwrap());
+        other.write_all(b"HTTP/1.1 200 OK\r\n").unwrap();
+        assert!(pools.borrow_idle(&borrower, Duration::ZERO).is_none());
+        assert_eq!(lender.idle.len(), 0);
     }
 }

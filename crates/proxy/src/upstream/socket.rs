@@ -108,7 +108,7 @@ impl Socket {
             Socket::Tcp(stream, _) => *stream = register(stream)?,
             Socket::Pod(pod, _) => pod.stream = register(&pod.stream)?,
             Socket::Unix(stream, _) => {
-                *stream = UnixStream::from_std(stream.as_fd().try_clone_to_owned()?.into())?
+                *stream = UnixStream::from_std(stream.as_fd().try_clone_to_owned()?.into())?;
             }
             Socket::Managed(managed) => managed.socket.register_here()?,
         }

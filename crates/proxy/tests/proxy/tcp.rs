@@ -129,16 +129,16 @@ fn the_share_of_an_invalid_backend_is_closed_without_data() {
 
 /// After a failed connect, one more endpoint is tried.
 #[test]
-fn a_failed_connect_tries_one_more_endpoint() {
+fn a_failed_connect_tries_two_more_endpoints() {
     let backend = greeting_backend("alive");
     let running = TestProxy::start(&gateway(&[("app", 1)]).backend("app", &[closed_port(), backend.address]));
     for _ in 0..4 {
         assert_eq!(round_trip(&running, ""), "alive");
     }
-    let running = TestProxy::start(
-        &gateway(&[("app", 1)]).backend("app", &[closed_port(), closed_port(), backend.address]),
-    );
-    let responses: Vec<String> = (0..3)
+    // Endpoints are in the order of their addresses, so these follow the live one.
+    let [a, b, c] = [(); 3].map(|()| ([127, 0, 0, 2], closed_port().port()).into());
+    let running = TestProxy::start(&gateway(&[("app", 1)]).backend("app", &[backend.address, a, b, c]));
+    let responses: Vec<String> = (0..2)
         .map(|_| {
             let mut stream = connect(&running);
             let _ = stream.shutdown(Shutdown::Write);
@@ -147,7 +147,7 @@ fn a_failed_connect_tries_one_more_endpoint() {
             String::from_utf8(response).unwrap()
         })
         .collect();
-    assert!(responses.iter().any(String::is_empty), "both that were tried are dead: {responses:?}");
+    assert_eq!(responses, ["alive", ""], "all three that the second tried are dead");
 }
 
 /// More than fits any buffer, both ways at once, arrives whole.

@@ -23,8 +23,8 @@ use crate::routes::{UpstreamRecorder, destination};
 use crate::settings::Settings;
 use crate::values::{any, duration, number, percent};
 
-/// If an endpoint cannot be reached, one other is tried.
-const CONNECT_ATTEMPTS: u32 = 2;
+/// If an endpoint cannot be reached, two others are tried.
+const CONNECT_ATTEMPTS: u32 = 3;
 
 /// The routes of a listener, by server name.
 pub(super) fn table(routes: &L4Routes) -> L4Table<()> {

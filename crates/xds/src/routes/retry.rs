@@ -33,6 +33,9 @@ const IDEMPOTENT: &str = "GET|HEAD|PUT|DELETE|OPTIONS|TRACE";
 /// is selected most often: three times in four if there are two.
 const HOST_SELECTION_ATTEMPTS: i64 = 50;
 
+/// The retries of the default policy. Two endpoints often fail together, because they are on one node.
+const CONNECT_RETRIES: u32 = 2;
+
 /// The retries of the default policy if the backend may speak HTTP/2. It refuses streams beyond its limit and after its
 /// GOAWAY, and a retry can meet the same on its next connection. Envoy has one count for these and for connection failures.
 const HTTP2_ATTEMPTS: u32 = 10;
@@ -177,7 +180,7 @@ fn idempotent_conditions(rule: &Rule) -> Option<ResendConditions<'_>> {
 
 fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
     let (attempts, codes, backoff) = match retry {
-        None => (1, &[][..], Retry::DEFAULT_BACKOFF),
+        None => (CONNECT_RETRIES, &[][..], Retry::DEFAULT_BACKOFF),
         Some(retry) => (retry.attempts, &*retry.codes, retry.backoff),
     };
     let max_backoff = retry.and_then(|retry| retry.options.max_backoff);

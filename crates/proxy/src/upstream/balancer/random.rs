@@ -43,3 +43,8 @@ impl Random {
 pub(super) fn fraction(number: u64) -> f64 {
     (number >> 11) as f64 / (1u64 << 53) as f64
 }
+
+/// The position of the `number`th in a series that is evenly spread over `0..len`, however long the series gets.
+pub(in crate::upstream) fn spread(number: u64, len: usize) -> usize {
+    (fraction(number.wrapping_mul(GOLDEN)) * len as f64) as usize
+}

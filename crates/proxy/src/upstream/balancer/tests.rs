@@ -30,7 +30,15 @@ fn counts(endpoints: &[(HealthState, u32)]) -> Vec<usize> {
     let (balancer, random, clock) = (balancer(endpoints), &Random::seeded(1), &Clock::manual());
     let mut counts = vec![0; endpoints.len()];
     for turn in 0..PICKS {
-        let ctx = PickContext { policy, key: None, turn, has_fallback: false, random, clock };
+        let ctx = PickContext {
+            policy,
+            default_algorithm: DefaultAlgorithm::RoundRobin,
+            key: None,
+            turn,
+            has_fallback: false,
+            random,
+            clock,
+        };
         counts[balancer.pick(&ctx).unwrap()] += 1;
     }
     counts
@@ -83,4 +91,13 @@ fn an_idle_endpoint_in_slow_start_gets_a_tenth_of_its_share() {
 #[test]
 fn endpoints_are_compared_if_all_are_in_slow_start() {
     assert_eq!(counts(&[2, 1, 3].map(|active| (SlowStart { since: 0 }, active))), [0, PICKS, 0]);
+}
+
+#[test]
+fn an_idle_endpoint_whose_last_request_failed_gets_only_its_own_turns() {
+    let healths = balancer(&[(Healthy, 5), (Healthy, 0)]).all.healths;
+    let pick = |first| least_request(&healths, first, &Random::seeded(1), || |_: &Health| true).unwrap();
+    assert_eq!([0, 1].map(pick), [1, 1]);
+    healths[1].failed();
+    assert_eq!([0, 1].map(pick), [0, 1]);
 }

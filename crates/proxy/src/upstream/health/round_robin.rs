@@ -57,8 +57,8 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
         self.endpoints.get(index).is_some_and(|one| !(**one).as_ref().is_available(now))
     }
 
-    /// The endpoint for a retry: an untried one that is not ejected; else, with `last_resort`, an untried ejected
-    /// one; else any that is not ejected.
+    /// The endpoint for a retry: an untried one that is not ejected, preferably one whose last request did not fail;
+    /// else, with `last_resort`, an untried ejected one; else any that is not ejected.
     pub(in crate::upstream) fn pick_for_retry(
         &self,
         index: usize,
@@ -68,8 +68,12 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
         let (now, len) = (self.clock.now(), self.endpoints.len());
         let following = || (1..=len).map(|step| index.wrapping_add(step).checked_rem(len).unwrap_or(0));
         let is_available = |index: usize| !self.is_unavailable(index, now);
-        following()
-            .find(|index| !was_tried(*index) && is_available(*index))
+        let is_failing =
+            |index: usize| self.endpoints.get(index).is_some_and(|one| (**one).as_ref().is_failing());
+        let untried = || following().filter(|index| !was_tried(*index) && is_available(*index));
+        untried()
+            .find(|index| !is_failing(*index))
+            .or_else(|| untried().next())
             .or_else(|| following().find(|index| last_resort && !was_tried(*index)))
             .or_else(|| following().find(|index| is_available(*index)))
             .or_else(|| following().next())
@@ -173,5 +177,17 @@ mod tests {
         assert_eq!(count_turns(&states, 300, &clock), [300; 3]);
         let with_one_ejected = [HealthState::SlowStart { since: 0 }, EJECTED];
         assert_eq!(count_turns(&with_one_ejected, 100, &clock), [200, 0]);
+    }
+
+    /// Neighbours often fail together, because they are on one node.
+    #[test]
+    fn a_retry_passes_over_endpoints_whose_last_request_failed() {
+        let endpoints = healths(&[HealthState::Healthy; 4]);
+        let round_robin = RoundRobin { endpoints: &endpoints, clock: &Clock::manual() };
+        let picks = [0, 1, 2, 3].map(|failed| {
+            endpoints[failed].failed();
+            round_robin.pick_for_retry(0, |index| index == 0, true)
+        });
+        assert_eq!(picks, [1, 2, 3, 1]);
     }
 }

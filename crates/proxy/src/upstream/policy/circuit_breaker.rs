@@ -18,6 +18,8 @@ pub(crate) struct CircuitCounters {
     connections: Gauge,
     /// The requests that wait because the connections are at their limit.
     pending: Gauge,
+    /// Those of them that wait for a connection to close.
+    pub(in crate::upstream) needing_room: Gauge,
     pub(super) requests: Gauge,
     pub(super) retries: Gauge,
     /// Notified when a connection closes.
@@ -31,10 +33,39 @@ pub(crate) struct ConnectionPermit {
     endpoint: Arc<Health>,
 }
 
-/// Counts a request as pending until it is dropped.
-pub(in crate::upstream) struct PendingPermit<'c>(&'c CircuitCounters);
+/// The requests that wait for a connection to one endpoint.
+#[derive(Debug, Default)]
+pub(in crate::upstream) struct ConnectionQueue {
+    pub(in crate::upstream) waiting: Gauge,
+    /// Notified when a connection becomes idle.
+    pub(in crate::upstream) returned: Notify,
+    returns: AtomicU32,
+}
+
+impl ConnectionQueue {
+    #[inline]
+    pub(in crate::upstream) fn on_connection_returned(&self) {
+        if self.waiting.get() > 0 {
+            self.returns.fetch_add(1, Ordering::Relaxed);
+            self.returned.notify_one();
+        }
+    }
+
+    /// Changes whenever a connection is returned while requests wait.
+    pub(in crate::upstream) fn returns(&self) -> u32 {
+        self.returns.load(Ordering::Relaxed)
+    }
+}
+
+/// Counts as one in a gauge until it is dropped.
+pub(in crate::upstream) struct GaugeGuard<'g>(&'g Gauge);
 
 impl Gauge {
+    pub(in crate::upstream) fn enter(&self) -> GaugeGuard<'_> {
+        self.increment();
+        GaugeGuard(self)
+    }
+
     pub(in crate::upstream) fn get(&self) -> u32 {
         self.0.load(Ordering::Relaxed)
     }
@@ -49,7 +80,7 @@ impl Gauge {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn decrement(&self) {
+    pub(in crate::upstream) fn decrement(&self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -72,11 +103,11 @@ impl CircuitCounters {
     }
 
     /// A permit to wait for a connection, unless too many requests do.
-    pub(in crate::upstream) fn try_wait(&self, limits: &CircuitBreaker) -> Option<PendingPermit<'_>> {
-        self.pending.try_increment(limits.max_pending_requests).then(|| PendingPermit(self))
+    pub(in crate::upstream) fn try_wait(&self, limits: &CircuitBreaker) -> Option<GaugeGuard<'_>> {
+        self.pending.try_increment(limits.max_pending_requests).then(|| GaugeGuard(&self.pending))
     }
 
-    /// Whether a request waits for a connection to close.
+    /// Whether a request waits at the limit.
     pub(in crate::upstream) fn has_pending(&self) -> bool {
         self.pending.get() > 0
     }
@@ -100,8 +131,8 @@ impl Drop for ConnectionPermit {
     }
 }
 
-impl Drop for PendingPermit<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
-        self.0.pending.decrement();
+        self.0.decrement();
     }
 }

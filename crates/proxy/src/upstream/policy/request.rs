@@ -1,7 +1,6 @@
 //! A request to a cluster that has a traffic policy: what it counts against, and what its responses tell the cluster.
 
-use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::cell::Cell;
 use std::sync::Arc;
 
 use portcullis_http1::{Fields, Known, ResponseHead};
@@ -14,7 +13,6 @@ use crate::reason::Reason;
 use crate::upstream::balancer::Random;
 use crate::upstream::cluster::Target;
 use crate::upstream::load_report;
-use crate::upstream::pool::LocalTarget;
 
 /// The state of one request, connection or flow under its cluster's policy. Dropping it releases what it holds.
 pub(crate) struct PolicyRequest {
@@ -24,7 +22,6 @@ pub(crate) struct PolicyRequest {
     is_counted: bool,
     /// It counts against the limit on retries.
     is_retrying: Cell<bool>,
-    active: RefCell<Option<ActiveRequest>>,
     /// Its result so far, for admission control.
     is_success: Cell<Option<bool>>,
     /// The `Set-Cookie` value of a cookie that was generated to be hashed.
@@ -44,9 +41,6 @@ pub(crate) enum RetryRefusal {
     Budget,
 }
 
-/// Counts a request as active at its endpoint until it is dropped.
-pub(crate) struct ActiveRequest(Rc<LocalTarget>);
-
 impl PolicyRequest {
     /// A connection or flow, which the limits on requests do not apply to.
     pub(in crate::upstream) fn new(policy: Arc<ClusterPolicy>, clock: &Clock) -> PolicyRequest {
@@ -55,7 +49,6 @@ impl PolicyRequest {
             clock: clock.clone(),
             is_counted: false,
             is_retrying: Cell::new(false),
-            active: RefCell::new(None),
             is_success: Cell::new(None),
             set_cookie: None,
             overrides: Vec::new(),
@@ -85,18 +78,6 @@ impl PolicyRequest {
 
     pub(crate) fn traffic(&self) -> &TrafficPolicy {
         &self.policy.traffic
-    }
-
-    /// Counts the request as active at this endpoint, and no longer at the previous one.
-    pub(crate) fn start_attempt(&self, endpoint: &Rc<LocalTarget>) {
-        if self.policy.counts_active_requests() {
-            self.active.replace(Some(ActiveRequest::new(endpoint)));
-        }
-    }
-
-    /// Hands over that count, for a connection or flow that outlives the selection of its endpoint.
-    pub(crate) fn take_active(&self) -> Option<ActiveRequest> {
-        self.active.take()
     }
 
     /// Counts a retry, if the circuit breaker and the budget allow one.
@@ -183,21 +164,6 @@ impl Drop for PolicyRequest {
         if let Some((control, is_success)) = traffic.admission_control.as_ref().zip(self.is_success.get()) {
             state.admission.record(control, is_success, self.clock.now());
         }
-    }
-}
-
-impl ActiveRequest {
-    fn new(endpoint: &Rc<LocalTarget>) -> ActiveRequest {
-        endpoint.active.set(endpoint.active.get() + 1);
-        endpoint.target.health.active.increment();
-        ActiveRequest(Rc::clone(endpoint))
-    }
-}
-
-impl Drop for ActiveRequest {
-    fn drop(&mut self) {
-        self.0.active.set(self.0.active.get() - 1);
-        self.0.target.health.active.decrement();
     }
 }
 

@@ -1,21 +1,78 @@
 //! How the pools keep to a circuit breaker's limits on connections.
 //!
-//! Connections are counted over all workers, but only the worker that opened one can use it. So while a request waits
-//! at the limit, every worker closes its idle connections of that cluster to make room.
+//! Connections are counted over all workers. A request that waits at the limit takes the next connection to its
+//! endpoint that any worker is done with, and the workers close the idle ones that nobody waits for. If it can expect no
+//! such connection, it *needs room*: the workers then close each of the cluster's connections after its request.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use portcullis_model::CircuitBreaker;
+use portcullis_model::{CircuitBreaker, UpstreamProtocol};
 
 use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
 use crate::error::ProxyError;
 use crate::reason::Reason;
 use crate::upstream::connect;
-use crate::upstream::policy::{CircuitCounters, ConnectionPermit, PolicyRequest};
+use crate::upstream::policy::{CircuitCounters, ConnectionPermit, GaugeGuard, PolicyRequest};
 
 /// How often a waiting request looks for a free HTTP/2 stream, and asks the other workers for their idle connections.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long an endpoint may return no connection before its requests need room. All may have become tunnels.
+const MAX_RETURN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A request that waits at the limit.
+struct Waiter<'a> {
+    _pending: GaugeGuard<'a>,
+    /// Its place in the endpoint's queue, if it can use the connections that are returned there.
+    queued: Option<GaugeGuard<'a>>,
+    needs_room: Option<GaugeGuard<'a>>,
+    /// The endpoint's count of returned connections, and since when it has been that.
+    returns: (u32, Instant),
+}
+
+impl<'a> Waiter<'a> {
+    fn new(pending: GaugeGuard<'a>, endpoint: &'a LocalTarget, takes_idle: bool) -> Waiter<'a> {
+        let queue = &endpoint.target.queue;
+        Waiter {
+            _pending: pending,
+            queued: takes_idle.then(|| queue.waiting.enter()),
+            needs_room: None,
+            returns: (queue.returns(), Instant::now()),
+        }
+    }
+
+    /// Decides whether it needs room.
+    fn review(&mut self, endpoint: &LocalTarget, counters: &'a CircuitCounters) {
+        let returns = endpoint.target.queue.returns();
+        if returns != self.returns.0 {
+            self.returns = (returns, Instant::now());
+        }
+        let expects_connection = self.queued.is_some()
+            && endpoint.target.health.connections.get() > 0
+            && self.returns.1.elapsed() < MAX_RETURN_INTERVAL;
+        self.needs_room = (!expects_connection).then(|| counters.needing_room.enter());
+    }
+
+    async fn wait(&self, endpoint: &LocalTarget, counters: &CircuitCounters) {
+        // Room that was made for others is left to them.
+        let takes_room = self.needs_room.is_some() || counters.needing_room.get() == 0;
+        tokio::select! {
+            biased;
+            () = endpoint.target.queue.returned.notified(), if self.queued.is_some() => {}
+            () = counters.closed.notified(), if takes_room => {}
+            () = tokio::time::sleep(RECHECK_INTERVAL) => {}
+        }
+    }
+}
+
+/// Whether a request may take an idle connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reuse {
+    Allowed,
+    /// It has just found one stale, or will be a tunnel from its first byte.
+    Forbidden,
+}
 
 /// What a request got under the limits.
 pub(crate) enum ConnectionSlot {
@@ -31,14 +88,19 @@ impl Pools {
         &self,
         endpoint: &LocalTarget,
         requirement: ProtocolRequirement,
+        reuse: Reuse,
         request: Option<&PolicyRequest>,
     ) -> Result<ConnectionSlot, ProxyError> {
         let Some((counters, limits)) = circuit_breaker(endpoint, request) else {
             return Ok(ConnectionSlot::New(None));
         };
-        let mut pending = None;
+        let mut waiter = None;
         loop {
-            let is_shared = endpoint.is_multiplexed(requirement) && !endpoint.chooses_http1.get();
+            let is_shared = endpoint.is_multiplexed(requirement) && !endpoint.target.chooses_http1();
+            let takes_idle = reuse == Reuse::Allowed
+                && !is_shared
+                && endpoint.is_shared
+                && endpoint.protocol(requirement) == UpstreamProtocol::Http1;
             if let Some(opening) = endpoint.h2_pool.pending().filter(|_| is_shared) {
                 opening.wait().await?;
             } else {
@@ -54,14 +116,25 @@ impl Pools {
                 {
                     return Ok(ConnectionSlot::Existing(UpstreamConnection::Http2(slot)));
                 }
-                if pending.is_none() {
-                    pending =
-                        Some(counters.try_wait(&limits).ok_or(connect::failed(Reason::UpstreamOverflow))?);
+                if takes_idle && let Some(upstream) = self.borrow_idle(endpoint, Duration::ZERO) {
+                    return Ok(ConnectionSlot::Existing(UpstreamConnection::Http1(upstream)));
                 }
+
+                let waiter = match &mut waiter {
+                    Some(waiter) => waiter,
+                    None => {
+                        let pending =
+                            counters.try_wait(&limits).ok_or(connect::failed(Reason::UpstreamOverflow))?;
+                        waiter.insert(Waiter::new(pending, endpoint, takes_idle))
+                    }
+                };
+                waiter.review(endpoint, counters);
                 self.services.connection_wanted.notify_waiters();
-                let _ = tokio::time::timeout(RECHECK_INTERVAL, counters.closed.notified()).await;
+                waiter.wait(endpoint, counters).await;
             }
-            if let Some(connected) = self.reuse(endpoint, requirement, None) {
+            if (is_shared || reuse == Reuse::Allowed)
+                && let Some(connected) = self.reuse(endpoint, requirement, None)
+            {
                 return Ok(ConnectionSlot::Existing(connected));
             }
         }
@@ -70,8 +143,10 @@ impl Pools {
     /// Closes the idle connections of clusters for which requests are waiting.
     pub(crate) fn close_wanted(&self) {
         self.for_each_pool(|endpoint| {
-            if endpoint.is_wanted() {
+            if endpoint.must_make_room() {
                 endpoint.close_idle(Duration::ZERO, Duration::ZERO);
+            } else if endpoint.is_wanted() && endpoint.target.queue.waiting.get() == 0 {
+                endpoint.close_idle(2 * RECHECK_INTERVAL, Duration::ZERO);
             }
         });
     }
@@ -79,6 +154,11 @@ impl Pools {
 
 impl LocalTarget {
     /// Whether a request waits for one of the cluster's connections to close.
+    pub(super) fn must_make_room(&self) -> bool {
+        self.counters().is_some_and(|counters| counters.needing_room.get() > 0)
+    }
+
+    /// Whether a request waits at the cluster's limit.
     pub(super) fn is_wanted(&self) -> bool {
         self.counters().is_some_and(|counters| counters.has_pending())
     }

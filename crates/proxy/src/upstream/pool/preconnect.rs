@@ -39,7 +39,7 @@ impl Pools {
         };
         let missing =
             spares(endpoint.active.get(), config.per_endpoint_percent).saturating_sub(endpoint.spares());
-        let own = std::iter::repeat_n(endpoint, missing.min(MAX_PER_REQUEST));
+        let own = std::iter::repeat_n(Rc::clone(endpoint), missing.min(MAX_PER_REQUEST));
         let upcoming = picker.upcoming().take(spares(picker.active_requests(), config.predictive_percent));
         let upcoming =
             upcoming.filter(|next| next.spares() == 0 && next.has_own_pool()).take(MAX_PER_REQUEST);
@@ -47,7 +47,7 @@ impl Pools {
         let planned = wanted.filter_map(|endpoint| {
             let permit = endpoint.try_reserve(Some(request)).ok()?;
             endpoint.preconnecting.set(endpoint.preconnecting.get() + 1);
-            Some(Preconnection { endpoint: Rc::clone(endpoint), permit })
+            Some(Preconnection { endpoint, permit })
         });
         planned.collect()
     }
@@ -63,7 +63,9 @@ impl Pools {
         let (permit, endpoint) = (planned.permit.take(), &planned.endpoint);
         let connected = self.connect(endpoint, requirement, permit, timer, timeout).await;
         match connected {
-            Ok(UpstreamConnection::Http1(upstream)) => self.keep_idle(endpoint, upstream, Instant::now()),
+            Ok(UpstreamConnection::Http1(upstream)) => {
+                endpoint.idle.push(upstream.stream, Instant::now(), self.max_idle);
+            }
             Ok(UpstreamConnection::Http2(slot)) => slot.release_unused(),
             Err(_) => {}
         }
@@ -73,13 +75,13 @@ impl Pools {
 impl LocalTarget {
     /// A connection that was opened ahead for an L4 client. It may have data already: in some protocols the server is first.
     pub(super) fn take_preconnected(&self) -> Option<UpstreamStream> {
-        let mut idle = self.idle.borrow_mut();
-        std::iter::from_fn(|| idle.pop()).map(|idle| idle.stream).find(UpstreamStream::is_open)
+        let now = Instant::now();
+        std::iter::from_fn(|| self.idle.pop(now, Duration::MAX)).find(UpstreamStream::is_open)
     }
 
     /// How many more requests would find a connection, open or opening.
     fn spares(&self) -> usize {
-        self.idle.borrow().len() + self.preconnecting.get() + self.h2_pool.free_streams()
+        self.idle.len() + self.preconnecting.get() + self.h2_pool.free_streams()
     }
 
     /// Whether requests use this pool, rather than an on-demand one for their host or their client.

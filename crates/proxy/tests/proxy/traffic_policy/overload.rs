@@ -92,6 +92,26 @@ fn an_idle_connection_is_given_up_for_another_worker_or_endpoint() {
 }
 
 #[test]
+fn requests_that_wait_at_the_limit_reuse_the_connections_of_all_workers() {
+    const CLIENTS: usize = 12;
+    const REQUESTS: usize = 50;
+    let backends = NAMES.map(Backend::named);
+    let gateway = http(&backends.each_ref().map(|backend| backend.address));
+    let policy = limited_by(CircuitBreaker { max_connections: 6, ..BREAKER });
+    let running = start_model(&model(&gateway, &policy), options(4));
+    std::thread::scope(|scope| {
+        for mut client in [(); CLIENTS].map(|()| running.client()) {
+            scope.spawn(move || {
+                assert_eq!([(); REQUESTS].map(|()| client.get("a", "/").status), [200; REQUESTS]);
+            });
+        }
+    });
+    // A few are closed to move them to another endpoint.
+    let connections: usize = backends.iter().map(Backend::connections).sum();
+    assert!(connections <= CLIENTS * REQUESTS / 10, "{connections}");
+}
+
+#[test]
 fn a_tcp_connection_beyond_the_limit_is_closed() {
     let backend = Backend::scripted(|connection| {
         connection.write("a");

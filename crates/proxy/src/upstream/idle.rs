@@ -1,0 +1,128 @@
+//! Idle connections other than HTTP/2 ones.
+//!
+//! Each worker has its own list for an endpoint, and borrows from the others' only when that is empty. Without this,
+//! many workers with little traffic would each find their connection expired, and open one for every request.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
+use std::time::{Duration, Instant};
+
+use super::connection::UpstreamStream;
+use super::socket::Socket;
+use super::tls::TlsStream;
+
+/// One worker's idle connections to an endpoint, oldest first. Only a borrower competes for the lock.
+#[derive(Debug, Default)]
+pub(super) struct IdleList(Mutex<Vec<IdleConnection>>);
+
+/// The lists of the workers that use an endpoint.
+#[derive(Debug, Default)]
+pub(super) struct IdleLists(RwLock<Vec<Weak<IdleList>>>);
+
+#[derive(Debug)]
+struct IdleConnection {
+    stream: IdleStream,
+    since: Instant,
+}
+
+/// The kinds of [`UpstreamStream`] that can move to another thread.
+#[derive(Debug)]
+enum IdleStream {
+    Plaintext(Socket),
+    Tls(Box<TlsStream>),
+}
+
+impl IdleStream {
+    fn socket(&mut self) -> &mut Socket {
+        match self {
+            IdleStream::Plaintext(socket) => socket,
+            IdleStream::Tls(stream) => stream.get_mut().0,
+        }
+    }
+}
+
+impl From<IdleStream> for UpstreamStream {
+    fn from(stream: IdleStream) -> UpstreamStream {
+        match stream {
+            IdleStream::Plaintext(socket) => UpstreamStream::Plaintext(socket),
+            IdleStream::Tls(stream) => UpstreamStream::Tls(stream),
+        }
+    }
+}
+
+impl IdleConnection {
+    fn is_usable(&mut self, now: Instant, timeout: Duration) -> bool {
+        let is_exhausted =
+            matches!(self.stream.socket(), Socket::Managed(managed) if managed.is_exhausted(now));
+        !is_exhausted && now.duration_since(self.since) < timeout
+    }
+}
+
+impl IdleList {
+    fn lock(&self) -> MutexGuard<'_, Vec<IdleConnection>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.lock().len()
+    }
+
+    /// Keeps a connection, unless there are `limit` already.
+    pub(super) fn push(&self, stream: UpstreamStream, since: Instant, limit: usize) {
+        let stream = match stream {
+            UpstreamStream::Plaintext(socket) => IdleStream::Plaintext(socket),
+            UpstreamStream::Tls(stream) => IdleStream::Tls(stream),
+            UpstreamStream::Tunnel(_) => return,
+        };
+        let mut idle = self.lock();
+        if idle.len() < limit {
+            idle.push(IdleConnection { stream, since });
+        }
+    }
+
+    /// The most recently used connection that has not expired.
+    pub(super) fn pop(&self, now: Instant, timeout: Duration) -> Option<UpstreamStream> {
+        loop {
+            let mut connection = self.lock().pop()?;
+            if connection.is_usable(now, timeout) {
+                return Some(connection.stream.into());
+            }
+        }
+    }
+
+    /// Closes the connections that have expired.
+    pub(super) fn close_expired(&self, timeout: Duration) {
+        let now = Instant::now();
+        self.lock().retain_mut(|connection| connection.is_usable(now, timeout));
+    }
+
+    /// The most recently used connection of those that have been idle for `min_idle_time`.
+    fn lend(&self, now: Instant, min_idle_time: Duration) -> Option<IdleConnection> {
+        let mut idle = self.lock();
+        let position =
+            idle.iter().rposition(|connection| now.duration_since(connection.since) >= min_idle_time)?;
+        Some(idle.remove(position))
+    }
+}
+
+impl IdleLists {
+    /// Lets other workers borrow from a list for as long as it exists.
+    pub(super) fn register(&self, list: &Arc<IdleList>) {
+        let mut lists = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        lists.retain(|list| list.strong_count() > 0);
+        lists.push(Arc::downgrade(list));
+    }
+
+    /// Moves a connection that has not expired to the calling worker.
+    pub(super) fn take(&self, min_idle_time: Duration, timeout: Duration) -> Option<UpstreamStream> {
+        let now = Instant::now();
+        loop {
+            let lists = self.0.read().unwrap_or_else(PoisonError::into_inner);
+            let mut connection = lists.iter().find_map(|list| list.upgrade()?.lend(now, min_idle_time))?;
+            drop(lists);
+            if connection.is_usable(now, timeout) {
+                connection.stream.socket().register_here().ok()?;
+                return Some(connection.stream.into());
+            }
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! A worker's state for a cluster. It grows with the endpoints that the worker uses, not with those that exist.
+
+use std::cell::{Cell, RefCell};
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::{LocalTarget, Map, shrink};
+use crate::upstream::cluster::{Cluster, Target};
+use crate::upstream::policy::ClusterPolicy;
+
+/// How long a worker keeps the state of a cluster without requests or connections.
+const FORGET_AFTER: Duration = Duration::from_secs(10);
+
+/// A worker's pools by target ID, so that clusters with the same target share its connections.
+pub(super) type PoolIndex = RefCell<Map<Weak<LocalTarget>>>;
+
+/// A cluster's state on one worker.
+pub(in crate::upstream) struct LocalCluster {
+    current: RefCell<Rc<ClusterVersion>>,
+    /// The pools of the endpoints in use, by target ID.
+    pools: RefCell<Map<Rc<LocalTarget>>>,
+    index: Rc<PoolIndex>,
+    /// The round robin counter.
+    next_turn: Cell<usize>,
+    /// The requests in progress.
+    pub(in crate::upstream) requests: Cell<usize>,
+    /// When it was last seen in use.
+    last_used: Cell<Instant>,
+}
+
+/// A cluster's endpoints and policy at one time. Requests count their references to this, which no other worker does.
+#[derive(Clone)]
+pub(in crate::upstream) struct ClusterVersion {
+    number: u64,
+    /// The endpoints that take requests.
+    pub(in crate::upstream) targets: Arc<[Arc<Target>]>,
+    pub(super) policy: Option<Arc<ClusterPolicy>>,
+}
+
+impl ClusterVersion {
+    fn of(cluster: &Cluster) -> Rc<ClusterVersion> {
+        // The number is read first, so the targets are at least as new.
+        let number = cluster.version();
+        let targets = cluster.targets();
+        Rc::new(ClusterVersion { number, targets: Arc::clone(&targets.used), policy: targets.policy.clone() })
+    }
+}
+
+impl LocalCluster {
+    pub(super) fn new(cluster: &Cluster, index: &Rc<PoolIndex>, first_turn: usize) -> LocalCluster {
+        LocalCluster {
+            current: RefCell::new(ClusterVersion::of(cluster)),
+            pools: RefCell::default(),
+            index: Rc::clone(index),
+            next_turn: Cell::new(first_turn),
+            requests: Cell::new(0),
+            last_used: Cell::new(Instant::now()),
+        }
+    }
+
+    pub(in crate::upstream) fn current(&self) -> Rc<ClusterVersion> {
+        Rc::clone(&self.current.borrow())
+    }
+
+    /// Counts a selection.
+    pub(in crate::upstream) fn next_turn(&self) -> usize {
+        self.next_turn.replace(self.next_turn.get().wrapping_add(1))
+    }
+
+    /// Follows a change of the cluster's endpoints or policy.
+    #[inline]
+    pub(super) fn update(&self, cluster: &Cluster) {
+        if self.current.borrow().number != cluster.version() {
+            self.replace(ClusterVersion::of(cluster));
+        }
+    }
+
+    /// Dropping the pools of removed endpoints closes their idle connections.
+    #[cold]
+    fn replace(&self, version: Rc<ClusterVersion>) {
+        let mut previous = self.pools.take();
+        if !previous.is_empty() {
+            let remaining = version.targets.iter().filter_map(|target| previous.remove_entry(&target.id));
+            self.pools.replace(remaining.collect());
+        }
+        self.current.replace(version);
+    }
+
+    /// The worker's connections to one of the cluster's endpoints.
+    #[inline]
+    pub(in crate::upstream) fn pool(&self, target: &Arc<Target>) -> Rc<LocalTarget> {
+        let known = self.pools.borrow().get(&target.id).cloned();
+        known.unwrap_or_else(|| self.add_pool(target))
+    }
+
+    #[cold]
+    fn add_pool(&self, target: &Arc<Target>) -> Rc<LocalTarget> {
+        let mut index = self.index.borrow_mut();
+        let slot = index.entry(target.id).or_default();
+        let pool = slot.upgrade().unwrap_or_else(|| Rc::new(LocalTarget::shared(Arc::clone(target))));
+        *slot = Rc::downgrade(&pool);
+        self.pools.borrow_mut().insert(target.id, Rc::clone(&pool));
+        pool
+    }
+
+    /// Drops the pools without connections or requests. Returns whether the cluster is still needed.
+    pub(super) fn sweep(&self, now: Instant) -> bool {
+        let mut pools = self.pools.borrow_mut();
+        if self.requests.get() > 0 || !pools.is_empty() {
+            self.last_used.set(now);
+        }
+        // A request that holds a pool may return its connection there.
+        let has_requests = self.requests.get() > 0;
+        pools.retain(|_, pool| !pool.is_unused() || (has_requests && Rc::strong_count(pool) > 1));
+        shrink(&mut pools);
+        now.duration_since(self.last_used.get()) < FORGET_AFTER
+    }
+}
