@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::{Either, select};
@@ -21,6 +22,27 @@ const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 
 /// The TTL of `localhost`, which never changes.
 const LOCALHOST_TTL: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// How long a name's first lookup waits for a nameserver that is not the last. The default timeout would use up the
+/// connect timeout of the requests that wait for it.
+const QUICK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a search waits for a silent nameserver.
+enum SearchMode {
+    /// For its timeout, in every query.
+    Strict,
+    /// Once, for [`QUICK_TIMEOUT`]. This many nameservers have been passed over since.
+    Quick(AtomicUsize),
+}
+
+impl SearchMode {
+    fn skipped_nameservers(&self) -> usize {
+        match self {
+            SearchMode::Strict => 0,
+            SearchMode::Quick(skipped) => skipped.load(Ordering::Relaxed),
+        }
+    }
+}
 
 /// A stub resolver without a cache.
 pub struct Resolver {
@@ -138,9 +160,27 @@ impl Resolver {
             return Ok(Answer::new(name.to_ascii(), loopback, Instant::now() + LOCALHOST_TTL));
         }
 
+        if previous.is_none() {
+            let quick = SearchMode::Quick(AtomicUsize::new(0));
+            let result = self.search(&name, None, &quick, &on_partial).await;
+            // A nameserver that was only slow may know what the others do not.
+            if result.is_ok() || quick.skipped_nameservers() == 0 {
+                return result;
+            }
+        }
+        self.search(&name, previous, &SearchMode::Strict, &on_partial).await
+    }
+
+    async fn search(
+        &self,
+        name: &Name,
+        previous: Option<&str>,
+        mode: &SearchMode,
+        on_partial: &impl Fn(Answer),
+    ) -> Result<Answer, LookupError> {
         let mut failure = LookupError::NotFound;
-        for candidate in self.candidates(&name) {
-            match self.query_both(&candidate, &on_partial).await {
+        for candidate in self.candidates(name) {
+            match self.query_both(&candidate, mode, on_partial).await {
                 Err(LookupError::NotFound) => {}
                 Err(error @ LookupError::ErrorResponse(_)) if previous != Some(&candidate.to_ascii()) => {
                     failure = error;
@@ -174,8 +214,14 @@ impl Resolver {
     }
 
     /// Queries A and AAAA concurrently.
-    async fn query_both(&self, name: &Name, on_partial: &impl Fn(Answer)) -> Result<Answer, LookupError> {
-        let (v4, v6) = (pin!(self.query(name, RecordType::A)), pin!(self.query(name, RecordType::AAAA)));
+    async fn query_both(
+        &self,
+        name: &Name,
+        mode: &SearchMode,
+        on_partial: &impl Fn(Answer),
+    ) -> Result<Answer, LookupError> {
+        let v4 = pin!(self.query(name, RecordType::A, mode));
+        let v6 = pin!(self.query(name, RecordType::AAAA, mode));
         let (Either::Left((first, mut other)) | Either::Right((first, mut other))) = select(v4, v6).await;
         if let Ok(second) = timeout(RESOLUTION_DELAY, &mut other).await {
             return merge(first, second);
@@ -188,11 +234,24 @@ impl Resolver {
 
     /// Queries the nameservers in order. The first that knows decides, also that the name does not exist: a public
     /// fallback does not know private names.
-    async fn query(&self, name: &Name, kind: RecordType) -> Result<Answer, LookupError> {
+    async fn query(&self, name: &Name, kind: RecordType, mode: &SearchMode) -> Result<Answer, LookupError> {
         let mut failure = LookupError::NoResponse("no nameserver is configured".to_owned());
-        let queries = self.nameservers.len().saturating_mul(self.attempts);
-        for nameserver in self.nameservers.iter().cycle().take(queries) {
-            match nameserver.lookup(name.clone(), kind).await.map_err(lookup_error) {
+        let nameservers = self.nameservers.iter().enumerate().skip(mode.skipped_nameservers());
+        let queries = nameservers.len().saturating_mul(self.attempts);
+        for (index, nameserver) in nameservers.cycle().take(queries) {
+            let querying = nameserver.lookup(name.clone(), kind);
+            let result = match mode {
+                SearchMode::Quick(skipped) if index + 1 < self.nameservers.len() => {
+                    let result = timeout(QUICK_TIMEOUT, querying).await.unwrap_or(Err(NetError::Timeout));
+                    // Some nameservers drop only AAAA queries.
+                    if matches!(result, Err(NetError::Timeout)) && kind == RecordType::A {
+                        skipped.fetch_max(index + 1, Ordering::Relaxed);
+                    }
+                    result
+                }
+                SearchMode::Quick(_) | SearchMode::Strict => querying.await,
+            };
+            match result.map_err(lookup_error) {
                 Ok(lookup) => return answer(name, &lookup).ok_or(LookupError::NotFound),
                 Err(LookupError::NotFound) => return Err(LookupError::NotFound),
                 // An error response lets the search continue, even if another nameserver is silent.

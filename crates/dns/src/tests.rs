@@ -1,9 +1,9 @@
 //! The order of nameservers, with DNS servers on loopback.
 
 use std::net::Ipv4Addr;
-use std::time::Duration;
 
 use portcullis_testkit::dns::{DnsServer, Fault};
+use portcullis_testkit::{Stopwatch, wait_for_async};
 
 use super::*;
 
@@ -35,8 +35,7 @@ async fn the_second_nameserver_is_not_queried_while_the_first_responds() {
 #[tokio::test]
 async fn the_second_nameserver_follows_a_timeout_or_a_server_failure() {
     for fault in [Fault::Silent, Fault::ServerFailure] {
-        let ([first, second], mut settings) = two_servers();
-        settings.timeout = Duration::from_secs(1);
+        let ([first, second], settings) = two_servers();
         first.fail("", Some(fault));
         second.set("db.test", &["127.0.0.2"]);
         assert_eq!(resolve(&settings, "db.test").await, "[127.0.0.2]", "{fault:?}");
@@ -55,4 +54,32 @@ async fn without_a_nameserver_only_local_names_resolve() {
     ] {
         assert_eq!(resolve(&settings, name).await, expected);
     }
+}
+
+#[tokio::test]
+async fn a_first_lookup_waits_for_a_silent_nameserver_only_once_and_briefly() {
+    let ([first, second], mut settings) = two_servers();
+    settings.search = vec!["a.test".into(), "b.test".into(), "c.test".into()];
+    first.fail("", Some(Fault::Silent));
+    second.set("db.c.test", &["127.0.0.2"]);
+
+    let stopwatch = Stopwatch::start();
+    assert_eq!(resolve(&settings, "db").await, "[127.0.0.2]");
+    stopwatch.assert_sooner_than(settings.timeout);
+    let mut queries = first.queries();
+    queries.dedup();
+    assert_eq!(queries, ["db.a.test"]);
+}
+
+#[tokio::test]
+async fn a_fallbacks_nxdomain_does_not_beat_a_slow_nameserver() {
+    let ([private, public], settings) = two_servers();
+    private.set("db.test", &["127.0.0.1"]);
+    private.fail("", Some(Fault::Silent));
+    let recover = async {
+        wait_for_async("the fallback is queried", async || !public.queries().is_empty()).await;
+        private.fail("", None);
+    };
+    let (addresses, ()) = tokio::join!(resolve(&settings, "db.test"), recover);
+    assert_eq!(addresses, "[127.0.0.1]");
 }
