@@ -342,10 +342,10 @@ fn the_native_proxy_looks_a_name_up_again_when_its_address_fails() {
     let Some(dns) = isolate_with_ttl(600) else { return };
     serve("127.0.0.3");
     let _silent = silent("127.0.0.4");
-    for gone in ["127.0.0.2", "127.0.0.4"] {
+    for (gone, status) in [("127.0.0.2", "503"), ("127.0.0.4", "504")] {
         dns.set("app.test", &[gone]);
         let gateway = Gateway::to_backend(None, "app.test.");
-        assert_eq!(gateway.get(), "503");
+        assert_eq!(gateway.get(), status);
         dns.set("app.test", &["127.0.0.3"]);
         assert_prompt(|| wait_for("the new address", || gateway.get() == "127.0.0.3"));
     }
