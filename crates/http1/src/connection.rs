@@ -28,12 +28,14 @@ impl ConnectionOptions {
     pub(crate) fn from_fields(fields: &Fields) -> Self {
         let mut options = Self::default();
         for value in fields.known_values(Known::Connection) {
-            match value {
-                b"keep-alive" => options.keep_alive = true, // nearly every value, so it skips the list parser
-                _ => syntax::list(value).for_each(|token| options.add(token)),
+            if value == b"keep-alive" {
+                options.keep_alive = true; // nearly every value, so it skips the list parser
+            } else {
+                syntax::list(value).for_each(|token| options.add(token));
             }
         }
-        options.trailers = fields.known_values(Known::Te).flat_map(syntax::list).any(accepts_trailers);
+        options.trailers = fields.has(Known::Te)
+            && fields.known_values(Known::Te).flat_map(syntax::list).any(accepts_trailers);
         options
     }
 

@@ -161,7 +161,7 @@ impl Fields {
     }
 
     /// Adds a line of a known name at the end.
-    #[inline]
+    #[inline(always)] // so that a constant name is copied without a call
     pub fn push_known(&mut self, known: Known, value: &[u8]) {
         let entry = self.append_line(known.name().as_bytes(), value, Some(known));
         self.entries.push(entry);
@@ -264,14 +264,9 @@ impl Fields {
         entries.retain(|e| {
             let own = e.name.slice(text);
             // From the end, because many names start alike.
-            let is_same = |name: &[u8]| {
-                own.len() == name.len()
-                    && own
-                        .iter()
-                        .zip(name)
-                        .rev()
-                        .all(|(one, other)| one == other || folded(one) == folded(other))
-            };
+            let folds_alike =
+                |name: &[u8]| own.iter().zip(name).rev().all(|(one, other)| folded(one) == folded(other));
+            let is_same = |name: &[u8]| own.len() == name.len() && (own == name || folds_alike(name));
             let is_alias = lengths & length_bit(own) != 0 && names.clone().any(is_same);
             if is_alias && let Some(removed) = e.known {
                 known.remove(removed);
@@ -334,6 +329,7 @@ impl Fields {
     }
 
     /// Appends bytes that are not a field line, such as a rewritten path, to the text.
+    #[inline]
     pub(crate) fn append(&mut self, bytes: &[u8]) -> Span {
         let start = self.text.len();
         self.text.extend_from_slice(bytes);
@@ -348,7 +344,7 @@ impl Fields {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn append_line(&mut self, name: &[u8], value: &[u8], known: Option<Known>) -> Entry {
         self.may_have_underscore |= known.is_none();
         let name = self.begin_line(name);
@@ -365,6 +361,7 @@ impl Fields {
         self.end_line(name, start, Some(known))
     }
 
+    #[inline(always)]
     fn begin_line(&mut self, name: &[u8]) -> Span {
         let name = self.append(name);
         self.text.extend_from_slice(b": ");

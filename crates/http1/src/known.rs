@@ -86,6 +86,7 @@ impl Known {
     }
 
     /// As [`Known::from_name`], but a name that is not a token may be taken for a known one.
+    #[inline(always)]
     pub(crate) fn from_token(name: &[u8]) -> Option<Self> {
         // The length and the lower-case first letter leave at most two names to compare.
         let first = name.first()? | 0x20;

@@ -35,6 +35,7 @@ impl Lines {
 
     /// The next complete line, without its CRLF. `Ok(None)` means that more input is needed, and `BlockTooLarge`
     /// that the line does not end within `limit` bytes of the input.
+    #[inline(always)]
     pub(crate) fn next(&mut self, input: &[u8], limit: usize) -> Result<Option<Span>, HeadError> {
         let within = input.get(..limit).unwrap_or(input);
         let Some(ahead) = memchr::memchr(b'\n', within.get(self.scanned..).unwrap_or_default()) else {
@@ -42,8 +43,7 @@ impl Lines {
             return if within.len() == limit { Err(HeadError::BlockTooLarge) } else { Ok(None) };
         };
         let lf = self.scanned + ahead;
-        let line = within.get(self.start..lf).unwrap_or_default();
-        let [content @ .., b'\r'] = line else {
+        let Some([content @ .., b'\r']) = within.get(self.start..lf) else {
             return Err(HeadError::BareLf);
         };
         let span = Span::new(self.start, self.start + content.len());
@@ -67,19 +67,19 @@ impl Lines {
 
 /// Reads the field line at `line` of `input` into `fields`, whose text will be `input`. Control characters in values
 /// are left to [`check_text`].
-#[inline]
+#[inline(always)]
 pub(crate) fn parse_field(
     input: &[u8],
     line: Span,
     fields: &mut Fields,
     limits: HeadLimits,
 ) -> Result<(), HeadError> {
-    let bytes = line.slice(input);
+    let onwards = input.get(line.start as usize..).ok_or(HeadError::FieldLine)?;
+    let bytes = input.get(line.start as usize..line.end as usize).ok_or(HeadError::FieldLine)?;
     // The line's end is not plain, so reading on into the input stops there at the latest.
-    let mut name_len = syntax::plain_name_len(input.get(line.start as usize..).unwrap_or_default());
+    let mut name_len = syntax::plain_name_len(onwards);
     if bytes.get(name_len) != Some(&b':') {
-        name_len = syntax::token_len(bytes);
-        fields.may_have_underscore |= bytes.iter().take(name_len).any(|b| *b == b'_');
+        name_len = unusual_name_len(bytes, fields);
     }
     let (name, rest) = bytes.split_at_checked(name_len).unwrap_or_default();
     let [b':', value @ ..] = rest else {
@@ -105,8 +105,26 @@ pub(crate) fn parse_field(
     Ok(())
 }
 
+/// The length of a name that has other characters than letters, digits and hyphens, or is at the end of the input.
+#[inline(never)]
+fn unusual_name_len(line: &[u8], fields: &mut Fields) -> usize {
+    let name_len = syntax::token_len(line);
+    fields.may_have_underscore |= line.iter().take(name_len).any(|b| *b == b'_');
+    name_len
+}
+
 /// The span of `value`, which ends at `end`, without surrounding white space.
+#[inline(always)]
 fn value_span(value: &[u8], end: usize) -> Span {
+    match value {
+        // Nearly every value.
+        [b' ', b'!'..=u8::MAX, .., b'!'..=u8::MAX] => Span::new(end + 1 - value.len(), end),
+        _ => trimmed_span(value, end),
+    }
+}
+
+#[inline(never)]
+fn trimmed_span(value: &[u8], end: usize) -> Span {
     let trimmed_start = syntax::trim_ows_start(value);
     let trimmed = syntax::trim_ows_end(trimmed_start);
     let start = end - trimmed_start.len();
@@ -114,6 +132,8 @@ fn value_span(value: &[u8], end: usize) -> Span {
 }
 
 /// Why a line does not begin with `token ":"`, given its token and what follows.
+#[cold]
+#[inline(never)]
 fn field_name_error(name: &[u8], rest: &[u8]) -> HeadError {
     match rest.first() {
         None => HeadError::FieldLine,

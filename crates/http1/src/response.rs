@@ -135,7 +135,7 @@ fn switch_was_offered(offered: Option<&[u8]>, switched: Option<&[u8]>) -> bool {
 /// widely used servers omit it.
 fn status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), HeadError> {
     let bytes = line.slice(input);
-    if !syntax::is_field_content(bytes) {
+    if bytes != b"HTTP/1.1 200 OK" && !syntax::is_field_content(bytes) {
         return Err(lines::line_error(bytes, HeadError::StatusLine));
     }
     let (protocol, mut rest) = bytes.split_at_checked(8).ok_or(HeadError::StatusLine)?;

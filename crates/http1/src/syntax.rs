@@ -54,7 +54,7 @@ pub(crate) fn token_len(bytes: &[u8]) -> usize {
 
 /// How many bytes at the start are letters, digits or hyphens, as in nearly every field name. Only whole blocks of 16
 /// bytes are read, each with a few vector instructions, so the result may be up to 15 too low.
-#[inline]
+#[inline(always)]
 pub(crate) fn plain_name_len(bytes: &[u8]) -> usize {
     let is_plain = |b: u8| ((b | 0x20).wrapping_sub(b'a') < 26) | (b.wrapping_sub(b'0') < 10) | (b == b'-');
     let mut len = 0;
@@ -107,7 +107,10 @@ pub(crate) fn count_controls(bytes: &[u8]) -> usize {
     let control = |b: u8| u8::from((b < 0x20) | (b == 0x7f));
     let count = |block: &[u8]| block.iter().fold(0u8, |count, &b| count.wrapping_add(control(b)));
     let (blocks, rest) = bytes.as_chunks::<BLOCK>();
-    blocks.iter().map(|block| usize::from(count(block))).sum::<usize>() + usize::from(count(rest))
+    // Padded, which is cheaper than counting its last bytes one by one.
+    let mut last = [b' '; BLOCK];
+    last.iter_mut().zip(rest).for_each(|(to, from)| *to = *from);
+    blocks.iter().map(|block| usize::from(count(block))).sum::<usize>() + usize::from(count(&last))
 }
 
 /// RFC 3986 §3.2.2: `reg-name`, including IPv4 addresses. Percent-encodings must be complete.

@@ -63,6 +63,7 @@ impl Buffers {
     }
 
     /// Pools the buffer if it has a standard size.
+    #[inline(never)]
     fn give_back(&self, data: Box<[u8]>) {
         let (pool, max_pooled) = match data.len() {
             READ_BUFFER_BYTES => (&self.read, POOL_SIZE),
@@ -175,6 +176,7 @@ impl InBuf {
     }
 
     /// Returns the memory to the pool if the buffer is empty.
+    #[inline]
     pub(crate) fn release(&mut self) {
         if self.is_empty() && !self.data.is_empty() {
             self.buffers.give_back(std::mem::take(&mut self.data));
@@ -285,10 +287,13 @@ impl OutBuf {
 
     /// Discards the contents and returns the memory to the pool.
     pub(crate) fn release(&mut self) {
+        if self.data.capacity() == 0 {
+            return;
+        }
         self.clear();
         let data = std::mem::take(&mut self.data);
         let mut pool = self.buffers.write.borrow_mut();
-        if (1..=MAX_POOLED_CAPACITY).contains(&data.capacity()) && pool.len() < POOL_SIZE {
+        if data.capacity() <= MAX_POOLED_CAPACITY && pool.len() < POOL_SIZE {
             pool.push(data);
         }
     }

@@ -1,6 +1,7 @@
 //! Parses and normalises the host of a request.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
 /// The host and port that a request is for, from its Host header, `:authority` or absolute target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +81,9 @@ const UPPER: u8 = 1;
 const INVALID: u8 = 2;
 
 fn classes_in(text: &str) -> u8 {
-    text.bytes().fold(0, |seen, byte| seen | class_of(byte))
+    static CLASSES: LazyLock<[u8; 256]> = LazyLock::new(|| std::array::from_fn(|byte| class_of(byte as u8)));
+    let classes = &*CLASSES;
+    text.bytes().fold(0, |seen, byte| seen | classes.get(usize::from(byte)).unwrap_or(&INVALID))
 }
 
 /// The class of a byte: 0 for a reg-name character (RFC 3986 §3.2.2) that is already canonical.

@@ -16,7 +16,9 @@ impl<T> ListenerTable<T> {
         request: &Request<'_, H>,
         matched: &Arc<Rule>,
     ) -> Option<String> {
-        if !matched.is_of_ingress() {
+        // One pass that rules out nearly every path, where searching a short one for a substring takes several.
+        let is_plain = || request.path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
+        if !matched.is_of_ingress() || is_plain() {
             return None;
         }
         let path = ingress_path(request.path)?;
