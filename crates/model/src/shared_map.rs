@@ -1,5 +1,6 @@
 //! A persistent ordered map: its versions share unchanged nodes.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -36,6 +37,19 @@ impl<K, V> SharedMap<K, V> {
     /// The values in the order of their keys.
     pub fn values(&self) -> impl Iterator<Item = &V> {
         self.0.iter().map(|entry| &entry.1)
+    }
+
+    /// The entries for whose keys `order` returns `Equal`. It must be consistent with the order of the keys.
+    pub fn equal_range(&self, order: impl Fn(&K) -> Ordering) -> impl Iterator<Item = (&K, &V)> {
+        let (Ok(first) | Err(first)) = self.0.search(|(key, _)| order(key).then(Ordering::Greater));
+        let entries = (first..).map_while(|index| self.0.get(index));
+        entries.map(|entry| (&entry.0, &entry.1)).take_while(move |(key, _)| order(key).is_eq())
+    }
+
+    /// The entries removed and added since an earlier map, at the cost of [`SharedList::since`].
+    #[must_use]
+    pub fn since(&self, earlier: &Self) -> Difference<(K, V)> {
+        self.0.since(&earlier.0)
     }
 }
 

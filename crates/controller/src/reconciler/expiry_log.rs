@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
-use portcullis_model::{Model, Origin};
+use portcullis_model::{Model, Origin, TlsServer};
 use tokio::task::JoinSet;
 
 use super::change_log::ChangeLog;
@@ -41,28 +41,40 @@ impl ExpiryLog {
     pub(crate) fn update(&mut self, model: &Model) {
         let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
         let servers = ports.flat_map(|port| &port.listeners).filter_map(|listener| listener.protocol.tls());
-        let served = servers.flat_map(|tls| tls.all_certificates()).map(|certificate| ServedCertificate {
-            origin: certificate.origin().clone(),
-            not_after: certificate.not_after(),
-        });
-        lock(&self.schedule).set_certificates(served.collect());
+        let servers: Vec<Arc<TlsServer>> = servers.cloned().collect();
         self.timer = JoinSet::new();
-        let Some(mut delay) = log_due(&self.schedule) else { return };
+        let mut delay = log_due(&servers, &self.schedule);
+        if servers.is_empty() {
+            return;
+        }
         let schedule = Arc::clone(&self.schedule);
         self.timer.spawn(async move {
             loop {
                 tokio::time::sleep(delay).await;
-                let Some(next_delay) = log_due(&schedule) else { return };
-                delay = next_delay;
+                delay = log_due(&servers, &schedule);
             }
         });
     }
 }
 
-/// Logs the warnings that are due, and returns when to look again. `None` if there is no certificate.
-fn log_due(schedule: &Mutex<Schedule>) -> Option<Duration> {
+/// The certificates that may need a warning before the next look. Leaving out the others keeps a change cheap.
+fn expiring(servers: &[Arc<TlsServer>], now: i64) -> BTreeSet<ServedCertificate> {
+    let horizon = now + MAX_SLEEP + EXPIRY_WARNING_SECONDS;
+    let served = servers.iter().flat_map(|server| server.all_certificates());
+    served
+        .filter(|certificate| certificate.not_after() <= horizon)
+        .map(|certificate| ServedCertificate {
+            origin: certificate.origin().clone(),
+            not_after: certificate.not_after(),
+        })
+        .collect()
+}
+
+/// Logs the warnings that are due, and returns when to look again.
+fn log_due(servers: &[Arc<TlsServer>], schedule: &Mutex<Schedule>) -> Duration {
     let now = Timestamp::now().as_second();
     let mut schedule = lock(schedule);
+    schedule.set_certificates(expiring(servers, now));
     let mut change_log = ChangeLog::default();
     for ServedCertificate { origin, not_after } in schedule.take_due(now) {
         let time = Timestamp::from_second(not_after).unwrap_or(Timestamp::MIN);
@@ -73,8 +85,8 @@ fn log_due(schedule: &Mutex<Schedule>) -> Option<Duration> {
         }
     }
     change_log.end();
-    let next = schedule.0.values().min()?;
-    Some(Duration::from_secs(next.saturating_sub(now).clamp(1, MAX_SLEEP).unsigned_abs()))
+    let next = schedule.0.values().min().unwrap_or(&i64::MAX);
+    Duration::from_secs(next.saturating_sub(now).clamp(1, MAX_SLEEP).unsigned_abs())
 }
 
 fn lock(schedule: &Mutex<Schedule>) -> MutexGuard<'_, Schedule> {

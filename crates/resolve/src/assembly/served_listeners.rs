@@ -72,11 +72,12 @@ impl ServedListener {
         index: usize,
         listener: &DeclaredListener,
     ) -> Option<Arc<TlsServer>> {
-        Option::clone(&view.get(&WithHostCertificates {
+        let with_hosts = view.get(&WithHostCertificates {
             tls: ListenerTls { owner: self.owner.clone(), index },
             routes: ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) },
             hostname: listener.hostname.clone(),
-        }))
+        });
+        Option::as_ref(&with_hosts).map(|with_hosts| Arc::clone(&with_hosts.server))
     }
 
     fn copies_forwarding_headers(&self, view: &View<'_>, listener: &DeclaredListener) -> bool {
