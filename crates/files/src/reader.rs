@@ -174,6 +174,10 @@ impl Reader {
         self.catalog.pending_changes()
     }
 
+    pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
+        self.catalog.unrelated_endpoints(waiting)
+    }
+
     /// The objects whose changes were not passed on yet.
     pub(crate) fn pending_keys(&self) -> impl Iterator<Item = &ObjectKey> {
         self.catalog.pending_keys()

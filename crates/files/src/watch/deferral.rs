@@ -63,8 +63,8 @@ impl Deferral {
         }
     }
 
-    /// The objects whose changes must wait.
-    pub(super) fn defer(&mut self, pending: Vec<PendingChange>, now: Instant) -> HashSet<ObjectKey> {
+    /// The changes that must wait.
+    pub(super) fn defer(&mut self, pending: Vec<PendingChange>, now: Instant) -> Vec<PendingChange> {
         self.find_blocking_files(&pending);
         let is_settling = self.is_settling(&pending, now);
         let is_complete_policy = |change: &PendingChange| match change.impact {
@@ -80,7 +80,7 @@ impl Deferral {
             Impact::Exposes if awaits_policy => true,
             _ => is_settling || self.is_blocked(change),
         };
-        pending.into_iter().filter(waits).map(|change| change.key).collect()
+        pending.into_iter().filter(waits).collect()
     }
 
     /// Records the open files that may allow more than they will when they are complete.
@@ -94,7 +94,8 @@ impl Deferral {
         }
     }
 
-    fn is_blocked(&self, change: &PendingChange) -> bool {
+    /// Whether a change waits for its own file to be closed.
+    pub(super) fn is_blocked(&self, change: &PendingChange) -> bool {
         change.files.iter().any(|file| self.blocking.contains_key(file))
     }
 
@@ -125,8 +126,11 @@ mod tests {
 
     /// The names of the deferred objects.
     fn deferred(deferral: &mut Deferral, pending: &[PendingChange], now: Instant) -> String {
-        let mut names: Vec<_> =
-            deferral.defer(pending.to_vec(), now).into_iter().map(|key| key.name.to_string()).collect();
+        let mut names: Vec<_> = deferral
+            .defer(pending.to_vec(), now)
+            .into_iter()
+            .map(|change| change.key.name.to_string())
+            .collect();
         names.sort();
         names.join(" ")
     }

@@ -328,7 +328,10 @@ impl Reloader {
         let mut deferred = unreadable::waiting_objects(&self.reader);
         let mut pending = self.reader.pending_changes();
         pending.retain(|change| !deferred.contains(&change.key));
-        deferred.extend(self.deferral.defer(pending, self.clock.now()));
+        let mut waiting = self.deferral.defer(pending, self.clock.now());
+        let unrelated = self.reader.unrelated_endpoints(&waiting);
+        waiting.retain(|change| !unrelated.contains(&change.key) || self.deferral.is_blocked(change));
+        deferred.extend(waiting.into_iter().map(|change| change.key));
         let changes = self.reader.take_changes(&deferred);
         let diagnostics = self.diagnostics();
         // The diagnostics of files that are settling are reported with their changes.

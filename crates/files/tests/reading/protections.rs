@@ -199,3 +199,50 @@ fn a_bad_object_does_not_delay_a_good_edit() {
         assert_eq!((served(&watched).as_str(), watched.diagnostics.len()), ("a b p!", 1), "{name}");
     }
 }
+
+fn endpoints(service: &str, address: &str) -> String {
+    format!(
+        "---\napiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\n\
+         metadata: {{name: {service}, labels: {{kubernetes.io/service-name: {service}}}}}\n\
+         addressType: IPv4\nendpoints: [{{addresses: [{address}]}}]\n"
+    )
+}
+
+#[test]
+fn endpoints_wait_only_for_a_removal_that_affects_a_rule_that_uses_them() {
+    let slices = |address| endpoints("app", address) + &endpoints("other", address);
+    for (removed, expected) in [
+        ("policy.yaml", &["other"][..]),
+        ("secret.yaml", &["other"]),
+        ("b.yaml", &["app"]),
+        ("gateway-policy.yaml", &[]),
+    ] {
+        let mut watched = WatchedFolder::new(Folder::with(&[
+            ("policy.yaml", &policy("p", "a")),
+            (
+                "gateway-policy.yaml",
+                &policy("g", "web").replace("HTTPRoute", "Gateway").replace("name: users", "name: all"),
+            ),
+            ("secret.yaml", "apiVersion: v1\nkind: Secret\nmetadata: {name: users}\n"),
+            ("a.yaml", &route("a", "app")),
+            ("b.yaml", &route("b", "other")),
+            ("endpoints.yaml", &slices("127.0.0.1")),
+        ]));
+        let before: Vec<Object> = watched.store.list(Kind::EndpointSlice).cloned().collect();
+        let changed = |watched: &WatchedFolder| -> Vec<String> {
+            let changed = watched.store.list(Kind::EndpointSlice).filter(|slice| !before.contains(slice));
+            changed.map(|slice| slice.key().name.to_string()).collect()
+        };
+        watched.folder.rename(removed, "backup~");
+        watched.pause(PAUSE);
+        watched.folder.replace("endpoints.yaml", &slices("127.0.0.2"));
+        if !expected.is_empty() {
+            assert!(watched.update() < SETTLE_TIME / 2, "{removed}");
+        }
+        watched.pause(PAUSE);
+        assert_eq!(changed(&watched), expected, "{removed}");
+        assert_eq!(served(&watched), "a b g! p!", "{removed}");
+        watched.update();
+        assert_eq!(changed(&watched), ["app", "other"], "{removed}");
+    }
+}

@@ -1,0 +1,124 @@
+//! Which changes of endpoints need not wait with other changes. While they wait, requests go to backends that are gone.
+
+use std::collections::{HashMap, HashSet};
+
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_store::{each_reference, each_target};
+
+use super::{Catalog, Impact, PendingChange};
+
+/// Edges between objects.
+#[derive(Default)]
+struct Graph(HashMap<ObjectKey, Vec<ObjectKey>>);
+
+impl Graph {
+    fn add(&mut self, from: &ObjectKey, to: &ObjectKey) {
+        self.0.entry(from.clone()).or_default().push(to.clone());
+    }
+
+    /// These objects, and all that edges lead to from them.
+    fn reachable_from<'g>(
+        &'g self,
+        start: impl IntoIterator<Item = &'g ObjectKey>,
+    ) -> HashSet<&'g ObjectKey> {
+        let mut reached = HashSet::new();
+        let mut unvisited: Vec<&ObjectKey> = start.into_iter().collect();
+        while let Some(key) = unvisited.pop() {
+            if reached.insert(key) {
+                unvisited.extend(self.0.get(key).into_iter().flatten());
+            }
+        }
+        reached
+    }
+}
+
+/// How the served and the pending versions of all objects depend on each other.
+#[derive(Default)]
+struct Dependencies {
+    /// From an object to those that behave differently when it changes.
+    affects: Graph,
+    /// From an object to those that it may send requests to.
+    uses: Graph,
+    /// The policies that select their targets by labels.
+    selecting: HashSet<ObjectKey>,
+}
+
+impl Dependencies {
+    fn add(&mut self, object: &Object) {
+        let key = object.key();
+        let mut references = HashSet::new();
+        each_reference(object, &mut |reference| {
+            self.affects.add(&reference, &key);
+            self.uses.add(&key, &reference);
+            references.insert(reference);
+        });
+
+        let is_policy = object.policy().is_some() || key.kind == Kind::BackendTlsPolicy;
+        each_target(object, &mut |target| {
+            if key.kind == Kind::EndpointSlice {
+                self.uses.add(&target, &key);
+            } else if is_policy && !references.contains(&target) {
+                self.affects.add(&key, &target);
+            }
+        });
+        if object.policy().is_some_and(|policy| !policy.target_selectors.is_empty()) {
+            self.selecting.insert(key.clone());
+        }
+
+        // Some annotations apply to all Ingresses of a host. No Ingress is without a namespace, so that key is free.
+        if let Object::Ingress(ingress) = object {
+            for host in ingress.hosts() {
+                let host = ObjectKey::new(Kind::Ingress, "", host);
+                self.affects.add(&key, &host);
+                self.affects.add(&host, &key);
+            }
+        }
+    }
+
+    /// Whether only resolution can tell which rules an object affects.
+    fn may_affect_any_rule(&self, key: &ObjectKey) -> bool {
+        let is_shared = matches!(key.kind, Kind::Gateway | Kind::ListenerSet | Kind::ReferenceGrant);
+        is_shared || !key.kind.is_namespaced() || self.selecting.contains(key)
+    }
+}
+
+impl PendingChange {
+    fn is_of_endpoints(&self) -> bool {
+        matches!(self.key.kind, Kind::EndpointSlice | Kind::Backend)
+            && matches!(self.impact, Impact::Other | Impact::Supports)
+    }
+}
+
+impl Catalog {
+    /// Those of the waiting changes that are of endpoints, unless another one affects a rule that uses these endpoints.
+    pub(crate) fn unrelated_endpoints(&self, waiting: &[PendingChange]) -> HashSet<ObjectKey> {
+        let (endpoints, others): (Vec<_>, Vec<_>) =
+            waiting.iter().partition(|change| change.is_of_endpoints());
+        // What a rejected object covers is not known here.
+        let is_rejected = |change: &&PendingChange| {
+            let is_defined = self.defined_in.contains_key(&change.key);
+            self.rejections.get(&change.key).is_some() || (is_defined && change.object.is_none())
+        };
+        if endpoints.is_empty() || others.iter().any(is_rejected) {
+            return HashSet::new();
+        }
+
+        let mut dependencies = Dependencies::default();
+        let pending = waiting.iter().filter_map(|change| change.object.as_ref());
+        self.served.values().chain(pending).for_each(|object| dependencies.add(object));
+        let affected = dependencies.affects.reachable_from(others.iter().map(|change| &change.key));
+        if affected.iter().any(|key| dependencies.may_affect_any_rule(key)) {
+            return HashSet::new();
+        }
+
+        let used = dependencies.uses.reachable_from(affected);
+        // Endpoints that vanish together with other objects of their file may only be unwritten.
+        let unsettled_files: HashSet<_> = others.iter().flat_map(|change| &change.files).collect();
+        let may_return = |change: &PendingChange| {
+            change.object.is_none() && change.files.iter().any(|file| unsettled_files.contains(file))
+        };
+        let unrelated =
+            endpoints.into_iter().filter(|change| !used.contains(&change.key) && !may_return(change));
+        unrelated.map(|change| change.key.clone()).collect()
+    }
+}
