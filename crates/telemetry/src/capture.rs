@@ -202,9 +202,9 @@ impl<C> RequestCapture<C> {
 
     /// Captures the response head.
     pub fn response(&mut self, head: &ResponseHead) {
-        let plan = Arc::clone(&self.plan);
-        for (index, name) in plan.response.iter().enumerate() {
-            self.store(plan.request.len() + index, head.fields.get(name.as_bytes()));
+        for index in 0..self.plan.response.len() {
+            let value = self.plan.response.get(index).and_then(|name| head.fields.get(name.as_bytes()));
+            self.store(self.plan.request.len() + index, value);
         }
         if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
             rule.capture.response(head);

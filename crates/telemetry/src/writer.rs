@@ -3,6 +3,7 @@
 mod destination;
 mod losses;
 mod queue;
+mod staging;
 #[cfg(test)]
 mod tests;
 
@@ -20,9 +21,13 @@ pub use self::destination::Destination;
 use self::destination::Output;
 use self::losses::Losses;
 use self::queue::{Batch, LineQueue};
+use self::staging::Staging;
 
 /// How long a busy access log collects lines before it writes them. A line after a pause is written at once.
 const ACCESS_LOG_DELAY: Duration = Duration::from_millis(20);
+
+/// An access log is busy if its thread finds this many lines at once, which are 5,000 a second.
+const BUSY_LINES: usize = 100;
 
 const THREAD_NAME: &str = "log-writer";
 
@@ -44,6 +49,7 @@ struct WriterState {
     output: Output,
     losses: Losses,
     queue: LineQueue,
+    staging: Staging,
     /// The writer was dropped, so the thread stops waiting for a stalled output.
     closed: AtomicBool,
 }
@@ -100,9 +106,7 @@ impl LogWriter {
     }
 
     fn push(&self, line: &[u8]) {
-        if !self.shared.queue.push(line) {
-            self.shared.losses.add(1, None);
-        }
+        self.shared.count_lost(self.shared.staging.push(line, &self.shared.queue));
     }
 
     /// Like [`LogWriter::write`], for a line that `format` writes into an empty, reused buffer.
@@ -117,6 +121,7 @@ impl LogWriter {
     /// Waits until the lines queued so far are written, but not past the deadline.
     pub fn flush(&self, deadline: Instant) {
         let (done, is_done) = channel();
+        self.shared.flush_staged();
         self.shared.queue.request_flush(done);
         let _ = is_done.recv_timeout(deadline.saturating_duration_since(Instant::now()));
     }
@@ -135,6 +140,7 @@ impl LogWriter {
 
 impl Drop for LogWriter {
     fn drop(&mut self) {
+        self.shared.flush_staged();
         self.shared.closed.store(true, Ordering::Relaxed);
         self.shared.queue.close();
     }
@@ -151,13 +157,36 @@ impl WriterState {
             output,
             losses,
             queue: LineQueue::new(capacity),
+            staging: Staging::new(),
             closed: AtomicBool::new(false),
         })
     }
 
+    fn count_lost(&self, lines: u64) {
+        if lines > 0 {
+            self.losses.add(lines, None);
+        }
+    }
+
+    fn flush_staged(&self) {
+        self.count_lost(self.staging.flush(&self.queue));
+    }
+
     /// Writes what is queued, until the writer is dropped.
     fn write_queued(&self, delay: Duration) {
-        while let Some(work) = self.queue.take(delay, self.output.retry_due()) {
+        let mut was_busy = false;
+        loop {
+            // Staged lines do not wake this thread.
+            let deadline = if was_busy { Some(Instant::now()) } else { self.output.retry_due() };
+            let Some(work) = self.queue.take(delay, deadline) else { return };
+            let lines: usize = work.batches.iter().map(|batch| batch.ends.len()).sum();
+            let is_busy = lines >= BUSY_LINES && !delay.is_zero();
+            self.staging.set_enabled(is_busy);
+            if was_busy {
+                self.flush_staged();
+            }
+            was_busy = is_busy;
+
             if self.output.retry_due().is_some_and(|due| due <= Instant::now()) {
                 let _ = self.output.reopen(); // it reports its own failure
             }

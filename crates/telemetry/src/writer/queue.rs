@@ -20,6 +20,23 @@ pub(super) struct Batch {
     pub(super) ends: Vec<usize>,
 }
 
+impl Batch {
+    pub(super) fn push(&mut self, line: &[u8]) {
+        self.bytes.extend_from_slice(line);
+        self.ends.push(self.bytes.len());
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &[u8]> {
+        let starts = std::iter::once(&0).chain(&self.ends);
+        starts.zip(&self.ends).filter_map(|(start, end)| self.bytes.get(*start..*end))
+    }
+
+    fn clear(&mut self) {
+        self.bytes.clear();
+        self.ends.clear();
+    }
+}
+
 /// What the writing thread has to do next.
 pub(super) struct QueuedWork {
     pub(super) batches: Vec<Batch>,
@@ -72,24 +89,41 @@ impl LineQueue {
 
     /// Returns false if the line does not fit. An empty queue accepts a line of any length.
     pub(super) fn push(&self, line: &[u8]) -> bool {
-        let (mut state, cost) = (self.lock(), line.len() + size_of::<usize>());
-        if state.cost > 0 && state.cost.saturating_add(cost) > self.capacity {
-            return false;
+        self.push_all(std::iter::once(line)) == 0
+    }
+
+    /// Empties a batch into the queue. Returns the number of lines that did not fit.
+    pub(super) fn append(&self, batch: &mut Batch) -> u64 {
+        if batch.ends.is_empty() {
+            return 0;
         }
+        let lost = self.push_all(batch.lines());
+        batch.clear();
+        lost
+    }
+
+    fn push_all<'l>(&self, lines: impl Iterator<Item = &'l [u8]>) -> u64 {
+        let mut state = self.lock();
         let was_urgent = state.is_urgent(self.capacity);
-        if state.filling.bytes.len() + line.len() > BATCH_BYTES {
-            state.finish_batch();
+        let mut lost = 0;
+        for line in lines {
+            let cost = line.len() + size_of::<usize>();
+            if state.cost > 0 && state.cost.saturating_add(cost) > self.capacity {
+                lost += 1;
+                continue;
+            }
+            if state.filling.bytes.len() + line.len() > BATCH_BYTES {
+                state.finish_batch();
+            }
+            state.filling.push(line);
+            state.cost += cost;
         }
-        let Batch { bytes, ends } = &mut state.filling;
-        bytes.extend_from_slice(line);
-        ends.push(bytes.len());
-        state.cost += cost;
         let wakes = std::mem::take(&mut state.is_idle) || (!was_urgent && state.is_urgent(self.capacity));
         drop(state);
         if wakes {
             self.changed.notify_one();
         }
-        true
+        lost
     }
 
     /// Asks for an acknowledgement once the lines queued so far are written or dropped.
@@ -139,8 +173,7 @@ impl LineQueue {
     /// Frees the capacity that a batch took.
     pub(super) fn release(&self, mut batch: Batch) {
         let cost = batch.bytes.len() + size_of_val(batch.ends.as_slice());
-        batch.ends.clear();
-        batch.bytes.clear();
+        batch.clear();
         batch.bytes.shrink_to(2 * BATCH_BYTES);
         let mut state = self.lock();
         state.cost -= cost;
