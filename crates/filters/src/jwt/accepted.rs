@@ -14,8 +14,10 @@ use crate::metadata::MetadataEntry;
 const ALLOCATION_OVERHEAD: usize = 16;
 /// The size of a node of a JSON object, which is a B-tree, in bytes.
 const OBJECT_NODE_BYTES: usize = 640;
-/// The members of such a node: it has room for 11, and is split into halves.
-const OBJECT_NODE_MEMBERS: usize = 8;
+/// The members that such a node has room for.
+const OBJECT_NODE_MEMBERS: usize = 11;
+/// The fewest that it has once nodes have been split.
+const SPLIT_NODE_MEMBERS: usize = 5;
 
 /// A token with a valid signature, issuer and audience.
 pub(super) struct AcceptedToken {
@@ -72,7 +74,9 @@ fn heap_bytes(value: &Value) -> usize {
         }
         Value::Object(members) => {
             let contents: usize = members.iter().map(|(name, value)| text(name) + heap_bytes(value)).sum();
-            members.len().div_ceil(OBJECT_NODE_MEMBERS) * OBJECT_NODE_BYTES + contents
+            let is_split = members.len() > OBJECT_NODE_MEMBERS;
+            let per_node = if is_split { SPLIT_NODE_MEMBERS } else { OBJECT_NODE_MEMBERS };
+            members.len().div_ceil(per_node) * OBJECT_NODE_BYTES + contents
         }
     }
 }

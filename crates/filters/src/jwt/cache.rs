@@ -127,7 +127,7 @@ mod tests {
     /// Inserts a token with typical claims and a signature as long as one of RS256.
     fn insert(cache: &mut TokenCache, subject: &Value, expires: u64, now: u64) -> String {
         let claims = json!({
-            "iss": "https://idp.example.com", "aud": "api", "sub": subject, "iat": 1, "exp": expires,
+            "iss": "https://idp.example.com", "aud": "api", "user": subject, "iat": 1, "exp": expires,
             "scope": "read write",
         });
         let parts = [br#"{"alg":"RS256"}"#.to_vec(), claims.to_string().into_bytes(), vec![7; 256]];
@@ -180,5 +180,20 @@ mod tests {
         let small = insert(&mut cache, &json!("ann"), 2_000, 1_000);
         let large = insert(&mut cache, &json!("a".repeat(MAX_CACHED_TOKEN_BYTES / 2)), 2_000, 1_000);
         assert_eq!([small, large].map(|text| cache.find(text.as_bytes(), |_| true).is_some()), [true, false]);
+    }
+
+    #[test]
+    fn no_token_holds_more_than_its_estimate() {
+        let object = |members: u32| Value::from_iter((0..members).map(|number| (format!("{number:03}"), 0)));
+        let lists = [json!(vec![0; 200]), json!(vec!["a"; 100]), json!(vec![object(1); 10])];
+        for subject in [json!("ann"), object(12), object(20), object(60)].iter().chain(&lists) {
+            let mut cache = TokenCache::default();
+            let counted = allocation_counter::measure(|| {
+                (2_000..2_100).for_each(|expires| drop(insert(&mut cache, subject, expires, 1_000)));
+            });
+            assert_eq!(cache.entries.len(), 100, "{subject}");
+            let held = usize::try_from(counted.bytes_current).unwrap();
+            assert!((held..2 * held).contains(&cache.bytes), "{} for {held}: {subject}", cache.bytes);
+        }
     }
 }
