@@ -19,7 +19,7 @@ mod threads;
 pub use errors::{is_absent, is_exhaustion};
 pub use failures::{Failure, FailureChanges, failures};
 pub use load::{LoadAttempt, RetriedLoad};
-pub use memory::MemoryMeter;
+pub use memory::{MemoryMeter, MemoryUse};
 pub use operation::Operation;
 pub use retry::Retry;
 pub use system_roots::system_roots;

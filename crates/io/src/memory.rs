@@ -17,6 +17,9 @@ const RESIDENT_PERCENT: usize = 25;
 /// cgroups v1 have no word for "unlimited", and report nearly the largest signed number.
 const UNLIMITED_BYTES: usize = usize::MAX / 4;
 
+/// The line of socket buffers in the `memory.stat` of cgroups v2.
+const SOCKET_KEY: &str = "sock";
+
 /// The files of one version of cgroups.
 struct CgroupVersion {
     /// The controller, as `/proc/self/cgroup` names it.
@@ -35,7 +38,7 @@ const CGROUP_VERSIONS: [CgroupVersion; 2] = [
         controller: "",
         mount_point: "sys/fs/cgroup",
         limit_files: &["memory.max", "memory.high"],
-        used_keys: &["anon", "shmem", "sock", "kernel_stack", "pagetables", "slab_unreclaimable"],
+        used_keys: &["anon", "shmem", SOCKET_KEY, "kernel_stack", "pagetables", "slab_unreclaimable"],
         socket_file: None,
     },
     CgroupVersion {
@@ -53,6 +56,16 @@ pub struct MemoryMeter {
     file: File,
     format: Format,
     socket_file: Option<File>,
+}
+
+/// A measurement, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemoryUse {
+    /// All that counts against the limit.
+    pub total: usize,
+    /// The part of it in socket buffers, if those can get the process killed. Only cgroups v2 hold them against the limit.
+    pub socket_buffers: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -95,13 +108,20 @@ impl MemoryMeter {
     ///
     /// Fails if the cgroup has been removed.
     pub fn read(&self) -> io::Result<usize> {
+        Ok(self.measure()?.total)
+    }
+
+    /// Like [`MemoryMeter::read`], with the socket buffers apart.
+    pub fn measure(&self) -> io::Result<MemoryUse> {
         let text = read_again(&self.file)?;
         let used = match self.format {
             Format::CgroupStat(keys) => sum_of(&text, keys),
             Format::ProcessStatus => size_of_line(&text, "RssAnon:").ok_or(io::ErrorKind::InvalidData)?,
         };
         let sockets = self.socket_file.as_ref().map(read_again).transpose()?;
-        Ok(used.saturating_add(sockets.and_then(|bytes| bytes.trim().parse().ok()).unwrap_or(0)))
+        let total = used.saturating_add(sockets.and_then(|bytes| bytes.trim().parse().ok()).unwrap_or(0));
+        let limits_sockets = matches!(self.format, Format::CgroupStat(keys) if keys.contains(&SOCKET_KEY));
+        Ok(MemoryUse { total, socket_buffers: limits_sockets.then(|| sum_of(&text, &[SOCKET_KEY])) })
     }
 }
 
@@ -266,6 +286,10 @@ mod tests {
         ];
         assert_eq!(limit_and_use(&v1), (128 * MIB, 423));
         assert_eq!(limit_and_use(&v1[..3]), (128 * MIB, 23));
+
+        let socket_buffers =
+            |files| lowest_below(machine(files).path()).unwrap().measure().unwrap().socket_buffers;
+        assert_eq!([&v2[..], &v1, &[]].map(socket_buffers), [Some(300), None, None]);
     }
 
     #[test]

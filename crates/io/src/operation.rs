@@ -78,6 +78,8 @@ operations! {
     ConfigureProxies = "configure_proxies": "configure all proxies of a fleet";
     /// Writing the Secret in which controllers share what their proxies have acknowledged.
     ShareAcks = "share_acks": "share the proxies' acknowledgements with the other controllers";
+    /// Keeping the memory of a proxy below its limit, by shedding load.
+    LimitMemory = "limit_memory": "stay within the memory limit";
 }
 
 impl Operation {

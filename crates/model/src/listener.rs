@@ -166,6 +166,29 @@ impl Listener {
             None => self.hostname.clone(),
         }
     }
+
+    /// A copy without its routes and without the TLS settings of their hosts. Its size does not grow with the
+    /// configuration, so a connection may keep it.
+    #[must_use]
+    pub fn without_routes(&self) -> Listener {
+        let without_hosts = |server: &Arc<TlsServer>| {
+            if server.by_host.is_empty() {
+                return Arc::clone(server);
+            }
+            Arc::new(TlsServer { by_host: Arc::default(), ..TlsServer::clone(server) })
+        };
+        let server = self.protocol.tls().map(without_hosts);
+        let protocol = match self.protocol {
+            ListenerProtocol::Http => ListenerProtocol::Http,
+            ListenerProtocol::Https(_) => ListenerProtocol::Https(server),
+            ListenerProtocol::Http3(_) => ListenerProtocol::Http3(server),
+            ListenerProtocol::TlsTerminate(..) => ListenerProtocol::TlsTerminate(server, Vec::new()),
+            ListenerProtocol::TlsPassthrough(_) => ListenerProtocol::TlsPassthrough(Vec::new()),
+            ListenerProtocol::Tcp(_) => ListenerProtocol::Tcp(Vec::new()),
+            ListenerProtocol::Udp(_) => ListenerProtocol::Udp(Vec::new()),
+        };
+        Listener { protocol, routes: SharedList::new(), grpc_routes: SharedList::new(), ..self.clone() }
+    }
 }
 
 /// A namespace that has routes for a Service of another namespace. They serve only its own pods (GEP-1294).

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::connection::{self, Counts};
 use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort, balance};
-use crate::overload::CountedSocket;
+use crate::overload::{CountedSocket, ReceiveBuffer};
 use crate::platform::tcp;
 use crate::reason::Reason;
 use crate::shared::{ClosingLimit, ProxyState};
@@ -23,6 +23,8 @@ const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
 /// What the kernel may buffer for a client that does not read, if the process has little memory. In bytes.
 const SHORT_UNSENT_BYTES: u32 = 128 << 10;
+/// The same while it has so many connections that those to endpoints get small buffers.
+const MIN_UNSENT_BYTES: u32 = 16 << 10;
 
 /// Accepts on one socket until `closing` is set.
 pub(crate) async fn accept(
@@ -96,7 +98,9 @@ pub(crate) fn serve(
         return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
     };
     worker.overload.tick();
-    if worker.overload.limits_socket_buffers() {
+    if ReceiveBuffer::affordable() == ReceiveBuffer::Small {
+        tcp::limit_unsent(&stream, MIN_UNSENT_BYTES);
+    } else if worker.overload.limits_socket_buffers() {
         tcp::limit_unsent(&stream, SHORT_UNSENT_BYTES);
     }
     let counts = Counts { slot, _assignment: assignment, _open: worker.open_connection(), _socket: counted };

@@ -15,6 +15,7 @@ mod attempts;
 mod browser_page;
 mod call;
 mod client_options;
+mod context;
 mod deadlines;
 mod endpoint;
 mod endpoint_picker;
@@ -42,23 +43,24 @@ mod upgrades;
 pub(crate) mod websocket;
 
 use std::future::poll_fn;
+use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use portcullis_filters::LocalReply;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
-use portcullis_model::{ClientOptions, CpuLimit, SecretParameters};
+use portcullis_model::{CpuLimit, SecretParameters};
 
 pub(crate) use call::{call, send};
+pub(crate) use context::ConnectionContext;
 pub(crate) use identity::Client;
 pub(crate) use outgoing::Outgoing;
 
 use self::filters::{HooksOutcome, RequestFilters, RequestHooks};
 use self::response::LocalResponse;
-use self::route::RouteMatch;
+use self::route::{RouteMatch, RouteNamespace};
 use crate::budget::Budget;
 use crate::error::{ProxyError, Stage};
 use crate::overload::{Admission, ClientSocket, cancellable};
@@ -67,10 +69,9 @@ use crate::scratch::Scratch;
 use crate::tables::rule::{Backend, CompiledAction, CompiledTarget, DirectResponse, WeightedBackends};
 use crate::tables::{BoundChain, CompiledRule, ServedPort};
 use crate::telemetry::{LogContext, Record, RequestSummary};
-use crate::timer::Timer;
 use crate::tunnel::TunnelStart;
 use crate::upstream::UpstreamStream;
-use crate::worker::Worker;
+use crate::view::Local;
 
 /// The client's side of an exchange. The HTTP versions differ here and nowhere else.
 pub(crate) trait Downstream {
@@ -150,29 +151,6 @@ pub(crate) enum ExchangeOutcome {
     Switched(UpstreamStream, TunnelStart),
 }
 
-/// The connection and configuration that an exchange runs with.
-pub(crate) struct ConnectionContext<'a> {
-    pub(crate) worker: &'a Rc<Worker>,
-    pub(crate) timer: &'a Timer,
-    pub(crate) client: &'a Client,
-    /// The configuration of the connection's port. `None` if the port was removed, and for the proxy's own requests.
-    pub(crate) served: Option<&'a Arc<ServedPort>>,
-}
-
-impl<'a> ConnectionContext<'a> {
-    /// The current client options of the connection's listener. `None` if it has none, and for the proxy's own
-    /// requests.
-    #[inline]
-    pub(crate) fn options(&self) -> Option<&'a ClientOptions> {
-        let clients = &self.served?.clients;
-        let settings = match &self.client.tls_listener {
-            Some(listener) => clients.listener(&listener.id),
-            None => clients.plaintext(),
-        };
-        settings.map(|settings| &*settings.options)
-    }
-}
-
 /// Handles a request. On an error, an error response has been sent unless a response had already started; in that
 /// case the caller must reset the connection or stream. It is counted here; the caller logs it.
 pub(crate) async fn run<D: Downstream>(
@@ -198,7 +176,7 @@ pub(crate) async fn run<D: Downstream>(
             exchange.record.redact_for_other_rules(ctx.worker);
         }
         if !exchange.filters.wants_redirect() || exchange.down.response_started() {
-            let route = matched.map(|matched| (&**matched.listener, &**matched.entry));
+            let route = matched.as_ref().map(|matched| (&*matched.listener, &*matched.entry));
             exchange.record.count_routed(ctx.worker, route);
             if matches!(exchange.record.reason, Reason::NoRule | Reason::NoListener) {
                 unmatched::count(ctx, &exchange.scratch.request, exchange.record.started);
@@ -250,7 +228,7 @@ struct Exchange<'a, D> {
     record: &'a mut Record,
     filters: RequestFilters,
     /// That of the route, once there is one. Buffered bodies count against its share.
-    namespace: Option<&'a Arc<str>>,
+    namespace: RouteNamespace,
     /// Whether its rule has pages for browsers.
     has_error_pages: bool,
     /// Its entry in the account of its route, or of its listener before there is one.
@@ -270,21 +248,18 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             down,
             record,
             filters: RequestFilters::default(),
-            namespace: None,
+            namespace: RouteNamespace::default(),
             has_error_pages: false,
             admission: None,
         }
     }
 
     fn body_budget(&self) -> Rc<Budget> {
-        self.ctx.worker.body_budget(self.namespace)
+        self.ctx.worker.body_budget(self.namespace.get())
     }
 
     /// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
-    async fn handle(
-        &mut self,
-        matched: &mut Option<RouteMatch<'a>>,
-    ) -> Result<ExchangeOutcome, RequestError> {
+    async fn handle(&mut self, matched: &mut Option<RouteMatch>) -> Result<ExchangeOutcome, RequestError> {
         if !self.filters.active.follows_redirect()
             && let Some(reply) = prepare(self.ctx, self.scratch, self.record)?
         {
@@ -292,8 +267,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             return Ok(ExchangeOutcome::Responded);
         }
         // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
-        if let Some(hooks) = self.listener_chain()?.map(|bound| RequestHooks { bound, matched: None })
-            && let HooksOutcome::Replied = Box::pin(self.run_request_hooks(hooks)).await?
+        if let Some(served) = self.ctx.served().filter(|served| !served.listener_filters.is_empty())
+            && Box::pin(self.run_listener_hooks(served)).await?.is_break()
         {
             return Ok(ExchangeOutcome::Responded);
         }
@@ -306,7 +281,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         if !self.try_rule_hooks(matched) && Box::pin(self.run_rule_hooks(matched)).await?.is_break() {
             return Ok(ExchangeOutcome::Responded);
         }
-        let RouteMatch { entry, prefix_len, .. } = *matched;
+        self.ctx.release_port();
+        let RouteMatch { ref entry, prefix_len, .. } = *matched;
         let CompiledRule { policy, action, .. } = entry.compiled();
         let router = policy.filters.router();
         let local = match action {
@@ -320,17 +296,12 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 if let Some(hooks) = self.hooks_before_forwarding(matched) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
-                let ctx = self.ctx;
                 let backend = self.choose_backend(backends)?;
-                if backend.has_picker() && Box::pin(self.run_picker(backend, *matched)).await?.is_break() {
+                if backend.has_picker() && Box::pin(self.run_picker(backend, matched)).await?.is_break() {
                     return Ok(ExchangeOutcome::Responded);
                 }
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
-                    let mut spawn = || mirror::spawn_all(ctx, self.scratch, self.record, bound, *matched);
-                    match bound.chain.router().has_substitutions() {
-                        true => Box::pin(ctx.worker.run_limited(self.namespace, spawn)).await?,
-                        false => spawn(),
-                    }
+                    self.start_mirrors(bound, matched).await?;
                 }
                 match self.forward(policy, backend, Some(matched)).await {
                     Ok(_) if self.filters.is_stopped() => {}
@@ -346,8 +317,17 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Ok(ExchangeOutcome::Responded)
     }
 
+    async fn start_mirrors(&mut self, bound: &BoundChain, matched: &RouteMatch) -> Result<(), ProxyError> {
+        let mut spawn = || mirror::spawn_all(self.ctx, self.scratch, self.record, bound, matched);
+        if bound.chain.router().has_substitutions() {
+            return Box::pin(self.ctx.worker.run_limited(self.namespace.get(), spawn)).await;
+        }
+        spawn();
+        Ok(())
+    }
+
     #[inline]
-    fn choose_backend(&self, backends: &'a WeightedBackends) -> Result<&'a Backend, ProxyError> {
+    fn choose_backend<'b>(&self, backends: &'b WeightedBackends) -> Result<&'b Backend, ProxyError> {
         let ConnectionContext { client, worker, .. } = self.ctx;
         let backend = backends.pinned(&client.pinned).or_else(|| backends.next(worker.index));
         backend.ok_or(ProxyError::internal(Stage::Route))
@@ -355,7 +335,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 
     /// While they run, the request is counted for its route again.
     #[inline]
-    fn hooks_before_forwarding(&self, matched: &RouteMatch<'_>) -> Option<RequestHooks<'static>> {
+    fn hooks_before_forwarding(&self, matched: &RouteMatch) -> Option<RequestHooks<'static>> {
         let hooks = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)?;
         self.count_for_route(matched);
         Some(hooks)
@@ -363,8 +343,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 
     /// Admits the request to its rule, before that rule's filters run.
     #[inline]
-    fn enter_rule(&mut self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {
-        self.namespace = Some(matched.namespace());
+    fn enter_rule(&mut self, matched: &RouteMatch) -> Result<(), RequestError> {
+        self.namespace = RouteNamespace::of(matched);
         self.has_error_pages = matched.entry.rule().has_error_pages();
         self.admit(&matched.entry.rule().id.route)?;
         self.check_method(matched)?;
@@ -373,7 +353,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Ok(())
     }
 
-    fn check_method(&self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {
+    fn check_method(&self, matched: &RouteMatch) -> Result<(), RequestError> {
         if self.scratch.request.method() == Method::Trace && matched.entry.rule().refuses_trace() {
             let error = ProxyError::downstream(Stage::ReceiveHead, Reason::Unsupported);
             return Err(RequestError { error, status: 405 });
@@ -383,7 +363,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 
     /// Fails a CONNECT request or an upgrade that the rule does not allow.
     #[inline]
-    fn check_tunnel(&mut self, matched: &RouteMatch<'a>) -> Result<(), RequestError> {
+    fn check_tunnel(&mut self, matched: &RouteMatch) -> Result<(), RequestError> {
         // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
         if self.scratch.request.form() == TargetForm::Authority {
             self.filters.terminates_connect =
@@ -394,26 +374,31 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Ok(())
     }
 
-    /// The filters of the request's listener, if it has any.
+    /// Runs the filters of the request's listener, if it has any. Breaks if one has replied.
     ///
     /// Source: `Gateway.spec.listeners.filters.requests`: they run in list order, and rules are matched once, on the
     /// result. They cannot change the host, so the listener stays the same.
-    fn listener_chain(&mut self) -> Result<Option<&'a BoundChain>, RequestError> {
-        let Some(served) = self.ctx.served.filter(|served| !served.listener_filters.is_empty()) else {
-            return Ok(None);
-        };
-        let listener = route::find_listener(self.ctx, &mut self.scratch.request, self.record)?;
-        match served.listener_filters.get(listener) {
-            None => Ok(None),
-            Some(Ok(filters)) => {
-                self.admit(&listener.id.owner)?;
-                Ok(filters.request_hooks())
-            }
+    async fn run_listener_hooks(
+        &mut self,
+        served: Local<ServedPort>,
+    ) -> Result<ControlFlow<()>, RequestError> {
+        let listener = route::find_listener(self.ctx, &served, &mut self.scratch.request, self.record)?;
+        let filters = match served.listener_filters.get(listener) {
+            None => return Ok(ControlFlow::Continue(())),
+            Some(Ok(filters)) => filters,
             Some(Err(response)) => {
                 self.record.redact_query(&SecretParameters::All);
-                Err(response.into())
+                return Err(response.into());
             }
+        };
+        self.admit(&listener.id.owner)?;
+        if let Some(bound) = filters.request_hooks()
+            && let HooksOutcome::Replied =
+                self.run_request_hooks(RequestHooks { bound, matched: None }).await?
+        {
+            return Ok(ControlFlow::Break(()));
         }
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Sends the response for a failed request, if one is still possible. Returns the error that ended the request.
@@ -463,7 +448,7 @@ fn prepare(
 }
 
 fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
-    if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
+    if let Some(logs) = ctx.served().as_ref().and_then(|served| served.logs.as_ref()) {
         record.log_context = Some(Box::new(LogContext::new(logs, head, ctx.client, ctx.worker)));
         record.refresh_request_id(head);
     }

@@ -4,7 +4,7 @@
 //! [`descriptors`] and [`memory`] measure the process, and [`pressure`] turns that into levels. Each worker's
 //! [`manager`] keeps the open requests of each route in [`accounts`]. Near a limit the workers add these up in the
 //! [`ledger`], which says whose requests to reject or cancel. Connections without a request belong to no route, so
-//! [`idle`] ranks them by client address and age.
+//! [`idle`] ranks them by client address and age. [`socket_buffers`] reserves what the kernel may take at any moment.
 //!
 //! Far from the limits, a request only enters and leaves its route's account, and notes its [`progress`] there.
 
@@ -16,6 +16,7 @@ mod manager;
 mod memory;
 mod pressure;
 mod progress;
+mod socket_buffers;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -32,6 +33,7 @@ use self::ledger::Ledger;
 pub(crate) use self::manager::OverloadManager;
 use self::memory::{MemoryMonitor, MemorySample};
 pub(crate) use self::progress::{Activity, RequestDetails, RequestProgress, Wait};
+pub(crate) use self::socket_buffers::ReceiveBuffer;
 
 /// How often the limits are read again: a pod can be resized. Shedding has ended after this long without an action.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);

@@ -234,10 +234,12 @@ async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
         tokio::time::sleep(POOL_CLEANUP_INTERVAL).await;
         worker.pools.sweep();
         worker.overload.sweep();
+        worker.locals().clear();
         worker.trim_spare_buffers();
         pods.for_each(|pod| {
             pod.pools.sweep();
             pod.tasks.sweep();
+            pod.locals().clear();
         });
     }
 }

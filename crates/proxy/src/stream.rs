@@ -68,6 +68,10 @@ impl TunnelStream for Stream {
     fn raw_socket(&self) -> Option<&TcpStream> {
         matches!(self, Stream::Plaintext(_)).then(|| self.socket())
     }
+
+    fn discard_unsent(&self) {
+        self.reset();
+    }
 }
 
 impl<S> PrefixedStream<S> {

@@ -33,6 +33,9 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
     fn raw_socket(&self) -> Option<&TcpStream> {
         None
     }
+
+    /// Makes closing it free what the kernel has not sent, if it has a TCP socket of its own.
+    fn discard_unsent(&self) {}
 }
 
 /// Bytes received from and sent to the client.
@@ -217,7 +220,7 @@ pub(crate) async fn upgraded(
         }
         Reason::MaxDuration
     };
-    let (transferred, _) = run_until(
+    let (transferred, end) = run_until(
         splicer,
         (client, from_client),
         (endpoint, from_endpoint),
@@ -226,6 +229,10 @@ pub(crate) async fn upgraded(
         expired,
     )
     .await;
+    if end == End::Interrupted(Reason::Overloaded) {
+        client.discard_unsent();
+        endpoint.discard_unsent();
+    }
     metrics.bytes_received.add(transferred.received);
     metrics.bytes_sent.add(transferred.sent);
     (transferred.received, transferred.sent)
@@ -247,6 +254,11 @@ pub(crate) async fn run_until(
     let end = poll_fn(|cx| {
         if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {
             return Poll::Ready(End::Interrupted(reason));
+        }
+        if let Some(admission) = admission
+            && let Err(overloaded) = ready!(admission.poll_turn(cx))
+        {
+            return Poll::Ready(End::Interrupted(overloaded.reason));
         }
         let upward = up.poll(cx, client, endpoint, down.shut_down);
         let downward = down.poll(cx, endpoint, client, up.shut_down);

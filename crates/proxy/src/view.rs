@@ -1,18 +1,22 @@
 //! A worker's view of the configuration. While nothing changes, it costs one atomic load per request.
 
+mod local;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_model::{BindAddress, Locality, SecretParameters};
 
+pub(crate) use self::local::{Local, LocalCaches};
 use crate::shared::ProxyState;
 use crate::tables::{Config, Frontend, PodChanges, PodTables, ServedPort, Sinks};
 
-/// A worker's current configuration. Only running requests keep an older one alive.
+/// A worker's current configuration. Only handshakes, and requests that are not forwarded yet, keep an older one alive.
 #[derive(Default)]
 pub(crate) struct View {
     snapshot: RefCell<Rc<ConfigSnapshot>>,
+    pub(crate) locals: LocalCaches,
     /// Set for a client pod, which has a configuration of its own.
     pod: Option<Box<RefCell<PodTables>>>,
 }
@@ -26,7 +30,7 @@ pub(crate) struct ConfigSnapshot {
 
 impl View {
     pub(crate) fn of_pod(tables: PodTables) -> View {
-        View { snapshot: RefCell::default(), pod: Some(Box::new(RefCell::new(tables))) }
+        View { pod: Some(Box::new(RefCell::new(tables))), ..View::default() }
     }
 
     /// The newest configuration.
@@ -53,6 +57,7 @@ impl View {
             },
         );
         self.snapshot.replace(Rc::new(ConfigSnapshot { generation, config }));
+        self.locals.clear();
     }
 
     /// Adds a frontend to a pod's configuration. `None` if it has no listener for the pod.

@@ -29,7 +29,7 @@ use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
 use crate::upstream::{EndpointPicker, LocalTarget, Pools, ProtocolRequirement};
-use crate::view::{ConfigSnapshot, View};
+use crate::view::{ConfigSnapshot, LocalCaches, View};
 use crate::window::WindowBudget;
 
 /// How many of a worker's HTTP/1 connections may keep the state of an exchange between requests. The others allocate
@@ -178,6 +178,12 @@ impl Worker {
         self.view.current(&self.shared)
     }
 
+    /// Makes the references by which a request keeps parts of a configuration.
+    #[inline]
+    pub(crate) fn locals(&self) -> &LocalCaches {
+        &self.view.locals
+    }
+
     /// Completes when a connection must be closed: `revoked-client-time` after a configuration arrived that would
     /// reject its client certificate. Until then [`ClientAuth::is_revoked`] lets it close gracefully.
     pub(crate) async fn client_revoked(&self, client: &ClientAuth, address: &BindAddress) {
@@ -202,7 +208,8 @@ impl Worker {
         requirement: ProtocolRequirement,
     ) {
         for planned in self.pools.plan_preconnections(picker, endpoint) {
-            let (worker, timeout) = (Rc::clone(self), self.pools.connect_timeout(picker));
+            let worker = Rc::clone(self);
+            let timeout = self.pools.connect_timeout(picker);
             self.tasks.spawn(async move {
                 worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
             });

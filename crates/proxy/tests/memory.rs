@@ -53,7 +53,9 @@ fn resident() -> usize {
 }
 
 fn start(model: &Arc<Model>) -> (ProxyHandle, SocketAddr) {
-    let options = ProxyOptions { workers: 1, ..ProxyOptions::default() };
+    let mut options = ProxyOptions { workers: 1, ..ProxyOptions::default() };
+    // On a busy machine the test outlasts the default.
+    options.limits.idle_timeout = Duration::from_secs(3600);
     let (proxy, reports) = Proxy::start(options, InheritedFds::default()).unwrap();
     proxy.apply(model);
     (proxy, reports.recv_timeout(Duration::from_secs(10)).unwrap().result.unwrap())

@@ -1,6 +1,6 @@
 //! The rules of one listener.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use portcullis_model::{Difference, HostPattern, Listener, Route, Rule};
 
@@ -19,6 +19,7 @@ pub(crate) type Compile<'c, T> = &'c dyn Fn(&Listener, &Arc<Route>, &Arc<Rule>) 
 /// The rules of one listener, by hostname and path. `T` is what the engine compiles a rule to.
 pub struct ListenerTable<T> {
     listener: Arc<Listener>,
+    settings: OnceLock<Arc<Listener>>,
     hosts: TablesByHost<WithCatchAlls<PathTable<T>>>,
     calls: TablesByHost<WithCatchAlls<CallTable<T>>>,
     /// How many routes have a protected rule.
@@ -74,8 +75,14 @@ impl<T> ListenerTable<T> {
         let (hosts, calls) = (TablesByHost::default(), TablesByHost::default());
         let protected_routes = count_protected(listener.routes.iter().chain(&listener.grpc_routes));
         let ingress_routes = count_of_ingresses(&listener.routes);
-        let mut table =
-            ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes, ingress_routes };
+        let mut table = ListenerTable {
+            listener: Arc::clone(listener),
+            settings: OnceLock::new(),
+            hosts,
+            calls,
+            protected_routes,
+            ingress_routes,
+        };
         for route in &listener.routes {
             table.hosts.insert(listener.route_order, route, &entries(listener, route, compile));
         }
@@ -114,7 +121,14 @@ impl<T> ListenerTable<T> {
         let protected_routes = protected_routes + count_protected(&new) - count_protected(&gone);
         gone.iter().for_each(|route| calls.remove(route));
         new.iter().for_each(|route| calls.insert(order, route, &entries(listener, route, compile)));
-        ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes, ingress_routes }
+        ListenerTable {
+            listener: Arc::clone(listener),
+            settings: OnceLock::new(),
+            hosts,
+            calls,
+            protected_routes,
+            ingress_routes,
+        }
     }
 
     pub(crate) fn serves_ingresses(&self) -> bool {
@@ -129,6 +143,13 @@ impl<T> ListenerTable<T> {
     #[must_use]
     pub fn listener(&self) -> &Arc<Listener> {
         &self.listener
+    }
+
+    /// The listener [without its routes](Listener::without_routes), for whatever may outlast this table.
+    #[inline]
+    #[must_use]
+    pub fn settings(&self) -> &Arc<Listener> {
+        self.settings.get_or_init(|| Arc::new(self.listener.without_routes()))
     }
 
     /// The rule for a request: the highest-precedence one under the most specific hostname that has any match. For

@@ -140,12 +140,10 @@ async fn exchange(
 ) -> Result<ExchangeOutcome, ProxyError> {
     let Connection { worker, client, address, timer, policy } = connection;
     policy.count_request();
-    let config = worker.config();
-    let served = policy.retired_port().or_else(|| config.port(address));
-    if served.is_none() || client.is_revoked() {
+    let ctx = ConnectionContext::new(worker, timer, client).at(address, policy.retired_port());
+    if !ctx.has_port() || client.is_revoked() {
         http1.close(); // the port is gone or the client's certificate is no longer accepted
     }
-    let ctx = ConnectionContext { worker, timer, client, served };
     run(&ctx, scratch, http1, record).await
 }
 

@@ -27,7 +27,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_http2::ResetLimit;
-use portcullis_model::{BindAddress, ListenerId, Transport};
+use portcullis_model::{BindAddress, HostTls, ListenerId, Transport};
 use portcullis_routing::Scheme;
 use quinn::{Connection, Incoming};
 use tokio::sync::Notify;
@@ -60,6 +60,8 @@ struct SharedConnectionState {
     /// Replaced when the client migrates to another address.
     client: RefCell<Rc<Client>>,
     policy: ConnectionPolicy,
+    /// What Ingresses had set for its server name at the handshake.
+    host_settings: Vec<HostTls>,
     streams: Cell<usize>,
     /// Notified when a stream ends.
     changed: Notify,
@@ -179,6 +181,7 @@ async fn run(
         address,
         client: RefCell::new(Rc::new(client)),
         policy,
+        host_settings: selection.host_settings,
         streams: Cell::new(0),
         changed: Notify::new(),
         resets: RefCell::new(ResetLimit::new(limits.h3_resets)),
@@ -190,7 +193,7 @@ async fn run(
     });
     let control = Control::new(control, shared.limits());
     let mut driver = Driver::new(Rc::clone(&shared), control, timer);
-    drop(selection.tls); // a connection must not keep an old configuration alive
+    drop((selection.tls, selection.config)); // a connection must not keep an old configuration alive
     tokio::select! {
         biased; // so that the connection sees a revocation in the same poll
         () = revoked(client_auth.as_deref(), worker, &address) => {}

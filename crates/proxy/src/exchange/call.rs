@@ -23,7 +23,7 @@ pub(crate) async fn send(
     limit: usize,
 ) -> Result<Subresponse, &'static str> {
     let (timer, client) = (worker.timer(), Client::internal());
-    let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
+    let ctx = ConnectionContext::new(worker, &timer, &client);
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let mut caller = SubrequestClient::new(None, body, limit);

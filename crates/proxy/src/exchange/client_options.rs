@@ -108,7 +108,7 @@ fn is_health_check_in_chain(
     let found =
         CpuLimit::Full.run(|| route::lookup(ctx, head, &mut Record::new(record.client, head.version())));
     Ok(found.ok_or(ProxyError::CPU_LIMIT)?.is_ok_and(|(matched, _)| {
-        matched.listener.listener().moves(ImpliedFilter::HealthCheck)
+        matched.listener.moves(ImpliedFilter::HealthCheck)
             && matched.entry.compiled().policy.filters.request_hooks().is_some()
     }))
 }

@@ -10,19 +10,19 @@ use crate::error::ProxyError;
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget};
 
-impl<'a, D: Downstream> Exchange<'a, D> {
+impl<D: Downstream> Exchange<'_, D> {
     /// Has the backend's picker list the request's endpoints. `Break` if it has responded instead.
     pub(super) async fn run_picker(
         &mut self,
-        backend: &'a Backend,
-        matched: RouteMatch<'a>,
+        backend: &Backend,
+        matched: &RouteMatch,
     ) -> Result<ControlFlow<()>, RequestError> {
         let (Some(bound), CompiledTarget::Cluster(cluster)) = (backend.filters.chain(), &backend.target)
         else {
             return Ok(ControlFlow::Continue(()));
         };
-        self.set_backend(Some(&matched), backend.index);
-        self.record.set_cluster(cluster);
+        self.set_backend(Some(matched), backend.index);
+        self.record.set_cluster(cluster, self.ctx.worker);
         let outcome = self.run_request_hooks(RequestHooks { bound, matched: Some(matched) }).await?;
         if matches!(outcome, HooksOutcome::Replied) {
             return Ok(ControlFlow::Break(()));
@@ -37,7 +37,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 }
 
 /// How long the rule and its listener let a request be idle, if they limit that.
-pub(super) fn idle_limit(ctx: &ConnectionContext<'_>, matched: &RouteMatch<'_>) -> Option<Duration> {
+pub(super) fn idle_limit(ctx: &ConnectionContext<'_>, matched: &RouteMatch) -> Option<Duration> {
     let rule = matched.entry.rule();
     let of_rule = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
     let idle = of_rule.or_else(|| ctx.options()?.timeouts.stream_idle);

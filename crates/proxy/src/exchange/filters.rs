@@ -66,6 +66,7 @@ impl<D> Exchange<'_, D> {
             self.filters.picked = None;
             self.scratch.outgoing.reset();
             self.record.restart();
+            self.ctx.hold_port();
         }
     }
 }

@@ -42,7 +42,7 @@ impl<D: Downstream> Exchange<'_, D> {
         &mut self,
         rule: &RoutePolicy,
         backend: &Backend,
-        matched: Option<&RouteMatch<'_>>,
+        matched: Option<&RouteMatch>,
     ) -> Result<ExchangeOutcome, RequestError> {
         self.set_backend(matched, backend.index);
         let cluster = match &backend.target {
@@ -58,7 +58,7 @@ impl<D: Downstream> Exchange<'_, D> {
             let request = &mut self.scratch.request;
             let mut modify = || modify_request(routers, self.ctx.client, request, self.record, prefix_len);
             let modified = match routers.iter().flatten().any(|router| router.has_substitutions()) {
-                true => Box::pin(self.ctx.worker.run_limited(self.namespace, modify)).await?,
+                true => Box::pin(self.ctx.worker.run_limited(self.namespace.get(), modify)).await?,
                 false => modify(),
             };
             modified.map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
@@ -66,7 +66,7 @@ impl<D: Downstream> Exchange<'_, D> {
         if !self.scratch.outgoing.is_buffered() {
             self.scratch.outgoing.start(&self.scratch.request)?;
         }
-        self.record.set_cluster(cluster);
+        self.record.set_cluster(cluster, self.ctx.worker);
         let picked = self.filters.picked.as_deref();
         let mut attempts =
             Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), picked, self.record)?;
@@ -111,10 +111,10 @@ impl<D: Downstream> Exchange<'_, D> {
     }
 
     /// Moves a retry to a fallback backend, if its rule says so.
-    fn fail_over(&mut self, attempts: &mut Attempts<'_>, matched: Option<&RouteMatch<'_>>) {
+    fn fail_over(&mut self, attempts: &mut Attempts<'_>, matched: Option<&RouteMatch>) {
         if attempts.fail_over(self.ctx, &self.scratch.request, self.record).is_some() {
             self.set_backend(matched, attempts.backend.index);
-            self.record.set_cluster(attempts.cluster);
+            self.record.set_cluster(attempts.cluster, self.ctx.worker);
         }
     }
 
@@ -386,11 +386,12 @@ async fn connect<D: Downstream>(
             ConnectionSlot::New(permit) => permit,
         },
     };
-    let (requirement, limit) = (attempts.requirement, ctx.worker.pools.connect_timeout(&attempts.picker));
+    let limit = ctx.worker.pools.connect_timeout(&attempts.picker);
     let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
     let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);
-    let connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, permit, ctx.timer, timeout));
+    let connecting =
+        pin!(ctx.worker.pools.connect(endpoint, attempts.requirement, permit, ctx.timer, timeout));
     until_disconnected(down, connecting).await.flatten().map_err(|error| {
         if error.is_client_fault() {
             return error;

@@ -29,7 +29,7 @@ pub(crate) struct Client {
     /// It is a trusted proxy, whose forwarding headers are kept.
     pub(crate) trusted: bool,
     pub(crate) scheme: Scheme,
-    /// The listener that the SNI of its TLS handshake selected.
+    /// The listener that the SNI of its TLS handshake selected, without its routes.
     pub(crate) tls_listener: Option<Arc<Listener>>,
     /// That SNI.
     pub(crate) server_name: Option<Arc<str>>,
@@ -224,6 +224,7 @@ fn forward_certificate(client: &Client, options: Option<&XfccOptions>, head: &mu
     }
 }
 
+#[inline(always)] // so that the name is a constant
 fn replace(head: &mut RequestHead, known: Known, value: &[u8]) {
     head.fields.remove_known(known);
     if !value.is_empty() {

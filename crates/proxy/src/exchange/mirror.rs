@@ -32,7 +32,7 @@ pub(super) fn spawn_all(
     scratch: &mut Scratch,
     record: &Record,
     bound: &BoundChain,
-    matched: RouteMatch<'_>,
+    matched: &RouteMatch,
 ) {
     let (worker, router) = (ctx.worker, bound.chain.router());
     let has_body = matched.entry.rule().proxying().is_none_or(|proxying| proxying.mirrors_bodies);
@@ -80,7 +80,7 @@ async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: R
     let timer = worker.timer();
     // The real client is not needed: the forwarding headers are already in the head.
     let client = Client::internal();
-    let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
+    let ctx = ConnectionContext::new(worker, &timer, &client);
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let mut client_side = MirrorClient {

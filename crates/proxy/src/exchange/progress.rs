@@ -19,7 +19,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
     /// Selects the backend with this index in its rule. The request is counted in that backend's series from now on.
     #[inline]
-    pub(super) fn set_backend(&mut self, matched: Option<&RouteMatch<'_>>, index: u32) {
+    pub(super) fn set_backend(&mut self, matched: Option<&RouteMatch>, index: u32) {
         self.record.backend = Some(index);
         if let Some(RouteMatch { listener, entry, .. }) = matched
             && let Some(series) = traffic::series(self.ctx.worker, listener, entry, Some(index))
@@ -51,9 +51,9 @@ impl<D: Downstream> Exchange<'_, D> {
 
     /// Counts the request for its route, but no backend, while it is in the request hooks.
     #[inline(never)]
-    pub(super) fn count_for_route(&self, RouteMatch { listener, entry, .. }: &RouteMatch<'_>) {
+    pub(super) fn count_for_route(&self, RouteMatch { listener, entry, .. }: &RouteMatch) {
         let key = SeriesKey {
-            gateway: Some(listener.listener().id.gateway.clone()),
+            gateway: Some(listener.id.gateway.clone()),
             route: Some(entry.route().origin.clone()),
             backend: None,
         };
@@ -66,7 +66,8 @@ impl<D: Downstream> Exchange<'_, D> {
     fn count_for_gateway(&self) {
         self.update_progress(|progress| {
             if progress.key().is_none() {
-                let (_, listener) = host_and_listener(self.ctx, &self.scratch.request);
+                let served = self.ctx.served();
+                let (_, listener) = host_and_listener(self.ctx, served.as_deref(), &self.scratch.request);
                 let gateway = listener.map(|table| table.listener().id.gateway.clone());
                 let key = SeriesKey { gateway, ..SeriesKey::default() };
                 progress.count_in(OpenKey::Filtering(Box::new(key)), self.record.started);
@@ -76,7 +77,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
     /// Notes what the request does while it is in the request hooks. `matched` is `None` unless they are a rule's.
     #[inline(never)]
-    pub(super) fn note_filtering(&self, matched: Option<&RouteMatch<'_>>, activity: Activity) {
+    pub(super) fn note_filtering(&self, matched: Option<&RouteMatch>, activity: Activity) {
         match matched {
             Some(matched) => self.count_for_route(matched),
             None => self.count_for_gateway(),

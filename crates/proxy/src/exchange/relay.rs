@@ -151,6 +151,9 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Advances both directions. Ready when the response is finished, retried or replaced, or on a failure.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+        if let Some(admission) = &self.exchange.admission {
+            ready!(admission.poll_turn(cx))?;
+        }
         let sending = match self.poll_request(cx) {
             Ok(waiting) => waiting,
             Err(error) => return Poll::Ready(self.on_request_error(error)),

@@ -4,13 +4,12 @@
 //! request has already passed are left out.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, TargetForm};
 use portcullis_model::CpuLimit;
 
 use super::filters::{HooksOutcome, RequestHooks};
-use super::route::{RouteMatch, route};
+use super::route::{RouteMatch, RouteNamespace, route};
 use super::{ConnectionContext, Downstream, Exchange, RequestError, upgrades};
 use crate::error::ProxyError;
 use crate::reason::Reason;
@@ -18,21 +17,22 @@ use crate::telemetry::Record;
 
 const INVALID_CHANGE: ProxyError = ProxyError::configuration(Reason::RouteRecomputation);
 
-impl<'a, D: Downstream> Exchange<'a, D> {
+impl<D: Downstream> Exchange<'_, D> {
     /// Leaves `matched` with the rule that the request ends up with, which may change once.
     /// Breaks if a filter has replied.
     pub(super) async fn run_rule_hooks(
         &mut self,
-        matched: &mut RouteMatch<'a>,
+        matched: &mut RouteMatch,
     ) -> Result<ControlFlow<()>, RequestError> {
         for _ in 0..2 {
-            let Some(hooks) = RequestHooks::of_rule(*matched) else { return Ok(ControlFlow::Continue(())) };
+            let Some(hooks) = RequestHooks::of_rule(matched) else { return Ok(ControlFlow::Continue(())) };
             match self.run_request_hooks(hooks).await? {
                 HooksOutcome::Passed => return Ok(ControlFlow::Continue(())),
                 HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
                 HooksOutcome::Rerouted(other) => {
-                    (*matched, self.namespace) = (other, Some(other.namespace()));
+                    self.namespace = RouteNamespace::of(&other);
                     self.apply_forwarding(other.entry.rule());
+                    *matched = other;
                 }
             }
         }
@@ -44,19 +44,19 @@ impl<'a, D: Downstream> Exchange<'a, D> {
 ///
 /// It may not move to another listener, whose filters and client settings it has not passed. A CONNECT request may not
 /// move at all, because its rule has already decided what the request is.
-pub(super) fn rematch<'s>(
-    ctx: &ConnectionContext<'s>,
+pub(super) fn rematch(
+    ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
     record: &mut Record,
-    earlier: RouteMatch<'s>,
-) -> Result<Option<RouteMatch<'s>>, RequestError> {
+    earlier: &RouteMatch,
+) -> Result<Option<RouteMatch>, RequestError> {
     record.rule = None;
-    record.earlier_rules.push(Arc::clone(earlier.entry));
+    record.earlier_rules.push(earlier.entry.clone());
     let matched = route(ctx, head, record, CpuLimit::Full)?;
-    if Arc::ptr_eq(matched.entry, earlier.entry) && matched.prefix_len == earlier.prefix_len {
+    if matched.entry.ptr_eq(&earlier.entry) && matched.prefix_len == earlier.prefix_len {
         return Ok(None);
     }
-    if !Arc::ptr_eq(matched.listener, earlier.listener) || head.form() == TargetForm::Authority {
+    if !matched.listener.ptr_eq(&earlier.listener) || head.form() == TargetForm::Authority {
         return Err(INVALID_CHANGE.into());
     }
     if let Some(protocols) = head.upgrade() {

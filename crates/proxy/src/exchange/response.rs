@@ -151,7 +151,7 @@ fn advertise_http3(head: &mut ResponseHead, ctx: &ConnectionContext<'_>) {
     if !matches!(listener.protocol, ListenerProtocol::Http3(_)) || ctx.worker.draining() {
         return;
     }
-    if let Some(alt_svc) = ctx.served.and_then(|served| served.tls.alt_svc(&listener.id)) {
+    if let Some(alt_svc) = ctx.served().as_ref().and_then(|served| served.tls.alt_svc(&listener.id)) {
         head.fields.set(b"alt-svc", alt_svc);
     }
 }

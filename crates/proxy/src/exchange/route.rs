@@ -23,12 +23,13 @@ use crate::tables::rule::CompiledAction;
 use crate::tables::{CompiledRule, Listener, ServedPort};
 use crate::telemetry::Record;
 use crate::tls::requires_certificate;
+use crate::view::Local;
 
 /// The rule that matches a request.
-#[derive(Clone, Copy)]
-pub(super) struct RouteMatch<'s> {
-    pub(super) listener: &'s Arc<Listener>,
-    pub(super) entry: &'s Arc<Entry<CompiledRule>>,
+pub(super) struct RouteMatch {
+    /// Without its routes.
+    pub(super) listener: Local<portcullis_model::Listener>,
+    pub(super) entry: Local<Entry<CompiledRule>>,
     /// The length in bytes of the matched path prefix.
     pub(super) prefix_len: Option<usize>,
     /// This is a CORS preflight request, and the rule is that of the actual request. The rule's CORS filter
@@ -36,11 +37,26 @@ pub(super) struct RouteMatch<'s> {
     pub(super) preflight: bool,
 }
 
-impl<'s> RouteMatch<'s> {
+impl RouteMatch {
     /// The route's namespace.
     #[inline]
-    pub(super) fn namespace(&self) -> &'s Arc<str> {
+    pub(super) fn namespace(&self) -> &Arc<str> {
         &self.entry.rule().id.route.namespace
+    }
+}
+
+/// The namespace of a request's route, once it has one.
+#[derive(Default)]
+pub(super) struct RouteNamespace(Option<Local<Entry<CompiledRule>>>);
+
+impl RouteNamespace {
+    #[inline]
+    pub(super) fn of(matched: &RouteMatch) -> RouteNamespace {
+        RouteNamespace(Some(matched.entry.clone()))
+    }
+
+    pub(super) fn get(&self) -> Option<&Arc<str>> {
+        self.0.as_ref().map(|entry| &entry.rule().id.route.namespace)
     }
 }
 
@@ -55,41 +71,41 @@ impl HeaderSource for Headers<'_> {
 }
 
 /// Finds the rule, and canonicalizes the request's path.
-pub(super) fn route<'s>(
-    ctx: &ConnectionContext<'s>,
+pub(super) fn route(
+    ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
     record: &mut Record,
     limit: CpuLimit,
-) -> Result<RouteMatch<'s>, ProxyError> {
+) -> Result<RouteMatch, ProxyError> {
     let found = limit.run(|| lookup(ctx, head, record)).ok_or(ProxyError::CPU_LIMIT)?;
     accept(ctx, head, record, found)
 }
 
 /// Like [`route`], for a request that has exceeded [`CpuLimit::Quick`]. Such requests take turns.
-pub(super) async fn route_in_turn<'s>(
-    ctx: &ConnectionContext<'s>,
+pub(super) async fn route_in_turn(
+    ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
     record: &mut Record,
-) -> Result<RouteMatch<'s>, ProxyError> {
+) -> Result<RouteMatch, ProxyError> {
     let found = ctx.worker.run_limited(None, || lookup(ctx, head, record)).await?;
     accept(ctx, head, record, found)
 }
 
 /// Applies the result of [`lookup`] to the request and its record.
 #[inline(always)]
-fn accept<'s>(
-    ctx: &ConnectionContext<'s>,
+fn accept(
+    ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
     record: &mut Record,
-    found: Result<(RouteMatch<'s>, Option<String>), ProxyError>,
-) -> Result<RouteMatch<'s>, ProxyError> {
+    found: Result<(RouteMatch, Option<String>), ProxyError>,
+) -> Result<RouteMatch, ProxyError> {
     let (routed, changed_path) = found.map_err(|error| lookup_error(head, error))?;
     if let Some(path) = changed_path {
         head.set_path(path.as_bytes());
     }
     let telemetry = routed.entry.compiled().telemetry.as_deref();
     if needs_match_details(record) || telemetry.is_some() {
-        record.rule = Some(Arc::clone(routed.entry));
+        record.rule = Some(routed.entry.clone());
     }
     if let Some(telemetry) = telemetry {
         record.apply_rule(telemetry, head, ctx.client, ctx.worker);
@@ -99,12 +115,13 @@ fn accept<'s>(
 
 /// Finds the listener, and canonicalizes the request's path.
 pub(super) fn find_listener<'s>(
-    ctx: &ConnectionContext<'s>,
+    ctx: &ConnectionContext<'_>,
+    served: &'s ServedPort,
     head: &mut RequestHead,
     record: &mut Record,
 ) -> Result<&'s Arc<portcullis_model::Listener>, ProxyError> {
     let RequestTarget { listener, path, .. } =
-        RequestTarget::find(ctx, head, record).map_err(|error| lookup_error(head, error))?;
+        RequestTarget::find(ctx, served, head, record).map_err(|error| lookup_error(head, error))?;
     if let Some(path) = changed_path(path) {
         head.set_path(path.as_bytes());
     }
@@ -113,13 +130,14 @@ pub(super) fn find_listener<'s>(
 
 /// A request's canonical host, which is empty if it is invalid, and its listener. For telemetry: it changes nothing.
 pub(super) fn host_and_listener<'s, 'h>(
-    ctx: &ConnectionContext<'s>,
+    ctx: &ConnectionContext<'_>,
+    served: Option<&'s ServedPort>,
     head: &'h RequestHead,
 ) -> (Cow<'h, str>, Option<&'s Arc<Listener>>) {
     let authority =
         text(head.authority().unwrap_or_default()).ok().and_then(|text| Authority::parse(text).ok());
     let host = authority.map(|authority| authority.host).unwrap_or_default();
-    let listener = ctx.served.and_then(|served| listener(ctx, served, &host).ok());
+    let listener = served.and_then(|served| listener(ctx, served, &host).ok());
     (host, listener)
 }
 
@@ -132,18 +150,18 @@ struct RequestTarget<'s, 'h> {
 
 impl<'s, 'h> RequestTarget<'s, 'h> {
     fn find(
-        ctx: &ConnectionContext<'s>,
+        ctx: &ConnectionContext<'_>,
+        served: &'s ServedPort,
         head: &'h RequestHead,
         record: &mut Record,
     ) -> Result<RequestTarget<'s, 'h>, ProxyError> {
-        let served = ctx.served.ok_or(ProxyError::configuration(Reason::NoListener))?;
         let authority = Authority::parse(text(head.authority().unwrap_or_default())?)
             .or_else(|_| invalid_authority(ctx))?;
         let path = if head.form() == TargetForm::Authority { b"/" } else { head.path() }; // CONNECT has none
         let path = canonical_path(text(path)?).map_err(|_| BAD_REQUEST)?;
         let listener = listener(ctx, served, &authority.host)?;
         if needs_match_details(record) {
-            record.listener = Some(Arc::clone(listener.listener()));
+            record.listener = Some(ctx.worker.locals().listeners.get(listener.settings()));
         }
         Ok(RequestTarget { authority, path, listener })
     }
@@ -177,25 +195,33 @@ fn changed_path(path: Cow<'_, str>) -> Option<String> {
 }
 
 /// The rule, and the canonical path if it is not the one received.
-pub(super) fn lookup<'s>(
-    ctx: &ConnectionContext<'s>,
+pub(super) fn lookup(
+    ctx: &ConnectionContext<'_>,
     head: &RequestHead,
     record: &mut Record,
-) -> Result<(RouteMatch<'s>, Option<String>), ProxyError> {
-    let RequestTarget { authority, path, listener } = RequestTarget::find(ctx, head, record)?;
+) -> Result<(RouteMatch, Option<String>), ProxyError> {
+    let served = ctx.served().ok_or(ProxyError::configuration(Reason::NoListener))?;
+    let RequestTarget { authority, path, listener } = RequestTarget::find(ctx, &served, head, record)?;
     let headers = Headers(head);
-    let query = text(head.query().unwrap_or_default())?;
-    let request = || Ok(Request::new(&authority.host, &path, query, text(head.method_name())?, &headers));
+    let query = head.query().map_or(Ok(""), text)?;
+    let method = if head.method() == Method::Get { "GET" } else { text(head.method_name())? };
+    let request = || Request::new(&authority.host, &path, query, method, &headers);
     let announced = match preflight_of(head, &headers) {
-        Some(preflight) => listener.lookup(&request()?.announced(preflight)).filter(handles_preflight),
+        Some(preflight) => listener.lookup(&request().announced(preflight)).filter(handles_preflight),
         None => None,
     };
     let preflight = announced.is_some();
     let (matched, normalized) = match announced {
         Some(matched) => (matched, None),
-        None => match_rule(listener, &request()?)?,
+        None => match_rule(listener, &request())?,
     };
-    let routed = RouteMatch { listener, entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
+    let locals = ctx.worker.locals();
+    let routed = RouteMatch {
+        listener: locals.listeners.get(listener.settings()),
+        entry: locals.rules.get(matched.entry()),
+        prefix_len: matched.prefix_len(),
+        preflight,
+    };
     Ok((routed, normalized.or_else(|| changed_path(path))))
 }
 

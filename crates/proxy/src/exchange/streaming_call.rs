@@ -149,7 +149,7 @@ impl Drop for CallHandle {
 /// Forwards a call until it ends, is aborted, or outlasts its handle by [`CLOSE_TIMEOUT`].
 async fn run(worker: &Rc<Worker>, backend: &Backend, head: RequestHead, state: &RefCell<CallState>) {
     let (timer, close_timer, client) = (worker.timer(), worker.timer(), Client::internal());
-    let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
+    let ctx = ConnectionContext::new(worker, &timer, &client);
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let body_limit = scratch.outgoing.replace_body_limit(u64::MAX); // a call may carry two bodies

@@ -9,8 +9,10 @@ use super::{ConnectionContext, route};
 /// Routing keeps nothing about a miss, so this finds the listener again.
 #[cold]
 pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instant) {
-    let (host, listener) = route::host_and_listener(ctx, head);
-    let gateway = listener.map(|table| &table.listener().id.gateway).or_else(|| ctx.served?.sole_gateway());
+    let served = ctx.served();
+    let (host, listener) = route::host_and_listener(ctx, served.as_deref(), head);
+    let gateway =
+        listener.map(|table| &table.listener().id.gateway).or_else(|| served.as_ref()?.sole_gateway());
     let is_named = || listener.is_some_and(|table| table.names_host(&host));
     ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
 }

@@ -62,7 +62,8 @@ pub(crate) async fn datagrams(
         worker.pools.new_picker(cluster, BalancerInput::l4(&record.client)).map_err(|error| error.reason)?;
     let endpoint = &picker.endpoint().ok_or(Reason::NoEndpoint)?;
     start_attempt(&picker, endpoint, record);
-    let (timer, timeout) = (worker.timer(), worker.pools.connect_timeout(&picker));
+    let timer = worker.timer();
+    let timeout = worker.pools.connect_timeout(&picker);
     let socket = worker.pools.datagrams(endpoint, &timer, timeout).await.map_err(|error| {
         endpoint.target.health.note_failure(&error);
         error.reason

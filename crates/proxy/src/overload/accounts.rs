@@ -256,6 +256,23 @@ impl Admission {
         }
     }
 
+    /// Ready when the request may move data. Cancelled requests free their memory only when their tasks run, and that is
+    /// after all that were ready before. So those of a heavy route let them go first, instead of filling more buffers.
+    #[inline]
+    pub(crate) fn poll_turn(&self, cx: &Context<'_>) -> Poll<Result<(), ProxyError>> {
+        if self.account.cap.get().is_none_or(|cap| cap.resource != Resource::Memory) {
+            return Poll::Ready(Ok(()));
+        }
+        if self.account.requests.borrow().get(self.key).is_some_and(|request| request.is_cancelled) {
+            return Poll::Ready(Err(ProxyError::OVERLOADED));
+        }
+        if self.manager.has_pending_tasks() {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(()))
+    }
+
     /// Notes the state of the request's transfer. Ready when the request must end to make room for others.
     #[inline]
     pub(crate) fn poll_cancelled(&self, cx: &Context<'_>, backlog: Backlog) -> Poll<ProxyError> {

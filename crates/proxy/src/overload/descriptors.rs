@@ -8,6 +8,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::lock;
 use super::pressure::{DESCRIPTORS_FOR_TRAFFIC, share};
+use super::socket_buffers::{BufferReservation, ReceiveBuffer};
 
 /// With more sockets than this, listing all descriptors takes too long, and the others hardly matter.
 const MAX_LISTED_SOCKETS: usize = 1024;
@@ -70,13 +71,20 @@ impl Descriptors {
 
 /// Counts a socket to a client or an endpoint until it is dropped.
 #[derive(Debug)]
-pub(crate) struct CountedSocket(());
+pub(crate) struct CountedSocket {
+    buffer: Option<BufferReservation>,
+}
 
 impl CountedSocket {
     /// Counts a socket that is open already.
     pub(crate) fn new() -> CountedSocket {
         SOCKETS.fetch_add(1, Ordering::Relaxed);
-        CountedSocket(())
+        CountedSocket { buffer: None }
+    }
+
+    /// Also counts its receive buffer.
+    pub(crate) fn reserve_buffer(&mut self, buffer: ReceiveBuffer) {
+        self.buffer = Some(BufferReservation::new(buffer));
     }
 
     /// Counts a socket that is about to be opened. `None` if that would take one of the last descriptors, which are

@@ -19,7 +19,9 @@ use super::descriptors::Descriptors;
 use super::idle::WaitingConnections;
 use super::ledger::{PARTS_PER_DESCRIPTOR, Usage, WeightedUsage};
 use super::memory::{MAX_SAMPLE_INTERVAL, MemorySample};
-use super::pressure::{CONNECTION_DESCRIPTORS, Level, MEMORY, REQUEST_DESCRIPTORS, WORTH_SHEDDING, share};
+use super::pressure::{
+    COMMITTED_MEMORY, CONNECTION_DESCRIPTORS, Level, MEMORY, REQUEST_DESCRIPTORS, WORTH_SHEDDING, share,
+};
 use super::{OverloadState, RequestProgress, lock};
 use crate::error::ProxyError;
 use crate::timer::{ClientHash, Wheel};
@@ -119,13 +121,20 @@ impl Measurement {
         self.memory.map_or(Level::Normal, |memory| MEMORY.level(memory.used, memory.limit))
     }
 
+    /// Reserved memory keeps routes from growing, but only memory in use has requests cancelled.
+    fn committed_level(&self) -> Level {
+        let is_full =
+            self.memory.is_some_and(|memory| memory.committed >= share(memory.limit, COMMITTED_MEMORY));
+        if is_full { self.memory_level().max(Level::High) } else { self.memory_level() }
+    }
+
     /// The sockets that are open, or that this worker's requests are about to open.
     fn expected_sockets(&self) -> usize {
         self.descriptors.sockets + self.open_requests
     }
 
     fn is_near_a_limit(&self) -> bool {
-        self.memory_level() > Level::Normal
+        self.committed_level() > Level::Normal
             || REQUEST_DESCRIPTORS.level(self.expected_sockets(), self.descriptors.capacity()) > Level::Normal
     }
 
@@ -134,7 +143,7 @@ impl Measurement {
         let limit = self.limit(resource);
         match resource {
             Resource::Memory if held.bytes < share(limit, WORTH_SHEDDING) => Level::Normal,
-            Resource::Memory => self.memory_level(),
+            Resource::Memory => self.committed_level(),
             // Requests that wait for a service over HTTP/2 are presumed to hold a socket, and do not.
             Resource::Descriptors => {
                 let presumed = held.descriptor_parts / PARTS_PER_DESCRIPTOR;
@@ -373,7 +382,8 @@ impl OverloadManager {
             share(capacity, REQUEST_DESCRIPTORS.elevated).saturating_sub(measured.expected_sockets());
         let step = (calm_sockets / 2).max(capacity / DESCRIPTOR_STEPS);
         let own_step = (step / self.shared.workers).max(1);
-        let headroom = measured.memory.map_or(usize::MAX, |memory| memory.limit.saturating_sub(memory.used));
+        let headroom =
+            measured.memory.map_or(usize::MAX, |memory| memory.limit.saturating_sub(memory.committed));
         let ticks = (headroom / self.shared.workers / BYTES_PER_TICK).min(own_step);
         Schedule {
             at: sample_due.into_iter().fold(now + interval, Instant::min),

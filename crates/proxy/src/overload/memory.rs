@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use portcullis_io::MemoryMeter;
+use portcullis_io::{MemoryMeter, Operation, Retry};
 
-use super::pressure::{MEMORY, share};
+use super::pressure::{EXHAUSTED_MEMORY, MEMORY, share};
+use super::socket_buffers;
 
 /// How fast one worker can fill memory, in bytes per millisecond.
 const GROWTH_PER_MILLISECOND: usize = 2 << 20;
@@ -13,10 +14,15 @@ const GROWTH_PER_MILLISECOND: usize = 2 << 20;
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) const MAX_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Having passed the limit stays a problem for this long, so that a scrape sees a short peak.
+const EXCESS_REPORT_TIME: Duration = Duration::from_secs(60);
+
 /// A measurement, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MemorySample {
     pub(super) used: usize,
+    /// What would be used if the reserved socket buffers were full.
+    pub(super) committed: usize,
     pub(super) limit: usize,
     /// Until then the use cannot have become critical.
     pub(super) valid_until: Instant,
@@ -29,11 +35,21 @@ pub(super) struct MemoryMonitor {
     workers: usize,
     meter: Option<MemoryMeter>,
     last: Option<MemorySample>,
+    /// Fails while the limit is passed.
+    within_limit: Retry,
+    last_excess: Option<Instant>,
 }
 
 impl MemoryMonitor {
     pub(super) fn new(configured_limit: Option<usize>, workers: usize) -> MemoryMonitor {
-        MemoryMonitor { configured_limit, workers: workers.max(1), meter: None, last: None }
+        MemoryMonitor {
+            configured_limit,
+            workers: workers.max(1),
+            meter: None,
+            last: None,
+            within_limit: Retry::new(Operation::LimitMemory, ""),
+            last_excess: None,
+        }
     }
 
     pub(super) fn set_meter(&mut self, meter: MemoryMeter) {
@@ -46,10 +62,29 @@ impl MemoryMonitor {
             return self.last;
         }
         let meter = self.meter.as_ref()?;
-        let used = meter.read().ok()?;
-        let interval = sample_interval(used, meter.limit(), self.workers);
-        self.last = Some(MemorySample { used, limit: meter.limit(), valid_until: now + interval });
+        let limit = meter.limit();
+        let measured = meter.measure().ok()?;
+        socket_buffers::set_limit(measured.socket_buffers.map(|_| limit));
+
+        let used = measured.total;
+        let unfilled =
+            measured.socket_buffers.map(|filled| socket_buffers::reserved_bytes().saturating_sub(filled));
+        let committed = used + unfilled.unwrap_or(0);
+        let valid_until = now + sample_interval(committed, limit, self.workers);
+        self.report_excess(used, limit, now);
+        self.last = Some(MemorySample { used, committed, limit, valid_until });
         self.last
+    }
+
+    /// Logs that the limit is passed, and makes that a problem of the process.
+    fn report_excess(&mut self, used: usize, limit: usize, now: Instant) {
+        if used >= share(limit, EXHAUSTED_MEMORY) {
+            if self.last_excess.replace(now).is_none() {
+                self.within_limit.failed(format_args!("it has used {} of {} MiB", used >> 20, limit >> 20));
+            }
+        } else if self.last_excess.take_if(|at| now.duration_since(*at) >= EXCESS_REPORT_TIME).is_some() {
+            self.within_limit.succeeded();
+        }
     }
 }
 
@@ -71,6 +106,18 @@ mod tests {
         {
             let interval = sample_interval(used << 20, limit << 20, workers);
             assert_eq!(interval, Duration::from_millis(milliseconds), "{used} of {limit} MiB");
+        }
+    }
+
+    #[test]
+    fn passing_the_limit_is_a_problem_until_a_minute_after_the_last_time() {
+        let mut monitor = MemoryMonitor::new(None, 1);
+        let start = Instant::now();
+        for (second, used, is_problem) in
+            [(0, 94, false), (1, 95, true), (30, 120, true), (89, 10, true), (90, 10, false)]
+        {
+            monitor.report_excess(used << 20, 100 << 20, start + Duration::from_secs(second));
+            assert_eq!(monitor.within_limit.due().is_some(), is_problem, "{second}");
         }
     }
 }

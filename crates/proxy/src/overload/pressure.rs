@@ -23,6 +23,13 @@ pub(super) struct Thresholds {
 /// The memory in use. The rest is for the program's code, and for what grows until shedding takes effect.
 pub(super) const MEMORY: Thresholds = Thresholds { elevated: 65, high: 75, critical: 85 };
 
+/// The percentage of memory, with the reserved socket buffers, at which heavy routes cannot grow.
+pub(super) const COMMITTED_MEMORY: usize = 80;
+
+/// The percentage of memory from which the limit counts as passed. The program's code needs the rest, and a cgroup would
+/// end the process before it could report more.
+pub(super) const EXHAUSTED_MEMORY: usize = 95;
+
 /// The descriptors that requests hold.
 pub(super) const REQUEST_DESCRIPTORS: Thresholds = Thresholds { elevated: 50, high: 70, critical: 80 };
 

@@ -15,8 +15,8 @@ pub(crate) fn accept(listener: impl AsFd) -> io::Result<(std::net::TcpStream, So
     Ok((socket.into(), peer.as_socket().ok_or(io::ErrorKind::ConnectionAborted)?))
 }
 
-/// Opens a connection.
-pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+/// Opens a connection. Only cgroups call for a smaller receive buffer.
+pub(crate) async fn connect(address: SocketAddr, _: Option<usize>) -> io::Result<TcpStream> {
     TcpStream::connect(address).await
 }
 

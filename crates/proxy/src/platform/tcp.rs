@@ -19,9 +19,13 @@ pub(crate) fn accept(listener: impl AsFd) -> io::Result<(std::net::TcpStream, So
 }
 
 /// Like [`TcpStream::connect`], but reads `SO_ERROR` only if the reactor has seen the socket fail.
-pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+/// `receive_buffer` is for `SO_RCVBUF`, which must be set before the handshake announces a window.
+pub(crate) async fn connect(address: SocketAddr, receive_buffer: Option<usize>) -> io::Result<TcpStream> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let socket = rustix::net::socket_with(family, SocketType::STREAM, SOCKET_FLAGS, None)?;
+    if let Some(bytes) = receive_buffer {
+        socket2::SockRef::from(&socket).set_recv_buffer_size(bytes)?;
+    }
     match rustix::net::connect(&socket, &address) {
         Ok(()) | Err(Errno::INPROGRESS) => {}
         Err(error) => return Err(error.into()),

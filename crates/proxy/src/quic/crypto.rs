@@ -4,7 +4,7 @@
 //! ClientHello until it is complete, and then restarts with the listener's.
 
 use std::any::Any;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use portcullis_model::{BindAddress, Transport};
 use portcullis_telemetry::WorkerMetrics;
@@ -77,6 +77,8 @@ impl Crypto {
         let served = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
         let mut selection = choose(&served.table, &served.tls, &accepted.client_hello())?;
         selection.server_name = accepted.client_hello().server_name().map(Arc::from);
+        selection.host_settings =
+            served.tls.host_settings(&selection.listener.id, selection.server_name.as_deref());
         // The body follows the message's type and 24-bit length.
         let body = hello.get(4..).unwrap_or_default();
         selection.fingerprints =
@@ -112,7 +114,7 @@ impl crypto::ServerConfig for Crypto {
             params: *params,
             hello: Some(Vec::new()),
             inner,
-            selection: None,
+            selection: Mutex::default(),
         })
     }
 }
@@ -125,7 +127,7 @@ struct Session {
     /// The ClientHello so far; `None` once it was complete.
     hello: Option<Vec<u8>>,
     inner: Box<dyn crypto::Session>,
-    selection: Option<Selection>,
+    selection: Mutex<Option<Selection>>,
 }
 
 /// The error for a rejected client. It has no detail that a scanner could use.
@@ -153,7 +155,7 @@ impl Session {
     fn restart(&mut self, hello: &[u8]) -> Result<(), TransportError> {
         let (selection, config) = self.crypto.choose(hello).map_err(|reason| self.refuse(reason))?;
         self.inner = crypto::ServerConfig::start_session(Arc::new(config), self.version, &self.params);
-        self.selection = Some(selection);
+        self.selection = Mutex::new(Some(selection));
         Ok(())
     }
 
@@ -168,10 +170,10 @@ impl crypto::Session for Session {
         self.inner.initial_keys(id, side)
     }
 
-    /// Returns a [`Selection`].
+    /// Returns the [`Selection`], once: it has the certificates of all hosts, which a connection must not keep.
     fn handshake_data(&self) -> Option<Box<dyn Any>> {
         self.inner.handshake_data()?;
-        Some(Box::new(self.selection.clone()?))
+        Some(Box::new(self.selection.lock().ok()?.take()?))
     }
 
     fn peer_identity(&self) -> Option<Box<dyn Any>> {

@@ -19,6 +19,7 @@ pub(crate) struct L4Port {
 
 /// A listener with its routes.
 pub(crate) struct L4Listener {
+    /// Without its routes, since connections keep it.
     pub(crate) listener: Arc<Listener>,
     routes: L4Table<WeightedBackends>,
 }
@@ -42,7 +43,7 @@ impl L4Port {
                 let (routes, previous) =
                     (listener.protocol.l4_routes(), previous.map(|previous| &previous.routes));
                 let routes = L4Table::build(routes, previous, |route| compile(listener, route));
-                Arc::new(L4Listener { listener: Arc::clone(listener), routes })
+                Arc::new(L4Listener { listener: Arc::new(listener.without_routes()), routes })
             });
             next.catch_all.retain(|other| other.listener.id != *id);
             if l4_listener.is_some_and(|new| {

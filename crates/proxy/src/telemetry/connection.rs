@@ -26,8 +26,8 @@ impl ConnectionLog {
         client: &Client,
     ) -> Option<Rc<ConnectionLog>> {
         served.logs.as_ref().filter(|logs| logs.logs_connections())?;
-        let record =
-            SessionRecord::of_connection(L4Protocol::Tcp, client, Arc::clone(served.first_listener()?));
+        let listener = Arc::new(served.first_listener()?.without_routes());
+        let record = SessionRecord::of_connection(L4Protocol::Tcp, client, listener);
         let log = ConnectionLog { worker: Rc::clone(worker), record: RefCell::new(Some(record)) };
         log.on_handshake(client);
         Some(Rc::new(log))

@@ -19,8 +19,9 @@ use super::tap::{RetriedAttempt, TapContext};
 use super::{ConnectionLog, traffic, with_exporter};
 use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::tables::{self, CompiledRule, ExportChannel, PortLogs, RuleTelemetry};
+use crate::tables::{CompiledRule, ExportChannel, PortLogs, RuleTelemetry};
 use crate::upstream::{Cluster, LocalTarget};
+use crate::view::Local;
 use crate::worker::Worker;
 
 /// What command operators yield for a header to which a filter adds a credential.
@@ -37,12 +38,12 @@ pub(crate) struct Record {
     pub(crate) request_id: Vec<u8>,
     /// Method, authority and path as received; kept only if requests are logged or tapped.
     pub(crate) summary: Option<RequestSummary>,
-    pub(crate) listener: Option<Arc<Listener>>,
-    pub(crate) rule: Option<Arc<Entry<CompiledRule>>>,
+    pub(crate) listener: Option<Local<Listener>>,
+    pub(crate) rule: Option<Local<Entry<CompiledRule>>>,
     /// The rules that have had the route recomputed. Their credentials are still in the request.
-    pub(crate) earlier_rules: Vec<Arc<Entry<CompiledRule>>>,
+    pub(crate) earlier_rules: Vec<Local<Entry<CompiledRule>>>,
     /// The selected cluster; kept only for command operators.
-    cluster: Option<Arc<Cluster>>,
+    cluster: Option<Local<Cluster>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     pub(crate) attempts: u32,
     pub(crate) retries: u32,
@@ -135,11 +136,7 @@ impl Record {
     }
 
     /// Counts a request, and if it has matched a rule, also by Gateway, route and backend.
-    pub(crate) fn count_routed(
-        &self,
-        worker: &Worker,
-        matched: Option<(&tables::Listener, &Entry<CompiledRule>)>,
-    ) {
+    pub(crate) fn count_routed(&self, worker: &Worker, matched: Option<(&Listener, &Entry<CompiledRule>)>) {
         let elapsed = self.started.elapsed();
         self.count_totals(&worker.metrics, elapsed);
         if let Some((listener, entry)) = matched
@@ -254,7 +251,7 @@ impl Record {
     }
 
     /// Records the selected cluster.
-    pub(crate) fn set_cluster(&mut self, cluster: &Arc<Cluster>) {
+    pub(crate) fn set_cluster(&mut self, cluster: &Arc<Cluster>, worker: &Worker) {
         if let Some(tap) = &mut self.tap {
             tap.forwarded.get_or_insert_with(Instant::now);
         }
@@ -262,7 +259,7 @@ impl Record {
             nginx.forwarded.get_or_insert_with(Instant::now);
         }
         if self.log_context.is_some() || self.has_operators {
-            self.cluster = Some(Arc::clone(cluster));
+            self.cluster = Some(worker.locals().clusters.get(cluster));
         }
     }
 

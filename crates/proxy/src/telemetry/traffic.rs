@@ -11,7 +11,7 @@ use portcullis_routing::Entry;
 use portcullis_telemetry::{Traffic, TrafficKey, TrafficReader, TrafficReading, TrafficSeries};
 
 use crate::shared::ProxyState;
-use crate::tables::{self, CompiledRule, Config};
+use crate::tables::{CompiledRule, Config};
 use crate::worker::Worker;
 
 /// How often series are freed if nothing reads them. It is not part of applying a configuration, because it may visit
@@ -28,12 +28,12 @@ pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReader {
 #[inline]
 pub(crate) fn series<'s>(
     worker: &'s Worker,
-    listener: &tables::Listener,
+    listener: &Listener,
     entry: &'s Entry<CompiledRule>,
     backend: Option<u32>,
 ) -> Option<&'s TrafficSeries> {
     let slot = entry.compiled().series.slot(entry.rule(), backend)?;
-    Some(worker.shared.traffic.series(slot, || key(worker, listener.listener(), entry, backend)))
+    Some(worker.shared.traffic.series(slot, || key(worker, listener, entry, backend)))
 }
 
 #[cold]

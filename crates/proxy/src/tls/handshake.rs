@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
-use portcullis_model::{Alpn, Listener};
+use portcullis_model::{Alpn, HostTls, Listener};
 use portcullis_routing::PortTable;
 use portcullis_telemetry::TlsFingerprints;
 use rustls::HandshakeKind;
@@ -98,14 +98,16 @@ pub(crate) async fn accept<R>(
 }
 
 /// The listener and settings that a ClientHello selects.
-#[derive(Clone)]
 pub(crate) struct Selection {
+    /// Without its routes.
     pub(crate) listener: Arc<Listener>,
     pub(crate) tls: Arc<TlsListener>,
     /// The listener's configuration for the negotiated group.
     pub(crate) config: Arc<ServerConfig>,
     /// The SNI, which only QUIC takes from here.
     pub(crate) server_name: Option<Arc<str>>,
+    /// What Ingresses set for that name.
+    pub(crate) host_settings: Vec<HostTls>,
     /// The fingerprints of the ClientHello, which only the caller has in its raw form.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
 }
@@ -120,10 +122,10 @@ pub(crate) fn choose<R>(
 ) -> Result<Selection, Reason> {
     let name = hello.server_name().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
     let listener = table.listener_for_sni(name.as_deref()).ok_or_else(|| unknown_name(name.as_deref()))?;
-    let listener = Arc::clone(listener.listener());
+    let listener = Arc::clone(listener.settings());
     let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?.for_name(name.as_deref()));
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
-    Ok(Selection { listener, tls, config, server_name: None, fingerprints: None })
+    Ok(Selection { listener, tls, config, server_name: None, host_settings: Vec::new(), fingerprints: None })
 }
 
 fn reason(error: &io::Error) -> Reason {

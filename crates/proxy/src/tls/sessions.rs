@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Listener, ListenerChange, ListenerId, ListenerProtocol, SessionResumption, TlsServer, Transport,
+    HostTls, Listener, ListenerChange, ListenerId, ListenerProtocol, SessionResumption, TlsServer, Transport,
 };
 use portcullis_routing::ByListener;
 
@@ -46,19 +46,23 @@ impl TlsPort {
         self.listeners.get(id).and_then(|prepared| prepared.tls.as_ref())
     }
 
-    /// Whether a handshake for this server name would have the settings that it had on an earlier version of a listener.
-    pub(crate) fn is_unchanged_for(&self, earlier: &Listener, server_name: &str) -> bool {
+    /// What Ingresses set for a server name of a listener, the most specific first.
+    pub(crate) fn host_settings(&self, id: &ListenerId, server_name: Option<&str>) -> Vec<HostTls> {
+        let server = self.listeners.get(id).and_then(|state| state.server.as_ref());
+        let Some((server, name)) = server.zip(server_name) else { return Vec::new() };
+        settings_of_host(&server.by_host, name).into_iter().cloned().collect()
+    }
+
+    /// Whether a listener has the TLS settings of an earlier version, apart from [`TlsPort::host_settings`].
+    pub(crate) fn is_unchanged(&self, earlier: &Listener) -> bool {
         let state = self.listeners.get(&earlier.id).filter(|state| state.tls.is_some());
         let Some((current, earlier)) =
             state.and_then(|state| state.server.as_ref()).zip(earlier.protocol.tls())
         else {
             return false;
         };
-        let TlsServer { certificates, options, clients, by_host } = &**current;
-        *certificates == earlier.certificates
-            && *options == earlier.options
-            && *clients == earlier.clients
-            && settings_of_host(by_host, server_name) == settings_of_host(&earlier.by_host, server_name)
+        let TlsServer { certificates, options, clients, by_host: _ } = &**current;
+        *certificates == earlier.certificates && *options == earlier.options && *clients == earlier.clients
     }
 
     /// The `Alt-Svc` value, if the listener also serves HTTP/3 (RFC 7838 §3).

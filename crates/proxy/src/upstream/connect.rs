@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_model::{DnsFamily, EndpointAddress, UpstreamScope};
+use portcullis_model::{DnsFamily, EndpointAddress, UpstreamProtocol, UpstreamScope};
 use rustix::io::Errno;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{UdpSocket, UnixStream};
@@ -24,7 +24,7 @@ use super::proxy_header::{self, ClientAddresses};
 use super::settings::ConnectionSettings;
 use super::socket::Socket;
 use crate::error::{ProxyError, Replay, Stage};
-use crate::overload::CountedSocket;
+use crate::overload::{CountedSocket, ReceiveBuffer};
 use crate::platform;
 use crate::reason::Reason;
 
@@ -155,9 +155,9 @@ pub(super) async fn connect(
     };
     let requirement = request.requirement;
     let socket = match &target.settings {
-        None => socket(&target.address, None, dns, policy).await,
+        None => socket(&target.address, None, receive_buffer(target), dns, policy).await,
         // Boxed, so that other connections do not pay for the size of this future.
-        Some(settings) => Box::pin(managed_socket(&target.address, settings, request, dns, policy)).await,
+        Some(settings) => Box::pin(managed_socket(target, settings, request, dns, policy)).await,
     };
     let socket = socket.map_err(record_error)?;
     let Some(tls) = &target.tls else { return Ok(UpstreamStream::Plaintext(socket)) };
@@ -166,16 +166,32 @@ pub(super) async fn connect(
     Box::pin(tls.connect(socket, host, requirement)).await.map(UpstreamStream::Tls).map_err(record_error)
 }
 
+/// HTTP/2 connections are few, and carry many requests each.
+fn receive_buffer(target: &Target) -> ReceiveBuffer {
+    if target.protocol == UpstreamProtocol::Http1 {
+        ReceiveBuffer::affordable()
+    } else {
+        ReceiveBuffer::Default
+    }
+}
+
 /// A socket under a cluster's connection settings. It holds the permit, and has sent the PROXY header if one is due.
 async fn managed_socket(
-    address: &EndpointAddress,
+    target: &Target,
     settings: &Arc<ConnectionSettings>,
     request: ConnectRequest<'_>,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
     let restricted = settings.is_dynamic_resolver.then(|| policy.for_dynamic_resolver());
-    let socket = socket(address, Some(settings), dns, restricted.as_ref().unwrap_or(policy)).await?;
+    let socket = socket(
+        &target.address,
+        Some(settings),
+        receive_buffer(target),
+        dns,
+        restricted.as_ref().unwrap_or(policy),
+    )
+    .await?;
     let mut socket = socket.managed(settings, request.permit)?;
     if let Some(version) = settings.options.proxy_protocol {
         socket.write_all(&proxy_header::encode(version, request.client.copied())).await?;
@@ -183,14 +199,16 @@ async fn managed_socket(
     Ok(socket)
 }
 
+/// `buffer` applies only to an IP address. A name may be of a distant host, which needs a large window.
 async fn socket(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,
+    buffer: ReceiveBuffer,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
     match address {
-        EndpointAddress::Socket(address) => tcp(*address, policy).await,
+        EndpointAddress::Socket(address) => tcp(*address, buffer, policy).await,
         // Boxed, so that connections to plain addresses do not pay for the size of this future.
         EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => {
             Box::pin(tcp_by_name(address, settings, dns, policy)).await
@@ -267,7 +285,7 @@ async fn tcp_to_any(
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
     let attempt = |address| async move {
-        Ok::<_, ConnectError>(tcp(address, policy).await?.leased(name.lease(address)))
+        Ok::<_, ConnectError>(tcp(address, ReceiveBuffer::Default, policy).await?.leased(name.lease(address)))
     };
     let record = |address, is_reachable| name.record(address, is_reachable);
     let connected = happy_eyeballs::connect(addresses, attempt, record).await;
@@ -275,13 +293,20 @@ async fn tcp_to_any(
     connected.map_err(|errors| errors.into_iter().next().unwrap_or(Reason::ResolveFailed.into()))
 }
 
-pub(super) async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<Socket, ConnectError> {
+pub(super) async fn tcp(
+    address: SocketAddr,
+    buffer: ReceiveBuffer,
+    policy: &AddressPolicy,
+) -> Result<Socket, ConnectError> {
     if !policy.scope.admits(address.ip()) {
         return Err(Reason::EndpointForbidden.into());
     }
-    let counted = CountedSocket::reserve().await.ok_or(Reason::Overloaded)?;
+    let mut counted = CountedSocket::reserve().await.ok_or(Reason::Overloaded)?;
     let stream = match &policy.source {
-        SocketSource::Process => platform::tcp::connect(address).await?,
+        SocketSource::Process => {
+            counted.reserve_buffer(buffer);
+            platform::tcp::connect(address, buffer.socket_option()).await?
+        }
         // Boxed, so that a Gateway's connections do not pay for the size of this future.
         SocketSource::Pod(pod) => {
             return Ok(Socket::Pod(Box::new(Box::pin(pod.connect(address)).await?), counted));
@@ -424,7 +449,7 @@ mod tests {
         let name =
             EndpointAddress::Name { hostname: Hostname::new("localhost").unwrap(), port: local.port() };
         for address in [EndpointAddress::Socket(local), name] {
-            let tcp = socket(&address, None, &dns, &policy).await.err().unwrap();
+            let tcp = socket(&address, None, ReceiveBuffer::Default, &dns, &policy).await.err().unwrap();
             let udp = datagrams(&address, None, &dns, &policy).await.err().unwrap();
             assert_eq!([tcp.reason, udp.reason], [Reason::EndpointForbidden; 2], "{address:?}");
         }
@@ -442,9 +467,16 @@ mod tests {
             EndpointAddress::Unix("/x".into()),
             name.clone(),
         ] {
-            let refused = socket(&address, None, &Dns::default(), &guarded).await.err().unwrap();
+            let refused = socket(&address, None, ReceiveBuffer::Default, &Dns::default(), &guarded)
+                .await
+                .err()
+                .unwrap();
             assert_eq!(refused.reason, Reason::EndpointForbidden, "{address:?}");
         }
-        assert!(socket(&name, None, &Dns::default(), &AddressPolicy::default()).await.is_ok());
+        assert!(
+            socket(&name, None, ReceiveBuffer::Default, &Dns::default(), &AddressPolicy::default())
+                .await
+                .is_ok()
+        );
     }
 }

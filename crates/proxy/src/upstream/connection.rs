@@ -71,8 +71,7 @@ impl UpstreamStream {
     /// Closes the connection, with a reset if its transport has one.
     pub(crate) fn reset(mut self) {
         match &mut self {
-            UpstreamStream::Plaintext(socket) => socket.end_with_reset(),
-            UpstreamStream::Tls(stream) => stream.get_ref().0.end_with_reset(),
+            UpstreamStream::Plaintext(_) | UpstreamStream::Tls(_) => self.discard_unsent(),
             UpstreamStream::Tunnel(tunnel) => tunnel.stream.reset(),
         }
     }
@@ -128,6 +127,14 @@ impl TunnelStream for UpstreamStream {
         match self {
             UpstreamStream::Plaintext(socket) => socket.tcp(),
             _ => None,
+        }
+    }
+
+    fn discard_unsent(&self) {
+        match self {
+            UpstreamStream::Plaintext(socket) => socket.end_with_reset(),
+            UpstreamStream::Tls(stream) => stream.get_ref().0.end_with_reset(),
+            UpstreamStream::Tunnel(_) => {}
         }
     }
 }

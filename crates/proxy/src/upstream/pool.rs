@@ -37,6 +37,7 @@ use crate::batching::IoPolled;
 use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
+use crate::overload::ReceiveBuffer;
 use crate::reason::Reason;
 use crate::tasks::Tasks;
 use crate::timer::{Timer, with_timeout};
@@ -249,11 +250,12 @@ impl Pools {
     /// Selects the endpoint with this address hash, if it is healthy. It may be terminating, or in another zone.
     pub(crate) fn resume_session(&self, cluster: &Cluster, picker: &mut EndpointPicker, address_hash: u64) {
         let now = self.clock.now();
-        let targets = cluster.targets();
-        let mut all = targets.used.iter().chain(&targets.kept);
-        if let Some(target) =
-            all.find(|target| target.address_hash() == address_hash && target.health.is_available(now))
-        {
+        let is_wanted =
+            |target: &&Arc<Target>| target.address_hash() == address_hash && target.health.is_available(now);
+        // First the worker's own list, since all workers count their references to the cluster's.
+        if let Some(target) = self.cluster(cluster).current().targets.iter().find(is_wanted) {
+            picker.select(target);
+        } else if let Some(target) = cluster.targets().kept.iter().find(is_wanted) {
             picker.select(target);
         }
     }
@@ -405,7 +407,8 @@ impl Pools {
         timer: &Timer,
     ) -> Result<UpstreamStream, Reason> {
         timer.set(self.connect_timeout);
-        let opened = with_timeout(timer, connect::tcp(address, &self.addresses)).await;
+        let opened =
+            with_timeout(timer, connect::tcp(address, ReceiveBuffer::Default, &self.addresses)).await;
         timer.clear();
         opened.ok_or(Reason::ConnectTimeout)?.map(UpstreamStream::Plaintext).map_err(|error| error.reason)
     }

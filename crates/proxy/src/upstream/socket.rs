@@ -19,6 +19,7 @@ use crate::overload::CountedSocket;
 
 /// A socket connected to an endpoint.
 #[derive(Debug)]
+#[expect(dead_code, reason = "a `CountedSocket` is only held")]
 pub(crate) enum Socket {
     Tcp(TcpStream, CountedSocket),
     Unix(UnixStream, CountedSocket),

@@ -33,6 +33,7 @@ mod listener_filters;
 mod mesh;
 mod mirror;
 mod namespaces;
+mod old_configurations;
 mod paths;
 mod request_ids;
 mod retry;

@@ -372,6 +372,5 @@ fn an_open_connection_does_not_keep_the_old_route_table_alive() {
     let mut client = ca.connect(running.address(), "a.test").unwrap();
     assert_eq!(read_text(&mut client, 1), "a");
     running.apply(&gateway(vec![in_use]).model());
-    // Two references remain: the test's, and that of the old listener, which the connection keeps for its log line.
-    eventually(|| (Arc::strong_count(&other) == 2).then_some(()));
+    eventually(|| Arc::strong_count(&other) == 1);
 }

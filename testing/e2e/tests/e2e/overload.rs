@@ -6,6 +6,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -326,5 +327,43 @@ async fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_lim
         drop(clients);
         wait_for("the requests are released", || site.first.connections() == 0);
         wait_for("the memory is freed", || site.metric("portcullis_memory_used_bytes") < allowed / 2);
+    }
+}
+
+#[test]
+fn a_process_beyond_its_memory_limit_says_so_and_keeps_serving() {
+    let site = Site::start("--core=0", &["--limit=memory-bytes=4Mi"]);
+    wait_for_line(&site.log(), &["WARN", "cannot stay within the memory limit", "of 4 MiB"]);
+    assert_eq!(site.metric("portcullis_io_failures{operation=\"limit_memory\"}"), 1);
+    wait_for("it is a problem", || {
+        let mut status = Command::new(program::binary());
+        let output = status.args(["status", "--admin", &site.process.admin.to_string()]).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap().contains("PC0128")
+    });
+    assert_eq!(http::get(site.address, "a.test", "/quiet").unwrap().status, 200);
+}
+
+/// The estimates of docs/tasks/overload.md, by which routes and clients are ranked.
+#[tokio::test]
+async fn waiting_requests_and_unfinished_heads_take_about_their_estimated_memory() {
+    const CLIENTS: usize = 400;
+    let head = |cookie| format!("GET /first HTTP/1.1\r\nHost: a.test\r\nCookie: {}\r\n", "c".repeat(cookie));
+    for (text, forwarded, estimate) in [
+        (head(1) + "\r\n", CLIENTS, 16 << 10),
+        (head(60_000) + "\r\n", CLIENTS, (16 << 10) + 3 * 60_000),
+        (head(60_000), 0, 80 << 10),
+    ] {
+        let site = Site::start("--core=0", &["--limit=memory-bytes=1Gi", "--limit=head-timeout=10m"]);
+        site.assert_others_are_served();
+        let before = site.metric("portcullis_memory_used_bytes");
+        let _clients = site.send_from_elsewhere(CLIENTS, &text).await;
+        wait_for("the requests are forwarded", || site.first.connections() == forwarded);
+        // Connections are accepted in order, so the heads have been read after this.
+        site.assert_others_are_served();
+        wait_for("what the burst has freed is released", || {
+            let each = site.metric("portcullis_memory_used_bytes").saturating_sub(before) / CLIENTS;
+            println!("{each} bytes for an estimate of {estimate}");
+            (estimate / 4..estimate * 3 / 2).contains(&each)
+        });
     }
 }

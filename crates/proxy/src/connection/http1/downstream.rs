@@ -122,9 +122,9 @@ impl Http1 {
     }
 
     /// Ends the connection so that the client can tell that the response is truncated, even if it is delimited by
-    /// the close.
+    /// the close. After shedding, the reset also frees what the kernel has not sent.
     pub(super) fn abort(self) {
-        if matches!(self.stream, Stream::Plaintext(_)) {
+        if self.was_shed || matches!(self.stream, Stream::Plaintext(_)) {
             self.stream.reset();
         }
     }

@@ -30,11 +30,11 @@ pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRe
     if let Err(rejection) = read {
         return reject(&shared, &mut http2, rejection, &mut record);
     }
-    let (timer, config) = (worker.timer(), worker.config());
-    let served = shared.policy.retired_port().or_else(|| config.port(&shared.address));
-    let ctx = ConnectionContext { worker, timer: &timer, client: &shared.client, served };
+    let timer = worker.timer();
+    let ctx = ConnectionContext::new(worker, &timer, &shared.client)
+        .at(&shared.address, shared.policy.retired_port());
     let ended = run(&ctx, &mut scratch, &mut http2, &mut record).await;
-    drop(config);
+    drop(ctx);
     match ended {
         Ok(ended) => {
             worker.scratches.give_back(scratch);

@@ -139,9 +139,11 @@ impl Driver {
             return false;
         }
         self.checked_config = Rc::downgrade(&config);
-        let server_name = client.server_name.as_deref().unwrap_or_default();
-        let served = config.port(address).zip(client.tls_listener.as_ref());
-        served.is_none_or(|(served, listener)| !served.tls.is_unchanged_for(listener, server_name))
+        let Some((served, listener)) = config.port(address).zip(client.tls_listener.as_ref()) else {
+            return true;
+        };
+        let host_settings = served.tls.host_settings(&listener.id, client.server_name.as_deref());
+        !served.tls.is_unchanged(listener) || host_settings != self.shared.host_settings
     }
 
     /// Sends the first GOAWAY. Open streams continue.

@@ -64,11 +64,9 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     match head {
         Some(Ok(())) => {
             let _claim = WindowClaim::new(shared, &scratch.request);
-            let config = worker.config();
-            let served = config.port(&shared.address);
-            let ctx = ConnectionContext { worker, timer: &timer, client: &client, served };
+            let ctx = ConnectionContext::new(worker, &timer, &client).at(&shared.address, None);
             let ended = run(&ctx, &mut scratch, &mut http3, &mut record).await;
-            drop(config);
+            drop(ctx);
             match ended {
                 Ok(ended) => {
                     worker.scratches.give_back(scratch);

@@ -164,7 +164,7 @@ impl<D: Downstream> Exchange<'_, D> {
         let idle_timeout = self.ctx.worker.shared.options.limits.body_timeout;
         self.ctx.timer.set(idle_timeout);
         let mut progress = self.down.progress();
-        let mut cpu = self.ctx.worker.cpu_share(self.namespace);
+        let mut cpu = self.ctx.worker.cpu_share(self.namespace.get());
         let buffered = poll_fn(|cx| {
             if progress != self.down.progress() {
                 progress = self.down.progress();

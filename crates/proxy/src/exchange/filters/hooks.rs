@@ -19,21 +19,21 @@ use crate::tables::BoundChain;
 pub(in crate::exchange) struct RequestHooks<'a> {
     pub(in crate::exchange) bound: &'a BoundChain,
     /// `None` unless the chain is a rule's.
-    pub(in crate::exchange) matched: Option<RouteMatch<'a>>,
+    pub(in crate::exchange) matched: Option<&'a RouteMatch>,
 }
 
 /// How a request leaves the request hooks of a chain.
-pub(in crate::exchange) enum HooksOutcome<'a> {
+pub(in crate::exchange) enum HooksOutcome {
     Passed,
     /// A filter's reply has been sent.
     Replied,
     /// A filter had the route recomputed, with this result.
-    Rerouted(RouteMatch<'a>),
+    Rerouted(RouteMatch),
 }
 
 impl<'a> RequestHooks<'a> {
     /// The hooks of a rule, if it has any.
-    pub(in crate::exchange) fn of_rule(matched: RouteMatch<'a>) -> Option<RequestHooks<'a>> {
+    pub(in crate::exchange) fn of_rule(matched: &'a RouteMatch) -> Option<RequestHooks<'a>> {
         let bound = matched.entry.compiled().policy.filters.request_hooks()?;
         Some(RequestHooks { bound, matched: Some(matched) })
     }
@@ -42,7 +42,7 @@ impl<'a> RequestHooks<'a> {
     #[inline]
     pub(in crate::exchange) fn before_forwarding(
         ctx: &ConnectionContext<'_>,
-        matched: &RouteMatch<'_>,
+        matched: &RouteMatch,
         request: &RequestHead,
     ) -> Option<RequestHooks<'static>> {
         Self::grpc_web(ctx, request).or_else(|| Self::unsized_body(matched, request))
@@ -58,7 +58,7 @@ impl<'a> RequestHooks<'a> {
     /// The hooks that buffer a body of unknown length, if the request has one and the rule asks for that.
     /// The client of a gRPC call or an upgrade may wait for the response before it ends its body.
     #[inline]
-    fn unsized_body(matched: &RouteMatch<'_>, request: &RequestHead) -> Option<RequestHooks<'static>> {
+    fn unsized_body(matched: &RouteMatch, request: &RequestHead) -> Option<RequestHooks<'static>> {
         let is_buffered = request.framing() == Framing::Chunked
             && matched.entry.rule().proxying().is_some_and(|proxying| proxying.buffers_bodies)
             && request.upgrade().is_none()
@@ -67,10 +67,10 @@ impl<'a> RequestHooks<'a> {
     }
 }
 
-impl<'a, D: Downstream> Exchange<'a, D> {
+impl<D: Downstream> Exchange<'_, D> {
     /// Whether the request has passed a rule's hooks at once, or the rule has none. A tap wants each filter's result.
     #[inline]
-    pub(in crate::exchange) fn try_rule_hooks(&mut self, matched: &RouteMatch<'a>) -> bool {
+    pub(in crate::exchange) fn try_rule_hooks(&mut self, matched: &RouteMatch) -> bool {
         matched.entry.compiled().policy.filters.request_hooks().is_none_or(|bound| {
             self.record.tap.is_none()
                 && bound.chain.try_on_request(&mut self.scratch.request, self.record.client.ip())
@@ -80,8 +80,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     /// Runs the request hooks of a chain.
     pub(in crate::exchange) async fn run_request_hooks(
         &mut self,
-        hooks: RequestHooks<'a>,
-    ) -> Result<HooksOutcome<'a>, RequestError> {
+        hooks: RequestHooks<'_>,
+    ) -> Result<HooksOutcome, RequestError> {
         let (ctx, chain) = (self.ctx, &hooks.bound.chain);
         let deadline = receive_deadline(ctx, self.record);
         // Taken out, because the chain adds to it while the host borrows the exchange.

@@ -42,25 +42,25 @@ fn request_buffer_limit(rule: &Rule) -> Option<u32> {
     of_filter.or(rule.options.as_ref()?.body_buffer_bytes)
 }
 
-pub(super) enum RouteState<'a> {
+pub(super) enum RouteState {
     Unchanged,
     /// A filter has asked for it to be recomputed.
     Stale,
-    Changed(RouteMatch<'a>),
+    Changed(RouteMatch),
 }
 
 /// An exchange while the request hooks of one chain run.
 pub(super) struct FilterHost<'a, 'e, D> {
     pub(super) exchange: &'a mut Exchange<'e, D>,
-    pub(super) hooks: RequestHooks<'e>,
-    pub(super) route: RouteState<'e>,
+    pub(super) hooks: RequestHooks<'a>,
+    pub(super) route: RouteState,
     trusted_headers: TrustedHeaders,
     /// The details of [`Stop::ClientFailed`].
     pub(super) client_error: Option<ProxyError>,
 }
 
 impl<'a, 'e, D> FilterHost<'a, 'e, D> {
-    pub(super) fn new(exchange: &'a mut Exchange<'e, D>, hooks: RequestHooks<'e>) -> Self {
+    pub(super) fn new(exchange: &'a mut Exchange<'e, D>, hooks: RequestHooks<'a>) -> Self {
         let trusted_headers = TrustedHeaders::default();
         FilterHost { exchange, hooks, route: RouteState::Unchanged, trusted_headers, client_error: None }
     }
@@ -74,7 +74,7 @@ impl<'a, 'e, D> FilterHost<'a, 'e, D> {
 impl<D: Downstream> FilterHost<'_, '_, D> {
     /// Notes what the request does while a hook waits.
     pub(super) fn note(&self, activity: Activity) {
-        self.exchange.note_filtering(self.hooks.matched.as_ref(), activity);
+        self.exchange.note_filtering(self.hooks.matched, activity);
     }
 }
 
@@ -142,7 +142,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         let changed = rematch(ctx, &mut scratch.request, record, earlier)
             .map_err(|RequestError { error, status }| Stop::Error { status, reason: error.reason })?;
         self.route = changed.map_or(RouteState::Unchanged, RouteState::Changed);
-        Ok(changed.is_some())
+        Ok(matches!(self.route, RouteState::Changed(_)))
     }
 
     fn outcomes(&mut self) -> Option<&mut FilterOutcomes> {
@@ -211,7 +211,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn buffer_limit(&self) -> usize {
         let of_rule = self.hooks.matched.and_then(|it| request_buffer_limit(it.entry.rule()));
-        let configured = self.exchange.ctx.served.and_then(|served| served.clients.socket.buffer_bytes);
+        let configured = self.exchange.ctx.served().and_then(|served| served.clients.socket.buffer_bytes);
         let of_listener = configured.map_or(DEFAULT_BUFFER_LIMIT, |bytes| bytes as usize);
         of_listener.max(of_rule.unwrap_or(0) as usize)
     }
@@ -225,7 +225,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn cpu_share(&self) -> CpuShare {
-        self.exchange.ctx.worker.cpu_share(self.exchange.namespace)
+        self.exchange.ctx.worker.cpu_share(self.exchange.namespace.get())
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
@@ -240,7 +240,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn picker_timeout(&self) -> Option<Duration> {
-        endpoint_picker::idle_limit(self.exchange.ctx, self.hooks.matched.as_ref()?)
+        endpoint_picker::idle_limit(self.exchange.ctx, self.hooks.matched?)
     }
 
     fn set_picked_endpoints(&mut self, picked: PickedEndpoints) {

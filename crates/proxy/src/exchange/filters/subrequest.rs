@@ -30,7 +30,7 @@ pub(super) async fn forward<D: Downstream>(
     scratch.request = head;
     let mut client = SubrequestClient::new(Some(host.exchange.down), body, limits.auth_answer_bytes.0);
     let (timer, deadline) = (worker.timer(), worker.timer());
-    let ctx = ConnectionContext { worker, timer: &timer, client: host.exchange.ctx.client, served: None };
+    let ctx = ConnectionContext::new(worker, &timer, host.exchange.ctx.client);
     let mut record = Record::new(host.exchange.record.client, Version::Http11);
     record.started = host.exchange.record.started;
     // The rule's `timeouts.request` includes the time of subrequests.

@@ -1,0 +1,83 @@
+//! The connection and the configuration that an exchange runs with.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use portcullis_model::{BindAddress, ClientOptions};
+
+use super::Client;
+use crate::tables::{ClientSettings, ServedPort};
+use crate::timer::Timer;
+use crate::view::Local;
+use crate::worker::Worker;
+
+/// What the stages of an exchange share.
+pub(crate) struct ConnectionContext<'a> {
+    pub(crate) worker: &'a Rc<Worker>,
+    pub(crate) timer: &'a Timer,
+    pub(crate) client: &'a Client,
+    /// `None` if the port was removed, and for the proxy's own requests.
+    address: Option<&'a BindAddress>,
+    /// The version of the port that the request is routed with.
+    port: RefCell<Option<Local<ServedPort>>>,
+    settings: Option<Local<ClientSettings>>,
+}
+
+impl<'a> ConnectionContext<'a> {
+    /// For a request of the proxy itself, which is not routed.
+    #[inline]
+    pub(crate) fn new(worker: &'a Rc<Worker>, timer: &'a Timer, client: &'a Client) -> Self {
+        ConnectionContext { worker, timer, client, address: None, port: RefCell::new(None), settings: None }
+    }
+
+    /// For a client's request. It is routed with the newest configuration, unless its connection has a `retired` port.
+    #[inline]
+    pub(crate) fn at(mut self, address: &'a BindAddress, retired: Option<&Arc<ServedPort>>) -> Self {
+        let config = self.worker.config();
+        let Some(served) = retired.or_else(|| config.port(address)) else { return self };
+        let settings = match &self.client.tls_listener {
+            Some(listener) => served.clients.listener(&listener.id),
+            None => served.clients.plaintext(),
+        };
+        let locals = self.worker.locals();
+        self.address = Some(address);
+        self.port = RefCell::new(Some(locals.ports.get(served)));
+        self.settings = settings.map(|settings| locals.client_settings.get(settings));
+        self
+    }
+
+    /// Whether the port existed when the request began.
+    pub(crate) fn has_port(&self) -> bool {
+        self.address.is_some()
+    }
+
+    /// The configuration of the port: the newest one after [`Self::release_port`].
+    #[inline]
+    pub(super) fn served(&self) -> Option<Local<ServedPort>> {
+        self.port.borrow().clone().or_else(|| self.newest_port())
+    }
+
+    #[inline(never)]
+    fn newest_port(&self) -> Option<Local<ServedPort>> {
+        let address = self.address?;
+        Some(self.worker.locals().ports.get(self.worker.config().port(address)?))
+    }
+
+    /// Lets go of all routes and certificates of the port. A response may last for days, and needs only its rule.
+    #[inline]
+    pub(super) fn release_port(&self) {
+        self.port.take();
+    }
+
+    /// Keeps one version of the port again, so that the listener's filters and the routes fit each other.
+    pub(super) fn hold_port(&self) {
+        self.port.replace(self.served());
+    }
+
+    /// The client options that the connection's listener had when the request began, if any.
+    #[inline]
+    pub(crate) fn options(&self) -> Option<&ClientOptions> {
+        self.settings.as_ref().map(|settings| &*settings.options)
+    }
+}
