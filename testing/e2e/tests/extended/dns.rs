@@ -4,10 +4,11 @@
 use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
-use portcullis_e2e::{Portcullis, http, manifests, namespaces};
+use portcullis_e2e::{Portcullis, http, manifests, namespaces, program};
 use portcullis_testkit::dns::{DnsServer, Fault};
 use portcullis_testkit::{Stopwatch, wait_for};
 use tempfile::TempDir;
@@ -349,4 +350,28 @@ fn the_native_proxy_looks_a_name_up_again_when_its_address_fails() {
         dns.set("app.test", &["127.0.0.3"]);
         assert_prompt(|| wait_for("the new address", || gateway.get() == "127.0.0.3"));
     }
+}
+
+/// A statically linked binary crashes in the modules that `nsswitch.conf` may name. Here that file is a FIFO, so whatever
+/// opens it never returns.
+#[test]
+fn backends_and_acme_servers_are_found_without_nss() {
+    let Some(dns) = isolate() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let setup = r#"mkfifo fifo; mount --bind fifo /etc/nsswitch.conf
+        "$0" init site --host site.example.com --to app.test:8000 --acme --acme-directory https://ca.test:8443/"#;
+    let output =
+        Command::new("sh").args(["-ec", setup]).arg(program::binary()).current_dir(&folder).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    serve("127.0.0.2");
+    dns.set("app.test", &["127.0.0.2"]);
+    assert_eq!(Gateway::to_backend(None, "app.test").get(), "127.0.0.2");
+
+    dns.set("ca.test", &["127.0.0.3"]);
+    let acme_server = TcpListener::bind("127.0.0.3:8443").unwrap();
+    acme_server.set_nonblocking(true).unwrap();
+    let state = folder.path().join("state");
+    let _running = Portcullis::run(&folder.path().join("site"), ["--state-dir", state.to_str().unwrap()]);
+    wait_for("the ACME server gets a connection", || acme_server.accept().is_ok());
 }
