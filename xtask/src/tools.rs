@@ -115,6 +115,10 @@ pub const ARM64_GCC: Tool = Tool::new("aarch64-linux-gnu-gcc", "gcc-aarch64-linu
 pub const ARM64_LIBC: Tool = Tool::new("../aarch64-linux-gnu/lib/libc.a", "libc6-dev-arm64-cross");
 /// Runs the programs of other architectures.
 pub const QEMU: Tool = Tool::new("qemu-aarch64", "qemu-user");
+/// Runs a virtual machine.
+pub const QEMU_SYSTEM: Tool = Tool::new("qemu-system-x86_64", "qemu-system-x86");
+/// The shell and the utilities of that machine. The package `busybox` has a program of the same name that needs libraries.
+pub const BUSYBOX: Tool = Tool::new("../share/doc/busybox-static", "busybox-static");
 /// Shows a binary's headers.
 pub const READELF: Tool = Tool::new("readelf", "binutils");
 /// The public CAs, one in each file.

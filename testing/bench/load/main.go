@@ -10,6 +10,9 @@
 //	load overload FLAGS  is the clients of a tenant that overloads the proxy, until standard input ends
 //	load overload-backend  is that tenant's backends
 //	load quiet FLAGS     is the tenant beside it, and probes -admin
+//	load stall FLAGS     is slow readers and their backend, which stalls and then resumes
+//	load edge FLAGS      sends uneven traffic to a thousand TLS hosts, with open streams
+//	load edge-backend    is their endpoints
 //	load soak FLAGS      sends the mixed traffic of a -plan until standard input ends, for `cargo xtask soak`
 //	load soak-backend    serves that traffic
 //
@@ -53,6 +56,7 @@ var (
 	behaviour   = flag.String("behaviour", waits, "of overloading clients: wait, leave, read-slowly, write-slowly or unfinished-head")
 	source      = flag.String("source", "", "the IP address of overloading clients")
 	admin       = flag.String("admin", "", "where the proxy's admin endpoint is")
+	cgroup      = flag.String("cgroup", "", "the folder of the proxy's cgroup")
 )
 
 func main() {
@@ -62,9 +66,10 @@ func main() {
 	commands := map[string]func(){
 		"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve, "noisy": noisy,
 		"overload": overload, "overload-backend": overloadBackend, "quiet": quiet, "soak": soak, "soak-backend": soakBackend,
+		"stall": stall, "edge": edge, "edge-backend": edgeBackend,
 	}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|overload|overload-backend|quiet|soak|soak-backend FLAGS")
+		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|overload|overload-backend|quiet|stall|edge|edge-backend|soak|soak-backend FLAGS")
 	}
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	commands[os.Args[1]]()

@@ -3,11 +3,14 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"log"
 	"math/rand/v2"
+	"net"
+	"net/http"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -73,6 +76,10 @@ func soak() {
 	ended, end := context.WithCancel(context.Background())
 	var group sync.WaitGroup
 	for _, probe := range p.Probes {
+		if probe.Protocol == "events" {
+			go p.openStreams(ended, probe, events)
+			continue
+		}
 		for _, lifetime := range []int{0, shortLifetime} {
 			client := &soakClient{plan: &p, probe: probe, lifetime: lifetime, events: events}
 			group.Go(func() { client.run(ended, period) })
@@ -85,6 +92,26 @@ func soak() {
 	end()
 	group.Wait()
 	events.flush()
+}
+
+// openStreams opens an event stream on a new connection each second, so that each begins under another configuration.
+func (p *plan) openStreams(ended context.Context, probe *probe, events *journal) {
+	const openAtOnce = 30
+	dialer := tls.Dialer{Config: p.tlsConfig(probe, "http/1.1")}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return dialer.DialContext(ctx, "tcp", probe.Address)
+	}
+	transport := &http.Transport{DialTLSContext: dial, DisableKeepAlives: true, DisableCompression: true}
+	for ticks := time.Tick(eventInterval); ended.Err() == nil; <-ticks {
+		go func() {
+			start := time.Now()
+			if err := readEvents(transport, "https://"+probe.Host, openAtOnce); err != nil {
+				events.fail(probe, start, 0, err)
+			} else {
+				events.succeed(probe, start)
+			}
+		}()
+	}
 }
 
 // streams is the number of concurrent requests in each turn.

@@ -17,6 +17,7 @@ func soakBackend() {
 	pages() // before the first request
 	routes := http.NewServeMux()
 	routes.HandleFunc("/", servePage)
+	routes.HandleFunc("/events", serveEvents)
 	routes.HandleFunc("/flaky", serveSecondAttempt)
 	routes.HandleFunc("/soak.Echo/Say", echoCall)
 	routes.Handle("/websocket", websocket.Handler(func(socket *websocket.Conn) { io.Copy(socket, socket) }))

@@ -6,16 +6,18 @@
 //! [`headlines`] (the output).
 //!
 //! `docs/internals/benchmarks.md` describes the method. [`control_plane`], [`cluster`], [`fleet`], [`mesh`] and
-//! [`inference`] are separate benchmarks in a cluster, and [`overload`] is one in a cgroup. [`soak`] is a long run with the
-//! same harness, and [`pgo`] trains the compiler on the scenarios.
+//! [`inference`] are separate benchmarks in a cluster, [`overload`] is one in a cgroup, [`cgroup_v2`] one in a virtual machine,
+//! and [`edge`] one at the size of production. [`soak`] is a long run with the same harness, and [`pgo`] trains the compiler on the scenarios.
 
 mod baselines;
 mod builds;
 mod case;
 mod certificate;
+mod cgroup_v2;
 mod chart;
 mod cluster;
 mod control_plane;
+mod edge;
 mod fleet;
 mod guards;
 mod harness;
@@ -62,6 +64,10 @@ pub(crate) struct Options {
 enum Separate {
     /// Check that a quiet tenant is served while another overloads a proxy with little memory and few descriptors.
     Overload(overload::Options),
+    /// Check under qemu that socket buffers do not get a proxy killed in a cgroup of version 2.
+    CgroupV2,
+    /// Compare with nginx, HAProxy and Envoy at 16 workers, 1,000 TLS hosts and 5,000 routes: about 12 minutes.
+    Edge(edge::Options),
     /// Measure the controller and a fleet by the method of gateway-api-bench: about 10 minutes.
     ControlPlane(control_plane::Options),
     /// Measure how long a change takes to reach traffic in a cluster.
@@ -83,6 +89,8 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     match &options.separate {
         None => options.suite.run(),
         Some(Separate::Overload(options)) => overload::run(options),
+        Some(Separate::CgroupV2) => cgroup_v2::run(),
+        Some(Separate::Edge(options)) => edge::run(options),
         Some(Separate::ControlPlane(options)) => control_plane::run(options),
         Some(Separate::Propagation(options)) => cluster::propagation(options),
         Some(Separate::Settling(options)) => cluster::settling(options),

@@ -72,17 +72,33 @@ fn parse_steal_time(stat: &str) -> Option<Duration> {
 
 /// Resident memory, in millions of bytes.
 pub(crate) fn resident(pid: u32) -> f64 {
-    memory(pid, "VmRSS:")
+    memory(pid, "status", "VmRSS:")
 }
 
 /// The highest resident memory so far, in millions of bytes.
 pub(crate) fn peak_resident(pid: u32) -> f64 {
-    memory(pid, "VmHWM:")
+    memory(pid, "status", "VmHWM:")
 }
 
 /// Resident memory without mapped files, whose pages come and go with the page cache. In millions of bytes.
 pub(crate) fn anonymous_resident(pid: u32) -> f64 {
-    memory(pid, "RssAnon:")
+    memory(pid, "status", "RssAnon:")
+}
+
+/// Like [`anonymous_resident`], but a page that forked processes share counts once.
+pub(crate) fn anonymous_proportional(pid: u32) -> f64 {
+    memory(pid, "smaps_rollup", "Pss_Anon:")
+}
+
+/// The CPU time so far, in steps of 10 ms. Unlike a [`CpuSnapshot`], it includes children that have ended.
+pub(crate) fn cumulative_cpu(pid: u32) -> Duration {
+    // Fields 14 to 17: user and system time, of the process and of the children that it has waited for.
+    let ticks = |pid: u32| -> Option<u64> {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        let fields = stat.rsplit_once(')')?.1.split_whitespace();
+        fields.skip(11).take(4).map(|field| field.parse::<u64>().ok()).sum()
+    };
+    Duration::from_millis(10 * with_children(pid).into_iter().filter_map(ticks).sum::<u64>())
 }
 
 /// The number of open file descriptors.
@@ -90,9 +106,9 @@ pub(crate) fn open_files(pid: u32) -> usize {
     with_children(pid).into_iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/fd"))).flatten().count()
 }
 
-fn memory(pid: u32, field: &str) -> f64 {
+fn memory(pid: u32, file: &str, field: &str) -> f64 {
     let kibibytes = |pid: u32| {
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        let status = fs::read_to_string(format!("/proc/{pid}/{file}")).ok()?;
         let line = status.lines().find(|line| line.starts_with(field))?;
         line.split_whitespace().nth(1)?.parse::<f64>().ok()
     };

@@ -1,13 +1,13 @@
 //! Every step of `cargo xtask test`, in the order in which they start.
 
-use xtask::process::Failure;
+use xtask::process::{self, Failure};
 use xtask::tools;
 
 use super::lanes::Lane;
 use super::report::Outcome;
 use super::scope::Scope;
 use super::{go, javascript, portability, python, rust, shell, suites, workflows};
-use crate::{instructions, public_api, release, site};
+use crate::{cluster_tasks, instructions, public_api, release, site};
 
 pub(super) const BINARY: &str = "portcullis";
 pub(super) const CLUSTER: &str = "portcullis-cluster-testing";
@@ -51,7 +51,7 @@ pub(super) enum Part {
     Cluster,
     /// The manual's commands, and upgrades from the earlier releases.
     Upgrades,
-    /// Instruction counts, the long end-to-end tests and the portable fallbacks.
+    /// Instruction counts, the long end-to-end tests, cgroups v2 and the portable fallbacks.
     Extended,
     /// Packages, the files of a release, publishing, and the remaining lints.
     Release,
@@ -296,6 +296,17 @@ pub(super) const STEPS: &[Step] = &[
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_among(&[E2E, REFEREE]).is_empty(),
         run: |scope| suites::extended(&scope.tested_among(&[E2E, REFEREE]), &scope.names),
+    },
+    Step {
+        name: "cgroup-v2",
+        about: "Socket buffers within a memory limit, on Debian's kernel under qemu",
+        level: Level::All(Part::Extended),
+        lane: Lane::Exclusive,
+        applies: |scope| scope.affects(BINARY),
+        run: |_| {
+            tools::need(&[tools::QEMU_SYSTEM, tools::BUSYBOX])?;
+            passed(process::run(cluster_tasks::command("bench")?.arg("cgroup-v2")))
+        },
     },
     Step {
         name: "portable",

@@ -31,8 +31,11 @@ pub(super) enum Metric {
     Start,
     Connection,
     Resident,
+    Anonymous,
     Peak,
     Growth,
+    BackendConnections,
+    Failed,
     Changes,
     Incorrect,
 }
@@ -58,8 +61,11 @@ impl Metric {
             Metric::Start => "s to ready",
             Metric::Connection => "KB per connection",
             Metric::Resident => "RSS MB",
+            Metric::Anonymous => "anonymous MB",
             Metric::Peak => "peak RSS MB",
             Metric::Growth => "% late growth",
+            Metric::BackendConnections => "new backend connections",
+            Metric::Failed => "failed requests",
             Metric::Changes => "changes served",
             Metric::Incorrect => "wrong responses",
         }

@@ -118,6 +118,8 @@ fn figures(outcome: &Outcome) -> String {
 fn shown_metrics(case: &CaseOutcome, is_first: bool) -> impl Iterator<Item = Metric> {
     let measured = case.rows.iter().take(1).flat_map(|row| row.figures.keys().copied());
     measured.filter(move |&metric| {
+        // RSS includes mapped code, so it never stands alone.
+        let metric = if metric == Metric::Anonymous { Metric::Resident } else { metric };
         Some(metric) == case.main_metric()
             || matches!(metric, Metric::Cpu | Metric::P99 | Metric::Peak | Metric::Compression)
             || case.results.iter().any(|result| result.metric == metric)

@@ -39,6 +39,9 @@ pub(crate) struct Options {
     /// The length of the run before the overloads. Its first quarter is the warm-up.
     #[arg(long, default_value_t = 60, value_parser = value_parser!(u32).range(1..))]
     minutes: u32,
+    /// The worker threads of the proxy.
+    #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..))]
+    workers: u32,
     /// Requests per second, over all protocols.
     #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(30..))]
     rate: u32,
@@ -105,9 +108,11 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let recording = run::record(&harness, options, envoy.as_deref(), &output)?;
     let probes = probes::all(options.engine);
     let verdict = verdict::Verdict::of(&recording, &probes);
-    let Options { minutes, rate, changes, .. } = options;
-    let title =
-        format!("Soak, {}: {minutes} min, {rate} requests/s, {changes} changes/s", options.engine.name());
+    let Options { minutes, workers, rate, changes, .. } = options;
+    let title = format!(
+        "Soak, {}: {minutes} min, {workers} workers, {rate} requests/s, {changes} changes/s",
+        options.engine.name()
+    );
     let report = format!("# {title}\n\n{}", verdict.report());
     write(output.join("report.md"), &report)?;
     let plot = write(output.join("soak.svg"), plot::render(&title, &recording.series, recording.seconds))?;

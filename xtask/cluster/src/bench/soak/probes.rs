@@ -52,6 +52,7 @@ fn stable() -> Vec<Probe> {
         Probe { status: 401, ..http1("no token", "api") },
         Probe { path: "/soak.Echo/Say", ..secure("gRPC", "grpc", "grpc") },
         Probe { path: "/websocket", ..secure("WebSocket", "websocket", "site") },
+        Probe { timed: false, ..secure("event streams", "events", "site") },
         Probe { protocol: "tcp", address: "127.0.0.1:81", upload: true, ..http1("TCP", "site") },
         Probe { protocol: "udp", address: "127.0.0.1:82", ..http1("UDP", "site") },
     ]

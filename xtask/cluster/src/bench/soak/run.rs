@@ -79,7 +79,7 @@ pub(super) fn record(
     let cgroup = isolation::cgroup();
     // The slot's own folder ends with the namespaces.
     slot.keep_log_in(&output.join("proxy.log"))?;
-    let mut proxy = proxy(harness, slot, &changes.folder, envoy, cgroup.as_ref())?;
+    let mut proxy = proxy(harness, options, slot, &changes.folder, envoy, cgroup.as_ref())?;
 
     let (mut client, started, clock) = (process::spawn(&mut command)?, journal::now(), Instant::now());
     let mut advance = || {
@@ -156,6 +156,7 @@ fn while_repeating<T: Send>(
 
 fn proxy(
     harness: &Harness,
+    options: &Options,
     slot: ServerSlot,
     manifests: &Path,
     envoy: Option<&Path>,
@@ -165,7 +166,8 @@ fn proxy(
         Some(cgroup) => cgroup.confine(Core::Both, &harness.portcullis),
         None => Command::new(&harness.portcullis),
     };
-    command.arg("run").arg(manifests).args(["--bind=127.0.0.1", "--workers=2", "--drain-timeout=1s"]);
+    command.arg("run").arg(manifests).args(["--bind=127.0.0.1", "--drain-timeout=1s"]);
+    command.arg(format!("--workers={}", options.workers));
     command.arg(format!("--admin={}", local(ADMIN_PORT))).stdin(Stdio::null()).stdout(Stdio::null());
     match envoy {
         Some(envoy) => command.arg("--envoy").arg(envoy),

@@ -22,5 +22,6 @@ pub(super) fn run_once(harness: &Harness, under_test: &ProxyUnderTest) -> Result
         (Metric::Incorrect, wrong.count() as f64),
         (Metric::Start, proxy.start.as_secs_f64()),
         (Metric::Resident, measure::resident(proxy.pid())),
+        (Metric::Anonymous, measure::anonymous_resident(proxy.pid())),
     ]))
 }

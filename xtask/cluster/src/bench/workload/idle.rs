@@ -22,8 +22,13 @@ pub(super) fn run_once(testbed: &Testbed<'_>, connections: usize) -> Result<Samp
     let _ready = client.stdout.as_mut().and_then(|output| BufReader::new(output).lines().next());
     std::thread::sleep(SETTLE_TIME);
     let resident = measure::resident(testbed.proxy.pid());
+    let anonymous = measure::anonymous_resident(testbed.proxy.pid());
     drop(client.stdin.take());
     process::wait(client, &command)?;
-    Ok([(Metric::Connection, (resident - before) * 1e3 / connections as f64), (Metric::Resident, resident)]
-        .into())
+    Ok([
+        (Metric::Connection, (resident - before) * 1e3 / connections as f64),
+        (Metric::Resident, resident),
+        (Metric::Anonymous, anonymous),
+    ]
+    .into())
 }

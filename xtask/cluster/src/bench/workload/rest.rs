@@ -32,6 +32,11 @@ pub(super) fn run_once(program: &Path, routes: usize) -> Result<Sample, Failure>
         if busy == 0.0 {
             return Err(Failure::other("the controller has not even renewed its lease"));
         }
-        Ok([(Metric::Busy, busy * 100.0), (Metric::Resident, measure::resident(pid))].into())
+        Ok([
+            (Metric::Busy, busy * 100.0),
+            (Metric::Resident, measure::resident(pid)),
+            (Metric::Anonymous, measure::anonymous_resident(pid)),
+        ]
+        .into())
     })?
 }

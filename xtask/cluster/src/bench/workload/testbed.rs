@@ -155,6 +155,7 @@ fn cost_since(pids: &[u32], before: &[CpuSnapshot], work: Work) -> Result<Sample
         (Metric::Rate, count as f64 / seconds),
         (Metric::Busy, total / seconds * 100.0),
         (Metric::Resident, pids.iter().copied().map(measure::resident).sum()),
+        (Metric::Anonymous, pids.iter().copied().map(measure::anonymous_resident).sum()),
     ]);
     Ok(figures)
 }

@@ -1,0 +1,53 @@
+#!/busybox sh
+# shellcheck shell=dash
+# The only process that the virtual machine of `cargo xtask bench cgroup-v2` starts.
+set -eu
+trap '/busybox reboot -f' EXIT
+
+/busybox mkdir -p /bin /proc /sys /site
+/busybox --install -s /bin
+mount -t proc proc /proc
+mount -t sysfs sysfs /sys
+mount -t devtmpfs devtmpfs /dev
+mount -t cgroup2 cgroup2 /sys/fs/cgroup
+echo +memory > /sys/fs/cgroup/cgroup.subtree_control
+# Ethernet's, because the kernel sizes buffers by it.
+ip link set lo mtu 1500 up
+# In pages. The machine's own limit must not hold the buffers back.
+echo '800000 800000 800000' > /proc/sys/net/ipv4/tcp_mem
+ulimit -n 65536
+# No progress bars.
+export TERM=dumb
+mv /site.yaml /site
+
+min_admitted=2000
+
+# Runs a proxy with 256 MiB and $1 clients.
+run_case() {
+  clients=$1
+  cgroup=/sys/fs/cgroup/$clients
+  mkdir "$cgroup"
+  echo 256M > "$cgroup/memory.max"
+  (
+    echo 0 > "$cgroup/cgroup.procs"
+    exec /portcullis run /site --bind=127.0.0.1 --admin=127.0.0.1:9975 --workers=4 --log=warn > /dev/null
+  ) &
+  proxy=$!
+  until wget -q -O /dev/null http://127.0.0.1:9975/readyz 2> /dev/null; do
+    kill -0 "$proxy"
+    sleep 1
+  done
+
+  status=0
+  /load stall -address=127.0.0.1:80 -connections="$clients" -cgroup="$cgroup" -duration=20s > /admitted || status=$?
+  echo "$(cat /admitted), peak $(($(cat "$cgroup/memory.peak") >> 20)) MiB, $(xargs < "$cgroup/memory.events")"
+  test "$status" = 0
+  test "$(cut -d ' ' -f 2 /admitted)" -ge "$min_admitted"
+  grep -qx 'oom 0' "$cgroup/memory.events"
+  kill -KILL "$proxy"
+  wait "$proxy" 2> /dev/null || true
+}
+
+run_case 2500
+run_case 6000
+echo 'cgroup-v2: passed'

@@ -1,0 +1,38 @@
+# The two tenants of `cargo xtask bench cgroup-v2`.
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata: {name: portcullis}
+spec: {controllerName: portcullis.dev/gateway-controller}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: web}
+spec:
+  gatewayClassName: portcullis
+  listeners: [{name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {namespace: noisy, name: site}
+spec:
+  parentRefs: [{namespace: default, name: web}]
+  hostnames: [noisy.overload.test]
+  rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: site}]}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata: {namespace: noisy, name: site}
+spec: {endpoints: [{ip: {address: 127.0.0.1, port: 8001}}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {namespace: quiet, name: site}
+spec:
+  parentRefs: [{namespace: default, name: web}]
+  hostnames: [quiet.overload.test]
+  rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: site}]}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata: {namespace: quiet, name: site}
+spec: {endpoints: [{ip: {address: 127.0.0.1, port: 8002}}]}
