@@ -66,7 +66,7 @@ enum Separate {
     Overload(overload::Options),
     /// Check under qemu that socket buffers do not get a proxy killed in a cgroup of version 2.
     CgroupV2,
-    /// Compare with nginx, HAProxy and Envoy at 16 workers, 1,000 TLS hosts and 5,000 routes: about 12 minutes.
+    /// Compare with nginx, HAProxy and Envoy at 16 workers, 1,000 TLS hosts and 5,000 routes: about 9 minutes.
     Edge(edge::Options),
     /// Measure the controller and a fleet by the method of gateway-api-bench: about 10 minutes.
     ControlPlane(control_plane::Options),
