@@ -346,7 +346,8 @@ fn a_process_beyond_its_memory_limit_says_so_and_keeps_serving() {
 /// The estimates of docs/tasks/overload.md, by which routes and clients are ranked.
 #[tokio::test]
 async fn waiting_requests_and_unfinished_heads_take_about_their_estimated_memory() {
-    const CLIENTS: usize = 400;
+    // So many that a megabyte freed after startup does not decide.
+    const CLIENTS: usize = 900;
     let head = |cookie| format!("GET /first HTTP/1.1\r\nHost: a.test\r\nCookie: {}\r\n", "c".repeat(cookie));
     for (text, forwarded, estimate) in [
         (head(1) + "\r\n", CLIENTS, 16 << 10),
