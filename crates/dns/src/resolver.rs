@@ -27,6 +27,9 @@ const LOCALHOST_TTL: Duration = Duration::from_secs(24 * 60 * 60);
 /// connect timeout of the requests that wait for it.
 const QUICK_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The TTL of an answer for which a nameserver was passed over.
+const PROVISIONAL_TTL: Duration = Duration::from_secs(1);
+
 /// How long a search waits for a silent nameserver.
 enum SearchMode {
     /// For its timeout, in every query.
@@ -163,9 +166,12 @@ impl Resolver {
         if previous.is_none() {
             let quick = SearchMode::Quick(AtomicUsize::new(0));
             let result = self.search(&name, None, &quick, &on_partial).await;
-            // A nameserver that was only slow may know what the others do not.
-            if result.is_ok() || quick.skipped_nameservers() == 0 {
+            if quick.skipped_nameservers() == 0 {
                 return result;
+            }
+            // A nameserver that was only slow may know better. A cache asks it when this answer expires.
+            if let Ok(answer) = result {
+                return Ok(Answer { valid_until: Instant::now() + PROVISIONAL_TTL, ..answer });
             }
         }
         self.search(&name, previous, &SearchMode::Strict, &on_partial).await

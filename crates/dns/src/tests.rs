@@ -1,6 +1,7 @@
 //! The order of nameservers, with DNS servers on loopback.
 
 use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
 
 use portcullis_testkit::dns::{DnsServer, Fault};
 use portcullis_testkit::{Stopwatch, wait_for_async};
@@ -82,4 +83,15 @@ async fn a_fallbacks_nxdomain_does_not_beat_a_slow_nameserver() {
     };
     let (addresses, ()) = tokio::join!(resolve(&settings, "db.test"), recover);
     assert_eq!(addresses, "[127.0.0.1]");
+}
+
+#[tokio::test]
+async fn a_fallbacks_address_expires_within_a_second_if_a_nameserver_was_passed_over() {
+    for (fault, expires) in [(Fault::Silent, true), (Fault::ServerFailure, false)] {
+        let ([private, public], settings) = two_servers();
+        private.fail("", Some(fault));
+        public.set("db.test", &["127.0.0.2"]);
+        let answer = Resolver::new(&settings).unwrap().lookup("db.test", None, |_| ()).await.unwrap();
+        assert_eq!(answer.valid_until <= Instant::now() + Duration::from_secs(1), expires, "{fault:?}");
+    }
 }
