@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_io::MemoryMeter;
 use portcullis_model::Origin;
-use portcullis_telemetry::{OverloadAction, OverloadReport, Resource};
+use portcullis_telemetry::{MetricFamily, OverloadAction, OverloadReport, Resource};
 use tokio::sync::Notify;
 
 pub(crate) use self::accounts::{Admission, Backlog, ClientSocket, RequestCost, SocketShare, cancellable};
@@ -79,18 +79,22 @@ impl OverloadState {
         }
     }
 
-    /// The values of the metrics.
-    pub(crate) fn report(&self) -> OverloadReport {
+    pub(crate) fn metrics(&self) -> Vec<MetricFamily> {
         let descriptors = Descriptors::now();
         let memory = self.sample_memory(Instant::now());
         let counts = |counts: &[AtomicU64; _]| counts.each_ref().map(|count| count.load(Ordering::Relaxed));
-        OverloadReport {
+        let report = OverloadReport {
             memory_used: memory.map(|memory| memory.used),
             memory_limit: memory.map(|memory| memory.limit),
             descriptors_used: descriptors.open(),
             descriptors_limit: descriptors.limit,
             actions: self.actions.each_ref().map(counts),
+        };
+        let mut families = report.families();
+        if let Some(memory) = memory {
+            families.push(MetricFamily::reserved_memory(memory.committed - memory.used));
         }
+        families
     }
 
     fn read_limits(&self) {

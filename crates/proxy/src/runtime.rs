@@ -25,6 +25,8 @@ use crate::{accept, fetch, quic};
 
 /// How often expired upstream connections are closed.
 const POOL_CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
+/// One in this many cleanups frees all spare memory.
+const FULL_CLEANUP_PERIOD: u64 = 10;
 
 /// The pause between two runs of [`close_wanted`]. A notification missed meanwhile is harmless, because waiting
 /// requests repeat it.
@@ -230,12 +232,16 @@ async fn manage_overload(worker: Rc<Worker>, pods: Rc<Pods>) {
 /// Periodically closes expired idle upstream connections, forgets unused clusters, refreshes the DNS cache, and frees
 /// spare memory.
 async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
-    loop {
+    for cleanup in 1.. {
         tokio::time::sleep(POOL_CLEANUP_INTERVAL).await;
         worker.pools.sweep();
         worker.overload.sweep();
         worker.locals().clear();
-        worker.trim_spare_buffers();
+        if cleanup % FULL_CLEANUP_PERIOD == 0 {
+            worker.free_spare_memory();
+        } else {
+            worker.trim_spare_buffers();
+        }
         pods.for_each(|pod| {
             pod.pools.sweep();
             pod.tasks.sweep();

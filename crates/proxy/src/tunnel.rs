@@ -220,7 +220,7 @@ pub(crate) async fn upgraded(
         }
         Reason::MaxDuration
     };
-    let (transferred, end) = run_until(
+    let (transferred, _) = run_until(
         splicer,
         (client, from_client),
         (endpoint, from_endpoint),
@@ -229,10 +229,6 @@ pub(crate) async fn upgraded(
         expired,
     )
     .await;
-    if end == End::Interrupted(Reason::Overloaded) {
-        client.discard_unsent();
-        endpoint.discard_unsent();
-    }
     metrics.bytes_received.add(transferred.received);
     metrics.bytes_sent.add(transferred.sent);
     (transferred.received, transferred.sent)
@@ -273,7 +269,7 @@ pub(crate) async fn run_until(
             }
             _ => {
                 let is_flowing = up.buffer.is_empty() && down.buffer.is_empty();
-                let backlog = if is_flowing { Backlog::Empty } else { Backlog::Full };
+                let backlog = Backlog { is_stalled: !is_flowing, replay_bytes: 0 };
                 if admission.is_some_and(|admission| admission.poll_cancelled(cx, backlog).is_ready()) {
                     return Poll::Ready(End::Interrupted(Reason::Overloaded));
                 }
@@ -289,6 +285,11 @@ pub(crate) async fn run_until(
         Poll::Ready(ended)
     })
     .await;
+
+    if end == End::Interrupted(Reason::Overloaded) {
+        client.discard_unsent();
+        endpoint.discard_unsent();
+    }
     (BytesRelayed { received: up.transferred, sent: down.transferred }, end)
 }
 

@@ -38,6 +38,7 @@ pub(crate) use failures::FailureLog;
 pub(crate) use happy_eyeballs::ATTEMPT_DELAY;
 pub(crate) use hash::BalancerInput;
 pub(crate) use health::{EndpointSet, EndpointSets, EndpointStatus};
+pub(crate) use http2::ReceiveMemory;
 pub(crate) use http2::{StreamSlot, UpstreamTunnel};
 pub use load_report::orca_weight;
 pub(crate) use monitor::Monitors;
@@ -46,7 +47,9 @@ pub(crate) use pinned::{PinnedConnections, authenticates_connection};
 pub(crate) use pod_network::PodNetwork;
 pub use pod_network::PodSockets;
 pub(crate) use policy::{ClusterPolicy, ClusterState, PolicyRequest, RetryRefusal, RetryWindows};
-pub(crate) use pool::{ConnectionSlot, LocalTarget, Pools, ProtocolRequirement, Reuse, UpstreamConnection};
+pub(crate) use pool::{
+    ConnectionSlot, LocalTarget, Pools, Preconnection, ProtocolRequirement, Reuse, UpstreamConnection,
+};
 pub(crate) use services::UpstreamServices;
 pub(crate) use settings::ConnectionSettings;
 pub(crate) use tls::{GatewayTls, TlsClient};

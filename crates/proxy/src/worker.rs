@@ -28,7 +28,9 @@ use crate::tasks::Tasks;
 use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
-use crate::upstream::{EndpointPicker, LocalTarget, Pools, ProtocolRequirement};
+use crate::upstream::{
+    EndpointPicker, LocalTarget, Pools, Preconnection, ProtocolRequirement, ReceiveMemory,
+};
 use crate::view::{ConfigSnapshot, LocalCaches, View};
 use crate::window::WindowBudget;
 
@@ -95,6 +97,7 @@ impl Worker {
         let bodies = Rc::new(SharedBudget::new(shared.options.limits.copied_bytes.0));
         let window_budget = WindowBudget::new(&shared.options.limits, &metrics);
         let wheel = Wheel::new();
+        let overload = OverloadManager::new(&shared.overload, &wheel);
         let mirror_sockets =
             Descriptors::now().capacity() / DESCRIPTORS_PER_MIRROR / shared.options.workers.max(1);
         let mirror_requests = shared.options.limits.mirror_requests.min(mirror_sockets.max(1));
@@ -117,7 +120,7 @@ impl Worker {
                 &shared.options.limits,
                 Arc::clone(&shared.upstream),
                 &shared.options.clock,
-                &window_budget,
+                ReceiveMemory { window_budget: Rc::clone(&window_budget), overload: Rc::clone(&overload) },
             ),
             window_budget,
             active_connections: ConcurrencyLimit::new(ACTIVE_CONNECTIONS),
@@ -125,7 +128,7 @@ impl Worker {
             exports: Rc::default(),
             refreshed: Rc::default(),
             view: View::default(),
-            overload: OverloadManager::new(&shared.overload, &wheel),
+            overload,
             wheel,
             random: Cell::new(seed()),
             tasks: Tasks::default(),
@@ -208,12 +211,21 @@ impl Worker {
         requirement: ProtocolRequirement,
     ) {
         for planned in self.pools.plan_preconnections(picker, endpoint) {
-            let worker = Rc::clone(self);
-            let timeout = self.pools.connect_timeout(picker);
-            self.tasks.spawn(async move {
-                worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
-            });
+            self.connect_in_background(planned, picker, requirement);
         }
+    }
+
+    pub(crate) fn connect_in_background(
+        self: &Rc<Worker>,
+        planned: Preconnection,
+        picker: &EndpointPicker,
+        requirement: ProtocolRequirement,
+    ) {
+        let worker = Rc::clone(self);
+        let timeout = self.pools.connect_timeout(picker);
+        self.tasks.spawn(async move {
+            worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
+        });
     }
 
     /// Counts and logs that a client's connection is closed for a limit.

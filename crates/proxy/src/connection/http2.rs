@@ -160,7 +160,12 @@ impl Driver {
     /// Starts a task for each new stream, and enforces timeouts. Ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
         ready!(self.poll_turn(cx));
-        let is_closed = self.transport.poll_receive(cx).is_ready();
+        let overload = &self.shared.worker.overload;
+        let must_yield = || {
+            overload.on_unaccounted_input();
+            overload.has_pending_tasks()
+        };
+        let is_closed = self.transport.poll_receive_in_turns(cx, &must_yield).is_ready();
         self.start_streams();
         let mut has_failed = false;
         if self.shared.connection.error().is_some() {
@@ -258,7 +263,7 @@ impl Driver {
         while let Some(request) = self.shared.connection.accept() {
             // Boxed, because spawning copies a future several times.
             self.shared.worker.tasks.spawn(Box::pin(stream::serve(Rc::clone(&self.shared), request)));
-            self.shared.worker.overload.on_stream_spawned();
+            self.shared.worker.overload.on_unaccounted_input();
             self.awaits_first_request = false;
             self.shared.policy.count_request();
             if self.shared.policy.must_drain() {

@@ -47,11 +47,20 @@ pub(super) async fn discard_input(mut stream: impl AsyncRead + Unpin, worker: &W
 
 /// Lets an HTTP/2 client end its upload after an error response. Dropping the stream resets it with NO_ERROR
 /// (RFC 9113 §8.1), and curl 7.88 discards a response that arrives together with that reset.
-pub(super) async fn discard_upload(mut stream: portcullis_http2::Stream, timer: &Timer) {
+///
+/// No route's account has such a stream, so it cannot be shed. It therefore moves to a small task, which frees the
+/// request's, and is reset at once while memory is short.
+#[cold]
+pub(super) fn discard_upload(worker: &Worker, mut stream: portcullis_http2::Stream, timer: Timer) {
+    if worker.overload.is_short_of_memory() {
+        return;
+    }
     timer.set(LINGER);
-    let discarded =
-        async { while let Ok(Body::Data(_)) = poll_fn(|cx| stream.poll_body(cx, usize::MAX)).await {} };
-    with_timeout(timer, discarded).await;
+    worker.tasks.spawn(async move {
+        let discarded =
+            async { while let Ok(Body::Data(_)) = poll_fn(|cx| stream.poll_body(cx, usize::MAX)).await {} };
+        with_timeout(&timer, discarded).await;
+    });
 }
 
 /// Waits for an HTTP/2 client to close. It sends window updates as it reads, so closing first would cause a reset

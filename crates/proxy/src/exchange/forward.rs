@@ -351,6 +351,9 @@ impl Attempt<'_> {
 /// timeout of TCP (RFC 6298 §2).
 const MIN_CONNECT_TIME: Duration = Duration::from_secs(1);
 
+/// A connect is repeated if its request has given up after at least this long. Any client may leave sooner.
+const SLOW_CONNECT_TIME: Duration = Duration::from_millis(50);
+
 /// Waits at the circuit breaker's limit on connections, unless the client disconnects or the request times out first.
 async fn reserve<D: Downstream>(
     ctx: &ConnectionContext<'_>,
@@ -375,7 +378,7 @@ async fn reserve<D: Downstream>(
 async fn connect<D: Downstream>(
     ctx: &ConnectionContext<'_>,
     down: &mut D,
-    endpoint: &LocalTarget,
+    endpoint: &Rc<LocalTarget>,
     attempts: &Attempts<'_>,
     deadlines: &Deadlines,
 ) -> Result<UpstreamConnection, ProxyError> {
@@ -387,20 +390,29 @@ async fn connect<D: Downstream>(
         },
     };
     let limit = ctx.worker.pools.connect_timeout(&attempts.picker);
-    let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
+    let started = Instant::now();
+    let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(started));
     let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);
-    let connecting =
-        pin!(ctx.worker.pools.connect(endpoint, attempts.requirement, permit, ctx.timer, timeout));
-    until_disconnected(down, connecting).await.flatten().map_err(|error| {
+    let connecting = ctx.worker.pools.connect(endpoint, attempts.requirement, permit, ctx.timer, timeout);
+    let connected = until_disconnected(down, pin!(connecting)).await.flatten();
+
+    connected.map_err(|error| {
+        // A timeout that leaves no time to connect is not the endpoint's fault.
+        let had_no_time = error.reason == Reason::ConnectTimeout && timeout < MIN_CONNECT_TIME;
+        if !error.is_client_fault() && !had_no_time {
+            endpoint.target.health.note_failure(&error);
+        } else if limit >= MIN_CONNECT_TIME
+            && started.elapsed() >= SLOW_CONNECT_TIME
+            && let Some(planned) = ctx.worker.pools.plan_repeated_connect(&attempts.picker, endpoint)
+        {
+            ctx.worker.connect_in_background(planned, &attempts.picker, attempts.requirement);
+        }
         if error.is_client_fault() {
             return error;
         }
+
         ctx.worker.metrics.upstream_connect_failures.add(1);
-        // A rule timeout that leaves no time to connect is not the endpoint's fault.
-        if error.reason != Reason::ConnectTimeout || timeout >= MIN_CONNECT_TIME {
-            endpoint.target.health.note_failure(&error);
-        }
         match deadlines.first().filter(|_| error.reason == Reason::ConnectTimeout && deadlines.expired()) {
             Some((_, reason)) => ProxyError { reason, ..error },
             None => error,

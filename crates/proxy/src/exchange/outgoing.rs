@@ -241,6 +241,11 @@ impl Outgoing {
         self.body
     }
 
+    /// Bytes of the body that are kept for a retry.
+    pub(super) fn replay_bytes(&self) -> usize {
+        self.replay.len()
+    }
+
     /// Changes whenever the endpoint accepts something: the body bytes so far, and the bytes pending.
     pub(crate) fn progress(&self) -> (u64, usize) {
         (self.body, self.out.pending() + self.uncopied.filled().len() + self.frames.pending())

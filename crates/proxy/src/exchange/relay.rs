@@ -171,8 +171,10 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             return Poll::Ready(self.on_request_error(client_closed));
         }
         self.exchange.note_activity(self.activity(sending));
-        let is_backlogged = sending == WaitingFor::Endpoint || receiving == WaitingFor::Client;
-        let backlog = if is_backlogged { Backlog::Full } else { Backlog::Empty };
+        let backlog = Backlog {
+            is_stalled: sending == WaitingFor::Endpoint || receiving == WaitingFor::Client,
+            replay_bytes: self.exchange.scratch.outgoing.replay_bytes(),
+        };
         if let Some(admission) = &self.exchange.admission
             && let Poll::Ready(overloaded) = admission.poll_cancelled(cx, backlog)
         {

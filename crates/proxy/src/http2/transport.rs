@@ -11,6 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The most bytes of one read.
 const READ_BYTES: usize = 64 * 1024;
+/// After this many bytes, a task asks whether it may read on.
+const LARGE_READ_BYTES: usize = 16 * 1024;
 
 thread_local! {
     /// The codec consumes all that it is given, so all connections can share this.
@@ -35,7 +37,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
 
     /// Reads what has arrived. Ready when the peer has closed the socket, or reading has failed.
     pub(crate) fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.poll_receive_in_turns(cx, &|| false)
+    }
+
+    /// Like [`Self::poll_receive`], but lets other tasks run after a large read if it `must_yield`. The windows of a few
+    /// connections can hold more than the memory that is left, and only the streams' tasks account for that.
+    pub(crate) fn poll_receive_in_turns(
+        &mut self,
+        cx: &mut Context<'_>,
+        must_yield: &dyn Fn() -> bool,
+    ) -> Poll<()> {
         self.connection.resume();
+        let mut received = 0;
         READ_BUFFER.with_borrow_mut(|buffer| {
             loop {
                 self.is_paused = !self.connection.wants_input();
@@ -46,6 +59,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
                 match (ready!(Pin::new(&mut self.stream).poll_read(cx, &mut input)), input.filled()) {
                     (Err(_), _) | (_, []) => return Poll::Ready(()),
                     (Ok(()), input) => self.connection.receive(input, Instant::now()),
+                }
+
+                received += input.filled().len();
+                if received >= LARGE_READ_BYTES && must_yield() {
+                    cx.waker().wake_by_ref();
+                    return Poll::Pending;
                 }
             }
         })

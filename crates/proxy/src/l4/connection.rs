@@ -106,11 +106,6 @@ fn close(end: End, stream: &mut Stream, endpoint: UpstreamStream) -> Reason {
     match end {
         End::Closed => Reason::Ok,
         End::Idle => Reason::Idle,
-        End::Interrupted(Reason::Overloaded) => {
-            stream.reset();
-            endpoint.reset();
-            Reason::Overloaded
-        }
         End::Interrupted(reason) => reason,
         End::ClientError => {
             endpoint.reset();

@@ -62,11 +62,13 @@ impl ClientSocket {
     }
 }
 
-/// Whether a transfer waits for its receiver.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Backlog {
-    Empty,
-    Full,
+/// What a transfer holds of its bodies.
+#[derive(Clone, Copy)]
+pub(crate) struct Backlog {
+    /// Its receiver does not keep up, so its buffers are full.
+    pub(crate) is_stalled: bool,
+    /// The bytes that are kept for a retry.
+    pub(crate) replay_bytes: usize,
 }
 
 /// One route's requests.
@@ -266,7 +268,7 @@ impl Admission {
         if self.account.requests.borrow().get(self.key).is_some_and(|request| request.is_cancelled) {
             return Poll::Ready(Err(ProxyError::OVERLOADED));
         }
-        if self.manager.has_pending_tasks() {
+        if self.manager.has_pending_cancellations() {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -279,7 +281,8 @@ impl Admission {
         self.manager.tick();
         let mut requests = self.account.requests.borrow_mut();
         let Some(request) = requests.get_mut(self.key) else { return Poll::Pending };
-        request.backlog_bytes = if backlog == Backlog::Full { FULL_BACKLOG_BYTES } else { 0 };
+        let buffered_bytes = if backlog.is_stalled { FULL_BACKLOG_BYTES } else { 0 };
+        request.backlog_bytes = buffered_bytes + backlog.replay_bytes;
         request.poll_cancelled(cx)
     }
 

@@ -87,6 +87,8 @@ pub(crate) struct OverloadManager {
     capped_until: Cell<Instant>,
     /// Tasks that are already woken will free memory, or enter it into the accounts.
     has_pending_tasks: Cell<bool>,
+    /// Some of those are of cancelled requests.
+    has_pending_cancellations: Cell<bool>,
     /// Wakes [`OverloadManager::wait`].
     changed: Notify,
 }
@@ -172,6 +174,7 @@ impl OverloadManager {
             next_step: Cell::new(now),
             capped_until: Cell::new(now),
             has_pending_tasks: Cell::new(false),
+            has_pending_cancellations: Cell::new(false),
             changed: Notify::new(),
         })
     }
@@ -281,9 +284,13 @@ impl OverloadManager {
         self.has_pending_tasks.get()
     }
 
-    /// Counts a stream whose head is in memory, and whose task has not run yet.
+    pub(super) fn has_pending_cancellations(&self) -> bool {
+        self.has_pending_cancellations.get()
+    }
+
+    /// Counts a head or a large part of a body that is in memory, and whose stream's task has not run yet.
     #[inline]
-    pub(crate) fn on_stream_spawned(&self) {
+    pub(crate) fn on_unaccounted_input(&self) {
         self.tick();
         if self.is_short_of_memory() {
             self.await_pending_tasks();
@@ -317,6 +324,7 @@ impl OverloadManager {
             () = tokio::time::sleep_until(until.into()) => {}
         }
         self.has_pending_tasks.set(false);
+        self.has_pending_cancellations.set(false);
     }
 
     fn schedule_now(&self) {
@@ -436,6 +444,7 @@ impl OverloadManager {
                     self.shared.record(resource, OverloadAction::CancelRequest, Some(&account.route));
                 }
                 account.publish(&mut lock(&self.shared.ledger), account.usage());
+                self.has_pending_cancellations.set(true);
                 self.await_pending_tasks();
             }
             account.set_cap(Some(resource));

@@ -80,7 +80,11 @@ impl MemoryMonitor {
     fn report_excess(&mut self, used: usize, limit: usize, now: Instant) {
         if used >= share(limit, EXHAUSTED_MEMORY) {
             if self.last_excess.replace(now).is_none() {
-                self.within_limit.failed(format_args!("it has used {} of {} MiB", used >> 20, limit >> 20));
+                self.within_limit.failed(format_args!(
+                    "it has used {} of {} MiB, so raise the limit",
+                    used >> 20,
+                    limit >> 20
+                ));
             }
         } else if self.last_excess.take_if(|at| now.duration_since(*at) >= EXCESS_REPORT_TIME).is_some() {
             self.within_limit.succeeded();

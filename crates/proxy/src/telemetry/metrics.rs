@@ -33,7 +33,7 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
         certificate_expiries: certificates.map(|one| (one.origin(), one.not_after())).collect(),
     };
     let mut families = sources.collect();
-    families.extend(shared.overload.report().families());
+    families.extend(shared.overload.metrics());
     let routes = shared.statistics.all::<StatName>();
     families.extend(MetricFamily::route_responses(routes.iter().map(|route| (&*route.key().0, &***route))));
     families.extend(traffic::reading(shared).families(shared.options.limits.metric_series));

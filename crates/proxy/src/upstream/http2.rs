@@ -24,6 +24,7 @@ use super::settings::{ConnectionSettings, is_exhausted};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::http2::{BodyMeter, SEND_BUFFER, Transport};
 use crate::limits::Limits;
+use crate::overload::OverloadManager;
 use crate::reason::Reason;
 use crate::tasks::Tasks;
 use crate::timer::Timer;
@@ -36,6 +37,13 @@ const UNMEASURED_RESPONSE_BYTES: u64 = (4 << 20) + UNMEASURED_BYTES;
 /// How long an endpoint may leave a connection's send window used up before further requests take another connection.
 /// Many servers return credit only for what is read, so a few uploads that they do not read block all other bodies.
 const MAX_CREDIT_WAIT: Duration = Duration::from_millis(100);
+
+/// What limits the responses that a worker's connections hold.
+#[derive(Clone)]
+pub(crate) struct ReceiveMemory {
+    pub(crate) window_budget: Rc<WindowBudget>,
+    pub(crate) overload: Rc<OverloadManager>,
+}
 
 /// The settings of upstream HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
@@ -260,7 +268,7 @@ impl Http2Pool {
         &self,
         mut stream: UpstreamStream,
         (defaults, cluster): (&Settings, Option<&Arc<ConnectionSettings>>),
-        (window_budget, tasks): (&Rc<WindowBudget>, &Tasks),
+        (memory, tasks): (&ReceiveMemory, &Tasks),
         timer: Timer,
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
@@ -292,7 +300,7 @@ impl Http2Pool {
             Rc::downgrade(&conn),
             AwaitedSettings(Rc::clone(&conn.settings_arrival)),
             settings,
-            Rc::clone(window_budget),
+            memory.clone(),
             timer,
         ));
         let slot = conn.slot();

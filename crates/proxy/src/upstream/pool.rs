@@ -20,6 +20,8 @@ pub(crate) use self::limits::{ConnectionSlot, Reuse};
 use self::local_cluster::PoolIndex;
 pub(super) use self::local_cluster::{ClusterVersion, LocalCluster};
 use self::on_demand::PoolKey;
+pub(crate) use self::preconnect::Preconnection;
+use super::ReceiveMemory;
 use super::balancer::Random;
 use super::cluster::{Cluster, Target};
 use super::connect::{self, AddressPolicy, ConnectRequest, DatagramSocket, SocketSource};
@@ -34,6 +36,7 @@ use super::policy::ConnectionPermit;
 use super::proxy_header::ClientAddresses;
 use super::services::UpstreamServices;
 use crate::batching::IoPolled;
+use crate::budget::ConcurrencyLimit;
 use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
@@ -41,7 +44,6 @@ use crate::overload::ReceiveBuffer;
 use crate::reason::Reason;
 use crate::tasks::Tasks;
 use crate::timer::{Timer, with_timeout};
-use crate::window::WindowBudget;
 
 type Map<V, K = u64> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
 
@@ -68,7 +70,8 @@ pub(crate) struct Pools {
     max_requests: usize,
     max_on_demand: usize,
     http2: Settings,
-    window_budget: Rc<WindowBudget>,
+    memory: ReceiveMemory,
+    repeated_connects: Rc<ConcurrencyLimit>,
 }
 
 /// An endpoint's connections on one worker.
@@ -198,7 +201,7 @@ impl Pools {
         limits: &Limits,
         services: Arc<UpstreamServices>,
         clock: &Clock,
-        window_budget: &Rc<WindowBudget>,
+        memory: ReceiveMemory,
     ) -> Pools {
         Pools {
             clusters: RefCell::default(),
@@ -215,7 +218,8 @@ impl Pools {
             max_requests: limits.upstream_requests,
             max_on_demand: limits.upstream_on_demand_pools,
             http2: Settings::new(limits),
-            window_budget: Rc::clone(window_budget),
+            memory,
+            repeated_connects: ConcurrencyLimit::new(preconnect::MAX_REPEATED_CONNECTS),
         }
     }
 
@@ -478,7 +482,7 @@ impl Pools {
         let settings = (&self.http2, endpoint.target.settings.as_ref());
         let slot = endpoint
             .h2_pool
-            .establish(stream, settings, (&self.window_budget, &self.tasks), timer.new_timer(), true)
+            .establish(stream, settings, (&self.memory, &self.tasks), timer.new_timer(), true)
             .await?;
         if slot.supports_extended_connect() { Ok(UpstreamConnection::Http2(slot)) } else { Err(unsupported) }
     }
@@ -507,7 +511,7 @@ impl Pools {
         let settings = (&self.http2, endpoint.target.settings.as_ref());
         endpoint
             .h2_pool
-            .establish(stream, settings, (&self.window_budget, &self.tasks), timer.new_timer(), false)
+            .establish(stream, settings, (&self.memory, &self.tasks), timer.new_timer(), false)
             .await
             .map(UpstreamConnection::Http2)
     }
@@ -571,8 +575,10 @@ mod tests {
 
     use super::*;
     use crate::options::ProxyOptions;
+    use crate::overload::{OverloadManager, OverloadState};
     use crate::upstream::TargetTemplate;
     use crate::upstream::health::Health;
+    use crate::window::WindowBudget;
 
     /// A pool with one connection, and its other end.
     async fn pooled() -> (Pools, LocalTarget, std::net::TcpStream) {
@@ -585,7 +591,14 @@ mod tests {
         let endpoint = LocalTarget::new(Arc::new(target));
         let services = Arc::new(UpstreamServices::new(&ProxyOptions::default()));
         let window_budget = WindowBudget::new(&Limits::default(), &Arc::default());
-        let pools = Pools::new(&Limits::default(), services, &Clock::manual(), &window_budget);
+        let overload =
+            OverloadManager::new(&Arc::new(OverloadState::new(1, None)), &crate::timer::Wheel::new());
+        let pools = Pools::new(
+            &Limits::default(),
+            services,
+            &Clock::manual(),
+            ReceiveMemory { window_budget, overload },
+        );
         let timer = crate::timer::Wheel::new().timer();
         let connected = pools
             .connect(&endpoint, ProtocolRequirement::Any, None, &timer, Duration::from_secs(5))

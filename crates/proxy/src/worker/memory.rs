@@ -17,10 +17,15 @@ impl Worker {
         self.buffers.is_short_of_memory.set(is_short);
         self.window_budget.is_short_of_memory.set(is_short);
         if self.overload.needs_spare_memory() {
-            self.trim(|_| 0);
-            // The binary's allocator keeps freed memory for a second, in which it would still be measured as used.
-            mimalloc::collect(true);
+            self.free_spare_memory();
         }
+    }
+
+    /// Frees all spare buffers. Each keeps a whole page of the allocator resident, up to 512 KiB, if a burst has used that.
+    pub(crate) fn free_spare_memory(&self) {
+        self.trim(|_| 0);
+        // No other thread can release this one's empty pages.
+        mimalloc::collect(true);
     }
 
     fn trim(&self, kept: fn(usize) -> usize) {

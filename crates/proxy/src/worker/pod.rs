@@ -10,7 +10,7 @@ use super::Worker;
 use crate::shared::ProxyState;
 use crate::tables::{Builder, Frontend, PodTables};
 use crate::tasks::Tasks;
-use crate::upstream::{PodNetwork, Pools};
+use crate::upstream::{PodNetwork, Pools, ReceiveMemory};
 use crate::view::View;
 
 /// How telemetry names a client pod.
@@ -32,7 +32,11 @@ impl Worker {
     pub(crate) fn for_pod(&self, pod: ClientPod, network: &Arc<PodNetwork>) -> Worker {
         let ProxyState { options, upstream, .. } = &*self.shared;
         let tasks = Tasks::cancellable();
-        let pools = Pools::new(&options.limits, Arc::clone(upstream), &options.clock, &self.window_budget);
+        let memory = ReceiveMemory {
+            window_budget: Rc::clone(&self.window_budget),
+            overload: Rc::clone(&self.overload),
+        };
+        let pools = Pools::new(&options.limits, Arc::clone(upstream), &options.clock, memory);
         Worker {
             view: View::of_pod(self.pod_tables(&pod)),
             pools: pools.in_pod(network, &tasks),

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use portcullis_model::{Endpoint, EndpointAddress, EndpointState, Hints, ListenerProtocol, Locality};
 use portcullis_proxy::{Clock, ProxyOptions};
+use portcullis_testkit::wait_for;
 
-use crate::support::backend::closed_port;
+use crate::support::backend::{closed_port, full_backlog};
 use crate::support::model::tcp_route;
 use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, admin};
 
@@ -403,4 +404,17 @@ fn an_endpoint_is_listed_with_the_age_of_its_last_failure_until_it_responds() {
     }
     hangs_up.store(false, Ordering::SeqCst);
     assert_eq!((failures(&running, "/", 1), age()), (0, None));
+}
+
+#[test]
+fn a_vanished_endpoint_is_ejected_although_no_request_waits_for_the_connect_timeout() {
+    let good = Backend::named("good");
+    let (_backlog, vanished) = full_backlog();
+    let rules = Rules::new().to("/", "web").timeouts(Some(200), None);
+    let gateway = Gateway::new().http("", rules).backend("web", &[good.address, vanished]);
+    let running = TestProxy::with_limits(&gateway, |limits| limits.connect_timeout = Duration::from_secs(1));
+    wait_for("it is ejected", || {
+        running.client().get("a", "/");
+        metric(&running, "portcullis_upstream_ejections_total") == Some(1)
+    });
 }

@@ -549,3 +549,18 @@ fn only_websockets_become_tunnels() {
         assert_eq!(response.await.unwrap().status(), 501);
     });
 }
+
+/// No account has a stream whose request has ended, so nothing else could shed it.
+#[test]
+fn a_rejected_upload_is_reset_with_its_response_while_memory_is_short() {
+    let backend = Backend::named("web");
+    let gateway = Gateway::new().http("", Rules::new().to("/web", "web")).backend("web", &[backend.address]);
+    let running = TestProxy::with_limits(&gateway, |limits| limits.set("memory-bytes", "1Mi").unwrap());
+    let mut client = RawHttp2::connect(running.address(), &[]);
+    client.send(&frame(1, 4, 1, GET));
+    assert!(client.read_until(&frame(1, 5, 1, b"")[3..]));
+
+    // A stream that still waited for its body would end without a reset.
+    client.send(&frame(0, 1, 1, b""));
+    assert!(client.read_until_after(0, &frame(3, 0, 1, &[0; 4])));
+}

@@ -102,3 +102,12 @@ impl OverloadReport {
         families
     }
 }
+
+impl MetricFamily {
+    /// The bytes that are reserved for socket buffers, and not yet in use.
+    #[must_use]
+    pub fn reserved_memory(bytes: usize) -> MetricFamily {
+        let help = "Memory that is reserved for socket buffers, and not yet in use.";
+        MetricFamily::gauge("memory_reserved_bytes", help, bytes as u64)
+    }
+}

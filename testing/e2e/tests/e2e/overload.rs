@@ -335,6 +335,11 @@ fn a_process_beyond_its_memory_limit_says_so_and_keeps_serving() {
     let site = Site::start("--core=0", &["--limit=memory-bytes=4Mi"]);
     wait_for_line(&site.log(), &["WARN", "cannot stay within the memory limit", "of 4 MiB"]);
     assert_eq!(site.metric("portcullis_io_failures{operation=\"limit_memory\"}"), 1);
+    let metrics = site.process.admin_get("/metrics").unwrap().text();
+    assert!(
+        metrics.contains("\nportcullis_memory_reserved_bytes 0\n"),
+        "only a cgroup counts socket buffers"
+    );
     wait_for("it is a problem", || {
         let mut status = Command::new(program::binary());
         let output = status.args(["status", "--admin", &site.process.admin.to_string()]).output().unwrap();

@@ -52,7 +52,7 @@ pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRe
     }
     record.log(worker);
     if record.status >= 400 && http2.is_uploading_after_response() {
-        Box::pin(linger::discard_upload(http2.into_stream(), &timer)).await;
+        linger::discard_upload(worker, http2.into_stream(), timer);
     }
 }
 

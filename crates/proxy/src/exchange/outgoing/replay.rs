@@ -69,6 +69,11 @@ impl ReplayBuffer {
         (self.enabled, self.allowed) = (true, bytes);
     }
 
+    /// How many bytes are kept.
+    pub(super) fn len(&self) -> usize {
+        self.reservation.reserved()
+    }
+
     /// How many more bytes could be kept.
     pub(super) fn remaining_capacity(&self) -> usize {
         self.allowed.saturating_sub(self.reservation.reserved()).min(self.reservation.available())

@@ -2,11 +2,14 @@
 //!
 //! A request tops up the spare connections of its own endpoint (`perEndpointPercent`), and opens one to the endpoints
 //! that come next in round robin order (`predictivePercent`). Each worker does so for its own requests.
+//!
+//! A connect that its request has abandoned is repeated in the same way, to learn whether the endpoint is there.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
+use crate::budget::Permit;
 use crate::timer::Timer;
 use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
@@ -15,10 +18,24 @@ use crate::upstream::policy::ConnectionPermit;
 /// The most connections that one request opens ahead to its own endpoint, and again to others. The same as Envoy's.
 const MAX_PER_REQUEST: usize = 3;
 
+/// The most abandoned connects that a worker repeats at once. It is the default of `ejection-failures`.
+pub(super) const MAX_REPEATED_CONNECTS: usize = 5;
+
 /// A connection that is being opened ahead of demand.
 pub(crate) struct Preconnection {
     endpoint: Rc<LocalTarget>,
     permit: Option<ConnectionPermit>,
+    /// Set if it repeats an abandoned connect.
+    repetition: Option<Permit>,
+}
+
+impl Preconnection {
+    /// `None` at a circuit breaker's limit.
+    fn new(picker: &EndpointPicker, endpoint: Rc<LocalTarget>) -> Option<Preconnection> {
+        let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref)).ok()?;
+        endpoint.preconnecting.set(endpoint.preconnecting.get() + 1);
+        Some(Preconnection { endpoint, permit, repetition: None })
+    }
 }
 
 impl Pools {
@@ -44,15 +61,23 @@ impl Pools {
         let upcoming =
             upcoming.filter(|next| next.spares() == 0 && next.has_own_pool()).take(MAX_PER_REQUEST);
         let wanted = own.chain(upcoming).filter(|one| one.target.health.is_healthy() && !one.is_wanted());
-        let planned = wanted.filter_map(|endpoint| {
-            let permit = endpoint.try_reserve(Some(request)).ok()?;
-            endpoint.preconnecting.set(endpoint.preconnecting.get() + 1);
-            Some(Preconnection { endpoint, permit })
-        });
-        planned.collect()
+        wanted.filter_map(|endpoint| Preconnection::new(picker, endpoint)).collect()
     }
 
-    /// Opens a planned connection and adds it to its pool. A failure is left for a request to find.
+    /// The connection to open in place of one that a request did not wait for. If all clients give up before the connect
+    /// timeout, nothing else would count against an endpoint that has vanished.
+    pub(crate) fn plan_repeated_connect(
+        &self,
+        picker: &EndpointPicker,
+        endpoint: &Rc<LocalTarget>,
+    ) -> Option<Preconnection> {
+        let repetition = self.repeated_connects.try_acquire()?;
+        let mut planned = Preconnection::new(picker, Rc::clone(endpoint))?;
+        planned.repetition = Some(repetition);
+        Some(planned)
+    }
+
+    /// Opens a planned connection and adds it to its pool.
     pub(crate) async fn preconnect(
         &self,
         mut planned: Preconnection,
@@ -67,7 +92,8 @@ impl Pools {
                 endpoint.idle.push(upstream.stream, Instant::now(), self.max_idle);
             }
             Ok(UpstreamConnection::Http2(slot)) => slot.release_unused(),
-            Err(_) => {}
+            Err(error) if planned.repetition.is_some() => endpoint.target.health.note_failure(&error),
+            Err(_) => {} // a request will find that
         }
     }
 }
