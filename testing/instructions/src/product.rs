@@ -50,7 +50,11 @@ impl Product {
         let mut store = Store::new();
         store.apply(objects::gateway(port)?.into_iter().chain(objects).map(Change::Put));
         let resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
-        let options = ProxyOptions { workers: 1, admin: None, ..options };
+        let mut options = ProxyOptions { workers: 1, admin: None, ..options };
+        // Under callgrind on a busy machine, a connection may wait for longer than the defaults.
+        for timeout in ["upstream-idle-timeout", "idle-timeout", "head-timeout"] {
+            options.limits.set(timeout, "60m")?;
+        }
         let (proxy, reports) = Proxy::start(options, InheritedFds::default())?;
         drop((socket, reserved));
         proxy.apply(&resolver.resolved().model);
