@@ -127,8 +127,8 @@ async fn serve_requests(
         }
         *wait = HeadWait::after_request(connection, active_permit.is_some());
     }
-    let was_shed = http1.was_shed();
-    linger::close(http1.into_stream(), connection, was_shed).await;
+    let last_request = http1.last_request();
+    linger::close(http1.into_stream(), connection, last_request).await;
     None
 }
 

@@ -1,6 +1,7 @@
 //! Downstream HTTP/2: one task per connection and one per stream.
 
 mod downstream;
+mod early_response;
 mod stream;
 
 use std::future::poll_fn;

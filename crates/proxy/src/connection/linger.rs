@@ -2,10 +2,9 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use portcullis_http2::Body;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
@@ -20,17 +19,61 @@ pub(super) const LINGER: Duration = Duration::from_secs(1);
 /// The same after shedding a request, or while the proxy is short of connections.
 const SHORT_LINGER: Duration = Duration::from_millis(20);
 
+/// Many clients read their response only after their upload. They may send for this long, with pauses up to
+/// [`UPLOAD_PAUSE`], and at most [`UPLOAD_BYTES`]. The times are nginx's `lingering_time` and `lingering_timeout`.
+const UPLOAD_TIME: Duration = Duration::from_secs(30);
+pub(super) const UPLOAD_PAUSE: Duration = Duration::from_secs(5);
+const UPLOAD_BYTES: usize = 1 << 30;
+
+/// What became of the last request of an HTTP/1 connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LastRequest {
+    Shed,
+    /// It has its response, but its body has not ended.
+    Uploading,
+    Other,
+}
+
 /// Half-closes, and lets the client finish. Closing a socket with unread bytes sends a reset, which destroys the
 /// response in flight (RFC 9112 §9.6).
-pub(super) async fn close(mut stream: Stream, connection: &Connection, was_shed: bool) {
-    let is_short = was_shed || connection.worker.overload.is_short_of_connections();
+pub(super) async fn close(mut stream: Stream, connection: &Connection, last_request: LastRequest) {
+    let is_short = last_request == LastRequest::Shed || connection.worker.overload.is_short_of_connections();
     connection.timer.set(if is_short { SHORT_LINGER } else { LINGER });
     let stream = &mut stream;
     let shut = with_timeout(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;
     if !matches!(shut, Some(Ok(()))) {
         return;
     }
-    discard_input(stream, &connection.worker, &connection.timer).await;
+    let Connection { worker, timer, .. } = connection;
+    if is_short || last_request != LastRequest::Uploading {
+        return discard_input(stream, worker, timer).await;
+    }
+
+    let mut discarded = InBuf::new(&worker.buffers);
+    let read = |cx: &mut Context<'_>| {
+        discarded.clear();
+        discarded.poll_fill(cx, stream, READ_BUFFER_BYTES).map(|read| read.unwrap_or(0))
+    };
+    Box::pin(discard_body(worker, timer, read)).await;
+}
+
+/// Discards the rest of an upload, within its bounds and while the proxy has room. `read` yields the bytes that it has
+/// discarded, and zero at the end.
+pub(super) async fn discard_body(
+    worker: &Worker,
+    timer: &Timer,
+    mut read: impl FnMut(&mut Context<'_>) -> Poll<usize>,
+) {
+    let started = Instant::now();
+    let mut total = 0;
+    while total < UPLOAD_BYTES
+        && started.elapsed() < UPLOAD_TIME
+        && !worker.overload.is_short_of_connections()
+    {
+        timer.set(UPLOAD_PAUSE);
+        let Some(bytes @ 1..) = with_timeout(timer, poll_fn(&mut read)).await else { return };
+        total += bytes;
+    }
 }
 
 /// Reads until the client closes or the timer expires.
@@ -43,24 +86,6 @@ pub(super) async fn discard_input(mut stream: impl AsyncRead + Unpin, worker: &W
         Poll::Ready(())
     });
     with_timeout(timer, drained).await;
-}
-
-/// Lets an HTTP/2 client end its upload after an error response. Dropping the stream resets it with NO_ERROR
-/// (RFC 9113 §8.1), and curl 7.88 discards a response that arrives together with that reset.
-///
-/// No route's account has such a stream, so it cannot be shed. It therefore moves to a small task, which frees the
-/// request's, and is reset at once while memory is short.
-#[cold]
-pub(super) fn discard_upload(worker: &Worker, mut stream: portcullis_http2::Stream, timer: Timer) {
-    if worker.overload.is_short_of_memory() {
-        return;
-    }
-    timer.set(LINGER);
-    worker.tasks.spawn(async move {
-        let discarded =
-            async { while let Ok(Body::Data(_)) = poll_fn(|cx| stream.poll_body(cx, usize::MAX)).await {} };
-        with_timeout(&timer, discarded).await;
-    });
 }
 
 /// Waits for an HTTP/2 client to close. It sends window updates as it reads, so closing first would cause a reset

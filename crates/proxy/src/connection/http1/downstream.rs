@@ -12,6 +12,7 @@ use portcullis_http1::{
 use super::client_closed;
 use super::disconnect::{ClientState, DisconnectWatch};
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf, OutBuf, READ_BUFFER_BYTES};
+use crate::connection::linger::LastRequest;
 use crate::connection::{Connection, ConnectionPolicy};
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
@@ -101,6 +102,16 @@ impl Http1 {
 
     pub(super) fn was_shed(&self) -> bool {
         self.was_shed
+    }
+
+    pub(super) fn last_request(&self) -> LastRequest {
+        if self.was_shed {
+            LastRequest::Shed
+        } else if self.decoder.is_ended() {
+            LastRequest::Other
+        } else {
+            LastRequest::Uploading
+        }
     }
 
     /// Whether the response was sent completely.

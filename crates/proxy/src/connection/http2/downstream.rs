@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 use portcullis_http1::{Fields, Framing, KnownSet, Method, RequestHead, ResponseHead};
 use portcullis_http2::{Body, ErrorCode, Stream, StreamError};
 
+use super::early_response::DeferredEnd;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
@@ -20,14 +21,16 @@ const ENDPOINT_BUFFER_BYTES: u64 = 384 << 10;
 /// A stream and the state of its exchange.
 pub(super) struct Http2<'c> {
     stream: Stream,
-    response_started: bool,
-    /// The end of the response has been sent.
+    /// The status of the response, once it has started.
+    status: Option<u16>,
+    /// The end of the response has been sent, or is in `deferred_end`.
     ended: bool,
+    deferred_end: Option<Box<DeferredEnd>>,
     method: Method,
     /// The request is an extended CONNECT (RFC 8441).
     connect: bool,
-    /// The request declares a body that is worth measuring.
-    is_large: bool,
+    /// The length that the request declares for its body, or zero.
+    upload_bytes: u64,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
     /// The connection's count of large request bodies.
@@ -39,6 +42,10 @@ fn client_closed(_: StreamError) -> ProxyError {
     ProxyError::downstream(Stage::RelayResponse, Reason::ClientClosed)
 }
 
+fn is_success(status: u16) -> bool {
+    (200..300).contains(&status)
+}
+
 impl<'c> Http2<'c> {
     pub(super) fn new(
         stream: Stream,
@@ -48,11 +55,12 @@ impl<'c> Http2<'c> {
     ) -> Http2<'c> {
         Http2 {
             stream,
-            response_started: false,
+            status: None,
             ended: false,
+            deferred_end: None,
             method: head.method(),
             connect: head.upgrade().is_some(),
-            is_large: matches!(head.framing(), Framing::Length(length) if length > UNMEASURED_BYTES),
+            upload_bytes: if let Framing::Length(length) = head.framing() { length } else { 0 },
             bytes_transferred: 0,
             uploads,
             socket,
@@ -63,9 +71,14 @@ impl<'c> Http2<'c> {
         self.stream
     }
 
-    /// Whether the response is complete, and the client has not finished sending the request body.
-    pub(super) fn is_uploading_after_response(&self) -> bool {
-        self.ended && self.stream.is_receiving()
+    /// Whether a response other than a success is complete, and the client has not finished sending the request body.
+    pub(super) fn is_uploading_after_rejection(&self) -> bool {
+        self.ended && !self.status.is_some_and(is_success) && self.stream.is_receiving()
+    }
+
+    /// What is left to send of a complete response.
+    pub(super) fn take_deferred_end(&mut self) -> Option<Box<DeferredEnd>> {
+        self.deferred_end.take().filter(|_| self.ended)
     }
 
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
@@ -73,7 +86,7 @@ impl<'c> Http2<'c> {
         let fields = http2::forwarded(&head.fields, KnownSet::EMPTY)
             .filter(|(name, ..)| !name.eq_ignore_ascii_case(b"sec-websocket-accept"));
         self.stream.send_response(200, fields, false).map_err(client_closed)?;
-        self.response_started = true;
+        self.status = Some(200);
         Ok(())
     }
 
@@ -103,11 +116,10 @@ impl Downstream for Http2<'_> {
         match ready!(self.stream.poll_body(cx, usize::MAX)).map_err(failed)? {
             Body::Data(data) => {
                 self.bytes_transferred += data.len() as u64;
-                if self.bytes_transferred
-                    > if self.is_large { ENDPOINT_BUFFER_BYTES } else { UNMEASURED_BYTES }
-                {
+                let is_large = self.upload_bytes > UNMEASURED_BYTES;
+                if self.bytes_transferred > if is_large { ENDPOINT_BUFFER_BYTES } else { UNMEASURED_BYTES } {
                     self.uploads.count(data.len());
-                } else if self.is_large {
+                } else if is_large {
                     self.uploads.count_early(data.len());
                 }
                 into.shared_data(data)?;
@@ -146,7 +158,7 @@ impl Downstream for Http2<'_> {
         match (self.connect, body) {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
             // The client would take any 2xx as an established tunnel.
-            (true, _) if (200..300).contains(&head.status()) => {
+            (true, _) if is_success(head.status()) => {
                 let (stage, reason) = (Stage::ReceiveResponse, Reason::UpstreamProtocol);
                 return Err(ProxyError::upstream(stage, Replay::Never, reason));
             }
@@ -155,9 +167,19 @@ impl Downstream for Http2<'_> {
         let empty = matches!(body, Framing::None | Framing::Length(0));
         let ended = empty || !has_body(self.method, head.status());
         let status = if (100..1000).contains(&head.status()) { head.status() } else { 502 };
-        let fields = http2::forwarded(&head.fields, KnownSet::EMPTY);
-        self.stream.send_response(status, fields, ended).map_err(client_closed)?;
-        (self.response_started, self.ended) = (true, ended);
+        // An upload without a length may be a stream that ends only after its response.
+        let is_upload_unfinished = self.bytes_transferred < self.upload_bytes;
+        let defers_end = is_upload_unfinished && is_success(status) && self.stream.is_receiving();
+        if defers_end {
+            self.deferred_end =
+                Some(if ended { DeferredEnd::of_head(head) } else { DeferredEnd::of_body(body) });
+        }
+        if !(defers_end && ended) {
+            let fields = http2::forwarded(&head.fields, KnownSet::EMPTY);
+            self.stream.send_response(status, fields, ended).map_err(client_closed)?;
+        }
+        self.status = Some(status);
+        self.ended = ended;
         Ok(())
     }
 
@@ -174,6 +196,10 @@ impl Downstream for Http2<'_> {
             return Ok(());
         }
         self.bytes_transferred += data.len() as u64;
+        let data = match &mut self.deferred_end {
+            Some(end) if self.stream.is_receiving() => end.keep_last_byte(data),
+            _ => data,
+        };
         match self.stream.send_data(data).map_err(client_closed)? {
             sent if sent == data.len() => Ok(()),
             _ => Err(ProxyError::internal(Stage::RelayResponse)), // more than there was room for
@@ -181,8 +207,16 @@ impl Downstream for Http2<'_> {
     }
 
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
-        let sent = match trailers.filter(|trailers| !trailers.is_empty()) {
-            _ if self.ended => return Ok(()),
+        if self.ended {
+            return Ok(());
+        }
+        let trailers = trailers.filter(|trailers| !trailers.is_empty());
+        if let Some(end) = &mut self.deferred_end {
+            end.trailers = trailers.cloned();
+            self.ended = true;
+            return Ok(());
+        }
+        let sent = match trailers {
             Some(trailers) => self.stream.send_trailers(http2::forwarded(trailers, KnownSet::EMPTY)),
             None => self.stream.send_end(),
         };
@@ -196,7 +230,7 @@ impl Downstream for Http2<'_> {
     }
 
     fn response_started(&self) -> bool {
-        self.response_started
+        self.status.is_some()
     }
 
     fn progress(&self) -> u64 {

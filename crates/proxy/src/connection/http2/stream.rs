@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::time::Instant;
 
-use portcullis_http1::{HeadLimits, RequestHead, Version};
+use portcullis_http1::{HeadLimits, Known, RequestHead, Version};
 use portcullis_http2::{ConnectionError, ErrorCode, HeaderBlock, IncomingRequest};
+use portcullis_routing::is_grpc;
 
 use super::downstream::Http2;
-use super::{SharedConnectionState, closes_on_invalid_message};
+use super::{SharedConnectionState, closes_on_invalid_message, early_response};
 use crate::buffers::InBuf;
-use crate::connection::linger;
 use crate::connection::rejection::Rejection;
 use crate::exchange::websocket::{self, WEBSOCKET};
 use crate::exchange::{ConnectionContext, ExchangeOutcome, run};
@@ -35,6 +35,9 @@ pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRe
         .at(&shared.address, shared.policy.retired_port());
     let ended = run(&ctx, &mut scratch, &mut http2, &mut record).await;
     drop(ctx);
+    // A gRPC client need not end its side of a call, and expects the reset.
+    let awaits_upload = http2.is_uploading_after_rejection()
+        && !scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
     match ended {
         Ok(ended) => {
             worker.scratches.give_back(scratch);
@@ -51,8 +54,9 @@ pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRe
         }
     }
     record.log(worker);
-    if record.status >= 400 && http2.is_uploading_after_response() {
-        linger::discard_upload(worker, http2.into_stream(), timer);
+    let deferred_end = http2.take_deferred_end();
+    if awaits_upload || deferred_end.is_some() {
+        early_response::finish(worker, http2.into_stream(), deferred_end, timer);
     }
 }
 

@@ -111,6 +111,15 @@ fn respond<S: Read + Write>(head: &str, stream: &mut BufReader<S>) -> io::Result
             return write(stream, &format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n"))
                 .map(|()| true);
         }
+        ("accept", _) => {
+            let rest = match segments.next() {
+                Some("length") => "content-length: 2\r\n\r\nok",
+                Some("chunked") => "transfer-encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
+                _ => "content-length: 0\r\n\r\n",
+            };
+            write(stream, &format!("HTTP/1.1 202 X\r\nconnection: close\r\n{rest}"))?;
+            return discard_rest(stream);
+        }
         ("reject", _) => {
             write(stream, "HTTP/1.1 413 X\r\nconnection: close\r\ncontent-length: 3\r\n\r\nbig")?;
             return if segments.next() == Some("drain") { discard_rest(stream) } else { Ok(false) };

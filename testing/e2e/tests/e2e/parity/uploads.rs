@@ -86,7 +86,7 @@ fn only_the_native_proxy_responds_after_a_half_close() {
 
 /// curl 7.88 discards a response that arrives together with RST_STREAM, which Envoy sends at once.
 #[test]
-fn curl_shows_an_error_response_during_an_http2_upload_natively() {
+fn curl_shows_a_response_during_an_http2_upload_natively() {
     if !portcullis_workspace::skip::has_program("curl") {
         return;
     }
@@ -94,10 +94,21 @@ fn curl_shows_an_error_response_during_an_http2_upload_natively() {
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(LARGE as u64).unwrap();
     // From the backend, and from the proxy itself.
-    for (path, expected) in [("/reject/drain", "big 413"), ("/no%where", " 400")] {
+    for (path, expected) in [
+        ("/reject/drain", "big 413"),
+        ("/accept/length", "ok 202"),
+        ("/accept/chunked", "ok 202"),
+        ("/accept/empty", " 202"),
+        ("/no%where", " 400"),
+    ] {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--noproxy", "*", "--http2-prior-knowledge", "--write-out", " %{http_code}"]);
         curl.arg("--upload-file").arg(file.path()).arg(format!("http://{NATIVE}:{}{path}", engines.port));
-        assert_eq!(String::from_utf8_lossy(&curl.output().unwrap().stdout), expected);
+        let output = curl.args(["--max-time", "25"]).output().unwrap();
+        assert_eq!(
+            (&*String::from_utf8_lossy(&output.stdout), output.status.code()),
+            (expected, Some(0)),
+            "{path}"
+        );
     }
 }
