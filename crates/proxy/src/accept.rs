@@ -21,9 +21,7 @@ use crate::worker::Worker;
 /// How long accepting pauses near a limit of the process. Closing connections soon make room.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
-/// What the kernel may buffer for a client that does not read, if the process has little memory. In bytes.
-const SHORT_UNSENT_BYTES: u32 = 128 << 10;
-/// The same while it has so many connections that those to endpoints get small buffers.
+/// What the kernel may buffer for a new client while connections to endpoints get small buffers. In bytes.
 const MIN_UNSENT_BYTES: u32 = 16 << 10;
 
 /// Accepts on one socket until `closing` is set.
@@ -100,8 +98,6 @@ pub(crate) fn serve(
     worker.overload.tick();
     if ReceiveBuffer::affordable() == ReceiveBuffer::Small {
         tcp::limit_unsent(&stream, MIN_UNSENT_BYTES);
-    } else if worker.overload.limits_socket_buffers() {
-        tcp::limit_unsent(&stream, SHORT_UNSENT_BYTES);
     }
     let counts = Counts { slot, _assignment: assignment, _open: worker.open_connection(), _socket: counted };
     tokio::task::spawn_local(connection::serve(worker, stream, peer, counts));

@@ -28,10 +28,8 @@ pub(crate) struct Acceptor {
 impl Acceptor {
     /// Registers a non-blocking socket with the current runtime.
     pub(crate) fn new(listener: TcpListener) -> io::Result<Acceptor> {
-        // Here and not where it is bound, because it may come from systemd or from an earlier release.
-        if let Err(error) = socket_options::set_default_keepalive(&(&listener).into()) {
-            tracing::warn!(%error, "cannot set TCP keepalive on a listening socket");
-        }
+        // It may come from systemd or from an earlier release.
+        socket_options::set_inherited_defaults(&(&listener).into());
         Ok(Acceptor { socket: tokio::net::TcpStream::from_std(OwnedFd::from(listener).into())?, burst: 0 })
     }
 

@@ -70,6 +70,7 @@ pub(crate) fn bind_set(
     let sockets = bind_all(address, workers, overlapped, open)?;
     // Listen only after all are bound, so that a partial failure drops no connection.
     for socket in &sockets {
+        super::socket_options::set_inherited_defaults(&socket.into());
         socket.listen(BACKLOG)?;
     }
     Ok(sockets.into_iter().map(TcpListener::from).collect())

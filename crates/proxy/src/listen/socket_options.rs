@@ -6,6 +6,8 @@ use std::time::Duration;
 use portcullis_model::{SocketOptions, TcpKeepalive};
 use socket2::SockRef;
 
+use crate::platform::tcp;
+
 /// The limits of Linux for keepalive: whole seconds up to `MAX_TCP_KEEPIDLE`, and `MAX_TCP_KEEPCNT` probes.
 const MIN_KEEPALIVE_TIME: Duration = Duration::from_secs(1);
 const MAX_KEEPALIVE_TIME: Duration = Duration::from_secs(32_767);
@@ -19,8 +21,20 @@ const DEFAULT_KEEPALIVE: TcpKeepalive = TcpKeepalive {
     probes: Some(6),
 };
 
+/// What the kernel may buffer for a client beyond the data in flight, in bytes. By default that is megabytes, and a socket
+/// becomes writable only when a third of them has left, so a slow client would seem stalled for minutes.
+const MAX_UNSENT_BYTES: u32 = 128 << 10;
+
+/// Sets the options that connections inherit from a listening socket. Those already in its backlog do not get them.
+pub(super) fn set_inherited_defaults(listener: &SockRef<'_>) {
+    if let Err(error) = set_default_keepalive(listener) {
+        tracing::warn!(%error, "cannot set TCP keepalive on a listening socket");
+    }
+    tcp::limit_unsent(&**listener, MAX_UNSENT_BYTES);
+}
+
 /// Sets the default TCP keepalive on a listening socket, from which its connections inherit it at no cost.
-pub(super) fn set_default_keepalive(listener: &SockRef<'_>) -> io::Result<()> {
+fn set_default_keepalive(listener: &SockRef<'_>) -> io::Result<()> {
     listener.set_tcp_keepalive(&keepalive(&DEFAULT_KEEPALIVE))
 }
 

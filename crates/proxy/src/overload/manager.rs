@@ -51,9 +51,6 @@ const CLOSED_FOR_MEMORY: usize = 8;
 /// A client address is heavy if its unfinished handshakes and heads hold this percentage of a limit.
 const HEAVY_CLIENT: usize = 25;
 
-/// With no more memory than this, in bytes, a few hundred slow clients could fill it with the kernel's socket buffers.
-const SMALL_MEMORY_LIMIT: usize = 1 << 30;
-
 /// A walk over the open requests looks at this many of an account's places at a time. It lets other tasks run after about
 /// as many requests.
 const VISITED_AT_ONCE: usize = 1024;
@@ -271,11 +268,6 @@ impl OverloadManager {
         let is_held_by_connections =
             matches!(self.connection_level.get(), (level, Resource::Memory) if level > Level::Normal);
         self.is_short_of_memory() && (is_held_by_connections || is_held_by_requests())
-    }
-
-    /// Whether the kernel should buffer little for a new client that does not read. That cannot be undone later.
-    pub(crate) fn limits_socket_buffers(&self) -> bool {
-        self.is_short_of_memory() || self.memory_limit.get() <= SMALL_MEMORY_LIMIT
     }
 
     /// Whether a connection that can take much memory in one read should first let the woken tasks run.

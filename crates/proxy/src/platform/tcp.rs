@@ -46,7 +46,7 @@ pub(crate) fn queue_before_fin(stream: &TcpStream, bytes: &[u8]) -> usize {
 }
 
 /// Limits the bytes that a socket takes beyond those in flight (`TCP_NOTSENT_LOWAT`).
-pub(crate) fn limit_unsent(stream: &TcpStream, bytes: u32) {
+pub(crate) fn limit_unsent(stream: &impl AsFd, bytes: u32) {
     // On failure the kernel only buffers more.
     let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(bytes);
 }

@@ -169,3 +169,32 @@ fn a_closing_http2_connection_lets_its_client_finish_reading() {
     }
     assert!(String::from_utf8_lossy(&received).contains(&text(20_000)[19_992..]));
 }
+
+/// The proxy sees a client's progress only when the socket takes more. With megabytes in it, that would take minutes.
+#[test]
+#[cfg(not(feature = "portable"))]
+fn the_kernel_buffers_little_for_a_client() {
+    let backend = Backend::scripted(|connection| {
+        connection.request();
+        connection.respond(&"x".repeat(2 << 20));
+    });
+    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
+        limits.set("body-timeout", "100ms").unwrap();
+    });
+    let mut client = running.client();
+    client.send("GET / HTTP/1.1\r\nhost: a.test\r\n\r\n");
+    running.assert_metric("portcullis_requests_total{reason=\"client_timeout\"} 1");
+}
+
+#[test]
+fn a_client_that_reads_only_after_a_slow_upload_gets_the_early_response() {
+    let running = TestProxy::start(&Gateway::new().http("", Rules::new()));
+    let mut client = running.client();
+    client.send("PUT / HTTP/1.1\r\nhost: a.test\r\ncontent-length: 8\r\n\r\n");
+    // Longer than the second for which a finished request lingers.
+    for _ in 0..8 {
+        std::thread::sleep(std::time::Duration::from_millis(250));
+        client.stream.write_all(b"x").unwrap();
+    }
+    assert_eq!(client.read_response().status, 404);
+}
