@@ -65,3 +65,7 @@ spec:
               add: [NET_BIND_SERVICE]
             seccompProfile:
               type: RuntimeDefault
+          volumeMounts:
+            - {name: portcullis-spool, mountPath: /var/tmp}
+      volumes:
+        - {name: portcullis-spool, emptyDir: {sizeLimit: 5Gi}}

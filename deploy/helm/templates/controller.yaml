@@ -1,4 +1,16 @@
 {{- $fleet := include "portcullis.isFleet" . }}
+{{- $mounts := .Values.extraVolumeMounts | default list }}
+{{- $volumes := .Values.extraVolumes | default list }}
+{{- $needsSpool := not $fleet }}
+{{- range $mounts }}
+{{- if eq .mountPath "/var/tmp" }}
+{{- $needsSpool = false }}
+{{- end }}
+{{- end }}
+{{- if $needsSpool }}
+{{- $mounts = append $mounts (dict "name" "portcullis-spool" "mountPath" "/var/tmp") }}
+{{- $volumes = append $volumes (dict "name" "portcullis-spool" "emptyDir" (dict "sizeLimit" "5Gi")) }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -115,11 +127,11 @@ spec:
             {{- end }}
             seccompProfile:
               type: RuntimeDefault
-          {{- with .Values.extraVolumeMounts }}
+          {{- with $mounts }}
           volumeMounts:
             {{- toYaml . | nindent 12 }}
           {{- end }}
-      {{- with .Values.extraVolumes }}
+      {{- with $volumes }}
       volumes:
         {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use super::arguments::{self, DrainConfig, PROGRAM};
 use super::manifest::ManifestBuilder;
 use super::network::PodNetwork;
-use super::program::{BOOTSTRAP, CERTIFICATES, METRICS_PORT_NAME, Program, RUN_FOLDER, STATE_FOLDER};
+use super::program::{
+    BOOTSTRAP, CERTIFICATES, METRICS_PORT_NAME, Program, RUN_FOLDER, SPOOL_FOLDER, STATE_FOLDER,
+};
 use super::{Fleet, PodInputs, pods};
 
 pub(super) const READINESS_PATH: &str = "/readyz";
@@ -219,7 +221,10 @@ fn mounts(program: &Program) -> Vec<Value> {
             json!({"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM.0, "readOnly": true}),
             json!({"name": pods::RUN_VOLUME, "mountPath": RUN_FOLDER}),
         ],
-        Program::Native(_) => vec![json!({"name": pods::STATE_VOLUME, "mountPath": STATE_FOLDER})],
+        Program::Native(_) => vec![
+            json!({"name": pods::STATE_VOLUME, "mountPath": STATE_FOLDER}),
+            json!({"name": pods::SPOOL_VOLUME, "mountPath": SPOOL_FOLDER}),
+        ],
     });
     mounts
 }

@@ -36,6 +36,9 @@ pub(super) const PROGRAM_VOLUME: &str = "portcullis-program";
 pub(super) const RUN_VOLUME: &str = "portcullis-run";
 /// The native proxy's saved state.
 pub(super) const STATE_VOLUME: &str = "portcullis-state";
+/// The native proxy's large uploads. It has room for twice the default of `--spool-bytes`.
+pub(super) const SPOOL_VOLUME: &str = "portcullis-spool";
+const SPOOL_SIZE: &str = "5Gi";
 
 pub(super) fn bootstrap_digest(bootstrap: &str) -> String {
     names::digest(bootstrap.as_bytes(), 8)
@@ -176,7 +179,10 @@ fn volumes(fleet: &Fleet, inputs: &PodInputs) -> Vec<Value> {
             json!({"name": RUN_VOLUME, "emptyDir": {"medium": "Memory"}}),
         ],
         // The saved configuration holds private keys, which must not reach the node's disk.
-        Program::Native(_) => vec![json!({"name": STATE_VOLUME, "emptyDir": {"medium": "Memory"}})],
+        Program::Native(_) => vec![
+            json!({"name": STATE_VOLUME, "emptyDir": {"medium": "Memory"}}),
+            json!({"name": SPOOL_VOLUME, "emptyDir": {"sizeLimit": SPOOL_SIZE}}),
+        ],
     });
     volumes
 }

@@ -12,6 +12,8 @@ pub const ADMIN_SOCKET: &str = "/run/portcullis/admin.sock";
 pub(super) const RUN_FOLDER: &str = "/run/portcullis";
 /// The directory in which the native proxy saves its last configuration.
 pub const STATE_FOLDER: &str = "/var/lib/portcullis";
+/// The default of `--spool-dir`.
+pub(super) const SPOOL_FOLDER: &str = "/var/tmp";
 /// The directory of Envoy's bootstrap.
 pub const BOOTSTRAP_FOLDER: &str = "/etc/portcullis/bootstrap";
 /// The directory and file name of Envoy's bootstrap.

@@ -118,7 +118,7 @@ expect:
         metadata: {annotations: {portcullis.dev/bootstrap: null}}
         spec:
           initContainers: null
-          volumes: [{name: portcullis-xds}, {name: portcullis-state, emptyDir: {medium: Memory}}]
+          volumes: [{name: portcullis-xds}, {name: portcullis-state, emptyDir: {medium: Memory}}, {name: portcullis-spool, emptyDir: {sizeLimit: 5Gi}}]
           containers:
             - name: portcullis
               image: portcullis:1
@@ -126,7 +126,7 @@ expect:
               args: [proxy, --drain-delay, 10s, --drain-timeout, 50s]
               lifecycle: null
               resources: {requests: {cpu: 100m, memory: 128Mi}}
-              volumeMounts: [{mountPath: /etc/portcullis/xds}, {mountPath: /var/lib/portcullis}]
+              volumeMounts: [{mountPath: /etc/portcullis/xds}, {mountPath: /var/lib/portcullis}, {mountPath: /var/tmp}]
 ---
 name: a class that merges its Gateways owns their fleet
 merged: true

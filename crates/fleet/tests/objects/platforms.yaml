@@ -37,7 +37,7 @@ expect:
     spec:
       template:
         metadata:
-          annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: portcullis-state}
+          annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: "portcullis-state,portcullis-spool"}
 ---
 name: a patch for the host network needs no other field
 native: true
