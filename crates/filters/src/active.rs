@@ -131,6 +131,14 @@ impl ActiveFilters {
         }
     }
 
+    /// Ready if a filter ends the request while the backend has not responded.
+    #[inline]
+    pub fn poll_interrupted(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+        let Some(states) = &mut self.0 else { return Poll::Pending };
+        let mut polled = states.entries.iter_mut().map(|entry| entry.state.poll_interrupted(cx));
+        polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    }
+
     /// Applies the header edits that filters decided on the request path.
     #[inline]
     pub fn edit_response(&self, head: &mut ResponseHead) {

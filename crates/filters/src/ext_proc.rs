@@ -128,6 +128,11 @@ impl PendingResponse {
 }
 
 impl ResponseHooks for PendingResponse {
+    fn poll_interrupted(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+        let Some(processing) = &self.0 else { return Poll::Pending };
+        processing.call.borrow_mut().poll_eviction(cx)
+    }
+
     fn poll_response_head(
         &mut self,
         cx: &mut Context<'_>,

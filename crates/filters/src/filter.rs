@@ -92,6 +92,11 @@ pub(crate) trait ResponseHooks {
         Poll::Ready(())
     }
 
+    /// Called while the backend has not responded. Ready if the request is to end instead.
+    fn poll_interrupted(&mut self, _: &mut Context<'_>) -> Poll<Stop> {
+        Poll::Pending
+    }
+
     /// Called with the final response head. It is called a second time if that response cannot be sent and an error
     /// replaces it. While it returns `Pending` the head is held back, and it may take the body from the [`Response`].
     fn poll_response_head(&mut self, _: &mut Context<'_>, _: &mut Response<'_>) -> Poll<Result<(), Stop>> {

@@ -102,6 +102,14 @@ macro_rules! register {
                 }
             }
 
+            fn poll_interrupted(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+                match self {
+                    $(Self::$variant(state) => state.poll_interrupted(cx),)*
+                    #[cfg(test)]
+                    Self::Probe(state) => state.poll_interrupted(cx),
+                }
+            }
+
             fn poll_response_head(&mut self, cx: &mut Context<'_>, response: &mut Response<'_>) -> Poll<Result<(), Stop>> {
                 match self {
                     $(Self::$variant(state) => state.poll_response_head(cx, response),)*

@@ -280,6 +280,17 @@ impl ProcessorCall {
         }
     }
 
+    /// Ready when a picker ends a request that it has placed, as llm-d does to make room on a model server.
+    pub(super) fn poll_eviction(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+        while self.role == Role::Picker && self.stream.is_some() && !self.has_replies() {
+            if let Err(stop) = ready!(self.poll_message(cx)) {
+                return Poll::Ready(stop);
+            }
+            cx.waker().wake_by_ref(); // the request's body may wait for that message
+        }
+        Poll::Pending
+    }
+
     /// Ends the call after a failure. That fails the request too, unless the policy fails open.
     pub(super) fn fail(&mut self, reason: Reason) -> Result<(), Stop> {
         let error = self.reject(reason);

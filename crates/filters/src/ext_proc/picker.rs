@@ -93,6 +93,10 @@ fn parse_list(list: &str) -> Vec<SocketAddr> {
 }
 
 impl ResponseHooks for PickedRequest {
+    fn poll_interrupted(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+        self.response.poll_interrupted(cx)
+    }
+
     fn poll_response_head(
         &mut self,
         cx: &mut Context<'_>,

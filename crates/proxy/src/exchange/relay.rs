@@ -164,6 +164,12 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             Ok(Some(waiting)) => waiting,
             Err(error) => return Poll::Ready(Err(error)),
         };
+        if self.state == State::Head
+            && let Poll::Ready(stop) = self.exchange.filters.active.poll_interrupted(cx)
+        {
+            let stopped = self.exchange.filters.stop(stop);
+            return Poll::Ready(self.on_request_error(stopped));
+        }
         // While waiting for the endpoint, a client's disconnect cancels the request.
         if sending != WaitingFor::Client
             && let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx)
@@ -209,7 +215,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
     }
 
-    /// If a filter of the request body has ended the request, its response replaces the endpoint's.
+    /// If a filter has ended the request, its response replaces the endpoint's.
     #[cold]
     fn on_request_error(&mut self, error: ProxyError) -> Result<(), ProxyError> {
         if !self.exchange.filters.is_stopped() || self.exchange.down.response_started() {

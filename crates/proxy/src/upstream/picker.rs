@@ -169,12 +169,15 @@ impl EndpointPicker {
         self.policy.as_ref().is_some_and(|policy| policy.is_exclusive)
     }
 
-    /// The endpoints that the request names and that are healthy, in order.
+    /// The endpoints that the request names and that are healthy, in order. An endpoint picker knows the model servers
+    /// better than outlier detection does, so its other choices follow.
     fn overrides(&self) -> impl Iterator<Item = usize> {
         let position = |id: &u64| self.position(*id);
         let round_robin = RoundRobin { endpoints: self.targets(), clock: &self.clock };
         let named = self.policy.iter().flat_map(|policy| &policy.overrides).filter_map(position);
-        named.filter(move |index| !round_robin.is_unavailable(*index, self.clock.now()))
+        let is_picked = self.policy.as_ref().is_some_and(|policy| policy.traffic().is_picked);
+        let last_resort = named.clone().filter(move |_| is_picked);
+        named.filter(move |index| !round_robin.is_unavailable(*index, self.clock.now())).chain(last_resort)
     }
 
     /// The first of the [`overrides`](Self::overrides) that has not been tried.

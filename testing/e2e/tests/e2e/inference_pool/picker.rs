@@ -6,6 +6,7 @@
 //! - `header`, `metadata`: lists the endpoints only there.
 //! - `PART=fail`, `end`, `hang` or `shed`: what it does in place of its reply to a part. The parts are `request`, which is
 //!   the end of the request, `response` and `token`, which is a chunk of the response.
+//! - `PART=evict`: sheds the request after its reply to a part.
 //! - `NAME:=VALUE`: sets a request header.
 //!
 //! It reports its name in `x-picker`, the header that it was sent in `x-sent-destination`, and the endpoint that has
@@ -133,6 +134,7 @@ impl Call {
             Some("end") => Reaction::End,
             Some("hang") => Reaction::Send(Vec::new()),
             Some("shed") => Reaction::Send(vec![shed()]),
+            Some("evict") => Reaction::Send([replies, vec![shed()]].concat()),
             _ => Reaction::Send(replies),
         }
     }

@@ -185,3 +185,20 @@ fn a_prompt_of_8_mib_arrives_whole() {
         assert_eq!(trailers.unwrap()["grpc-status"], "0", "{engine:?}");
     }
 }
+
+#[test]
+fn a_request_that_the_picker_evicts_does_not_wait_for_its_model_server() {
+    let (port, connections) = manual_server();
+    let yaml = picker_service("picker", Picker::start("picker").port())
+        + &routed_pool("pool", &[port], "picker", FAIL_CLOSE);
+    let Some(engines) = Engines::start(&yaml) else { return };
+    for engine in Engine::ALL {
+        let mut client = send_prompt(engines.address(engine), port, "request=evict");
+        assert!(read_until(&mut client, "saturated").starts_with("HTTP/1.1 429"), "{engine:?}");
+        // Envoy may have read the eviction before it connected.
+        if engine == Engine::Native {
+            let mut cancelled = connections.recv_timeout(PATIENCE).unwrap();
+            cancelled.read_to_end(&mut Vec::new()).unwrap();
+        }
+    }
+}
