@@ -141,6 +141,11 @@ pub trait Host: BodySource {
     /// An empty reservation, in the share of the route's namespace.
     fn reservation(&self) -> Box<dyn Reservation>;
 
+    /// An empty spool, in the share of the route's namespace. `None` if the host has no disk.
+    fn spool(&self) -> Option<Box<dyn BodySpool>> {
+        None
+    }
+
     /// The worker's budgets for everything but bodies. By default nothing is limited.
     fn budgets(&self) -> &FilterBudgets {
         FilterBudgets::unlimited()
@@ -278,6 +283,15 @@ pub trait Reservation {
 
     /// Releases all that it has reserved.
     fn release(&mut self) {}
+}
+
+/// Keeps the start of a request body on a disk. It is written, and then read once.
+pub trait BodySpool {
+    /// Appends all of `data`, or else nothing and yields false. After `Pending` it is called with the same data.
+    fn poll_append(&mut self, cx: &mut Context<'_>, data: &Bytes) -> Poll<bool>;
+
+    /// The next bytes. `None` at the end.
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Stop>>;
 }
 
 /// Wakes a request's task.

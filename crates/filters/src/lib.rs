@@ -75,7 +75,7 @@ pub use fuzzing::{credentials_are_consistent, processor_message_is_counted};
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::{ExpandedMutations, mutate_response};
 pub use host::{
-    CallFailed, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, Formatter, Host,
+    BodySpool, CallFailed, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, Formatter, Host,
     PendingSubresponse, PickedEndpoints, PresentedCertificate, Reservation, ServiceId, StreamingCall,
     Subrequest, SubrequestSender, Subresponse, Timer,
 };

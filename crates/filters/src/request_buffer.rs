@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use portcullis_model::{IngressProxying, RequestBuffer};
 
@@ -11,7 +11,10 @@ use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{BodyChunk, HttpFilter, Next, Stop};
 use crate::header_edits::HeaderEdits;
-use crate::host::Host;
+use crate::host::{BodySpool, Host};
+
+/// How much of a body is written to its spool at a time, in bytes.
+const SPOOL_BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(crate) struct RequestBufferFilter {
@@ -38,8 +41,8 @@ impl HttpFilter for RequestBufferFilter {
     }
 }
 
-/// Buffers a body of unknown length, for backends that read only as many bytes as Content-Length says. A body that exceeds
-/// the limit or the namespace's budget is streamed instead.
+/// Buffers a body of unknown length, for backends that read only as many bytes as Content-Length says. What does not fit
+/// into memory is spooled. A body that does not fit there either is streamed instead.
 #[derive(Debug)]
 pub(crate) struct UnsizedBodyFilter;
 
@@ -63,16 +66,41 @@ impl HttpFilter for UnsizedBodyFilter {
                 drop(buffer); // the host counts the body from here on
                 host.set_body(BodyChunk::last(data))?;
             }
-            Collected::Start(chunk) => {
-                host.stream_body(Box::new(BufferedStart { chunk: Some(chunk), buffer: Some(buffer) }))?;
-            }
+            Collected::Start(chunk) => spool_body(host, chunk, buffer).await?,
         }
         Ok(Next::Continue)
     }
 }
 
-/// Sends what was buffered of a body, and then the rest.
+/// Receives the rest of a body that starts with `chunk`, which `buffer` has collected. Its last part stays in memory.
+async fn spool_body(host: &mut impl Host, mut chunk: BodyChunk, mut buffer: BodyBuffer) -> Result<(), Stop> {
+    let mut spool = host.spool();
+    let mut length = chunk.data.len() as u64;
+    while !chunk.is_last
+        && let Some(spool) = &mut spool
+        && poll_fn(|cx| spool.poll_append(cx, &chunk.data)).await
+    {
+        drop(chunk);
+        buffer = BodyBuffer::with_limit(&*host, SPOOL_BATCH_BYTES);
+        chunk = match poll_fn(|cx| buffer.poll_collect(cx, &mut *host)).await? {
+            Collected::Whole(rest) => BodyChunk::last(rest),
+            Collected::Start(batch) => batch,
+        };
+        length += chunk.data.len() as u64;
+    }
+
+    let is_complete = chunk.is_last;
+    chunk.trailers = None; // a body with a length has none
+    host.stream_body(Box::new(BufferedStart { spool, chunk: Some(chunk), buffer: Some(buffer) }))?;
+    if is_complete {
+        host.request().set_body_length(length);
+    }
+    Ok(())
+}
+
+/// Sends what was spooled and buffered of a body, and then the rest.
 struct BufferedStart {
+    spool: Option<Box<dyn BodySpool>>,
     chunk: Option<BodyChunk>,
     /// Keeps the chunk in the budget until the endpoint has taken it.
     buffer: Option<BodyBuffer>,
@@ -84,6 +112,12 @@ impl BodyFilter for BufferedStart {
         cx: &mut Context<'_>,
         source: &mut dyn BodySource,
     ) -> Poll<Result<BodyChunk, Stop>> {
+        if let Some(spool) = &mut self.spool
+            && let Some(data) = ready!(spool.poll_read(cx))?
+        {
+            return Poll::Ready(Ok(BodyChunk { data, is_last: false, trailers: None }));
+        }
+        self.spool = None;
         if let Some(chunk) = self.chunk.take() {
             return Poll::Ready(Ok(chunk));
         }

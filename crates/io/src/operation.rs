@@ -80,6 +80,8 @@ operations! {
     ShareAcks = "share_acks": "share the proxies' acknowledgements with the other controllers";
     /// Keeping the memory of a proxy below its limit, by shedding load.
     LimitMemory = "limit_memory": "stay within the memory limit";
+    /// Keeping a large request body on a disk, until its length is known.
+    SpoolUpload = "spool_upload": "spool uploads";
 }
 
 impl Operation {

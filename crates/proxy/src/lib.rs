@@ -11,7 +11,7 @@
 //! module imports only from its own layer and lower ones (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
-//! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `stream`, `tasks`, `timer`, `tunnel`, `window`
+//! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `spool`, `stream`, `tasks`, `timer`, `tunnel`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
 //! 5. One request and the worker state that it uses: `exchange`, `fetch`, `scratch`, `telemetry`, `worker`
@@ -46,6 +46,7 @@ mod reason;
 mod runtime;
 mod scratch;
 mod shared;
+mod spool;
 mod stream;
 mod tables;
 mod tap;
@@ -85,6 +86,7 @@ pub use proxy::{Proxy, ProxyHandle, Report, StartError};
 pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
 pub use shared::ClusterSync;
+pub use spool::SpoolOptions;
 pub use telemetry::endpoints::EndpointsReader;
 pub use tls::x509_v1::x509_v1_is_valid;
 pub use upstream::{PodSockets, orca_weight};

@@ -239,6 +239,7 @@ async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
         worker.locals().clear();
         if cleanup % FULL_CLEANUP_PERIOD == 0 {
             worker.free_spare_memory();
+            crate::spool::expire_problem();
         } else {
             worker.trim_spare_buffers();
         }

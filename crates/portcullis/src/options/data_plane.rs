@@ -10,7 +10,9 @@ use ipnet::IpNet;
 use portcullis_api::spelling::nearest;
 use portcullis_controller::{FatalError, MAX_WORKERS, ProcessOverrides};
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
-use portcullis_proxy::{AdminAccess, Clock, LimitError, Limits, ProxyOptions, SessionKey, default_workers};
+use portcullis_proxy::{
+    AdminAccess, Clock, LimitError, Limits, ProxyOptions, SessionKey, SpoolOptions, default_workers,
+};
 use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination};
 use portcullis_xds::Settings;
 
@@ -62,6 +64,12 @@ pub(crate) struct DataPlaneOptions {
     /// How long in-flight requests may take after the drain delay (default: 60s, or as set by an EnvoyProxy)
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     drain_timeout: Option<Duration>,
+    /// Where large uploads through an Ingress wait until their length is known (default: /var/tmp)
+    #[arg(long, value_name = "PATH")]
+    spool_dir: Option<PathBuf>,
+    /// How much of that disk one namespace may use. All together use less than twice this (default: 2Gi)
+    #[arg(long, value_name = "SIZE", value_parser = values::size)]
+    spool_bytes: Option<u64>,
     /// Set a limit or timeout, such as head-timeout=5s (repeatable); see docs/reference/limits.md
     #[arg(long = "limit", value_name = "NAME=VALUE")]
     limits: Vec<String>,
@@ -75,8 +83,9 @@ impl DataPlaneOptions {
         })
     }
 
-    /// The options of the native proxy.
+    /// The options of the native proxy. Those of the spool are installed for the process.
     pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
+        self.spool().install();
         Ok(ProxyOptions {
             workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
             port_offset,
@@ -93,6 +102,13 @@ impl DataPlaneOptions {
             session_key: self.session_key()?,
             is_mesh: false,
         })
+    }
+
+    fn spool(&self) -> SpoolOptions {
+        let mut spool = SpoolOptions::default();
+        spool.directory = self.spool_dir.clone().unwrap_or(spool.directory);
+        spool.bytes = self.spool_bytes.unwrap_or(spool.bytes);
+        spool
     }
 
     fn session_key(&self) -> Result<Option<SessionKey>, FatalError> {
@@ -114,6 +130,8 @@ impl DataPlaneOptions {
             ("--access-log", self.access_log.is_some()),
             ("--debug-header", self.debug_header.is_some()),
             ("--session-secret-file", self.session_secret_file.is_some()),
+            ("--spool-dir", self.spool_dir.is_some()),
+            ("--spool-bytes", self.spool_bytes.is_some()),
             ("--limit", !self.limits.is_empty()),
             ("--trusted-proxies", !self.trusted_proxies.is_empty()),
         ];
@@ -195,6 +213,12 @@ impl DataPlaneOptions {
         }
         if let Some(name) = &self.debug_header {
             push("--debug-header", name.as_str().to_owned());
+        }
+        if let Some(directory) = &self.spool_dir {
+            push("--spool-dir", directory.display().to_string());
+        }
+        if let Some(bytes) = self.spool_bytes {
+            push("--spool-bytes", bytes.to_string());
         }
         self.limits.iter().for_each(|limit| push("--limit", limit.clone()));
         arguments

@@ -15,6 +15,11 @@ pub(crate) fn port_offset(text: &str) -> Result<u16, String> {
     port_at_least(text, 0)
 }
 
+/// A number of bytes, such as `2Gi`.
+pub(crate) fn size(text: &str) -> Result<u64, String> {
+    portcullis_api::quantity::parse_bytes(text).ok_or_else(|| "expected a size such as 2Gi".to_owned())
+}
+
 fn port_at_least(text: &str, min: u16) -> Result<u16, String> {
     let number = text.parse().ok().filter(|number| *number >= min);
     number.ok_or_else(|| format!("expected a number from {min} to {}", u16::MAX))

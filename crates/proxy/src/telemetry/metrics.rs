@@ -34,6 +34,7 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     };
     let mut families = sources.collect();
     families.extend(shared.overload.metrics());
+    families.extend(crate::spool::metrics());
     let routes = shared.statistics.all::<StatName>();
     families.extend(MetricFamily::route_responses(routes.iter().map(|route| (&*route.key().0, &***route))));
     families.extend(traffic::reading(shared).families(shared.options.limits.metric_series));

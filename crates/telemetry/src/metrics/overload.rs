@@ -110,4 +110,14 @@ impl MetricFamily {
         let help = "Memory that is reserved for socket buffers, and not yet in use.";
         MetricFamily::gauge("memory_reserved_bytes", help, bytes as u64)
     }
+
+    /// The bytes of uploads that are on the disk, and how many uploads found no room there.
+    #[must_use]
+    pub fn spool(bytes: u64, failures: u64) -> [MetricFamily; 2] {
+        let failures = MetricValue::Counter(vec![series(&[], failures)]);
+        [
+            MetricFamily::gauge("spool_bytes", "Bytes of uploads that are on the disk.", bytes),
+            MetricFamily::new("spool_failures", "Uploads that were sent without a length instead.", failures),
+        ]
+    }
 }

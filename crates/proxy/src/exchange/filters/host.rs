@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use portcullis_filters::budget::{CpuShare, FilterBudgets};
 use portcullis_filters::{
-    BodyChunk, BodyFilter, ConnectionIdentities, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
-    FilterOutcomes, Host, PickedEndpoints, PresentedCertificate, ServiceId, Stop, StreamingCall, Subrequest,
-    SubrequestSender, Subresponse, TrustedHeaders,
+    BodyChunk, BodyFilter, BodySpool, ConnectionIdentities, ConnectionInfo, DeferredSubrequest,
+    DynamicMetadata, FilterOutcomes, Host, PickedEndpoints, PresentedCertificate, ServiceId, Stop,
+    StreamingCall, Subrequest, SubrequestSender, Subresponse, TrustedHeaders,
 };
 use portcullis_http1::RequestHead;
 use portcullis_model::{Filter, FilterKind, Origin, Rule};
@@ -27,6 +27,7 @@ use crate::exchange::{Downstream, Exchange, RequestError, endpoint_picker, until
 use crate::overload::{Activity, Wait};
 use crate::reason::Reason;
 use crate::shared::Phase;
+use crate::spool::Spool;
 use crate::timer::Timer;
 use crate::tls::{ClientAuth, server_certificate};
 
@@ -218,6 +219,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn reservation(&self) -> Box<dyn portcullis_filters::Reservation> {
         Box::new(Reservation::new(&self.exchange.body_budget()))
+    }
+
+    fn spool(&self) -> Option<Box<dyn BodySpool>> {
+        Some(Box::new(Spool::new(self.exchange.namespace.get()?.clone())))
     }
 
     fn budgets(&self) -> &FilterBudgets {

@@ -6,10 +6,10 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use portcullis_e2e::http::Connection;
-use portcullis_e2e::manifests::{ingress, service};
+use portcullis_e2e::manifests::{http_gateway, ingress, ingress_class, service};
 use portcullis_e2e::{Case, Engine, Engines, echo};
 
-use super::{SNIPPETS, get, start};
+use super::{SNIPPETS, backends, get, start};
 
 /// Sends a POST in two chunks. Returns what the backend received.
 fn post_chunks(
@@ -43,7 +43,7 @@ fn a_body_without_a_length_gets_one_if_it_fits_the_buffer() {
         ("/", "application/grpc", "abc", [None, None]),
         ("/off", "text/plain", "abc", [None, None]),
         ("/any", "text/plain", "abc", [Some("6"), None]),
-        ("/any", "text/plain", large.as_str(), [None, None]),
+        ("/any", "text/plain", large.as_str(), [Some("10485760"), None]),
     ];
     for (target, content_type, half, lengths) in cases {
         for (engine, length) in [Engine::Native, Engine::Envoy].into_iter().zip(lengths) {
@@ -51,6 +51,50 @@ fn a_body_without_a_length_gets_one_if_it_fits_the_buffer() {
             let received = post_chunks(&engines, engine, target, content_type, half).expect(&case);
             assert_eq!(received.header("content-length").as_deref(), length, "{case}");
             assert!(received.body == half.repeat(2), "{case}");
+        }
+    }
+}
+
+#[test]
+fn an_upload_that_cannot_be_spooled_arrives_whole_in_chunks_and_is_reported() {
+    let disk = tempfile::tempdir().unwrap();
+    let directory = format!("--spool-dir={}", disk.path().display());
+    let missing = format!("{directory}/missing");
+    let yaml = backends()
+        + &ingress_class(&[])
+        + &ingress("a", &[("proxy-body-size", "0")], &["Prefix a.test/ app"]);
+    // No part of it repeats, so the order of the parts counts.
+    let half: String = (100_000..1_000_000).map(|number: u32| number.to_string()).collect();
+    for (options, cause) in [
+        (vec![&*directory], None),
+        (vec![&*directory, "--limit=copied-bytes=64Ki"], None),
+        (
+            vec![&*directory, "--spool-bytes=9Mi"],
+            Some("it does not fit into the namespace's share of --spool-bytes"),
+        ),
+        (vec![&*missing], Some("No such file or directory")),
+    ] {
+        let manifests = |_, port| http_gateway(port) + &yaml;
+        let engines = Engines::start_each(&[Engine::Native], |_| options.clone(), manifests).unwrap();
+        let received = post_chunks(&engines, Engine::Native, "/", "text/plain", &half).unwrap();
+        assert!(received.body == half.repeat(2), "{options:?}");
+        assert_eq!(
+            received.header("content-length").as_deref(),
+            cause.is_none().then_some("10800000"),
+            "{options:?}"
+        );
+        assert_eq!(disk.path().read_dir().unwrap().count(), 0);
+
+        let metrics = || engines.process(Engine::Native).admin_get("/metrics").unwrap().text();
+        portcullis_testkit::wait_for("the disk is released", || {
+            metrics().contains("portcullis_spool_bytes 0\n")
+        });
+        assert!(
+            metrics().contains(&format!("portcullis_spool_failures_total {}\n", u8::from(cause.is_some())))
+        );
+        if let Some(cause) = cause {
+            engines.wait_for_log(Engine::Native, cause);
+            assert!(metrics().contains("portcullis_io_failures{operation=\"spool_upload\"} 1"));
         }
     }
 }

@@ -1,0 +1,206 @@
+//! Keeps large request bodies in unlinked files, until their length is known.
+//!
+//! The disk is the process's, and so are the settings and the [`budget`]. Other threads than the workers wait for it.
+
+mod budget;
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use portcullis_filters::{BodySpool, Stop};
+use portcullis_io::{Operation, Retry};
+use portcullis_telemetry::MetricFamily;
+use tokio::sync::Semaphore;
+
+use self::budget::{DiskBudget, DiskReservation};
+use crate::overload::CountedSocket;
+use crate::reason::Reason;
+
+/// The most bytes of one read.
+const READ_BYTES: usize = 256 << 10;
+/// A fifth of a file system stays free for others, or else this many bytes.
+const ENOUGH_FREE_BYTES: u64 = 2 << 30;
+/// An upload that could not be spooled stays a problem for this long.
+const PROBLEM_TIME: Duration = Duration::from_secs(60);
+
+static OPTIONS: OnceLock<SpoolOptions> = OnceLock::new();
+static BUDGET: DiskBudget = DiskBudget::new();
+/// Limits the threads that read and write.
+static THREADS: Semaphore = Semaphore::const_new(4);
+static FAILURES: AtomicU64 = AtomicU64::new(0);
+/// With the time of the last failure.
+static PROBLEM: Mutex<Option<(Retry, Instant)>> = Mutex::new(None);
+
+/// Where uploads of unknown length wait, and how much room they get.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SpoolOptions {
+    /// By default `/var/tmp`, which unlike `/tmp` is usually on a disk.
+    pub directory: PathBuf,
+    /// The bytes that one namespace may use, less half of what the others use. All together stay below twice this.
+    pub bytes: u64,
+}
+
+impl Default for SpoolOptions {
+    fn default() -> SpoolOptions {
+        SpoolOptions { directory: "/var/tmp".into(), bytes: 2 << 30 }
+    }
+}
+
+impl SpoolOptions {
+    /// Makes these the options of all proxies of the process, unless others are in use already.
+    pub fn install(self) {
+        OPTIONS.get_or_init(|| self);
+    }
+
+    fn current() -> &'static SpoolOptions {
+        OPTIONS.get_or_init(SpoolOptions::default)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum SpoolError {
+    #[error("it does not fit into the namespace's share of --spool-bytes")]
+    Budget,
+    #[error("the disk is nearly full")]
+    DiskFull,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+type DiskOperation<T> = Pin<Box<dyn Future<Output = Result<T, SpoolError>>>>;
+
+/// The spool of one request.
+pub(crate) struct Spool {
+    namespace: Arc<str>,
+    /// Shared with the operation in progress, which outlives a request that is cancelled.
+    file: Option<Arc<Mutex<SpoolFile>>>,
+    writing: Option<DiskOperation<()>>,
+    reading: Option<DiskOperation<Bytes>>,
+}
+
+struct SpoolFile {
+    /// Created by the first write.
+    file: Option<(File, CountedSocket)>,
+    reservation: DiskReservation<'static>,
+    /// In bytes.
+    written: u64,
+    read: u64,
+}
+
+impl Spool {
+    pub(crate) fn new(namespace: Arc<str>) -> Spool {
+        let file = SpoolFile { file: None, reservation: BUDGET.reservation(&namespace), written: 0, read: 0 };
+        Spool { namespace, file: Some(Arc::new(Mutex::new(file))), writing: None, reading: None }
+    }
+
+    fn report(&self, error: &SpoolError) {
+        FAILURES.fetch_add(1, Ordering::Relaxed);
+        let mut problem = PROBLEM.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = || Retry::new(Operation::SpoolUpload, SpoolOptions::current().directory.display());
+        let mut retry = problem.take().map_or_else(new, |(retry, _)| retry);
+        retry.failed(format_args!("one to namespace {} was sent without a length: {error}", self.namespace));
+        *problem = Some((retry, Instant::now()));
+    }
+}
+
+impl BodySpool for Spool {
+    fn poll_append(&mut self, cx: &mut Context<'_>, data: &Bytes) -> Poll<bool> {
+        let data = data.clone();
+        let writing =
+            self.writing.get_or_insert_with(|| start(self.file.clone(), move |file| file.append(&data)));
+        let written = ready!(writing.as_mut().poll(cx));
+        self.writing = None;
+        Poll::Ready(written.inspect_err(|error| self.report(error)).is_ok())
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Stop>> {
+        let reading = self.reading.get_or_insert_with(|| start(self.file.clone(), SpoolFile::read));
+        let read = ready!(reading.as_mut().poll(cx));
+        self.reading = None;
+        Poll::Ready(match read {
+            Ok(data) => Ok(Some(data).filter(|data| !data.is_empty())),
+            Err(error) => {
+                tracing::warn!(%error, "cannot read a spooled upload");
+                Err(Stop::Error { status: 500, reason: Reason::Internal })
+            }
+        })
+    }
+}
+
+/// Closing a large file takes a while too.
+impl Drop for Spool {
+    fn drop(&mut self) {
+        self.writing = None;
+        self.reading = None;
+        let file = self.file.take();
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn_blocking(|| drop(file));
+        }
+    }
+}
+
+/// Runs an operation on another thread.
+fn start<T: Send + 'static>(
+    file: Option<Arc<Mutex<SpoolFile>>>,
+    operation: impl FnOnce(&mut SpoolFile) -> Result<T, SpoolError> + Send + 'static,
+) -> DiskOperation<T> {
+    // A task of its own waits for a thread, so that a request that is not being polled holds up no other.
+    let task = tokio::spawn(async move {
+        let file = file.ok_or(io::Error::from(io::ErrorKind::NotFound))?;
+        let _thread = THREADS.acquire().await;
+        let run = move || operation(&mut file.lock().unwrap_or_else(PoisonError::into_inner));
+        tokio::task::spawn_blocking(run).await.map_err(io::Error::from)?
+    });
+    Box::pin(async { task.await.map_err(io::Error::from)? })
+}
+
+impl SpoolFile {
+    fn append(&mut self, data: &[u8]) -> Result<(), SpoolError> {
+        let options = SpoolOptions::current();
+        let bytes = data.len() as u64;
+        if !self.reservation.grow(bytes, options.bytes) {
+            return Err(SpoolError::Budget);
+        }
+        let (file, _) = match &mut self.file {
+            Some(open) => open,
+            none => none.insert((tempfile::tempfile_in(&options.directory)?, CountedSocket::new())),
+        };
+
+        let disk = rustix::fs::fstatvfs(&*file).map_err(io::Error::from)?;
+        let kept_free = (disk.f_blocks.saturating_mul(disk.f_frsize) / 5).min(ENOUGH_FREE_BYTES);
+        if disk.f_bavail.saturating_mul(disk.f_frsize) < kept_free + bytes {
+            return Err(SpoolError::DiskFull);
+        }
+        file.write_all_at(data, self.written)?;
+        self.written += bytes;
+        Ok(())
+    }
+
+    /// Empty at the end.
+    fn read(&mut self) -> Result<Bytes, SpoolError> {
+        let Some((file, _)) = &self.file else { return Ok(Bytes::new()) };
+        let left = usize::try_from(self.written - self.read).unwrap_or(usize::MAX);
+        let mut data = vec![0; left.min(READ_BYTES)];
+        file.read_exact_at(&mut data, self.read)?;
+        self.read += data.len() as u64;
+        Ok(data.into())
+    }
+}
+
+/// Ends the problem of an upload that could not be spooled, once that is old.
+pub(crate) fn expire_problem() {
+    PROBLEM.lock().unwrap_or_else(PoisonError::into_inner).take_if(|(_, at)| at.elapsed() >= PROBLEM_TIME);
+}
+
+pub(crate) fn metrics() -> [MetricFamily; 2] {
+    MetricFamily::spool(BUDGET.used(), FAILURES.load(Ordering::Relaxed))
+}

@@ -1,0 +1,78 @@
+//! How namespaces share the disk. The rule is that of a worker's `SharedBudget`, across threads.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The bytes of the namespaces that have any.
+pub(super) struct DiskBudget(Mutex<BTreeMap<Arc<str>, u64>>);
+
+/// One request's part. It is released on drop.
+pub(super) struct DiskReservation<'b> {
+    budget: &'b DiskBudget,
+    namespace: Arc<str>,
+    bytes: u64,
+}
+
+impl DiskBudget {
+    pub(super) const fn new() -> DiskBudget {
+        DiskBudget(Mutex::new(BTreeMap::new()))
+    }
+
+    pub(super) fn reservation(&self, namespace: &Arc<str>) -> DiskReservation<'_> {
+        DiskReservation { budget: self, namespace: Arc::clone(namespace), bytes: 0 }
+    }
+
+    /// In bytes.
+    pub(super) fn used(&self) -> u64 {
+        self.lock().values().sum()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl DiskReservation<'_> {
+    /// Reserves more bytes, if the namespace then has at most `limit` less half of what the others have.
+    pub(super) fn grow(&mut self, bytes: u64, limit: u64) -> bool {
+        let mut used = self.budget.lock();
+        let own = used.get(&self.namespace).copied().unwrap_or(0);
+        let others = used.values().sum::<u64>() - own;
+        let fits = own + bytes + others / 2 <= limit;
+        if fits {
+            used.insert(Arc::clone(&self.namespace), own + bytes);
+            self.bytes += bytes;
+        }
+        fits
+    }
+}
+
+impl Drop for DiskReservation<'_> {
+    fn drop(&mut self) {
+        let mut used = self.budget.lock();
+        let left = used.remove(&self.namespace).unwrap_or(0) - self.bytes;
+        if left > 0 {
+            used.insert(Arc::clone(&self.namespace), left);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_gets_the_limit_less_half_of_what_the_others_use() {
+        let budget = DiskBudget::new();
+        let mut held = Vec::new();
+        for (namespace, share) in [("a", 100), ("a", 0), ("b", 50), ("c", 25)] {
+            let mut reservation = budget.reservation(&namespace.into());
+            assert!(!reservation.grow(share + 1, 100), "{namespace}");
+            assert!(reservation.grow(share, 100), "{namespace}");
+            held.push(reservation);
+        }
+        assert_eq!(budget.used(), 175);
+        held.clear();
+        assert_eq!(budget.lock().len(), 0);
+    }
+}
