@@ -29,6 +29,8 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
   name: app
+  annotations:
+    portcullis.dev/keep-accept-encoding: "true" # the backend still gets that header
 spec:
   parentRefs:
     - name: web

@@ -26,6 +26,8 @@ use crate::{
 pub const MAX_BODY_SIZE_ANNOTATION: &str = "portcullis.dev/max-body-size";
 /// The annotation of an HTTPRoute or GRPCRoute that, if `true`, gives browsers a page for the proxy's own errors.
 pub const ERROR_PAGES_ANNOTATION: &str = "portcullis.dev/error-pages";
+/// The annotation of an HTTPRoute that, if `true`, keeps compression from removing a request's `Accept-Encoding`.
+pub const KEEP_ACCEPT_ENCODING_ANNOTATION: &str = "portcullis.dev/keep-accept-encoding";
 
 resource! {
     /// Routes HTTP requests.

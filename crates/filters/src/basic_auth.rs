@@ -33,6 +33,8 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 pub(crate) struct BasicAuthFilter {
     config: Arc<BasicAuthentication>,
     passwords: Passwords,
+    /// The value of `WWW-Authenticate`.
+    challenge: Vec<u8>,
 }
 
 /// What a client claims. It has no `Debug`, so that it cannot be logged.
@@ -46,9 +48,11 @@ impl HttpFilter for BasicAuthFilter {
     type State = Infallible;
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        let realm = config.realm(context.scope.rule.map(Arc::as_ref));
         Ok(BasicAuthFilter {
             config: Arc::clone(config),
             passwords: Passwords::new(config, context.scope.registry),
+            challenge: realm_challenge("Basic", realm.as_bytes()),
         })
     }
 
@@ -57,9 +61,9 @@ impl HttpFilter for BasicAuthFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        let login = login(host.request()).map_err(|message| challenge(host.request(), message))?;
+        let login = login(host.request()).map_err(|message| self.reject(host.request(), message))?;
         if !self.passwords.verify(host, &login).await? {
-            return Err(challenge(host.request(), MISMATCH));
+            return Err(self.reject(host.request(), MISMATCH));
         }
         if let Some(name) = &self.config.username_header {
             set_trusted_header(host.request(), name, Some(&login.user));
@@ -82,9 +86,10 @@ pub(crate) fn login(request: &RequestHead) -> Result<Login, &'static str> {
     Ok(Login { user, password })
 }
 
-/// The 401 response. Its realm is the request's URL.
-fn challenge(request: &RequestHead, message: &'static str) -> Stop {
-    let mut reply = LocalReply::error(request, 401, Reason::BasicAuthDenied, message);
-    reply.headers.push(b"www-authenticate", &realm_challenge("Basic", request));
-    reply.into()
+impl BasicAuthFilter {
+    fn reject(&self, request: &RequestHead, message: &'static str) -> Stop {
+        let mut reply = LocalReply::error(request, 401, Reason::BasicAuthDenied, message);
+        reply.headers.push(b"www-authenticate", &self.challenge);
+        reply.into()
+    }
 }

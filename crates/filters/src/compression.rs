@@ -29,6 +29,7 @@ pub(crate) struct CompressionFilter {
     /// `None` for the default ones.
     media_types: Option<Arc<[Arc<str>]>>,
     namespace: Arc<str>,
+    forwards_accept_encoding: bool,
 }
 
 /// The filter's state for one request.
@@ -52,6 +53,7 @@ impl HttpFilter for CompressionFilter {
             codings,
             media_types,
             namespace: context.scope.namespace(),
+            forwards_accept_encoding: context.scope.rule.is_some_and(|rule| rule.forwards_accept_encoding()),
         })
     }
 
@@ -62,8 +64,9 @@ impl HttpFilter for CompressionFilter {
     ) -> Result<Next<Compressor>, Stop> {
         let headers = &mut host.request().fields;
         let coding = accept_encoding::negotiate(headers, &self.codings);
-        // As in Envoy Gateway, the policy alone decides the coding, so the backend is not asked to compress.
-        headers.remove_known(Known::AcceptEncoding);
+        if !self.forwards_accept_encoding {
+            headers.remove_known(Known::AcceptEncoding);
+        }
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
         let body = selected
@@ -133,7 +136,7 @@ impl Compressor {
         let is_same = |listed: &str| listed.as_bytes().eq_ignore_ascii_case(media_type);
         match &self.media_types {
             Some(listed) => listed.iter().any(|listed| is_same(listed)),
-            None => Compression::DEFAULT_MEDIA_TYPES.into_iter().any(is_same),
+            None => Compression::default_media_types().any(is_same),
         }
     }
 }

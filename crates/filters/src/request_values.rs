@@ -105,10 +105,10 @@ pub(crate) fn request_url(request: &RequestHead) -> Vec<u8> {
     [scheme, b"://", request.authority().unwrap_or_default(), &request.path_and_query()].concat()
 }
 
-/// A `WWW-Authenticate` value for this scheme, whose realm is the request's URL as in Envoy.
-pub(crate) fn realm_challenge(scheme: &str, request: &RequestHead) -> Vec<u8> {
+/// A `WWW-Authenticate` value for this scheme and realm.
+pub(crate) fn realm_challenge(scheme: &str, realm: &[u8]) -> Vec<u8> {
     let mut value = format!("{scheme} realm=\"").into_bytes();
-    for byte in request_url(request).into_iter().take(MAX_REALM_BYTES) {
+    for &byte in realm.iter().take(MAX_REALM_BYTES) {
         value.extend(matches!(byte, b'"' | b'\\').then_some(b'\\'));
         value.push(byte);
     }

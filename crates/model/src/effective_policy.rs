@@ -1,4 +1,4 @@
-//! Where the settings of a listener or rule came from. Engines ignore this; `explain` and `status` show it.
+//! Where the settings of a listener or rule came from. `explain` and `status` show it, and engines read only the `extras` in it.
 
 use std::sync::Arc;
 

@@ -24,6 +24,7 @@ mod connection_options;
 mod cpu_limit;
 mod deprecated;
 mod effective_policy;
+mod extras;
 mod filters;
 mod forwarding;
 mod header;
@@ -83,6 +84,7 @@ pub use connection_options::{Http2Keepalive, Http2Options, TcpKeepalive};
 pub use cpu_limit::CpuLimit;
 pub use deprecated::*;
 pub use effective_policy::{EffectiveField, EffectivePolicy};
+pub use extras::{RuleExtras, is_alpn_protocol};
 pub use filters::*;
 pub use forwarding::{ForwardedHost, Forwarding, SchemeDetection, SchemePorts};
 pub use header::{HeaderName, HeaderValue};
@@ -103,7 +105,7 @@ pub use matching::{CallMatch, CookieMatch, HeaderMatch, Match, PathMatch, QueryM
 pub use nginx_metrics::{CanaryLabel, NginxMetricLabels};
 pub use origin::{Age, Origin, QualifiedName, RuleId};
 pub use path::{PathError, ReplacementPath, canonical_path};
-pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};
+pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, many_path_variants, path_variants};
 pub use pattern::{Pattern, PatternError, Substitution};
 pub use pem::PemError;
 pub use protection::{

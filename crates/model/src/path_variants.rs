@@ -12,6 +12,10 @@ use crate::path::{push_escape, without_dot_segments};
 /// embedded, escaped URL and a `;parameter` has 11.
 pub const MAX_PATH_VARIANTS: usize = 16;
 
+/// The limits of [`many_path_variants`]: their number, and their bytes together.
+const MAX_MANY_VARIANTS: usize = 256;
+const MAX_MANY_VARIANTS_BYTES: usize = 256 << 10;
+
 /// A path has more than [`MAX_PATH_VARIANTS`] variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a backend may read the path in more than {MAX_PATH_VARIANTS} other ways")]
@@ -42,6 +46,20 @@ const ESCAPED_IN_RULES: &[u8] = b"\"<>[]^`{|}";
 /// # Errors
 /// When there are more than [`MAX_PATH_VARIANTS`].
 pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
+    variants_up_to(path, || MAX_PATH_VARIANTS)
+}
+
+/// Like [`path_variants`], for an engine that needs no filter for each. An image proxy's URL can have dozens.
+///
+/// # Errors
+/// When there are more than 256. A path beyond 1 KiB may have fewer, down to [`MAX_PATH_VARIANTS`] at 16 KiB.
+pub fn many_path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
+    variants_up_to(path, || {
+        (MAX_MANY_VARIANTS_BYTES / path.len().max(1)).clamp(MAX_PATH_VARIANTS, MAX_MANY_VARIANTS)
+    })
+}
+
+fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, TooManyVariants> {
     let mut variants: Vec<String> = Vec::new();
     if is_ordinary(path.as_bytes()) {
         return Ok(variants);
@@ -54,7 +72,7 @@ pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
                 variants.push(result);
             }
         }
-        if variants.len() > MAX_PATH_VARIANTS {
+        if variants.len() > limit() {
             return Err(TooManyVariants);
         }
         let Some(next) = variants.get(expanded) else { return Ok(variants) };

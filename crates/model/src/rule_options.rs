@@ -64,7 +64,8 @@ pub struct RuleOptions {
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
-    /// The same for its SecurityPolicy and its EnvoyExtensionPolicy, each of which only adds filters.
+    /// The same for its SecurityPolicy and its EnvoyExtensionPolicy, each of which only adds filters. It also holds the
+    /// [`extras`](Self::extras).
     #[serde(skip_serializing_if = "is_default")]
     pub filter_policies: Vec<Arc<EffectivePolicy>>,
 }
@@ -72,7 +73,12 @@ pub struct RuleOptions {
 impl RuleOptions {
     /// The policies in effect on the rule, one entry for each kind.
     pub fn effective_policies(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
-        self.filter_policies.iter().chain(&self.effective_policy)
+        self.policies_of_filters().chain(&self.effective_policy)
+    }
+
+    /// Those of them that only add filters.
+    pub fn policies_of_filters(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
+        self.filter_policies.iter().filter(|policy| !policy.holds_extras())
     }
 }
 
@@ -108,7 +114,7 @@ pub struct IngressProxying {
 impl IngressProxying {
     /// The response header with which a backend asks nginx to serve another path in place of its response.
     pub const ACCEL_REDIRECT: &str = "x-accel-redirect";
-    /// The most bytes of a body that are buffered. It is as much as Envoy keeps of any request for a retry.
+    /// The most bytes of a body that are buffered in memory. It is as much as Envoy keeps of any request for a retry.
     pub const MAX_BUFFER_BYTES: u32 = 8 << 20;
 }
 

@@ -6,8 +6,9 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Rule, TooManyVariants, path_variants};
+use portcullis_model::{Rule, TooManyVariants, many_path_variants};
 
+use crate::table::Table;
 use crate::{HeaderSource, ListenerTable, Request};
 
 /// Why a request must not be served by the rule that matches it. The response is 400.
@@ -39,8 +40,8 @@ impl<T> ListenerTable<T> {
     /// for it. Costs one comparison on a listener without protected rules.
     ///
     /// # Errors
-    /// When one of the [`path_variants`] matches a rule with a protection that `matched` lacks, or may be
-    /// denied by the authorization rules of `matched`, or there are too many.
+    /// When one of the [`many_path_variants`] matches a rule with a protection that `matched` lacks, or may be
+    /// denied by the authorization rules of `matched`, or there are too many and the host's protections differ by path.
     #[inline]
     pub fn check_path<H: HeaderSource + ?Sized>(
         &self,
@@ -56,8 +57,10 @@ impl<T> ListenerTable<T> {
         request: &Request<'_, H>,
         matched: &Rule,
     ) -> Result<(), AmbiguousPath> {
-        let variants = match path_variants(request.path) {
-            Err(_) if matched.denies_every_request() => return Ok(()),
+        let variants = match many_path_variants(request.path) {
+            Err(_) if matched.denies_every_request() || self.is_protected_evenly(request.host, matched) => {
+                return Ok(());
+            }
             variants => variants?,
         };
         for variant in variants {
@@ -76,5 +79,12 @@ impl<T> ListenerTable<T> {
             }
         }
         Ok(())
+    }
+
+    /// Whether all rules of a host are [protected like](Rule::is_protected_like) this one.
+    fn is_protected_evenly(&self, host: &str, matched: &Rule) -> bool {
+        let of_http = self.hosts().matching(host).flat_map(|table| table.candidates());
+        let of_grpc = self.calls().matching(host).flat_map(|table| table.candidates());
+        of_http.chain(of_grpc).all(|other| other.entry.rule.is_protected_like(matched))
     }
 }

@@ -155,6 +155,7 @@ impl<C> RequestCapture<C> {
         for (index, name) in plan.request.iter().enumerate() {
             capture.store(index, request_header(head, scheme, name).as_deref());
         }
+        capture.store_trace_ids();
         capture
     }
 

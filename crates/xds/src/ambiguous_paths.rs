@@ -157,6 +157,13 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
     (!fields.is_empty()).then(|| Metadata::default().with(filter_name(listener), fields))
 }
 
+/// The metadata of a virtual host: the hostnames whose rules are not all protected alike. Only there is a path rejected for
+/// having more variants than can be checked.
+pub(crate) fn host_metadata(uneven_domains: &[String], listener: &Listener) -> Option<Metadata> {
+    let flags = uneven_domains.iter().map(flag);
+    (!uneven_domains.is_empty()).then(|| Metadata::default().with(filter_name(listener), flags))
+}
+
 fn flag(name: impl Into<String>) -> (String, Kind) {
     (name.into(), Kind::BoolValue(true))
 }

@@ -2,6 +2,7 @@
 
 mod authority;
 mod authorization;
+mod certificate_order;
 mod chains;
 mod client_certificate;
 pub(crate) mod client_filters;

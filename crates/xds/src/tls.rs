@@ -64,11 +64,6 @@ pub(crate) fn downstream(
     }
 }
 
-/// The application protocols that a listener offers.
-pub(crate) fn alpn(options: &TlsOptions) -> Vec<String> {
-    names(&options.alpn)
-}
-
 /// Whether clients with an invalid certificate are served.
 pub(crate) fn accepts_untrusted(mode: ClientMode) -> bool {
     matches!(mode, ClientMode::AllowInsecureFallback | ClientMode::RequireAny)

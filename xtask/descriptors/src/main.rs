@@ -40,15 +40,18 @@ const RELATIVE_PACKAGES: [(&str, &str); 6] = [
 
 /// Fields of Envoy 1.40 that we set, and that `envoy-types` lacks. Each entry is a text of the crate's files, and its
 /// replacement. Without them, showing or patching a resource would drop those fields.
-const NEWER_FIELDS: [(&str, &str); 1] = [(
-    "message OAuth2Config {",
-    "message TokenCookieChunking {
+const NEWER_FIELDS: [(&str, &str); 2] = [
+    (
+        "message OAuth2Config {",
+        "message TokenCookieChunking {
        google.protobuf.UInt32Value max_cookie_size = 1;
        google.protobuf.UInt32Value max_chunks = 2;
      }
      message OAuth2Config {
        TokenCookieChunking token_cookie_chunking = 34;",
-)];
+    ),
+    ("message BasicAuthPerRoute {", "message BasicAuthPerRoute { string realm = 2;"),
+];
 
 /// Opens the files in a folder that need changes: [`RELATIVE_PACKAGES`] are fully qualified, and [`NEWER_FIELDS`] added.
 struct EditingResolver(PathBuf);

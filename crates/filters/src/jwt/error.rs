@@ -4,7 +4,7 @@ use portcullis_http1::RequestHead;
 use portcullis_model::{CpuLimit, Reason};
 
 use crate::filter::LocalReply;
-use crate::request_values::realm_challenge;
+use crate::request_values::{realm_challenge, request_url};
 
 /// Why a provider does not accept a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl TokenError {
             TokenError::WrongAudience => (403, Reason::JwtInvalid),
             _ => (401, Reason::JwtInvalid),
         };
-        let mut challenge = realm_challenge("Bearer", request);
+        let mut challenge = realm_challenge("Bearer", &request_url(request));
         if self != TokenError::Missing {
             challenge.extend_from_slice(br#", error="invalid_token""#);
         }

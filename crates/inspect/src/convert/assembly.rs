@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portcullis_api::http_route::MAX_BODY_SIZE_ANNOTATION;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{HostPattern, Origin};
 use portcullis_store::Store;
@@ -71,9 +70,7 @@ impl<'p> Assembly<'p> {
         let name = format!("{}{suffix}", plan.ingress.name);
         let spec = json!({"parentRefs": plan.parents, "hostnames": hostnames(hosts.iter().copied()), "rules": plan.rules});
         let wanted = ObjectKey::new(Kind::HttpRoute, &plan.ingress.namespace, name);
-        let annotations =
-            plan.policies.max_body_size.as_ref().map(|size| json!({MAX_BODY_SIZE_ANNOTATION: size}));
-        let key = self.manifests.add_annotated(existing, &wanted, annotations, spec);
+        let key = self.manifests.add_annotated(existing, &wanted, plan.policies.annotations(), spec);
         self.ingresses.insert(origin(&key), &plan.ingress);
         self.hosts.insert(key.clone(), hosts);
         key

@@ -49,7 +49,12 @@ impl RuleConverter<'_, '_> {
             Filter::Compression(compression) => self.compression(compression),
             Filter::ClientRateLimit(limit) => self.rate_limit(limit),
             Filter::AddressFilter(rules) => self.authorization(rules),
-            Filter::BasicAuth(users) => self.basic_auth(&users.secret)?,
+            Filter::BasicAuth(users) => {
+                if rule.extras().realm.is_some() {
+                    self.differs("auth-realm is left out, so browsers ask for the password again");
+                }
+                self.basic_auth(&users.secret)?;
+            }
             Filter::ForwardAuth(auth) => self.external_auth(auth)?,
             Filter::ClientCertificate(_) => {
                 return self

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use portcullis_api::http_route::{KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
 use portcullis_api::ingress::Annotation;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::{
@@ -37,6 +38,20 @@ pub(super) struct Policies {
     pub(super) security: Map<String, Value>,
     pub(super) traffic: Map<String, Value>,
     pub(super) max_body_size: Option<String>,
+}
+
+impl Policies {
+    /// Those of the route, if it has any.
+    pub(super) fn annotations(&self) -> Option<Value> {
+        let mut annotations = Map::new();
+        if let Some(size) = &self.max_body_size {
+            annotations.insert(MAX_BODY_SIZE_ANNOTATION.into(), json!(size));
+        }
+        if self.traffic.contains_key("compressor") {
+            annotations.insert(KEEP_ACCEPT_ENCODING_ANNOTATION.into(), "true".into());
+        }
+        (!annotations.is_empty()).then(|| annotations.into())
+    }
 }
 
 pub(super) struct ConvertedRule {

@@ -1,13 +1,16 @@
 //! The annotations of routes where they have no effect: misspelt, on another kind, or as labels.
 
-use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
+use portcullis_api::http_route::{
+    ERROR_PAGES_ANNOTATION, KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION,
+};
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_store::Store;
 
 use super::rules::ANNOTATION_WITHOUT_EFFECT;
 
-const ANNOTATIONS: [&str; 2] = [ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION];
+const ANNOTATIONS: [&str; 3] =
+    [ERROR_PAGES_ANNOTATION, KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION];
 /// The edit distance up to which a key counts as a misspelling.
 const MAX_TYPOS: usize = 3;
 

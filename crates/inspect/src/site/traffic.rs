@@ -1,6 +1,7 @@
 //! Compression, the rate limit and the timeout, which are in the Gateway's BackendTrafficPolicy; and the upload limit and error
 //! pages, which are annotations of its routes.
 
+use portcullis_api::http_route::KEEP_ACCEPT_ENCODING_ANNOTATION;
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
@@ -42,6 +43,7 @@ pub(super) fn own_rate_limit(policy: &Manifest) -> Option<RateLimit> {
 pub(super) fn set_compression(site: &mut Scope<'_>) -> Result<(), FatalError> {
     let codings = [("Zstd", "zstd"), ("Brotli", "brotli"), ("Gzip", "gzip")];
     let compressor = codings.map(|(kind, settings)| json!({"type": kind, settings: {}}));
+    annotate(site, KEEP_ACCEPT_ENCODING_ANNOTATION, "true")?;
     set(site, COMPRESSOR, |policy| {
         if !policy.has(COMPRESSOR) {
             policy.set(COMPRESSOR, json!(compressor));
@@ -70,6 +72,7 @@ pub(super) fn set_timeout(site: &mut Scope<'_>, timeout: &Timeout) -> Result<(),
 }
 
 pub(super) fn unset_compression(site: &mut Scope<'_>) -> Result<(), FatalError> {
+    remove_from_routes(site, KEEP_ACCEPT_ENCODING_ANNOTATION)?;
     unset(site, COMPRESSOR, "compression")
 }
 
@@ -161,10 +164,14 @@ pub(super) fn annotate(site: &mut Scope<'_>, name: &str, value: &str) -> Result<
 }
 
 pub(super) fn remove_annotation(site: &mut Scope<'_>, name: &str, setting: &str) -> Result<(), FatalError> {
-    let mut routes = site.serving_routes();
-    routes.retain(|route| route.value.has(&annotation(name)));
-    if routes.is_empty() {
+    if !site.serving_routes().iter().any(|route| route.value.has(&annotation(name))) {
         site.note_absent(setting);
     }
+    remove_from_routes(site, name)
+}
+
+fn remove_from_routes(site: &mut Scope<'_>, name: &str) -> Result<(), FatalError> {
+    let mut routes = site.serving_routes();
+    routes.retain(|route| route.value.has(&annotation(name)));
     routes.iter().try_for_each(|route| site.update(&route.id, |route| route.unset(&annotation(name))))
 }

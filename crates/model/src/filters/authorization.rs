@@ -158,6 +158,11 @@ impl AuthorizationRules {
         self.rules.iter().flat_map(|rule| &rule.cel).any(|expression| expression.reads_path())
     }
 
+    /// Whether it may treat two paths differently.
+    pub(crate) fn depends_on_path(&self) -> bool {
+        self.has_path_expression() || self.rules.iter().any(|rule| rule.path.is_some())
+    }
+
     /// Whether it may deny a request for `variant` although it allows the same request for `path`.
     #[must_use]
     pub fn is_stricter_for(&self, variant: &str, path: &str, query: &str) -> bool {

@@ -1,8 +1,10 @@
 //! Basic authentication.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
-use crate::{HeaderName, Origin, SecretText};
+use crate::{HeaderName, Origin, Rule, SecretText};
 
 /// Requires a user name and password (RFC 7617).
 ///
@@ -16,6 +18,21 @@ pub struct BasicAuthentication {
     pub users: Vec<BasicAuthUser>,
     /// The header that tells the backend the user's name.
     pub username_header: Option<HeaderName>,
+}
+
+impl BasicAuthentication {
+    /// The realm of its challenges on a rule. A browser keeps one password for each realm of a site (RFC 9110 §11.5), so the
+    /// default differs from Secret to Secret, without naming it.
+    #[must_use]
+    pub fn realm(&self, rule: Option<&Rule>) -> Arc<str> {
+        if let Some(configured) = rule.and_then(|rule| rule.extras().realm) {
+            return configured;
+        }
+        let digest =
+            aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, self.secret.to_string().as_bytes());
+        let number = digest.as_ref().first_chunk().copied().map_or(0, u16::from_be_bytes);
+        format!("Restricted {number:04x}").into()
+    }
 }
 
 /// An entry of an htpasswd file.

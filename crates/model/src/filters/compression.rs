@@ -5,6 +5,25 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
+use crate::{Filter, Rule};
+
+/// The types that compress well and that Envoy's default lacks. Streams of events are not among them, nor are calendars
+/// and contacts, whose clients need a strong `ETag` to update them.
+const FURTHER_MEDIA_TYPES: [&str; 13] = [
+    "application/atom+xml",
+    "application/geo+json",
+    "application/ld+json",
+    "application/manifest+json",
+    "application/problem+json",
+    "application/rss+xml",
+    "application/wasm",
+    "application/yaml",
+    "font/otf",
+    "font/ttf",
+    "text/csv",
+    "text/markdown",
+    "text/tab-separated-values",
+];
 
 /// Compresses response bodies for clients that accept it.
 ///
@@ -14,7 +33,7 @@ use crate::serial::is_default;
 pub struct Compression {
     /// The codings on offer, in order of preference: among those with the highest q-value, the first is used.
     pub compressors: Vec<Compressor>,
-    /// The media types that are compressed, in place of [the default ones](Self::DEFAULT_MEDIA_TYPES). So are responses
+    /// The media types that are compressed, in place of [the default ones](Self::default_media_types). So are responses
     /// without a Content-Type.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub media_types: Vec<Arc<str>>,
@@ -46,10 +65,38 @@ impl Compression {
         "text/xml",
     ];
 
+    /// The media types that are compressed unless others are listed.
+    pub fn default_media_types() -> impl Iterator<Item = &'static str> {
+        Compression::DEFAULT_MEDIA_TYPES.into_iter().chain(FURTHER_MEDIA_TYPES)
+    }
+
     /// These codings, all with one minimum length.
     #[must_use]
     pub fn new(codings: &[ContentCoding], min_length: u32) -> Compression {
         codings.iter().map(|&coding| Compressor::new(coding, min_length)).collect::<Vec<_>>().into()
+    }
+}
+
+impl Rule {
+    /// Whether its [`Compression`], if it has any, leaves `Accept-Encoding` in the request, as nginx does. Clients may have
+    /// signed that header. Envoy Gateway removes it, and so do rules whose filters need an uncompressed response.
+    #[must_use]
+    pub fn forwards_accept_encoding(&self) -> bool {
+        let is_wanted = self.proxying().is_some() || self.extras().keeps_accept_encoding;
+        let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);
+        is_wanted && !self.filters.iter().chain(of_backends).any(may_read_response_body)
+    }
+}
+
+fn may_read_response_body(filter: &Filter) -> bool {
+    match filter {
+        Filter::Directives(directives) => directives.body.is_some(),
+        Filter::ExtProc(processor) => {
+            processor.allow_mode_override || processor.response.iter().any(|response| response.body.is_some())
+        }
+        Filter::Lua(script) => script.source.contains("envoy_on_response"),
+        Filter::Wasm(_) | Filter::DynamicModule(_) | Filter::EndpointPicker(_) => true,
+        _ => false,
     }
 }
 

@@ -100,6 +100,15 @@ impl Rule {
         !self.denies_every_request() && !other.protections().filter(is_required).all(is_present)
     }
 
+    /// Whether its protections are those of `other`, and the same for all paths. No reading of a path can then bypass one.
+    #[must_use]
+    pub fn is_protected_like(&self, other: &Rule) -> bool {
+        let limits_paths =
+            self.protections().any(|own| matches!(own, Protection::RateLimit { paths: Some(_), .. }));
+        let authorizes_paths = self.authorization().is_some_and(AuthorizationRules::depends_on_path);
+        !limits_paths && !authorizes_paths && self.protections().eq(other.protections())
+    }
+
     /// Its authorization rules, which may treat the paths of this one rule differently.
     #[must_use]
     pub fn authorization(&self) -> Option<&AuthorizationRules> {

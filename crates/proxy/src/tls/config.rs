@@ -45,12 +45,14 @@ pub(crate) struct TlsListener {
 impl TlsListener {
     pub(super) fn new(
         server: &TlsServer,
+        alpn: &[Arc<str>],
         transport: Transport,
         resumption: &ResumptionState,
     ) -> Result<TlsListener, rustls::Error> {
         let certificates = Arc::new(Certificates::new(server));
-        let with =
-            |clients, resumption| TlsListener::with(server, transport, &certificates, clients, resumption);
+        let with = |clients, resumption| {
+            TlsListener::with(server, alpn, transport, &certificates, clients, resumption)
+        };
         let mut listener = with(server.clients.as_ref(), resumption)?;
         // A session from before the host had mTLS would resume without a certificate.
         let no_resumption = ResumptionState::default();
@@ -71,6 +73,7 @@ impl TlsListener {
 
     fn with(
         server: &TlsServer,
+        alpn: &[Arc<str>],
         transport: Transport,
         certificates: &Arc<Certificates>,
         clients: Option<&Arc<ClientValidation>>,
@@ -78,8 +81,15 @@ impl TlsListener {
     ) -> Result<TlsListener, rustls::Error> {
         let validator = clients.map(|clients| ClientValidator::new(clients, &server.options)).transpose()?;
         let by_group = server.options.curves.iter().map(|curve| {
-            let config =
-                config(&server.options, transport, *curve, certificates, validator.as_ref(), resumption);
+            let config = config(
+                &server.options,
+                alpn,
+                transport,
+                *curve,
+                certificates,
+                validator.as_ref(),
+                resumption,
+            );
             config.map(|config| (group_of(*curve).name(), config))
         });
         let sole_alpn = match *server.options.alpn.as_slice() {
@@ -129,6 +139,7 @@ impl TlsListener {
 
 fn config(
     options: &TlsOptions,
+    alpn: &[Arc<str>],
     transport: Transport,
     curve: Curve,
     certificates: &Arc<Certificates>,
@@ -146,7 +157,7 @@ fn config(
         .with_cert_resolver(Arc::clone(certificates) as _);
     config.ignore_client_order = true;
     config.alpn_protocols = match transport {
-        Transport::Tcp => options.alpn.iter().map(|alpn| alpn.as_str().into()).collect(),
+        Transport::Tcp => alpn.iter().map(|name| name.as_bytes().to_vec()).collect(),
         Transport::Udp => vec![HTTP3.to_vec()], // the ALPN option applies only to TCP
     };
     config.max_early_data_size = 0; // 0-RTT data can be replayed

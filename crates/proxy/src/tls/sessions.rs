@@ -36,6 +36,7 @@ struct ListenerTlsState {
     /// The configured kinds of session resumption: tickets, a session cache, both or neither. `None` is the default.
     kinds: Option<SessionResumption>,
     resumption: Option<ResumptionState>,
+    alpn: Vec<Arc<str>>,
     /// The `Alt-Svc` value, if the listener also serves HTTP/3.
     alt_svc: Option<Box<[u8]>>,
 }
@@ -98,7 +99,8 @@ impl TlsPort {
             };
             let (kinds, alt_svc) =
                 (listener.client.tls.resumption, alt_svc(listener, transport, port_offset));
-            let old = self.listeners.get(id).filter(|old| old.kinds == kinds);
+            let alpn = listener.alpn_protocols();
+            let old = self.listeners.get(id).filter(|old| old.kinds == kinds && old.alpn == alpn);
             let same =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
             let (tls, resumption) = match same {
@@ -106,10 +108,13 @@ impl TlsPort {
                 Some(same) => (same.tls.clone(), same.resumption.clone()),
                 None => server
                     .as_ref()
-                    .and_then(|server| prepare(id, server, kinds, transport, old, &mut ticket_keys))
+                    .and_then(|server| prepare(id, server, &alpn, kinds, transport, old, &mut ticket_keys))
                     .unzip(),
             };
-            next.set(id, Some(ListenerTlsState { server: server.clone(), tls, kinds, resumption, alt_svc }));
+            next.set(
+                id,
+                Some(ListenerTlsState { server: server.clone(), tls, kinds, resumption, alpn, alt_svc }),
+            );
         }
         TlsPort { listeners: next, ticket_keys }
     }
@@ -139,6 +144,7 @@ fn tls_settings(protocol: &ListenerProtocol, transport: Transport) -> Option<&Op
 fn prepare(
     id: &ListenerId,
     server: &TlsServer,
+    alpn: &[Arc<str>],
     kinds: Option<SessionResumption>,
     transport: Transport,
     old: Option<&ListenerTlsState>,
@@ -149,6 +155,6 @@ fn prepare(
         old.filter(|old| old.server.as_deref().is_some_and(same)).and_then(|old| old.resumption.clone());
     let state = kept.map_or_else(|| ResumptionState::new(kinds, ticket_keys), Ok);
     let prepared =
-        state.and_then(|state| Ok((Arc::new(TlsListener::new(server, transport, &state)?), state)));
+        state.and_then(|state| Ok((Arc::new(TlsListener::new(server, alpn, transport, &state)?), state)));
     prepared.inspect_err(|error| tracing::error!(listener = %id, %error, "TLS cannot be set up")).ok()
 }

@@ -21,8 +21,8 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    AccessLog, BindAddress, Failure, FailureReason, L4Routes, Listener, ListenerFilters, ListenerId,
-    ListenerOptions, ListenerProtocol, Origin, Ports, Target, TlsServer, Transport,
+    AccessLog, BindAddress, ClientOptions, Failure, FailureReason, L4Routes, Listener, ListenerFilters,
+    ListenerId, ListenerOptions, ListenerProtocol, Origin, Ports, Target, TlsServer, Transport,
 };
 
 use crate::assembly::attached_routes::ListenerRoutes;
@@ -177,9 +177,21 @@ impl Query for ServedListener {
             ),
             routes: http_challenges::added_to(routes, view, &self.gateway, listener),
             grpc_routes: blocked_backends.block_http(attached.grpc.clone()),
-            client: client_options(view, &self.owner, index),
+            client: with_alpn(client_options(view, &self.owner, index), listener, &self.owner),
         }))
     }
+}
+
+/// The options with the application protocols of the listener's `tls.options`.
+fn with_alpn(
+    mut options: Arc<ClientOptions>,
+    listener: &DeclaredListener,
+    owner: &ObjectKey,
+) -> Arc<ClientOptions> {
+    if let Some(protocols) = listener.tls.as_ref().and_then(|tls| tls.any_alpn.as_ref()) {
+        Arc::make_mut(&mut options).set_default_alpn_protocols(protocols, &origin(owner));
+    }
+    options
 }
 
 /// The options with the Gateway's patches.

@@ -511,6 +511,9 @@ causes! {
     PICKER_TAKES_PRECEDENCE = "PC0543" Warning "",
         "a setting does not apply, because an endpoint picker chooses the endpoint",
         "remove the setting, or give the pool a rule of its own that does not have it";
+    PICKER_WITHOUT_TLS = "PC0544" Warning "",
+        "the endpoint picker is reached without TLS because its Service says h2c, but llm-d's chart says that of a picker that serves TLS",
+        "annotate the InferencePool with portcullis.dev/picker-tls: \"true\" if its picker serves TLS, or \"false\" if it does not";
     RULE_RETRIES_LIMITED = "PC0560" Warning "",
         "the rule asks for more retries than a request may have, so it gets the maximum",
         "lower retry.attempts";
@@ -519,6 +522,9 @@ causes! {
         "write a whole number above zero with the unit Ki, Mi or Gi, such as 10Mi; for no limit, remove the annotation";
     INVALID_ERROR_PAGES = "PC0562" Warning "",
         "the route's annotation for error pages is neither true nor false, so it has no pages",
+        "write \"true\" or \"false\", in quotes";
+    INVALID_FLAG_ANNOTATION = "PC0563" Warning "",
+        "an annotation is neither true nor false, so it has no effect",
         "write \"true\" or \"false\", in quotes";
     // TLS.
     INVALID_CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",

@@ -12,7 +12,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use portcullis_api::spelling::nearest_within;
-use portcullis_model::{Alpn, CipherSuite, NamedTlsValue, TlsOptions, TlsVersion};
+use portcullis_model::{Alpn, CipherSuite, NamedTlsValue, TlsOptions, TlsVersion, is_alpn_protocol};
 
 use crate::base::engine::Capabilities;
 use crate::base::protocol::Protocol;
@@ -27,6 +27,8 @@ const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Options {
     pub(crate) options: TlsOptions,
+    /// The application protocols of a TLS listener, if any is not of HTTP. `options` then has none.
+    pub(crate) any_alpn: Option<Vec<Arc<str>>>,
     /// Set if the listener asks for an automatic certificate.
     pub(crate) acme: Option<AcmeOptions>,
     /// Valid values that the engine does not support. They are ignored.
@@ -108,13 +110,26 @@ fn read(
             None => parser.error(key, format!("a key without a prefix is reserved (value {value:?})")),
         }
     }
+    let any_alpn = if protocol == Protocol::Tls { take_any_alpn(&mut known_options) } else { None };
     let options = parser.options(&known_options, defaults, protocol);
     let acme = parser.acme(&known_options);
     if parser.errors.is_empty() {
-        Ok(Options { options, acme, dropped: parser.dropped, other_vendor_keys })
+        Ok(Options { options, any_alpn, acme, dropped: parser.dropped, other_vendor_keys })
     } else {
         Err(parser.errors)
     }
+}
+
+/// Takes a valid list of application protocols that names others than those of HTTP.
+fn take_any_alpn(known_options: &mut KnownOptions<'_>) -> Option<Vec<Arc<str>>> {
+    let (_, value) = known_options.get(names::ALPN).copied()?;
+    let protocols = items(value);
+    let is_valid = protocols.iter().all(|name| is_alpn_protocol(name));
+    if !is_valid || protocols.iter().all(|name| Alpn::parse(name).is_some()) {
+        return None;
+    }
+    known_options.remove(names::ALPN);
+    Some(protocols.into_iter().map(Arc::from).collect())
 }
 
 /// Whether a key sets the minimum TLS version, or is a typo of that key.

@@ -245,3 +245,24 @@ given:
   - {InferencePool: pool, selector: {matchLabels: {app: llm}}, targetPorts: [{number: 1}, {number: 1}], rejected: alone}
 expect:
   HTTPRoute/r: {parents: [{ref: gw, ResolvedRefs: False/BackendNotFound ~ is invalid}]}
+---
+name: a picker's Service from llm-d's chart is a warning until its pool says whether it serves TLS
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: picker, ports: [{name: grpc-ext-proc, port: 9002, appProtocol: kubernetes.io/h2c}]}
+  - &pool {InferencePool: pool, selector: {matchLabels: {app: llm}}, targetPorts: [{number: 8000}], endpointPickerRef: {name: picker, port: {number: 9002}}}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: inference.networking.k8s.io, kind: InferencePool, name: pool}]}]}
+expect:
+  InferencePool/pool: {findings: [PC0544]}
+  model: {tls: {}}
+then:
+  - given: [{<<: *pool, annotations: {portcullis.dev/picker-tls: "true"}}]
+    expect:
+      InferencePool/pool: {findings: [PC0541]}
+  - given: [{<<: *pool, annotations: {portcullis.dev/picker-tls: "false"}}]
+    expect:
+      InferencePool/pool: {findings: []}
+      model: {tls: {}}
+  - given: [{<<: *pool, annotations: {portcullis.dev/picker-tls: "on"}}]
+    expect:
+      InferencePool/pool: {findings: [PC0540]}

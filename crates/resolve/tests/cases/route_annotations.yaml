@@ -17,6 +17,9 @@ expect:
     rule settings:
       r: {filters: [{bodyLimit: {limit: 5368709120}}], options: {errorPages: true, maxStreamDuration: 9000ms}}
 then:
+  - given: [{<<: *route, annotations: {portcullis.dev/keep-accept-encoding: "yes"}}]
+    expect:
+      HTTPRoute/r: {findings: [PC0563]}
   - given: [{<<: *route, annotations: {portcullis.dev/error-pages: "yes"}}]
     expect:
       HTTPRoute/r: {findings: [PC0562]}

@@ -1,4 +1,4 @@
-//! Facts about a request's connections, which the log format of ingress-nginx has and which no header carries.
+//! Facts about a request's connections and trace, which the log format of ingress-nginx has and which no header carries.
 
 use std::time::Instant;
 
@@ -8,8 +8,10 @@ const TLS_VERSION: &str = ":tls-version";
 const TLS_CIPHER: &str = ":tls-cipher";
 const CONNECT_TIME: &str = ":upstream-connect-time";
 const HEADER_TIME: &str = ":upstream-header-time";
+const TRACE_ID: &str = ":trace-id";
+const SPAN_ID: &str = ":span-id";
 
-pub(super) const NAMES: [&str; 4] = [TLS_VERSION, TLS_CIPHER, CONNECT_TIME, HEADER_TIME];
+pub(super) const NAMES: [&str; 6] = [TLS_VERSION, TLS_CIPHER, CONNECT_TIME, HEADER_TIME, TRACE_ID, SPAN_ID];
 
 impl<C> RequestCapture<C> {
     /// Records the client's TLS version and cipher suite. `names` gives them as OpenSSL writes them.
@@ -18,6 +20,16 @@ impl<C> RequestCapture<C> {
             for (name, value) in [TLS_VERSION, TLS_CIPHER].into_iter().zip(names()) {
                 self.store_named(name, value.map(str::as_bytes));
             }
+        }
+    }
+
+    /// Records the IDs of the request's trace and span, if it has those.
+    pub(super) fn store_trace_ids(&mut self) {
+        if self.plan.has_pseudo_headers
+            && let Some(context) = self.trace.as_ref().map(|trace| trace.server_span)
+        {
+            self.store_named(TRACE_ID, Some(format!("{:032x}", context.trace).as_bytes()));
+            self.store_named(SPAN_ID, Some(format!("{:016x}", context.span).as_bytes()));
         }
     }
 

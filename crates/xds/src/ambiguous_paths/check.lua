@@ -104,6 +104,16 @@ end
 -- The filters of a request run one after the other, so the last result is nearly always the one that is needed.
 local last_path, last_variants, are_all_variants
 
+-- Whether the request's host has rules that are not all protected alike. See host_metadata.
+local function has_uneven_protections(handle)
+  local domains = handle:virtualHost():metadata()
+  local host = handle:headers():get(":authority"):lower():gsub(":%d*$", ""):gsub("%.$", "")
+  for dot in host:gmatch("()%.") do
+    if domains:get("*" .. host:sub(dot)) then return true end
+  end
+  return domains:get(host) or domains:get("*")
+end
+
 local function rejection()
   return { [":status"] = "400" }
 end
@@ -118,7 +128,7 @@ local function response(handle)
   local is_checked = HAS_PROTECTED_RULES and not own:get("closed") and not own:get("exempt")
   if not (ingress_rule or is_checked) then return nil end
   if path ~= last_path then last_path, last_variants, are_all_variants = path, variants(path) end
-  if is_checked and not are_all_variants then return rejection() end
+  if is_checked and not are_all_variants and has_uneven_protections(handle) then return rejection() end
   local variant = last_variants[number]
   if not variant then return nil end
 

@@ -1,6 +1,7 @@
 //! Basic authentication, as Envoy's `basic_auth` filter.
 
-use envoy_types::pb::envoy::extensions::filters::http::basic_auth::v3::{BasicAuth, BasicAuthPerRoute};
+use envoy_types::pb::envoy::config::core::v3::DataSource;
+use envoy_types::pb::envoy::extensions::filters::http::basic_auth::v3::BasicAuth;
 use portcullis_model::{BasicAuthentication, PasswordHash, Rule};
 
 use super::Translate;
@@ -8,7 +9,7 @@ use super::authentication::{Authentication, CREDENTIAL_HEADER, IDENTITY_HEADER};
 use super::chain::{EnvoyFilter, is_route_final};
 use crate::names;
 use crate::routes::RuleContext;
-use crate::values::{any, text};
+use crate::values::{any, encoded_as, text};
 
 /// An htpasswd file without users. Envoy rejects an empty one.
 const NO_USERS: &str = "#\n";
@@ -16,9 +17,20 @@ const NO_USERS: &str = "#\n";
 const PLACEHOLDER: &str = "Basic bm9uZTpwYXNzd29yZA==";
 const PLACEHOLDER_USER: &str = "none:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 
+/// The generated type lacks `realm`.
+#[derive(Clone, PartialEq, prost::Message)]
+struct BasicAuthPerRoute {
+    #[prost(message, optional, tag = "1")]
+    users: Option<DataSource>,
+    #[prost(string, tag = "2")]
+    realm: String,
+}
+
+encoded_as!(BasicAuthPerRoute, "envoy.extensions.filters.http.basic_auth.v3", "BasicAuthPerRoute");
+
 impl Translate for &BasicAuthentication {
-    fn http_filters(&self, index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // Only `users` can be set per route.
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // Only `users` and `realm` can be set per route.
         let (users, authentication_header, forward_username_header) = match &self.username_header {
             _ if !is_route_final(context) => (PLACEHOLDER_USER, CREDENTIAL_HEADER, IDENTITY_HEADER),
             Some(_) => (NO_USERS, "", IDENTITY_HEADER),
@@ -30,12 +42,13 @@ impl Translate for &BasicAuthentication {
             forward_username_header: forward_username_header.to_owned(),
             ..BasicAuth::default()
         };
+        let realm = self.realm(Some(rule)).to_string();
         let authentication = Authentication {
             // A rule has two if both its Ingress and a policy ask for a password.
             kind: if index == 0 { "basic_auth" } else { "basic_auth_2" },
-            key: names::digest(&(&self.secret, &self.username_header)),
+            key: names::digest(&(&self.secret, &self.username_header, &realm)),
             idle: any(&idle),
-            settings: any(&BasicAuthPerRoute { users: Some(text(htpasswd(self))) }),
+            settings: any(&BasicAuthPerRoute { users: Some(text(htpasswd(self))), realm }),
             placeholder: PLACEHOLDER,
             credential_source: Some("authorization"),
             scheme: Some("Basic"),

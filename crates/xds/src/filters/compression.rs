@@ -2,8 +2,6 @@
 //!
 //! Envoy prefers the first coding among those with the highest q-value. Between the others, the client's order decides.
 
-use std::sync::Arc;
-
 use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
 use envoy_types::pb::envoy::extensions::compression::brotli::compressor::v3::{Brotli, brotli};
 use envoy_types::pb::envoy::extensions::compression::gzip::compressor::v3::{Gzip, gzip};
@@ -25,8 +23,11 @@ use crate::routes::RuleContext;
 use crate::values::{any, exact, number};
 
 impl Translate for &Compression {
-    fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let digest = names::digest(self);
+    fn http_filters(&self, _index: usize, rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // Each filter reads `Accept-Encoding`, so only the last may remove it.
+        let removing_rank =
+            self.compressors.len().checked_sub(1).filter(|_| !rule.forwards_accept_encoding());
+        let digest = names::digest(&(self, removing_rank));
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {
             response_direction_config: Some(ResponseDirectionOverrides::default()),
@@ -37,7 +38,7 @@ impl Translate for &Compression {
             // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
             scope: Scope::Route,
             config: SwitchedConfig {
-                config: any(&compressor(self, *offer, rank)),
+                config: any(&compressor(self, *offer, rank, removing_rank)),
                 per_route: Some(per_route(Override::Overrides(enabled.clone()))),
                 per_host: Some(per_route(Override::Disabled(true))),
             },
@@ -47,17 +48,27 @@ impl Translate for &Compression {
 }
 
 /// The filter at position `rank`, from 0, of a rule's compressors.
-fn compressor(all: &Compression, offer: portcullis_model::Compressor, rank: usize) -> Compressor {
+fn compressor(
+    all: &Compression,
+    offer: portcullis_model::Compressor,
+    rank: usize,
+    removing_rank: Option<usize>,
+) -> Compressor {
     let portcullis_model::Compressor { coding, min_length, options } = offer;
     let (name, library) = match coding {
         ContentCoding::Gzip => ("gzip", any(&gzip_library(options))),
         ContentCoding::Brotli => ("brotli", any(&brotli_library(options))),
         ContentCoding::Zstd => ("zstd", any(&zstd_library(options))),
     };
-    let in_any_case = |name: &Arc<str>| StringMatcher { ignore_case: true, ..exact(name) };
+    let in_any_case = |name: &str| StringMatcher { ignore_case: true, ..exact(name) };
+    let content_type_matcher = if all.media_types.is_empty() {
+        Compression::default_media_types().map(in_any_case).collect()
+    } else {
+        all.media_types.iter().map(|name| in_any_case(name)).collect()
+    };
     let common = CommonDirectionConfig {
         min_content_length: Some(number(min_length)),
-        content_type_matcher: all.media_types.iter().map(in_any_case).collect(),
+        content_type_matcher,
         ..CommonDirectionConfig::default()
     };
     Compressor {
@@ -67,8 +78,7 @@ fn compressor(all: &Compression, offer: portcullis_model::Compressor, rank: usiz
         }),
         response_direction_config: Some(ResponseDirectionConfig {
             common_config: Some(common),
-            // The backend is not asked to compress. Each filter reads the header, so only the last may remove it.
-            remove_accept_encoding_header: rank + 1 == all.compressors.len(),
+            remove_accept_encoding_header: removing_rank == Some(rank),
             // Its Content-Range counts uncompressed bytes.
             uncompressible_response_codes: vec![206],
             weaken_etag_on_compress: true,

@@ -7,6 +7,7 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use portcullis_model::{ACME_TLS_ALPN, TlsOptions, BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, SessionResumption, TlsServer};
 
 use super::authorization::split_by_client;
+use super::certificate_order;
 use super::http::{self, Downstream};
 use super::{l4, plaintext};
 use crate::connection_options::unless_zero;
@@ -79,18 +80,24 @@ impl PortContext<'_> {
         match &listener.protocol {
             ListenerProtocol::Http | ListenerProtocol::Udp(_) => Vec::new(),
             ListenerProtocol::Https(server) | ListenerProtocol::Http3(server) => {
-                let https = self.https(listener, &listener.hostname, server.as_deref());
+                let server =
+                    server.as_ref().map(|server| certificate_order::for_host(server, &listener.hostname));
+                let https = self.https(listener, &listener.hostname, server.as_ref());
                 let of_host = |host: &_, server: &_| self.https(listener, host, Some(server));
                 let of_hosts = host_chains(listener, &self.server_names, of_host);
                 std::iter::once(https).chain(of_hosts).chain(self.acme_challenge(listener)).collect()
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
-                self.chains_by_sni(listener, routes, |chain| match server {
-                    Some(server) => with_tls(chain, listener, server, self.upstreams),
+                self.chains_by_sni(listener, routes, |host, chain| match server {
+                    Some(server) => {
+                        with_tls(chain, listener, &certificate_order::for_host(server, host), self.upstreams)
+                    }
                     None => FilterChain { filters: Vec::new(), ..chain },
                 })
             }
-            ListenerProtocol::TlsPassthrough(routes) => self.chains_by_sni(listener, routes, |chain| chain),
+            ListenerProtocol::TlsPassthrough(routes) => {
+                self.chains_by_sni(listener, routes, |_, chain| chain)
+            }
             ListenerProtocol::Tcp(routes) => {
                 let route = l4::served_tcp_route(routes);
                 let chain = FilterChain {
@@ -148,21 +155,23 @@ impl PortContext<'_> {
         })
     }
 
-    /// A chain for each server name that may select a different route.
+    /// A chain for each server name that may select a different route or certificate.
     fn chains_by_sni(
         &self,
         listener: &Arc<Listener>,
         routes: &L4Routes,
-        finish: impl Fn(FilterChain) -> FilterChain,
+        finish: impl Fn(&HostPattern, FilterChain) -> FilterChain,
     ) -> Vec<FilterChain> {
-        let hostnames = routes.iter().flat_map(|route| &route.hostnames);
+        let of_certificates =
+            listener.protocol.tls().into_iter().flat_map(|server| certificate_order::hosts(server));
+        let hostnames = routes.iter().flat_map(|route| &route.hostnames).chain(of_certificates);
         let table = l4::table(routes);
         let chain = |pattern: &HostPattern| {
             let name = format!("{}/{}", names::listener_id(&listener.id), domain(pattern)?);
             let route = l4::select_route(&table, pattern);
             let filters = l4::network_filters(listener, route, self.upstreams, self.settings);
             Some(split_by_client(
-                finish(FilterChain { filters, ..sni_chain(name, pattern) }),
+                finish(pattern, FilterChain { filters, ..sni_chain(name, pattern) }),
                 route.map(Arc::as_ref),
             ))
         };
@@ -182,10 +191,12 @@ pub(super) fn host_chains(
     chain: impl Fn(&HostPattern, &TlsServer) -> FilterChain,
 ) -> Vec<FilterChain> {
     let Some(server) = listener.protocol.tls() else { return Vec::new() };
-    let hosts = routable_hostnames(listener, server.by_host.keys(), server_names).into_iter();
+    let hosts = server.by_host.keys().chain(certificate_order::hosts(server));
+    let hosts = routable_hostnames(listener, hosts, server_names).into_iter();
     let for_host = |host: &HostPattern| {
         let own = server.host_certificate(host).cloned();
-        let certificates = own.map_or_else(|| server.certificates.clone(), |own| vec![own]);
+        let certificates =
+            own.map_or_else(|| certificate_order::for_host(server, host).certificates, |own| vec![own]);
         let mut chain = chain(host, &TlsServer { certificates, ..TlsServer::clone(server) });
         chain.name = format!("{}/{host}", chain.name);
         chain.filter_chain_match.as_mut()?.server_names = vec![domain(host)?];
@@ -229,7 +240,8 @@ fn with_tls_and(
     server: &TlsServer,
     upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
-    let context = tls::downstream(server, resumption, tls::alpn(&server.options), upstreams);
+    let alpn = listener.alpn_protocols().iter().map(ToString::to_string).collect();
+    let context = tls::downstream(server, resumption, alpn, upstreams);
     FilterChain {
         transport_socket: Some(transport_socket(TLS_SOCKET, &context)),
         transport_socket_connect_timeout: listener.client.timeouts.tls_handshake.and_then(unless_zero),

@@ -55,6 +55,8 @@ pub(crate) struct VirtualHost {
     /// An alternative to `routes`.
     #[prost(message, optional, tag = "21")]
     pub(crate) matcher: Option<Matcher>,
+    #[prost(message, optional, tag = "24")]
+    pub(crate) metadata: Option<Metadata>,
     #[prost(message, optional, tag = "25")]
     pub(crate) request_body_buffer_limit: Option<UInt64Value>,
 }

@@ -1,5 +1,6 @@
 //! One virtual host: a route list if it is small, otherwise a match tree.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -18,8 +19,8 @@ use super::widened::WidenedMatches;
 use super::{RuleContext, WidenedRules, domain, misdirected, preflights, retry, rule, tunnels};
 use crate::filters::chain;
 use crate::limits::MAX_LIST_ROUTES;
-use crate::names;
 use crate::values::{matcher, regex};
+use crate::{ambiguous_paths, names};
 
 /// The virtual host of a group. `context` is that of its first hostname.
 pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
@@ -61,8 +62,36 @@ pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &
         virtual_clusters,
         typed_per_filter_config,
         matcher,
+        metadata: ambiguous_paths::host_metadata(&unevenly_protected_domains(group, &hosts), listener),
         request_body_buffer_limit,
     }
+}
+
+/// The domains of a group whose rules are not all protected alike.
+fn unevenly_protected_domains(group: &HostGroup<'_>, hosts: &[HostMatches<'_>]) -> Vec<String> {
+    let by_hostname: HashMap<_, _> = hosts.iter().map(|host| (host.hostname, host)).collect();
+    // Many hostnames may share the rules of a wildcard, so each hostname's are compared only once.
+    let is_even: HashMap<_, _> = hosts
+        .iter()
+        .map(|host| (host.hostname, are_protected_alike(host.grpc.iter().chain(&host.http))))
+        .collect();
+    let is_uneven = |hostname: &HostPattern| {
+        let covering: Vec<_> = hostname.covering().filter_map(|pattern| by_hostname.get(&pattern)).collect();
+        let first_matches = covering.iter().filter_map(|host| host.grpc.first().or(host.http.first()));
+        !are_protected_alike(first_matches)
+            || covering.iter().any(|host| is_even.get(host.hostname) == Some(&false))
+    };
+    group
+        .hostnames
+        .iter()
+        .filter(|hostname| is_uneven(hostname))
+        .filter_map(|hostname| domain(hostname))
+        .collect()
+}
+
+fn are_protected_alike<'m>(mut matches: impl Iterator<Item = &'m RankedMatch<'m>> + Clone) -> bool {
+    let first = matches.clone().next();
+    first.is_none_or(|first| matches.all(|one| one.rule.is_protected_like(first.rule)))
 }
 
 fn rank_matches<'r>(

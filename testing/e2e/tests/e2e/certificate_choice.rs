@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
 
 use portcullis_e2e::manifests::{gateway, policy};
-use portcullis_e2e::{Engine, Engines, TestCa, program};
+use portcullis_e2e::{Engine, Engines, TestCa, echo, program};
 use portcullis_testkit::KeyAlgorithm::{P256, Rsa2048};
 use quinn::crypto::rustls::QuicClientConfig;
 use rustls::pki_types::CertificateDer;
@@ -37,6 +37,10 @@ fn rsa_client(ca: &TestCa) -> Arc<ClientConfig> {
         ClientConfig::builder_with_provider(Arc::new(provider)).with_safe_default_protocol_versions();
     Arc::new(builder.unwrap().with_root_certificates(ca.roots()).with_no_client_auth())
 }
+
+/// Server names, and the Secrets of their certificates.
+const MIXED_CASE: [(&str, &str); 4] =
+    [("A.x.TEST", "exact"), ("C.a.X.test", "deeper"), ("B.A.X.TEST", "exact"), ("Other.X.test", "wildcard")];
 
 /// `Listener.tls`: "the longest matching SNI out of all available certificates".
 #[test]
@@ -85,10 +89,45 @@ fn the_closest_name_that_the_client_can_verify_wins_whatever_the_order() {
         let mut words = explained.split([' ', ',', '\n']);
         assert!(words.any(|word| word == format!("default/{expected}")), "{explained}");
     }
+    for (host, expected) in MIXED_CASE {
+        for engine in Engine::ALL {
+            let leaf = over_tcp(engines.address(engine), host, ca.client(&[]));
+            assert_eq!(secret_of(leaf), expected, "{engine:?} {host}");
+        }
+    }
     for (host, expected) in [("pair.x.test", "pair-rsa"), ("a.x.test", "wildcard-rsa")] {
         for engine in Engine::ALL {
             let leaf = over_tcp(engines.address(engine), host, rsa_client(&ca));
             assert_eq!(secret_of(leaf), expected, "{engine:?} {host} with RSA only");
         }
     }
+}
+
+#[test]
+fn a_tls_listener_offers_any_protocol_with_the_certificate_of_its_name() {
+    let ca = TestCa::default();
+    let objects = [
+        echo::service("app"),
+        ca.issue(&["a.test"]).secret("a"),
+        ca.issue(&["db.test"]).secret("db"),
+        "apiVersion: gateway.networking.k8s.io/v1\nkind: TLSRoute\nmetadata: {name: db}\n\
+         spec: {parentRefs: [{name: web}], hostnames: ['*.test'], rules: [{backendRefs: [{name: app, port: 80}]}]}\n".to_owned(),
+    ];
+    let tls = "mode: Terminate, certificateRefs: [{name: a}, {name: db}], options: {portcullis.dev/alpn-protocols: 'postgresql, h2'}";
+    let manifests = |_, port| {
+        gateway(&format!("{{name: tls, protocol: TLS, port: {port}, tls: {{{tls}}}}}"))
+            + &policy("ClientTrafficPolicy", "Gateway", "web", "tcpKeepalive: {}")
+            + &objects.join("---\n")
+    };
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), manifests) else { return };
+    let selected = |engine| {
+        let config = ca.client(&[b"h2", b"mqtt", b"postgresql"]);
+        let mut client = ClientConnection::new(config, "DB.test".try_into().unwrap()).unwrap();
+        client.complete_io(&mut TcpStream::connect(engines.address(engine)).unwrap()).unwrap();
+        String::from_utf8_lossy(client.alpn_protocol().unwrap()).into_owned()
+    };
+    assert_eq!(Engine::ALL.map(selected), ["postgresql"; 2]);
+
+    engines.replace_in_manifests("tcpKeepalive: {}", "tls: {alpnProtocols: [mqtt]}");
+    portcullis_testkit::wait_for("the policy's list applies", || Engine::ALL.map(selected) == ["mqtt"; 2]);
 }

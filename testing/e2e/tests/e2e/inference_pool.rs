@@ -4,7 +4,10 @@ mod picker;
 mod streams;
 
 use std::collections::BTreeSet;
+use std::io::Read;
 use std::net::{Ipv6Addr, TcpListener};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use portcullis_e2e::{Case, CertAndKey, Engine, Engines, TestCa, echo, manifests, ports};
@@ -310,4 +313,48 @@ fn only_the_picker_of_the_chosen_backend_is_called() {
         }
         assert_eq!(guarded.events.try_recv().ok(), None::<CallEvent>);
     }
+}
+
+#[test]
+fn the_pickers_only_choice_is_used_although_it_is_ejected() {
+    let is_broken = Arc::new(AtomicBool::new(true));
+    let closes = Arc::clone(&is_broken);
+    let flaky = portcullis_testkit::backend::spawn(move |mut socket| {
+        if closes.load(Ordering::Relaxed) {
+            let _ = socket.read(&mut [0]);
+        } else {
+            echo::serve(socket, |request| respond("flaky", request));
+        }
+    })
+    .port();
+    let yaml = picker_service("picker", Picker::start("picker").port())
+        + &routed_pool("pool", &[flaky, model_server("b")], "picker", FAIL_CLOSE);
+    let Some(engines) = Engines::start(&yaml) else { return };
+    for _ in 0..5 {
+        engines.check(&[prompt("a failure", "/pool", &[flaky]).status(502)]);
+    }
+    engines.wait_for_log(Engine::Native, "ejected an endpoint");
+    is_broken.store(false, Ordering::Relaxed);
+    engines.check(&[prompt("it has recovered", "/pool", &[flaky]).backend("flaky")]);
+}
+
+#[test]
+fn an_annotation_gives_tls_to_a_picker_whose_service_says_h2c() {
+    let server = model_server("a");
+    let picker = Picker::start("picker");
+    let with_tls = |name, picker| {
+        let annotated = "InferencePool\nmetadata: {annotations: {portcullis.dev/picker-tls: 'true'}, ";
+        routed_pool(name, &[server], picker, FAIL_CLOSE).replace("InferencePool\nmetadata: {", annotated)
+    };
+    let yaml = [
+        picker_service("tls", picker.tls_port(&CertAndKey::self_signed(&["picker.test"]))),
+        picker_service("plaintext", picker.port()),
+        with_tls("right", "tls"),
+        with_tls("wrong", "plaintext"),
+    ];
+    let Some(engines) = Engines::start(&yaml.concat()) else { return };
+    engines.check(&[
+        prompt("over TLS", "/right", &[server]).backend_header("x-picker", "picker"),
+        prompt("never in plaintext", "/wrong", &[server]).status(503),
+    ]);
 }

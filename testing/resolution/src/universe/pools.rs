@@ -37,7 +37,9 @@ pub(super) fn pod(name: &'static str, picks: &mut Picks<'_>) -> Value {
 }
 
 pub(super) fn picker(name: &'static str, picks: &mut Picks<'_>) -> Value {
-    let port = picks.value(json!([9002, {"port": 9002, "appProtocol": "kubernetes.io/h2c"}, 9003]));
+    let port = picks.value(
+        json!([9002, {"name": "grpc-ext-proc", "port": 9002, "appProtocol": "kubernetes.io/h2c"}, 9003]),
+    );
     json!({"Service": name, "ports": [port], "endpoints": ["10.3.0.9:9002"]})
 }
 

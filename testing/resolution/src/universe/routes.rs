@@ -23,8 +23,8 @@ pub(super) fn http_route(name: &'static str, picks: &mut Picks<'_>) -> Value {
     route["rules"][0]["name"] = json!("first");
     if picks.chance(8) {
         route["annotations"] = picks.value(json!([
-            {"portcullis.dev/max-body-size": "1Mi", "portcullis.dev/error-pages": "true"},
-            {"portcullis.dev/max-body-size": "1MB", "portcullis.dev/error-pages": "yes"},
+            {"portcullis.dev/max-body-size": "1Mi", "portcullis.dev/error-pages": "true", "portcullis.dev/keep-accept-encoding": "true"},
+            {"portcullis.dev/max-body-size": "1MB", "portcullis.dev/error-pages": "yes", "portcullis.dev/keep-accept-encoding": "yes"},
         ]));
     }
     without_nulls(route)

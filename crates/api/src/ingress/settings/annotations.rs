@@ -92,7 +92,7 @@ settings! {
     Both, "Larger bodies get 413." => {
         ProxyBodySize = "proxy-body-size", Size, Paths, Neutral, Medium;
     }
-    Both, "Unless it is `off`, a body without a length is buffered, up to 8 MiB, and sent with one." => {
+    Both, "Unless it is `off`, a body without a length is [buffered](ingress.md#request-bodies), and sent with one." => {
         ProxyRequestBuffering = "proxy-request-buffering", Text, Paths, Relevant;
     }
     Both, "In seconds: how long an attempt may wait for the endpoint to accept, to respond and to read." => {
@@ -175,7 +175,7 @@ settings! {
         SessionCookieSamesite = "session-cookie-samesite", Text, Paths, Neutral;
         SessionCookieSecure = "session-cookie-secure", Flag, Paths, Neutral;
     }
-    NeedsWaf, "Run a WAF through an EnvoyExtensionPolicy, or in front of the Gateway." => {
+    NeedsWaf, "Run a [WAF](../tasks/waf.md) instead." => {
         EnableModsecurity = "enable-modsecurity", Flag, Paths, Relevant;
         EnableOwaspCoreRules = "enable-owasp-core-rules", Flag, Paths, Relevant;
         ModsecuritySnippet = "modsecurity-snippet", Snippet, Paths, Relevant, Critical;
@@ -238,7 +238,7 @@ settings! {
     Tuning, "`proxy-ssl-name` is always sent as SNI." => {
         ProxySslServerName = "proxy-ssl-server-name", Text, Paths, Relevant;
     }
-    Tuning, "The realm is the request's URL." => {
+    Both, "The realm of basic authentication, up to 200 bytes." => {
         AuthRealm = "auth-realm", Text, Paths, Relevant, Medium;
     }
     Tuning, "Responses are streamed, and connections are kept alive." => {

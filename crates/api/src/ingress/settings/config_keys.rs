@@ -118,7 +118,7 @@ settings! {
         OtelSampler = "otel-sampler", Text, Gateway, Relevant;
         OtelSamplerRatio = "otel-sampler-ratio", Text, Gateway, Relevant;
     }
-    NeedsWaf, "Run a WAF through an EnvoyExtensionPolicy, or in front of the Gateway." => {
+    NeedsWaf, "Run a [WAF](../tasks/waf.md) instead." => {
         EnableModsecurity = "enable-modsecurity", Flag, Class, Relevant;
         EnableOwaspModsecurityCrs = "enable-owasp-modsecurity-crs", Flag, Class, Relevant;
         ModsecuritySnippet = "modsecurity-snippet", Snippet, Class, Relevant;
@@ -202,5 +202,8 @@ settings! {
         StrictValidatePathType = "strict-validate-path-type", Flag, Class, Neutral;
         WorkerProcesses = "worker-processes", Text, Class, Neutral;
         WorkerShutdownTimeout = "worker-shutdown-timeout", Text, Class, Neutral;
+    }
+    Both, "Sends the request's path and query in `X-Original-URI`." => {
+        ProxyAddOriginalUriHeader = "proxy-add-original-uri-header", Flag, Class, Relevant;
     }
 }

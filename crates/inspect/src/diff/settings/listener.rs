@@ -47,6 +47,11 @@ impl Comparison<'_, '_> {
         let Some(listeners) = self.treatments.map(|it| it.listener).both() else { return };
         if let Some(options) = handshakes.map(|handshake| handshake.options).both() {
             self.fields("TLS option", "", &options);
+            // Those have only the protocols of HTTP.
+            let alpn = listeners.map(|listener| Some(listener.alpn_protocols()));
+            if options.old.alpn == options.new.alpn {
+                self.worded("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
+            }
         }
         let protocols = listeners.map(|listener| Some(listener.protocol.as_str()));
         self.worded("listener", &protocols, |_, protocol| format!("protocol: {protocol}"));

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use portcullis_model::{Action, CustomResponse, Forward, PathRewrite, Retry, Rule, RuleOptions, Timeouts};
+use portcullis_model::{
+    Action, CustomResponse, FilterKind, Forward, PathRewrite, Retry, Rule, RuleOptions, Timeouts,
+};
 
 use super::{Both, Comparison, Side};
 use crate::trace::{duration, retry_view, words};
@@ -66,11 +68,30 @@ impl Comparison<'_, '_> {
             self.fields("direct response", "", &responses);
         }
         self.fields("rule", "", &options);
+        self.extras();
         self.proxying();
         self.forwarding();
         self.rule_filters();
         self.final_slash();
         self.policies_of_broken_rule();
+    }
+
+    /// They are compared by their effects, since an Ingress keeps `Accept-Encoding` without asking.
+    fn extras(&mut self) {
+        let with = |kind| {
+            self.treatments
+                .map(|it| it.rule.filter(|rule| rule.filters.iter().any(|filter| filter.kind() == kind)))
+        };
+        let compressing = with(FilterKind::Compression).both();
+        let authenticating = with(FilterKind::BasicAuth).both();
+        if let Some(rules) = compressing {
+            let removal =
+                rules.map(|rule| (!rule.forwards_accept_encoding()).then_some("removes Accept-Encoding"));
+            self.worded("compression", &removal, |_, words| (*words).to_owned());
+        }
+        if let Some(rules) = authenticating {
+            self.worded("realm", &rules.map(|rule| rule.extras().realm), |_, realm| format!("{realm:?}"));
+        }
     }
 
     /// Against a route, the idle timeout stands for the timeouts of an Ingress.
@@ -99,7 +120,7 @@ impl Comparison<'_, '_> {
         let Both { old, new } = self.treatments;
         let options = old.rule.and_then(|rule| rule.options.as_ref()).filter(|_| old.has_broken_rule());
         let Some(options) = options.filter(|_| new.rule.is_some()) else { return };
-        for field in options.filter_policies.iter().flat_map(|policy| &policy.fields) {
+        for field in options.policies_of_filters().flat_map(|policy| &policy.fields) {
             if !new.policies().flat_map(|policy| &policy.fields).any(|kept| kept.path == field.path) {
                 self.state_policy_field(Side::Old, field);
             }

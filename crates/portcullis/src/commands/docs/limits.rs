@@ -33,8 +33,9 @@ pub(super) fn page() -> String {
 /// The fixed limit of the check for ambiguous paths.
 fn paths() -> String {
     format!(
-        "\n## Paths\n\nOn a listener with a protected rule, a path with more than {MAX_PATH_VARIANTS} \
-         [variants](../tasks/external-auth.md#ambiguous-paths) gets 400. This is fixed.\n"
+        "\n## Paths\n\nOn a host whose paths are not all protected alike, a path with more than 256 \
+         [variants](../tasks/external-auth.md#ambiguous-paths) gets 400. So does one with more than \
+         {MAX_PATH_VARIANTS} if they\ntake over 256 KiB together, or on Envoy. This is fixed.\n"
     )
 }
 

@@ -1,12 +1,14 @@
 //! The annotations of an HTTPRoute or GRPCRoute, for what neither the Gateway API nor Envoy Gateway has a field for.
 
 use portcullis_api::FieldPath;
-use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
+use portcullis_api::http_route::{
+    ERROR_PAGES_ANNOTATION, KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION,
+};
 use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use portcullis_api::quantity::parse_bytes;
-use portcullis_model::BodyLimit;
+use portcullis_model::{BodyLimit, RuleExtras};
 
-use crate::base::causes::{Cause, INVALID_ERROR_PAGES, INVALID_MAX_BODY_SIZE};
+use crate::base::causes::{Cause, INVALID_ERROR_PAGES, INVALID_FLAG_ANNOTATION, INVALID_MAX_BODY_SIZE};
 use crate::base::finding::Finding;
 
 /// How much of an invalid value a message quotes, in characters.
@@ -17,6 +19,7 @@ const MAX_QUOTED_CHARS: usize = 40;
 pub(crate) struct RouteAnnotations {
     pub(super) body_limit: Option<BodyLimit>,
     pub(super) error_pages: bool,
+    pub(super) extras: RuleExtras,
     /// An error makes every rule invalid.
     pub(super) findings: Vec<Finding>,
 }
@@ -36,13 +39,18 @@ impl RouteAnnotations {
                 ),
             }
         }
-        match value(ERROR_PAGES_ANNOTATION) {
-            None | Some("false") => {}
-            Some("true") => annotations.error_pages = true,
+        let mut is_on = |name, cause| match value(name) {
+            None | Some("false") => false,
+            Some("true") => true,
             Some(other) => {
-                annotations.report(&INVALID_ERROR_PAGES, ERROR_PAGES_ANNOTATION, other, "true or false");
+                annotations.report(cause, name, other, "true or false");
+                false
             }
-        }
+        };
+        let error_pages = is_on(ERROR_PAGES_ANNOTATION, &INVALID_ERROR_PAGES);
+        annotations.extras.keeps_accept_encoding =
+            is_on(KEEP_ACCEPT_ENCODING_ANNOTATION, &INVALID_FLAG_ANNOTATION);
+        annotations.error_pages = error_pages;
         annotations
     }
 

@@ -151,6 +151,7 @@ impl RuleRef<'_> {
         action: &Action,
     ) -> Option<Arc<RuleOptions>> {
         let mut options = RuleOptions::default();
+        options.set_extras(&self.annotations.extras);
         // A widened rule closes no rule of another namespace, unless its own namespace has all of the route's parents.
         if resolved_rule.exceeds_path && self.has_foreign_parent(view) {
             options.catch_all = Some(CatchAll::Fallback);

@@ -22,6 +22,7 @@ use crate::references::filter_builders::basic_auth;
 use crate::references::object_data;
 
 const DEFAULT_BODY_BYTES: u64 = 1 << 20;
+const MAX_REALM_BYTES: usize = 200;
 
 /// The rules of the annotations and the ConfigMap, in nginx's order.
 pub(super) fn address_rules(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
@@ -212,4 +213,15 @@ pub(super) fn basic_auth(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let lines =
         users.iter().flat_map(|(user, hash)| [user.as_bytes(), b":", hash.trim_ascii(), b"\n"].concat());
     basic_auth::from_file(validator, &value.path, (&secret, "the data"), &lines.collect::<Vec<u8>>(), None)
+}
+
+pub(super) fn realm(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {
+    if !reader.ingress.has(Annotation::AuthType) {
+        return None;
+    }
+    let value = reader.get(Annotation::AuthRealm)?;
+    if value.text.len() > MAX_REALM_BYTES || value.text.contains(char::is_control) {
+        return reader.ignored(&value, format_args!("it is not one line of up to {MAX_REALM_BYTES} bytes"));
+    }
+    Some(value.text.into())
 }

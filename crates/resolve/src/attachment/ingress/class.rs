@@ -12,7 +12,7 @@ use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
 use portcullis_model::{AuthorizationAction, AuthorizationRule, HeaderName};
 
-use super::config::NginxConfig;
+use super::config::{NginxConfig, is_known_to_ingress_nginx};
 use super::gateway_defaults::{GatewayDefaults, requires_tls13};
 use super::http_snippet::HttpSnippet;
 use super::paths::any_key;
@@ -60,8 +60,8 @@ impl Waf {
             Waf::External => validator.partly_ignored(path, "ModSecurity is left to the WAF in front"),
             Waf::Absent => {
                 let problem = format_args!(
-                    "it is not supported. Run a WAF through an EnvoyExtensionPolicy or in front of the \
-                     Gateway, and then set {EXTERNAL_WAF} on the IngressClass"
+                    "it is not supported. Run a WAF as docs/tasks/waf.md shows, and then \
+                     set {EXTERNAL_WAF} on the IngressClass"
                 );
                 validator.invalid::<()>(path, problem);
             }
@@ -276,7 +276,10 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
                 Some(intended) => {
                     validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
                 }
-                None => validator.partly_ignored(&path, "it has no effect"),
+                None if is_known_to_ingress_nginx(name) => {
+                    validator.partly_ignored(&path, "it has no effect");
+                }
+                None => validator.report(&INGRESS_SETTING_UNKNOWN, &path, "ingress-nginx has no such key"),
             }
             continue;
         };

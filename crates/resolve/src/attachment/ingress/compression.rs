@@ -93,7 +93,7 @@ impl CompressionSettings {
         let mut media_types: BTreeSet<Arc<str>> =
             codings.iter().filter_map(|(_, settings, _)| settings.media_types.clone()).flatten().collect();
         if !media_types.is_empty() && codings.iter().any(|(_, settings, _)| settings.media_types.is_none()) {
-            media_types.extend(Compression::DEFAULT_MEDIA_TYPES.map(Arc::from));
+            media_types.extend(Compression::default_media_types().map(Arc::from));
         }
         let compressors = codings
             .iter()

@@ -118,6 +118,9 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
             Arc::make_mut(&mut headers).set(name, value);
         }
     }
+    if reader.is_configured(ConfigKey::ProxyAddOriginalUriHeader, false) {
+        Arc::make_mut(&mut headers).0.extend(fixed(&[("x-original-uri", "$request_uri")]).0);
+    }
     if let Some(source) = custom_address_header(reader)
         && let Some(name) = HeaderName::new("x-original-forwarded-for")
     {

@@ -31,10 +31,12 @@ const OPERATORS: [(&str, &str); 17] = [
 ];
 
 /// The variables that the native engine logs as pseudo-headers, with Envoy's operator if it has one.
-const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 9] = [
+const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 11] = [
     ("args", ":query", None),
     ("ingress_name", ":route-name", None),
     ("namespace", ":route-namespace", None),
+    ("opentelemetry_span_id", ":span-id", Some("%SPAN_ID%")),
+    ("opentelemetry_trace_id", ":trace-id", Some("%TRACE_ID%")),
     ("query_string", ":query", None),
     ("remote_user", ":user", None),
     ("ssl_cipher", ":tls-cipher", Some("%DOWNSTREAM_TLS_CIPHER%")),

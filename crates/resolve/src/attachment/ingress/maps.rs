@@ -15,13 +15,14 @@ use portcullis_model::{Directive, Substitution, Template, TemplatePart, ValueTes
 use super::access::{client_address_problem, parse_network};
 use super::paths::{capturing, escaped};
 use super::reader::{AnnotationReader, Setting};
-use super::snippets::{with_groups, words};
+use super::snippets::{as_compared, is_comparable, with_groups, words};
 use super::variables;
 
 /// The most entries of a block that is used.
 const MAX_ENTRIES: usize = 128;
 /// The most maps that one block may use, directly or through others.
 const MAX_MAPS: usize = 8;
+const ENCODED_KEY: &str = "only a plain key for $uri alone can have spaces, or what is not ASCII";
 
 /// Notes the maps that a template reads, for [`take_directives`]. One that cannot be evaluated exactly is an error.
 pub(super) fn note_variables(
@@ -91,6 +92,9 @@ impl MapReader<'_, '_> {
         let mut texts = Vec::new();
         for &(key, text) in entries {
             if let Some(expression) = key.strip_prefix('~') {
+                if !is_comparable(&input, expression) {
+                    return self.unsupported(ENCODED_KEY);
+                }
                 let value = with_groups(self.reader, self.at, text)?;
                 self.require_constant(&value)?;
                 let pattern = expression.strip_prefix('*').unwrap_or(expression);
@@ -104,7 +108,8 @@ impl MapReader<'_, '_> {
                 default = value;
             } else {
                 let key = key.strip_prefix('\\').unwrap_or(key);
-                let test = self.matches(&format!("^{}$", escaped(key)), true)?;
+                let key = as_compared(&input, key).or_else(|| self.unsupported(ENCODED_KEY))?;
+                let test = self.matches(&format!("^{}$", escaped(&key)), true)?;
                 texts.push(self.set_if(&input, test, value));
             }
         }

@@ -15,8 +15,8 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::GeoIpVariable;
 
 use super::class::ManagedIngressClass;
-use super::other_controllers;
 use super::variables::VariableUses;
+use super::{other_controllers, snippets};
 use crate::base::causes::{
     INGRESS_CLOSED, INGRESS_SETTING_IGNORED, INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED,
 };
@@ -235,7 +235,7 @@ impl<'a> AnnotationReader<'a> {
             match Annotation::from_name(name) {
                 Some(annotation) if self.read.contains(&annotation) => {}
                 Some(annotation) => self.report_unused(annotation, value, reason),
-                None => self.report_unknown(name),
+                None => self.report_unknown(name, value),
             }
         }
         other_controllers::report_protections(self);
@@ -260,6 +260,15 @@ impl<'a> AnnotationReader<'a> {
             );
             return;
         }
+        if let Some(needed) = prerequisite(annotation)
+            && self.ingress.value_of(needed).is_none_or(is_off)
+        {
+            return validator.report(
+                &INGRESS_SETTING_UNKNOWN,
+                &path,
+                format_args!("it has no effect without {needed}"),
+            );
+        }
         match support {
             Support::NativeOrIgnored if validator.view.engine().is_envoy() => {
                 validator.ignored(&path, "only the native engine supports it");
@@ -282,8 +291,8 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// A misspelt protection is an error instead, which [`stray_protections`] finds.
-    fn report_unknown(&mut self, name: &str) {
-        if intended_protection(self.ingress, name).is_some() {
+    fn report_unknown(&mut self, name: &str, value: &str) {
+        if intended_protection(self.ingress, name, value).is_some() {
             return;
         }
         let suggestion = intended_annotation(name).map(|known| format!(": did you mean {known}?"));
@@ -298,11 +307,11 @@ pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, Annotation
     for (field, entries) in
         [("annotations", &ingress.metadata.annotations), ("labels", &ingress.metadata.labels)]
     {
-        for (key, _) in entries.iter().flatten().filter(|(_, value)| !is_off(value.trim())) {
+        for (key, value) in entries.iter().flatten().filter(|(_, value)| !is_off(value.trim())) {
             let (prefix, name) = split_key(key);
             if (prefix.contains("ingress") || prefix.contains("nginx"))
                 && !other_controllers::is_prefix(prefix)
-                && let Some(intended) = intended_protection(ingress, name)
+                && let Some(intended) = intended_protection(ingress, name, value)
             {
                 found.push((FieldPath::of("metadata").field(field).key(key), intended));
             }
@@ -318,9 +327,45 @@ fn split_key(key: &str) -> (&str, &str) {
     (prefix, name.trim_start_matches(|c: char| c.is_ascii_punctuation()))
 }
 
-fn intended_protection(ingress: &Ingress, name: &str) -> Option<Annotation> {
+/// The protection that a name may be meant as, if this value could protect anything under it.
+fn intended_protection(ingress: &Ingress, name: &str, value: &str) -> Option<Annotation> {
     let nearest = nearest_within(2, name, Annotation::protections().map(Annotation::name))?;
-    Annotation::from_name(nearest).filter(|intended| !ingress.has(*intended))
+    let intended = Annotation::from_name(nearest).filter(|intended| !ingress.has(*intended))?;
+    let is_harmless = intended.definition().value == ValueType::Snippet && snippets::protects_nothing(value);
+    (!is_harmless).then_some(intended)
+}
+
+/// The annotation without which ingress-nginx does not read this one.
+fn prerequisite(annotation: Annotation) -> Option<Annotation> {
+    use Annotation as A;
+    Some(match annotation {
+        A::AuthMethod
+        | A::AuthResponseHeaders
+        | A::AuthProxySetHeaders
+        | A::AuthRequestRedirect
+        | A::AuthSignin
+        | A::AuthSigninRedirectParam
+        | A::AuthSnippet
+        | A::AuthCacheKey
+        | A::AuthCacheDuration => A::AuthUrl,
+        A::AuthRealm => A::AuthType,
+        A::CorsAllowOrigin
+        | A::CorsAllowMethods
+        | A::CorsAllowHeaders
+        | A::CorsAllowCredentials
+        | A::CorsExposeHeaders
+        | A::CorsMaxAge => A::EnableCors,
+        A::SessionCookieName
+        | A::SessionCookiePath
+        | A::SessionCookieMaxAge
+        | A::SessionCookieExpires
+        | A::SessionCookieDomain
+        | A::SessionCookieSamesite
+        | A::SessionCookieSecure => A::Affinity,
+        A::PermanentRedirectCode => A::PermanentRedirect,
+        A::TemporalRedirectCode => A::TemporalRedirect,
+        _ => return None,
+    })
 }
 
 fn intended_annotation(name: &str) -> Option<Annotation> {

@@ -151,7 +151,7 @@ impl<'s> RouteBuilder<'s> {
             Some(Condition::Cookie(cookie)) => matched.cookies.push(cookie),
             None => {}
         }
-        let options = RuleOptions {
+        let mut options = RuleOptions {
             path_rank: Some(location.rank.clone()),
             catch_all: match name.sharing {
                 Sharing::Unrestricted => None,
@@ -167,6 +167,7 @@ impl<'s> RouteBuilder<'s> {
             proxying: matches!(action, Action::Forward(_)).then_some(self.settings.proxy.proxying),
             ..RuleOptions::default()
         };
+        options.set_extras(&self.settings.extras);
         Rule {
             id: RuleId { route: self.origin.clone(), index: 0, name: None },
             matches: vec![matched],

@@ -3,7 +3,8 @@
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{
-    Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RateLimitUnit, RuleTracing,
+    Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RateLimitUnit, RuleExtras,
+    RuleTracing,
 };
 
 use super::affinity::Affinity;
@@ -29,6 +30,7 @@ pub(super) struct IngressSettings<'a> {
     pub(super) filters: Vec<Filter>,
     pub(super) compression: CompressionSettings,
     pub(super) basic_auth: Option<Filter>,
+    pub(super) extras: RuleExtras,
     pub(super) without_auth: ExemptPaths<'a>,
     pub(super) without_https_redirect: ExemptPaths<'a>,
     /// The directives of every path. Its action replaces forwarding.
@@ -80,6 +82,8 @@ impl<'a> IngressSettings<'a> {
     pub(super) fn read(reader: &mut AnnotationReader<'a>) -> IngressSettings<'a> {
         let (protections, mut server) = HostProtections::read(reader);
         let basic_auth = access::basic_auth(reader);
+        let mut extras = RuleExtras::default();
+        extras.realm = access::realm(reader);
         let affinity = Affinity::read(reader);
         let mut location = path_snippet(reader, basic_auth.is_some());
         let edits = response_rewrites::read(reader, affinity.as_ref().map(|affinity| &affinity.name));
@@ -106,6 +110,7 @@ impl<'a> IngressSettings<'a> {
             blocked: access::blocked(reader),
             error_pages: error_pages::read(reader),
             basic_auth,
+            extras,
             without_auth: ExemptPaths::read(reader, ConfigKey::NoAuthLocations),
             without_https_redirect: ExemptPaths::read(reader, ConfigKey::NoTlsRedirectLocations),
             hsts: headers::hsts(reader),

@@ -19,7 +19,7 @@ use portcullis_model::{Action, AuthorizationRule, Directive, HeaderName, Hostnam
 
 use self::block::{BlockReader, Context};
 use self::nested_locations::Precedence;
-pub(super) use self::rewrite_module::{rewrite, with_groups};
+pub(super) use self::rewrite_module::{as_compared, is_comparable, rewrite, with_groups};
 use self::sub_filter::SubFilters;
 use super::compression::CodingSettings;
 use super::headers::HeaderSettings;
@@ -45,6 +45,10 @@ const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_h
 const HARMLESS: &str = "access_log client_body_timeout client_header_timeout error_log expires grpc_read_timeout \
     grpc_send_timeout gzip gzip_min_length gzip_types keepalive_timeout proxy_connect_timeout proxy_read_timeout proxy_send_timeout send_timeout \
     charset charset_types keepalive_requests override_charset proxy_ignore_headers proxy_no_cache source_charset";
+
+/// The request headers that the proxy sets by itself.
+const ORDINARY_HEADERS: &str = "connection host upgrade x-forwarded-for x-forwarded-host x-forwarded-port x-forwarded-proto \
+    x-real-ip x-scheme";
 
 /// The directives of a server or a location.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -179,6 +183,25 @@ fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -
         return reader.invalid(at, format_args!("it has more than {MAX_DIRECTIVES} directives"));
     }
     Some(block)
+}
+
+/// Whether a text is a snippet that only tunes nginx or sets ordinary headers, also within locations.
+pub(super) fn protects_nothing(text: &str) -> bool {
+    snippet::parse(text).is_ok_and(|block| block.iter().all(is_harmless))
+}
+
+fn is_harmless(directive: &Source) -> bool {
+    let words = words(directive);
+    let is_in = |list: &str, name: &str| list.split(' ').any(|known| known.eq_ignore_ascii_case(name));
+    match (&*words, &directive.block) {
+        _ if words.iter().any(|word| snippet::PROTECTING_DIRECTIVES.contains(word)) => false,
+        (["location", ..], Some(block)) => block.iter().all(is_harmless),
+        // Any other header may be one that the backend trusts, and that the client must not supply.
+        (["proxy_set_header", name, _], None) => is_in(ORDINARY_HEADERS, name),
+        (["add_header" | "more_set_headers" | "client_max_body_size", ..], None) => true,
+        ([name, ..], None) => is_in(TUNING, name) || is_in(HARMLESS, name),
+        _ => false,
+    }
 }
 
 pub(super) fn words(directive: &Source) -> Vec<&str> {

@@ -1,5 +1,7 @@
 //! Parses and validates each listener on its own.
 
+use std::sync::Arc;
+
 use portcullis_api::listener::{self, Listener, ListenerFilter, ListenerTls, TlsMode};
 use portcullis_api::names::SectionName;
 use portcullis_api::references::SecretObjectRef;
@@ -71,6 +73,8 @@ pub(crate) struct Termination {
     /// Set if it asks for an automatic certificate.
     pub(crate) acme: Option<AcmeOptions>,
     pub(crate) options: TlsOptions,
+    /// See [`tls_options::Options::any_alpn`].
+    pub(crate) any_alpn: Option<Vec<Arc<str>>>,
     /// The options as written, for merging with those of a ClientTrafficPolicy.
     pub(crate) raw_options: RawOptions,
 }
@@ -278,8 +282,8 @@ impl Reader<'_> {
                     let message = format!("ignored, because the engine does not support it: {dropped}");
                     declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, path.clone(), message));
                 }
-                let tls_options::Options { acme, options, .. } = options;
-                declared.tls = Some(Termination { certificates, acme, options, raw_options: raw });
+                let tls_options::Options { acme, options, any_alpn, .. } = options;
+                declared.tls = Some(Termination { certificates, acme, options, any_alpn, raw_options: raw });
             }
             Err(errors) => {
                 // Otherwise a broader listener would accept its connections without the minimum version.

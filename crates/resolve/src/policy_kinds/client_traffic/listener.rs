@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
-use portcullis_model::{ClientMode, ClientOptions, ClientValidation, TlsOptions};
+use portcullis_model::{Alpn, ClientMode, ClientOptions, ClientValidation, TlsOptions, is_alpn_protocol};
 
 use super::settings::{ClientSettings, ClientSettingsOf};
 use super::shared_ports::shared_port_finding;
@@ -218,8 +218,26 @@ fn merged_tls_options(
             format_args!("it is below the minimum version of listener {}", listener.name),
         );
     }
-    if let Some(alpn) = &tls.alpn {
-        options.alpn.clone_from(alpn);
+    if let Some(names) = &tls.alpn {
+        options.alpn = http_protocols(validator, listener, names);
     }
     Some(options)
+}
+
+/// The application protocols of HTTP in a policy's list. A TLS listener offers the others too.
+fn http_protocols(
+    validator: &mut Validator<'_>,
+    listener: &DeclaredListener,
+    names: &[Arc<str>],
+) -> Vec<Alpn> {
+    let path = FieldPath::of("spec").fields("tls.alpnProtocols");
+    let (of_http, others) = of_backend::protocols(names);
+    for name in others {
+        if listener.protocol != Some(Protocol::Tls) {
+            validator.ignored(&path, format_args!("{name} is not offered, only h2 and http/1.1 can be"));
+        } else if !is_alpn_protocol(name) {
+            validator.ignored(&path, format_args!("{name:?} is not the name of a protocol"));
+        }
+    }
+    of_http
 }

@@ -13,7 +13,7 @@ use portcullis_api::envoy_proxy::telemetry::metrics::StringMatch as ApiStringMat
 use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    Alpn, CaSet, CertificateChecks, ClientMode, ClientTlsOptions, ClientValidation, SanKind, SanMatch,
+    CaSet, CertificateChecks, ClientMode, ClientTlsOptions, ClientValidation, SanKind, SanMatch,
     SessionResumption,
 };
 
@@ -29,7 +29,7 @@ pub(super) struct TlsSettings {
     /// Versions, ciphers, curves and signature schemes, as the equivalent `tls.options` of a listener.
     pub(super) raw_options: RawOptions,
     /// The ALPN protocols, possibly none.
-    pub(super) alpn: Option<Vec<Alpn>>,
+    pub(super) alpn: Option<Vec<Arc<str>>>,
     pub(super) clients: Option<Arc<ClientValidation>>,
 }
 
@@ -64,20 +64,10 @@ pub(super) fn settings(
         client_validation,
         session: _,
     } = source;
-    let alpn = alpn_protocols.as_ref().map(|names| {
-        let (supported, others) = of_backend::protocols(names);
-        for name in others {
-            validator.ignored(
-                &path.field("alpnProtocols"),
-                format_args!("{name} is not offered, only h2 and http/1.1 can be"),
-            );
-        }
-        supported
-    });
     let validation = client_validation.as_ref();
     TlsSettings {
         raw_options: of_backend::from_client_policy(source),
-        alpn,
+        alpn: alpn_protocols.clone(),
         clients: validation.and_then(|source| {
             self::client_validation(validator, &path.field("clientValidation"), policy, source)
         }),

@@ -16,7 +16,7 @@ use portcullis_model::{
 use super::{UnresolvedBackend, missing, services};
 use crate::base::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, PICKER_NOT_VERIFIED, PICKER_UNRESOLVED,
-    POOL_WITHOUT_PICKER,
+    PICKER_WITHOUT_TLS, POOL_WITHOUT_PICKER,
 };
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
@@ -29,13 +29,21 @@ use crate::references::backend_tls::BackendTls;
 const UNVERIFIED_VARIANT: &str = "picker";
 /// The `appProtocol` of a picker's port that turns TLS off.
 const PLAINTEXT: &str = "kubernetes.io/h2c";
+/// The annotation of a pool that says whether its picker serves TLS, whatever the Service says.
+const TLS_ANNOTATION: &str = "portcullis.dev/picker-tls";
+/// The name of the picker's port in llm-d's chart, where it always has [`PLAINTEXT`].
+const LLM_D_PORT_NAME: &str = "grpc-ext-proc";
 
 /// What a pool's `endpointPickerRef` comes to.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Picker {
     /// The pool names none.
     Absent,
-    Usable(EndpointPicker),
+    Usable {
+        filter: EndpointPicker,
+        /// It is reached in plaintext, although it probably serves TLS.
+        may_need_tls: bool,
+    },
     Unresolved {
         message: Arc<str>,
         fail_open: bool,
@@ -45,7 +53,7 @@ pub(crate) enum Picker {
 impl Picker {
     /// The filter that calls it, if there is one.
     pub(super) fn filter(&self) -> Option<&EndpointPicker> {
-        if let Picker::Usable(picker) = self { Some(picker) } else { None }
+        if let Picker::Usable { filter, .. } = self { Some(filter) } else { None }
     }
 
     /// What the pool's diagnostics say about it.
@@ -53,8 +61,9 @@ impl Picker {
         let path = FieldPath::of("spec").field("endpointPickerRef");
         match self {
             Picker::Absent => Some(Finding::from_cause(&POOL_WITHOUT_PICKER, FieldPath::of("spec"))),
-            Picker::Usable(picker) => {
-                is_unverified(&picker.cluster).then(|| Finding::from_cause(&PICKER_NOT_VERIFIED, path))
+            Picker::Usable { may_need_tls: true, .. } => Some(Finding::from_cause(&PICKER_WITHOUT_TLS, path)),
+            Picker::Usable { filter, .. } => {
+                is_unverified(&filter.cluster).then(|| Finding::from_cause(&PICKER_NOT_VERIFIED, path))
             }
             Picker::Unresolved { message, .. } => {
                 Some(Finding::new(&PICKER_UNRESOLVED, path, Arc::clone(message)))
@@ -78,15 +87,31 @@ impl Query for PickerOf {
             return Picker::Absent;
         };
         let fail_open = reference.failure_mode == PickerFailureMode::FailOpen;
-        match picker_cluster(view, &self.pool.namespace, reference) {
-            Ok(cluster) => {
+        let annotation =
+            pool.as_ref().and_then(|pool| pool.metadata.annotations.as_ref()?.get(TLS_ANNOTATION));
+        let Ok(serves_tls) = annotation.map(|value| value.trim().parse()).transpose() else {
+            return Picker::Unresolved {
+                message: format!("{TLS_ANNOTATION} is neither true nor false").into(),
+                fail_open,
+            };
+        };
+        match picker_cluster(view, &self.pool.namespace, reference, serves_tls) {
+            Ok(PickerCluster { cluster, may_need_tls }) => {
                 let EndpointsKey { origin, port, .. } = cluster.endpoints.clone();
                 let authority = format!("{}.{}:{port}", origin.name, origin.namespace).into();
-                Picker::Usable(EndpointPicker { origin, cluster, authority, fail_open })
+                Picker::Usable {
+                    filter: EndpointPicker { origin, cluster, authority, fail_open },
+                    may_need_tls,
+                }
             }
             Err(message) => Picker::Unresolved { message, fail_open },
         }
     }
+}
+
+struct PickerCluster {
+    cluster: ClusterKey,
+    may_need_tls: bool,
 }
 
 /// The cluster of a picker's Service, or why there is none. Pickers serve TLS by default, with a self-signed certificate.
@@ -94,7 +119,8 @@ fn picker_cluster(
     view: &View<'_>,
     namespace: &Arc<str>,
     reference: &EndpointPickerRef,
-) -> Result<ClusterKey, Arc<str>> {
+    serves_tls: Option<bool>,
+) -> Result<PickerCluster, Arc<str>> {
     let EndpointPickerRef { group, kind, name, port, failure_mode: _ } = reference;
     if Kind::of(group.as_str(), kind.as_str()) != Some(Kind::Service) {
         return Err(format!("{kind} {namespace}/{name} is not a Service of the core group").into());
@@ -103,7 +129,7 @@ fn picker_cluster(
     let number = port.as_ref().map(|port| port.number.get());
     let (number, port) =
         services::service_port(view, &key, number, Transport::Tcp).map_err(|error| error.message)?;
-    let is_plaintext = port.app_protocol.as_deref() == Some(PLAINTEXT);
+    let is_plaintext = !serves_tls.unwrap_or(port.app_protocol.as_deref() != Some(PLAINTEXT));
     let port_name = port.name.as_deref().unwrap_or_default().into();
     let policy_tls = view.get(&BackendTls { backend: key.clone(), port: Some(port_name) });
     let has_policy = Option::clone(&policy_tls).transpose()?.is_some();
@@ -112,7 +138,8 @@ fn picker_cluster(
     if !has_policy && !is_plaintext {
         cluster.variant = Some(UNVERIFIED_VARIANT.into());
     }
-    Ok(cluster)
+    let is_doubtful = serves_tls.is_none() && port.name.as_deref() == Some(LLM_D_PORT_NAME);
+    Ok(PickerCluster { cluster, may_need_tls: is_doubtful && is_plaintext && !has_policy })
 }
 
 fn is_unverified(cluster: &ClusterKey) -> bool {

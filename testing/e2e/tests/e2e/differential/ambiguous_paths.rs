@@ -16,11 +16,11 @@ use serde_json::{Value, json};
 
 use crate::differential::{ENVOY, NATIVE, auth_service, engines};
 
-/// A path with more variants than are checked.
+/// A path with more variants than Envoy checks. None of them is protected.
 const TOO_MANY_VARIANTS: &str = "/a;b/c//d%2Fe%5Cf/g%3Bh";
 
 /// Targets and their statuses, for requests whose credentials every ExternalAuth service rejects.
-const CASES: [(&str, u16); 33] = [
+const CASES: [(&str, u16); 34] = [
     ("/admin", 401),
     ("//admin", 400),
     ("//admin?x=/", 400),
@@ -57,7 +57,9 @@ const CASES: [(&str, u16); 33] = [
     ("/a;b/c//d%2Fe%5Cf", 200),
     ("/administrator//x", 200),
     ("/?//admin", 200),
-    (TOO_MANY_VARIANTS, 400),
+    // Too many variants for Envoy, and then for both engines.
+    ("/admin;b/c//d%2Fe%5Cf/g%3Bh", 400),
+    ("/a;b%2Fc%5Cd/e%3Bf%2F..%5Cg//h%2F%2Fi%5C%5Cj%2F..%2Fk%5C..%5Cl/%40/m;n%5Co%2Fp", 400),
 ];
 
 fn auth(path: &str, service: &str) -> Value {
@@ -151,8 +153,10 @@ fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection
     let [native, _envoy] = engines(directory.path(), &envoy, &[]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // Envoy resolves `..;` itself, before it matches (docs/tasks/envoy.md).
-    for (ip, dots_with_parameter) in [(NATIVE, 400), (ENVOY, 401)] {
-        for (target, status) in CASES.into_iter().chain([("/x/..;/admin", dots_with_parameter)]) {
+    for (ip, dots_with_parameter, too_many) in [(NATIVE, 400, 200), (ENVOY, 401, 400)] {
+        for (target, status) in
+            CASES.into_iter().chain([("/x/..;/admin", dots_with_parameter), (TOO_MANY_VARIANTS, too_many)])
+        {
             let http1_result =
                 over_http1((ip, port).into(), "GET", target, "Host: a.test\r\nAuthorization: bad");
             assert_eq!(http1_result, (status, (status == 200).then(|| target.to_owned())), "{ip} {target}");

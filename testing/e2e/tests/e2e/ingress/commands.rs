@@ -114,7 +114,7 @@ fn a_problem_of_the_config_map_is_located_at_its_key() {
             "PC0902 ConfigMap block-referers",
             "PC0902 ConfigMap global-auth-uri",
             "PC0903 ConfigMap keep-alive",
-            "PC0903 ConfigMap unheard-of"
+            "PC0909 ConfigMap unheard-of"
         ]
     );
 }

@@ -248,3 +248,33 @@ fn geo_ip_variables_come_from_the_databases_of_the_envoy_proxy() {
         get("not supported", "b.test/c").only(Engine::Envoy).status(500),
     ]);
 }
+
+#[test]
+fn the_original_uri_is_sent_and_the_trace_is_logged() {
+    const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
+    let collector = Collector::grpc();
+    let port = collector.address.port().to_string();
+    let config = [
+        ("enable-opentelemetry", "true"),
+        ("otlp-collector-host", "127.0.0.1"),
+        ("otlp-collector-port", &port),
+        ("log-format-upstream", "$opentelemetry_trace_id/$opentelemetry_span_id;"),
+        ("proxy-add-original-uri-header", "true"),
+    ];
+    let yaml = ingress_class(&config).replace("portcullis.dev/config-map", CONFIGURE_GATEWAY)
+        + &ingress("a", &[("rewrite-target", "/new")], &["Prefix a.test/old app"]);
+    let Some(engines) = Engines::start(&yaml) else { return };
+    engines.check(&[get("before the rewrite", "a.test/old?q")
+        .header("traceparent", &format!("00-{TRACE}-b7ad6b7169203331-01"))
+        .header("x-original-uri", "/forged")
+        .backend_target("/new?q")
+        .backend_header("x-original-uri", "/old?q")]);
+    for engine in Engine::ALL {
+        let span: String = portcullis_testkit::wait_for("the log's line", || {
+            let output = std::fs::read_to_string(engines.file(engine).with_extension("out")).unwrap()
+                + &engines.log(engine);
+            Some(output.split_once(&format!("{TRACE}/"))?.1.split_once(';')?.0.to_owned())
+        });
+        assert_eq!(span.replace(|c: char| c.is_ascii_hexdigit(), "0"), "0".repeat(16), "{engine:?}");
+    }
+}

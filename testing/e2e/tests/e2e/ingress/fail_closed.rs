@@ -1,7 +1,7 @@
 //! A protection that is not enforced closes its paths, and no others.
 
 use portcullis_e2e::manifests::{ingress, ingress_class, policy, route_with_rules};
-use portcullis_e2e::{Engines, echo};
+use portcullis_e2e::{Case, Engines, echo};
 
 use super::{BASIC_AUTH, SNIPPETS, get, start};
 
@@ -229,4 +229,49 @@ fn an_expression_that_would_miss_encoded_characters_is_an_error() {
     ];
     let Some(engines) = start(&[SNIPPETS], &objects) else { return };
     engines.check(&["a.test/caf%C3%A9", "c.test/my%20admin"].map(|url| get("closed", url).status(500)));
+}
+
+#[test]
+fn an_unknown_annotation_closes_its_paths_only_if_its_value_would_protect() {
+    let cases = [
+        ("location /live { proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; }", 200),
+        ("location /admin { deny all; }", 500),
+        ("proxy_set_header X-User '';", 500),
+        ("proxy_buffering off deny all;", 500),
+        ("location /live {", 500),
+    ];
+    let mut objects = Vec::new();
+    let mut requests = Vec::new();
+    for (index, (snippet, status)) in cases.into_iter().enumerate() {
+        objects.push(ingress(
+            &format!("h{index}"),
+            &[("server-snippets", snippet)],
+            &[&format!("Prefix h{index}.test/ app")],
+        ));
+        requests.push(get(snippet, &format!("h{index}.test/")).status(status));
+    }
+    let Some(engines) = start(&[SNIPPETS], &objects) else { return };
+    engines.check(&requests);
+}
+
+#[test]
+fn a_path_with_many_variants_is_rejected_only_where_its_own_hosts_protections_differ() {
+    // So long that the native proxy checks no more variants than Envoy.
+    let path = format!("/fit/https%3A%2F%2Fa.test%2Fb%3Bc;d%5Ce/{}", "x".repeat(16 << 10));
+    let allowed = [("allowlist-source-range", "127.0.0.0/8")];
+    let objects = [
+        ingress(
+            "open",
+            &[],
+            &["Prefix open.test/ app", "Prefix mixed.test/ app", "Prefix *.mixed.test/ app"],
+        ),
+        ingress(
+            "listed",
+            &allowed,
+            &["Prefix listed.test/ app", "Prefix mixed.test/admin app", "Prefix *.mixed.test/admin app"],
+        ),
+    ];
+    let Some(engines) = start(&[], &objects) else { return };
+    let cases = [("open.test", 200), ("mixed.test", 400), ("Mixed.Test.:80", 400), ("a.mixed.test", 400)];
+    engines.check(&cases.map(|(host, status)| Case::get(host, &path).header("host", host).status(status)));
 }

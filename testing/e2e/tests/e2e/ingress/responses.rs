@@ -3,7 +3,7 @@
 use std::sync::{Arc, Barrier};
 
 use portcullis_e2e::Engine::{Envoy, Native};
-use portcullis_e2e::manifests::{ingress, service};
+use portcullis_e2e::manifests::{ingress, policy, route, service};
 use portcullis_e2e::{Case, echo};
 
 use super::{BASIC_AUTH, SNIPPETS, get, start};
@@ -56,7 +56,7 @@ fn a_service_gives_the_error_pages_and_stands_in_for_a_missing_backend() {
         get("a denial keeps its challenge", "a.test/b")
             .status(401)
             .response_body("/b")
-            .response_header("www-authenticate", "Basic realm=\"http://a.test/b\""),
+            .response_header("www-authenticate", "Basic realm=\"Restricted b27e\""),
         get("not intercepted", "a.test/c").status(404).response_body("own"),
         get("no error", "a.test/ok").backend("app"),
         get("no Service", "a.test/missing").status(503).response_header("content-type", "text/html"),
@@ -165,4 +165,57 @@ fn a_client_has_only_so_many_requests_at_once() {
     barrier.wait();
     assert_eq!(first.join().unwrap(), 200);
     engines.eventually(&get("after the first", "a.test/").only(Native).backend("app"));
+}
+
+#[test]
+fn the_realm_is_the_annotation_or_else_the_same_for_all_paths() {
+    let named = [BASIC_AUTH[0], BASIC_AUTH[1], ("auth-realm", r#"Staff "100%" \"#)];
+    let objects = [
+        ingress("a", &named, &["Prefix a.test/ app"]),
+        ingress("b", &BASIC_AUTH, &["Prefix a.test/b app"]),
+        policy("BackendTrafficPolicy", "Gateway", "web", "timeout: {http: {requestTimeout: 9s}}"),
+    ];
+    let Some(engines) = start(&[], &objects) else { return };
+    let cases = [
+        ("a.test/", r#"Basic realm="Staff \"100%\" \\""#),
+        ("a.test/b/1", r#"Basic realm="Restricted b27e""#),
+        ("a.test/b/2?q", r#"Basic realm="Restricted b27e""#),
+    ];
+    engines.check(&cases.map(|(url, challenge)| {
+        get("no password", url).status(401).response_header("www-authenticate", challenge)
+    }));
+}
+
+#[test]
+fn compression_keeps_accept_encoding_where_asked_unless_a_filter_reads_the_response() {
+    let annotation = "metadata: {annotations: {portcullis.dev/keep-accept-encoding: 'true'}, ";
+    let typed = echo::spawn(|request| {
+        let media_type = request.header("x-type").unwrap();
+        echo::response(200, &format!("content-type: {media_type}\r\n"), &"a,b\n".repeat(100))
+    });
+    let objects = [
+        route("bare", ""),
+        route("kept", "").replace("metadata: {", annotation),
+        service("typed", typed),
+        ingress("b", &[], &["Prefix b.test/ app", "Prefix b.test/typed typed"]),
+        ingress("c", &[("configuration-snippet", "sub_filter one two;")], &["Prefix c.test/ app"]),
+        policy(
+            "BackendTrafficPolicy",
+            "Gateway",
+            "web",
+            "compressor: [{type: Brotli, brotli: {}}, {type: Gzip, gzip: {}}]",
+        ),
+    ];
+    let Some(engines) = start(&[SNIPPETS], &objects) else { return };
+    let request = |rule, url| get(rule, url).header("accept-encoding", "identity");
+    engines.check(&[
+        request("a bare policy", "a.test/bare").no_backend_header("accept-encoding"),
+        request("the annotation", "a.test/kept").backend_header("accept-encoding", "identity"),
+        request("an Ingress", "b.test/").backend_header("accept-encoding", "identity"),
+        request("a filter of the body", "c.test/").only(Native).no_backend_header("accept-encoding"),
+    ]);
+    engines.check(&["text/csv; charset=utf-8", "application/wasm", "Text/HTML"].map(|media_type| {
+        let request = get(media_type, "b.test/typed").header("x-type", media_type);
+        request.header("accept-encoding", "gzip").response_header("content-encoding", "gzip")
+    }));
 }

@@ -176,3 +176,26 @@ fn a_blocked_user_agent_gets_no_redirect() {
         get("others", "a.test/").status(301),
     ]);
 }
+
+#[test]
+fn a_denial_by_uri_covers_what_clients_encode() {
+    let http = "map $uri $denied { '/map/a b' 1; /map/é 1; /map/5% 1; } map $uri $unknown { '~a b' 1; }";
+    let objects = [
+        with_snippet("map", "if ($denied) { return 403; }"),
+        with_snippet("if", "if ($uri = '/if/5%') { return 403; }"),
+        with_snippet("regex", "if ($unknown) { return 403; }"),
+    ];
+    let Some(engines) = start(&[SNIPPETS, ("http-snippet", http)], &objects) else { return };
+    let cases = [
+        ("map/a%20b", 403),
+        ("map/%c3%a9", 403),
+        ("map/5%25", 403),
+        ("map/a%2520b", 200),
+        ("if/5%25", 403),
+        ("if/5", 200),
+        ("regex", 500),
+    ];
+    engines.check(&cases.map(|(path, status)| {
+        get("as nginx decodes it", &format!("a.test/{path}")).only(Native).status(status)
+    }));
+}

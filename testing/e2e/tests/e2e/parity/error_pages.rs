@@ -72,7 +72,7 @@ fn both_kinds_of_error_page_keep_the_status_and_the_headers() {
             if is_redirect { added.only(Engine::Native) } else { added },
             page("a conditional request", "/down", 503).header("if-none-match", "\"e\""),
             page("a challenge", "/login", 401)
-                .response_header("www-authenticate", "Basic realm=\"http://a.test/login\""),
+                .response_header("www-authenticate", "Basic realm=\"Restricted b27e\""),
             page("a client adds none", "/login", 401)
                 .header("x-portcullis-set-cookie-0", "c=3")
                 .no_response_header("set-cookie"),

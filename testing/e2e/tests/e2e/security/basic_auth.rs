@@ -54,7 +54,7 @@ fn a_request_needs_a_user_and_password_of_the_secret() {
         login("a password may have a colon", "/a", "bob:pass:word").backend_header("x-user", "bob"),
         login("no header unless asked", "/plain", "ann:password").no_backend_header("x-user"),
         denied(Case::get("no credentials", "/a?q=\"1"), "Missing username and password")
-            .response_header("www-authenticate", r#"Basic realm="http://a.test/a?q=\"1""#),
+            .response_header("www-authenticate", r#"Basic realm="Restricted b27e""#),
         denied(login("another user's password", "/a", "bob:password"), mismatch),
         denied(login("an unknown user with the first one's password", "/a", "eve:password"), mismatch),
         denied(login("the hash is no password", "/a", &format!("ann:{ANN}")), mismatch),

@@ -119,6 +119,7 @@ groups:
     - <<: *ingress
       annotations:
         nginx.ingress.kubernetes.io/auth-type: basic
+        nginx.ingress.kubernetes.io/auth-realm: Staff
         nginx.ingress.kubernetes.io/auth-secret: users
         nginx.ingress.kubernetes.io/auth-secret-type: auth-file
         nginx.ingress.kubernetes.io/allowlist-source-range: 10.0.0.0/2

@@ -82,8 +82,9 @@ pub(super) fn conditional(
     let with_test = |test| Directive::If { value: value.clone(), test, invert, block };
     match *comparison {
         [] => Some(with_test(ValueTest::IsTrue)),
-        ["=" | "!=", other] if is_comparable(&value, other) => {
-            Some(with_test(ValueTest::Equals(with_groups(reader, at, other)?)))
+        ["=" | "!=", other] => {
+            let other = as_compared(&value, other)?;
+            Some(with_test(ValueTest::Equals(with_groups(reader, at, &other)?)))
         }
         [operator @ ("~" | "~*" | "!~" | "!~*"), text] if !(invert && text.contains("(?!")) => {
             with_pattern(reader, at, &value, (text, operator.ends_with('*')), |pattern| {
@@ -121,8 +122,20 @@ fn without_parentheses<'w>(words: &[&'w str]) -> Option<Vec<&'w str>> {
     Some(words)
 }
 
+/// A text as a value would spell it: percent-encoded for `$uri`. `None` if that is not known.
+pub(in crate::attachment::ingress) fn as_compared(value: &Template, text: &str) -> Option<String> {
+    if value.0 != [TemplatePart::Path] {
+        return is_comparable(value, text).then(|| text.to_owned());
+    }
+    let spelling = |byte: u8| {
+        let is_encoded = !byte.is_ascii_graphic() || b"%?#".contains(&byte);
+        if is_encoded { format!("%{byte:02X}") } else { char::from(byte).to_string() }
+    };
+    Some(text.bytes().map(spelling).collect())
+}
+
 /// `$uri` keeps some characters encoded, so a text with them would never match.
-fn is_comparable(value: &Template, text: &str) -> bool {
+pub(in crate::attachment::ingress) fn is_comparable(value: &Template, text: &str) -> bool {
     !value.0.contains(&TemplatePart::Path)
         || (text.bytes().all(|byte| byte.is_ascii_graphic()) && !text.contains(r"\s"))
 }
