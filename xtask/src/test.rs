@@ -7,6 +7,7 @@
 //! The workspace is compiled once, almost unoptimised, and every test runs against that build. Only `--all` adds an optimised
 //! build. `.config/nextest.toml` says which tests belong to which step.
 
+mod applications;
 mod git;
 mod go;
 mod history;

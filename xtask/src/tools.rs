@@ -130,6 +130,26 @@ pub const SYSTEMD: Tool = Tool::new("systemd-analyze", "systemd");
 /// Lints shell scripts.
 pub const SHELLCHECK: Tool = Tool::new("shellcheck", "shellcheck").relocatable(&["shellcheck"]);
 
+/// The servers and clients of `testing/applications` and `testing/waf` that Debian has.
+pub const APPLICATION_TOOLS: [Tool; 16] = [
+    CHROMIUM,
+    CURL,
+    GUNICORN,
+    LITMUS,
+    NGINX,
+    NGINX_STREAM,
+    OPENSSL,
+    REGISTRY,
+    Tool::new("apache2", "apache2-bin"),
+    Tool::new("mosquitto", "mosquitto"),
+    Tool::new("mosquitto_pub", "mosquitto-clients"),
+    Tool::new("pg_ctlcluster", "postgresql"),
+    Tool::new("../lib/python3/dist-packages/django", "python3-django"),
+    Tool::new("../lib/python3/dist-packages/requests", "python3-requests"),
+    Tool::new("../lib/nginx/modules/ngx_http_modsecurity_module.so", "libnginx-mod-http-modsecurity"),
+    Tool::new("../share/modsecurity-crs", "modsecurity-crs"),
+];
+
 /// Why conda-forge's programs cannot be installed.
 const MICROMAMBA_MISSING: &str = "needs programs from conda-forge: put `micromamba` on the path";
 

@@ -6,7 +6,7 @@ use xtask::tools;
 use super::lanes::Lane;
 use super::report::Outcome;
 use super::scope::Scope;
-use super::{go, javascript, portability, python, rust, shell, suites, workflows};
+use super::{applications, go, javascript, portability, python, rust, shell, suites, workflows};
 use crate::{cluster_tasks, instructions, public_api, release, site};
 
 pub(super) const BINARY: &str = "portcullis";
@@ -51,7 +51,7 @@ pub(super) enum Part {
     Cluster,
     /// The manual's commands, and upgrades from the earlier releases.
     Upgrades,
-    /// Instruction counts, the long end-to-end tests, cgroups v2 and the portable fallbacks.
+    /// Instruction counts, the long end-to-end tests, real applications, cgroups v2 and the portable fallbacks.
     Extended,
     /// Packages, the files of a release, publishing, and the remaining lints.
     Release,
@@ -296,6 +296,14 @@ pub(super) const STEPS: &[Step] = &[
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_among(&[E2E, REFEREE]).is_empty(),
         run: |scope| suites::extended(&scope.tested_among(&[E2E, REFEREE]), &scope.names),
+    },
+    Step {
+        name: "applications",
+        about: "Real applications and their clients behind every feature, and the manual's WAF",
+        level: Level::All(Part::Extended),
+        lane: Lane::Exclusive,
+        applies: |scope| scope.names.is_empty() && !scope.tested_among(&[E2E]).is_empty(),
+        run: |_| passed(applications::run()),
     },
     Step {
         name: "cgroup-v2",
