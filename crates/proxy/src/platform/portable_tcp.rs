@@ -26,7 +26,7 @@ pub(crate) fn queue_before_fin(_: &TcpStream, _: &[u8]) -> usize {
 }
 
 /// Leaves the limit to the socket's send buffer.
-pub(crate) fn limit_unsent(_: &impl std::os::fd::AsFd, _: u32) {}
+pub(crate) fn limit_unsent(_: &impl AsFd, _: u32) {}
 
 /// Leaves it to the system when to give up retransmitting.
 pub(crate) fn limit_unacknowledged_time(_: &TcpStream, _: Duration) {}
