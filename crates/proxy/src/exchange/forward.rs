@@ -404,7 +404,9 @@ async fn connect<D: Downstream>(
             endpoint.target.health.note_failure(&error);
         } else if limit >= MIN_CONNECT_TIME
             && started.elapsed() >= SLOW_CONNECT_TIME
-            && let Some(planned) = ctx.worker.pools.plan_repeated_connect(&attempts.picker, endpoint)
+            && let namespace = &attempts.cluster.key.endpoints.origin.namespace
+            && let Some(planned) =
+                ctx.worker.pools.plan_repeated_connect(&attempts.picker, endpoint, namespace)
         {
             ctx.worker.connect_in_background(planned, &attempts.picker, attempts.requirement);
         }

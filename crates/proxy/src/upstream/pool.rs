@@ -36,7 +36,7 @@ use super::policy::ConnectionPermit;
 use super::proxy_header::ClientAddresses;
 use super::services::UpstreamServices;
 use crate::batching::IoPolled;
-use crate::budget::ConcurrencyLimit;
+use crate::budget::SharedBudget;
 use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
@@ -71,7 +71,7 @@ pub(crate) struct Pools {
     max_on_demand: usize,
     http2: Settings,
     memory: ReceiveMemory,
-    repeated_connects: Rc<ConcurrencyLimit>,
+    repeated_connects: SharedBudget,
 }
 
 /// An endpoint's connections on one worker.
@@ -219,7 +219,7 @@ impl Pools {
             max_on_demand: limits.upstream_on_demand_pools,
             http2: Settings::new(limits),
             memory,
-            repeated_connects: ConcurrencyLimit::new(preconnect::MAX_REPEATED_CONNECTS),
+            repeated_connects: SharedBudget::new(preconnect::MAX_REPEATED_CONNECTS),
         }
     }
 

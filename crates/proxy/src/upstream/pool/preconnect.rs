@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
-use crate::budget::Permit;
+use crate::budget::Reservation;
 use crate::timer::Timer;
 use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
@@ -18,7 +18,7 @@ use crate::upstream::policy::ConnectionPermit;
 /// The most connections that one request opens ahead to its own endpoint, and again to others. The same as Envoy's.
 const MAX_PER_REQUEST: usize = 3;
 
-/// The most abandoned connects that a worker repeats at once. It is the default of `ejection-failures`.
+/// The most abandoned connects that a worker repeats at once for a namespace. It is the default of `ejection-failures`.
 pub(super) const MAX_REPEATED_CONNECTS: usize = 5;
 
 /// A connection that is being opened ahead of demand.
@@ -26,7 +26,7 @@ pub(crate) struct Preconnection {
     endpoint: Rc<LocalTarget>,
     permit: Option<ConnectionPermit>,
     /// Set if it repeats an abandoned connect.
-    repetition: Option<Permit>,
+    repetition: Option<Reservation>,
 }
 
 impl Preconnection {
@@ -70,8 +70,9 @@ impl Pools {
         &self,
         picker: &EndpointPicker,
         endpoint: &Rc<LocalTarget>,
+        namespace: &str,
     ) -> Option<Preconnection> {
-        let repetition = self.repeated_connects.try_acquire()?;
+        let repetition = Reservation::of(&self.repeated_connects.share(namespace), 1)?;
         let mut planned = Preconnection::new(picker, Rc::clone(endpoint))?;
         planned.repetition = Some(repetition);
         Some(planned)
