@@ -2,6 +2,7 @@
 //! selects one by name is applied to those.
 
 use portcullis_ads::ResourceType;
+use portcullis_model::Compression;
 use serde_json::{Map, Value};
 
 use super::draft::{Draft, PatchError};
@@ -61,4 +62,26 @@ pub(super) fn apply(
         }
     }
     Ok(())
+}
+
+/// Removes the default media types from each compressor to which a patch has added `content_type`, since Envoy takes only one list.
+pub(super) fn prefer_patched_media_types(document: &mut Value) {
+    const MATCHERS: &str = "content_type_matcher";
+    match document {
+        Value::Array(items) => items.iter_mut().for_each(prefer_patched_media_types),
+        Value::Object(fields) => {
+            let is_patched = fields.contains_key("content_type") || fields.contains_key("contentType");
+            if is_patched && fields.get(MATCHERS).is_some_and(are_default_media_types) {
+                fields.remove(MATCHERS);
+            }
+            fields.values_mut().for_each(prefer_patched_media_types);
+        }
+        _ => {}
+    }
+}
+
+fn are_default_media_types(matchers: &Value) -> bool {
+    let names =
+        matchers.as_array().into_iter().flatten().filter_map(|matcher| matcher.get("exact")?.as_str());
+    names.eq(Compression::default_media_types())
 }

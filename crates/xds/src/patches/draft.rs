@@ -61,10 +61,11 @@ impl<'d> Draft<'d> {
             self.apply_patch(index, patch, &scope)?;
         }
         let mut resources = Resources::new();
-        for ((kind, name), document) in self.documents {
+        for ((kind, name), mut document) in self.documents {
             if resource_name(kind, &document) != &*name {
                 return Err(PatchError::Renamed(kind, name));
             }
+            compressors::prefer_patched_media_types(&mut document);
             let body = encode(kind, &name, &document)?;
             let mut resource = Resource::encoded(kind, Arc::clone(&name), body, vec![set.origin.clone()]);
             resource.is_patched = true;

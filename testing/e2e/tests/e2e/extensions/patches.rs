@@ -314,6 +314,28 @@ fn patches_of_compressors_upgrades_and_buffer_limits_apply() {
 }
 
 #[test]
+fn media_types_that_a_patch_adds_replace_the_default_ones() {
+    let gzip = "..[?(@.name=='envoy.filters.http.compressor.gzip')].typed_config";
+    let path = "response_direction_config/common_config/content_type";
+    let operation = json!({"op": "add", "jsonPath": gzip, "path": path, "value": ["image/bmp"]});
+    let compression =
+        manifests::policy("BackendTrafficPolicy", "Gateway", "web", "compression: [{type: Gzip}]");
+    let patches = [patch(LISTENER, "default/web/http", &operation)];
+    let with_type = |name: &str, media_type: &str| {
+        let modifier =
+            format!("responseHeaderModifier: {{set: [{{name: content-type, value: {media_type}}}]}}");
+        manifests::route(name, &format!("filters: [{{type: ResponseHeaderModifier, {modifier}}}]"))
+    };
+    let routes = with_type("page", "text/html") + &with_type("image", "image/bmp");
+    let Some(engines) = start(|_| policy("types", 0, &patches) + &compression + &routes) else { return };
+    let get = |name, path| Case::get(name, path).header("accept-encoding", "gzip");
+    engines.check(&[
+        get("a default type", "/page").no_response_header("content-encoding"),
+        get("the patch's type", "/image").response_header("content-encoding", "gzip"),
+    ]);
+}
+
+#[test]
 fn natively_a_patch_that_asks_for_what_already_happens_is_a_note() {
     let choose = |coding| json!({"op": "add", "jsonPath": format!("..[?(@.name=='envoy.filters.http.compressor.{coding}')].typed_config"), "path": "choose_first", "value": true});
     let upgrade =
