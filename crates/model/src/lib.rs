@@ -109,8 +109,9 @@ pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, many_path_variants, 
 pub use pattern::{Pattern, PatternError, Substitution};
 pub use pem::PemError;
 pub use protection::{
-    Access, Encryption, Protection, ProtectionCategory, ProtectionComparer, ProtectionLoss, Protections,
-    Reach,
+    Access, Encryption, Exemptions, ListenerGuards, OpenRequest, Protection, ProtectionCategory,
+    ProtectionComparer, ProtectionLoss, Protections, Reach, Requirement, RequirementError, Requirements,
+    list_items,
 };
 pub use reason::Reason;
 pub use retry::{ResendPolicy, Retry, RetryOptions, RetryTrigger};

@@ -8,6 +8,7 @@
 //! | May it matter that a request skips it? | [`Rule::protections`] | the engines, which fail closed |
 //! | Does it stop requests? | [`Filter::enforced_category`], [`Protections`] | finding what is lost |
 //! | Does it decide who has access? | [`Filter::is_guard`], [`Protections::access`] | `protectedBy`, exposed backends |
+//! | Does it hold even if its service fails? | [`Rule::guaranteed_categories`] | [`Requirements`] |
 //!
 //! A protection is *weaker* if it clearly lets a request pass that it used to stop, or lets a client choose a header that
 //! the backend trusts: see [`ProtectionComparer`]. A further user, key or CA, or a higher limit, is not.
@@ -15,6 +16,7 @@
 //! [`Filter::protection_category`]: crate::Filter::protection_category
 //! [`Filter::enforced_category`]: crate::Filter::enforced_category
 //! [`Filter::is_guard`]: crate::Filter::is_guard
+//! [`Rule::guaranteed_categories`]: crate::Rule::guaranteed_categories
 //! [`Rule::protections`]: crate::Rule::protections
 
 mod authorization;
@@ -23,9 +25,13 @@ mod category;
 mod client_address;
 mod client_certificates;
 mod comparison;
+mod exemptions;
 mod filters;
+mod guarantees;
 mod identity_headers;
 mod rate_limits;
+mod requirements;
+mod revocation;
 mod rules;
 mod set;
 mod settings;
@@ -34,5 +40,9 @@ mod snippets;
 pub use backend_tls::Encryption;
 pub use category::ProtectionCategory;
 pub use comparison::{ProtectionComparer, ProtectionLoss};
+pub use exemptions::{Exemptions, list_items};
+pub use guarantees::ListenerGuards;
+pub use requirements::{Requirement, RequirementError, Requirements};
+pub use revocation::OpenRequest;
 pub use rules::Protection;
 pub use set::{Access, Protections, Reach};

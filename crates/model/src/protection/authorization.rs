@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
+use ipnet::IpNet;
+
 use crate::AuthorizationAction::{self, Allow, Deny};
 use crate::{AuthorizationRule, AuthorizationRules, ClientNetworks, JwtPrincipal};
 
@@ -41,6 +43,18 @@ impl AuthorizationRules {
     pub(super) fn denies_some_client(&self) -> bool {
         self.denies_by_default()
             || self.reachable_rules().any(|rule| rule.action == Deny && rule.header_pattern.is_none())
+    }
+
+    /// Like [`denies_some_client`](Self::denies_some_client), but `0.0.0.0/0` stands for everyone, as its author means it to.
+    pub(super) fn keeps_clients_out(&self) -> bool {
+        let is_public = |rule: &AuthorizationRule| {
+            let has_all_ipv4 =
+                rule.client_networks.iter().all(|networks| networks.contains_network(IpNet::default()));
+            rule.action == Allow && has_all_ipv4 && rule.methods.is_empty() && !rule.has_other_conditions()
+        };
+        let is_denial = |rule: &AuthorizationRule| rule.action == Deny && rule.header_pattern.is_none();
+        let deciding = self.rules.iter().find(|rule| is_public(rule) || is_denial(rule));
+        deciding.map_or(self.default_action, |rule| rule.action) == Deny
     }
 
     /// Whether every request that it allows has met a condition on its sender.
@@ -82,11 +96,15 @@ impl AuthorizationRule {
     }
 
     fn has_other_conditions(&self) -> bool {
+        self.path.is_some() || self.has_conditions_on_sender()
+    }
+
+    /// Whether it has any condition but networks, methods and the path.
+    pub(super) fn has_conditions_on_sender(&self) -> bool {
         !self.locations.is_empty()
             || self.jwt.is_some()
             || !self.headers.is_empty()
             || self.header_pattern.is_some()
-            || self.path.is_some()
             || self.cel.is_some()
     }
 

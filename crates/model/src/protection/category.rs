@@ -35,6 +35,8 @@ pub enum ProtectionCategory {
     Extension,
     /// Limits the rate or the number of requests.
     RateLimit,
+    /// What a route or its parent [requires](crate::Requirements). Only a comparison of configurations reports it.
+    Requirement,
     /// Directives of nginx that may keep a request or a header from the backend.
     Snippet,
 }
@@ -55,6 +57,7 @@ impl ProtectionCategory {
             Self::DenialByDefault => "denial by default",
             Self::Extension => "extension",
             Self::RateLimit => "rate limit",
+            Self::Requirement => "requirement",
             Self::Snippet => "snippet",
         }
     }
@@ -74,6 +77,7 @@ impl ProtectionCategory {
             | Self::BackendTls
             | Self::BodyLimit
             | Self::RateLimit
+            | Self::Requirement
             | Self::Snippet => false,
         }
     }

@@ -220,7 +220,7 @@ fn reach_of(backends: &[WeightedBackend]) -> Reach {
 }
 
 /// The filters that a request passes whichever backend it goes to.
-fn common_filters(backends: &[WeightedBackend]) -> impl Iterator<Item = &Filter> {
+pub(super) fn common_filters(backends: &[WeightedBackend]) -> impl Iterator<Item = &Filter> {
     let serving = || backends.iter().filter(|backend| backend.weight > 0);
     let of_first = serving().take(1).flat_map(|backend| &backend.filters);
     of_first.filter(move |filter| serving().all(|backend| backend.filters.contains(filter)))

@@ -58,7 +58,7 @@ pub(super) fn is_weaker(old: &Filter, new: &Filter) -> bool {
     }
 }
 
-fn fails_open(auth: &ExternalAuth) -> bool {
+pub(super) fn fails_open(auth: &ExternalAuth) -> bool {
     let ExternalAuth {
         options,
         origin: _,
@@ -141,9 +141,11 @@ fn oidc(old: &OidcAuthentication, new: &OidcAuthentication) -> bool {
 
 fn csrf(old: &CsrfProtection, new: &CsrfProtection) -> bool {
     let CsrfProtection { shadow_share, additional_origins: _ } = new;
-    let allows_any_origin =
-        |csrf: &CsrfProtection| csrf.additional_origins.iter().any(|glob| glob.as_str() == "*");
     shadow_share.percent() > old.shadow_share.percent() || (allows_any_origin(new) && !allows_any_origin(old))
+}
+
+pub(super) fn allows_any_origin(csrf: &CsrfProtection) -> bool {
+    csrf.additional_origins.iter().any(|glob| glob.as_str() == "*")
 }
 
 fn processor(old: &ExternalProcessor, new: &ExternalProcessor) -> bool {

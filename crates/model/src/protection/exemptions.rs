@@ -1,0 +1,104 @@
+//! The value of the annotation `portcullis.dev/require-except`, as in `www.example.com, *.public.example, HTTPRoute/shop/health`.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::{HostPattern, Origin};
+
+const ROUTE_KINDS: [&str; 6] = ["GRPCRoute", "HTTPRoute", "Ingress", "TCPRoute", "TLSRoute", "UDPRoute"];
+
+/// The hosts and routes that need not meet the [`Requirements`](super::Requirements) of their parent.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Exemptions {
+    hosts: BTreeSet<HostPattern>,
+    routes: BTreeSet<Origin>,
+}
+
+impl Exemptions {
+    /// Reads a list. Also returns the items that are neither hosts nor routes, and so exempt nothing.
+    #[must_use]
+    pub fn parse(text: &str) -> (Exemptions, Vec<&str>) {
+        let mut exemptions = Exemptions::default();
+        let mut invalid = Vec::new();
+        for item in list_items(text) {
+            if let Some(route) = route(item) {
+                exemptions.routes.insert(route);
+            } else if is_name(item.strip_prefix("*.").unwrap_or(item)) {
+                exemptions.hosts.insert(HostPattern::parse(item));
+            } else {
+                invalid.push(item);
+            }
+        }
+        (exemptions, invalid)
+    }
+
+    /// Whether it has this route.
+    #[must_use]
+    pub fn has_route(&self, route: &Origin) -> bool {
+        self.routes.contains(route)
+    }
+
+    /// Whether it has all hosts that a pattern matches.
+    #[must_use]
+    pub fn has_hosts(&self, hosts: &HostPattern) -> bool {
+        hosts.covering().any(|pattern| self.hosts.contains(&pattern))
+    }
+
+    /// What it has and `other` does not. `None` if that is nothing.
+    #[must_use]
+    pub fn beyond(&self, other: &Exemptions) -> Option<Exemptions> {
+        let hosts = self.hosts.iter().filter(|hosts| !other.has_hosts(hosts)).cloned().collect();
+        let further = Exemptions { hosts, routes: &self.routes - &other.routes };
+        (further != Exemptions::default()).then_some(further)
+    }
+}
+
+impl fmt::Display for Exemptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hosts = self.hosts.iter().map(ToString::to_string);
+        let routes = self.routes.iter().map(ToString::to_string);
+        f.write_str(&hosts.chain(routes).collect::<Vec<_>>().join(", "))
+    }
+}
+
+fn route(item: &str) -> Option<Origin> {
+    let (kind, rest) = item.split_once('/')?;
+    let kind = ROUTE_KINDS.into_iter().find(|known| known.eq_ignore_ascii_case(kind))?;
+    let (namespace, name) =
+        rest.split_once('/').filter(|(namespace, name)| is_name(namespace) && is_name(name))?;
+    Some(Origin { kind: kind.into(), namespace: namespace.into(), name: name.into() })
+}
+
+fn is_name(text: &str) -> bool {
+    let is_label = |label: &str| {
+        !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    };
+    text.strip_suffix('.').unwrap_or(text).split('.').all(is_label)
+}
+
+/// The items of a list in an annotation. Commas or spaces separate them, `#` starts a comment, and YAML's quotes, brackets
+/// and dashes make no difference.
+pub fn list_items(text: &str) -> impl Iterator<Item = &str> {
+    let is_separator = |c: char| c.is_whitespace() || matches!(c, ',' | ';' | '"' | '\'' | '[' | ']');
+    uncommented_lines(text)
+        .flat_map(move |line| line.split(is_separator))
+        .filter(|item| !matches!(*item, "" | "-"))
+}
+
+pub(super) fn uncommented_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.split(['\n', '\r']).map(|line| line.split_once('#').map_or(line, |(content, _comment)| content))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_mistake_exempts_every_host() {
+        let (read, invalid) = Exemptions::parse(
+            "- WWW.a.test. # b.test\n*.c.test, httproute/shop/r * *. . shop/r https://d.test",
+        );
+        assert_eq!(read.to_string(), "*.c.test, www.a.test, HTTPRoute/shop/r");
+        assert_eq!(invalid, ["*", "*.", ".", "shop/r", "https://d.test"]);
+    }
+}

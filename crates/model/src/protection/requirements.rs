@@ -1,0 +1,200 @@
+//! The value of the annotation `portcullis.dev/require`, as in `authorization; admin: authentication or client-certificate`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use super::{ProtectionCategory, list_items};
+
+/// The longest value, in bytes. Every rule is checked against all of it.
+const MAX_BYTES: usize = 8192;
+/// The most characters of a user's text that an error repeats.
+const MAX_QUOTED_CHARS: usize = 40;
+
+const NAMES: [(&str, ProtectionCategory); 9] = [
+    ("authentication", ProtectionCategory::Authentication),
+    ("authorization", ProtectionCategory::Authorization),
+    ("backend-tls", ProtectionCategory::BackendTls),
+    ("body-limit", ProtectionCategory::BodyLimit),
+    ("client-certificate", ProtectionCategory::ClientCertificate),
+    ("csrf-check", ProtectionCategory::CsrfCheck),
+    ("denial-by-default", ProtectionCategory::DenialByDefault),
+    ("extension", ProtectionCategory::Extension),
+    ("rate-limit", ProtectionCategory::RateLimit),
+];
+
+/// Categories of protection, of which one must be there.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Requirement(BTreeSet<ProtectionCategory>);
+
+/// What an object requires, of all its traffic and of its *sections*: its named rules or listeners.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Requirements(BTreeMap<Option<Arc<str>>, BTreeSet<Requirement>>);
+
+/// Why a text is no list of [`Requirements`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RequirementError {
+    /// The text, or one side of a colon, is empty, as when a template's value is missing.
+    #[error("it has an empty list")]
+    Empty,
+    /// This is not the name of a category.
+    #[error("{:?} is none of {}", .0, NAMES.map(|(name, _)| name).join(", "))]
+    UnknownCategory(String),
+    /// It has over 8,192 bytes.
+    #[error("it is longer than {MAX_BYTES} bytes")]
+    TooLong,
+}
+
+impl Requirement {
+    /// That of one category. `None` if it cannot be required.
+    #[must_use]
+    pub fn of(category: ProtectionCategory) -> Option<Requirement> {
+        NAMES.iter().any(|(_, known)| *known == category).then(|| Requirement([category].into()))
+    }
+
+    /// Whether traffic with these protections meets it.
+    #[must_use]
+    pub fn is_met_by(&self, categories: &BTreeSet<ProtectionCategory>) -> bool {
+        !self.0.is_disjoint(categories)
+    }
+
+    /// Whether all that meets it meets `other` too.
+    #[must_use]
+    pub fn implies(&self, other: &Requirement) -> bool {
+        self.0.is_subset(&other.0)
+    }
+
+    /// A name may also be written as `diff` prints it, such as `backend TLS`.
+    fn parse(text: &str) -> Result<Requirement, RequirementError> {
+        let words: Vec<&str> = list_items(text).collect();
+        let category = |words: &[&str]| {
+            let written = words.join("-");
+            let found = NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(&written));
+            let quoted = || words.join(" ").chars().take(MAX_QUOTED_CHARS).collect();
+            found.map(|(_, category)| *category).ok_or_else(|| RequirementError::UnknownCategory(quoted()))
+        };
+        words
+            .split(|word| word.eq_ignore_ascii_case("or"))
+            .map(category)
+            .collect::<Result<_, _>>()
+            .map(Requirement)
+    }
+}
+
+impl Requirements {
+    /// Those of a section, which has no name if it is `None`.
+    pub fn of_section(&self, section: Option<&str>) -> impl Iterator<Item = &Requirement> {
+        let applying = self.0.iter().filter(move |(own, _)| own.is_none() || own.as_deref() == section);
+        applying.flat_map(|(_, requirements)| requirements)
+    }
+
+    /// The sections that it names.
+    pub fn sections(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.0.keys().flatten()
+    }
+
+    /// Whether it requires nothing. That cannot be written.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Adds a requirement for one section, or for all if that is `None`.
+    pub fn insert(&mut self, section: Option<&str>, requirement: Requirement) {
+        self.0.entry(section.map(Arc::from)).or_default().insert(requirement);
+    }
+
+    /// Removes a requirement from all sections.
+    pub fn remove(&mut self, requirement: &Requirement) {
+        for of_section in self.0.values_mut() {
+            of_section.remove(requirement);
+        }
+        self.0.retain(|_, of_section| !of_section.is_empty());
+    }
+
+    fn add_entry(&mut self, entry: &str) -> Result<(), RequirementError> {
+        let (sections, list) = match entry.split_once(':') {
+            Some((sections, list)) => (list_items(sections).map(Some).collect(), list),
+            None => (vec![None], entry),
+        };
+        let items = list.split(',').filter(|item| !item.trim().is_empty());
+        let requirements = items.map(Requirement::parse).collect::<Result<BTreeSet<_>, _>>()?;
+        if sections.is_empty() || requirements.is_empty() {
+            return Err(RequirementError::Empty);
+        }
+
+        for section in sections {
+            self.0.entry(section.map(Arc::from)).or_default().extend(requirements.iter().cloned());
+        }
+        Ok(())
+    }
+}
+
+impl FromStr for Requirements {
+    type Err = RequirementError;
+
+    fn from_str(text: &str) -> Result<Requirements, RequirementError> {
+        if text.len() > MAX_BYTES {
+            return Err(RequirementError::TooLong);
+        }
+        let mut requirements = Requirements::default();
+        let entries = super::exemptions::uncommented_lines(text).flat_map(|line| line.split(';'));
+        for entry in entries.filter(|entry| !entry.trim().is_empty()) {
+            requirements.add_entry(entry)?;
+        }
+        if requirements.is_empty() { Err(RequirementError::Empty) } else { Ok(requirements) }
+    }
+}
+
+impl fmt::Display for Requirement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let own = NAMES.iter().filter(|(_, category)| self.0.contains(category));
+        f.write_str(&own.map(|(name, _)| *name).collect::<Vec<_>>().join(" or "))
+    }
+}
+
+impl fmt::Display for Requirements {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut entries = Vec::new();
+        for (section, requirements) in &self.0 {
+            let list = requirements.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            entries.push(match section {
+                Some(section) => format!("{section}: {list}"),
+                None => list,
+            });
+        }
+        f.write_str(&entries.join("; "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_read_as_people_write_it_and_never_as_empty() {
+        let unknown = |name: &str| Err(RequirementError::UnknownCategory(name.to_owned()));
+        for (text, expected) in [
+            ("authorization,Authentication,", Ok("authentication, authorization")),
+            ("[\"backend TLS\", 'rate-limit']", Ok("backend-tls, rate-limit")),
+            (
+                "b, a: extension # why; not\r\n\r\ncsrf-check\r\n",
+                Ok("csrf-check; a: extension; b: extension"),
+            ),
+            ("client-certificate OR authentication", Ok("authentication or client-certificate")),
+            ("authentication authorization", unknown("authentication authorization")),
+            ("authentication or", unknown("")),
+            ("authorisation", unknown("authorisation")),
+            ("snippet", unknown("snippet")),
+            (" \n", Err(RequirementError::Empty)),
+            ("admin:", Err(RequirementError::Empty)),
+            (": authentication", Err(RequirementError::Empty)),
+            (&"extension,".repeat(900), Err(RequirementError::TooLong)),
+        ] {
+            let read = text.parse::<Requirements>().map(|read| read.to_string());
+            assert_eq!(read, expected.map(str::to_owned), "{text:?}");
+        }
+    }
+}
