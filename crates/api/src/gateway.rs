@@ -29,6 +29,12 @@ resource! {
 
 /// The annotation of a Gateway that names the ConfigMap, in its own namespace, which reserves hosts for namespaces.
 pub const HOST_OWNERS_ANNOTATION: &str = "portcullis.dev/host-owners";
+/// The annotation of a route, Ingress, Gateway or ListenerSet that lists the protections without which no backend is reached.
+pub const REQUIRE_ANNOTATION: &str = "portcullis.dev/require";
+/// The annotation of a Gateway or ListenerSet that exempts hosts and routes from its own [`REQUIRE_ANNOTATION`].
+pub const REQUIRE_EXCEPT_ANNOTATION: &str = "portcullis.dev/require-except";
+/// The annotation of a Gateway or GatewayClass that lists the namespaces whose backends may name addresses.
+pub const ADDRESS_NAMESPACES_ANNOTATION: &str = "portcullis.dev/address-namespaces";
 
 impl Gateway {
     /// The ConfigMap that [`HOST_OWNERS_ANNOTATION`] names, as `name` or `namespace/name`. `None` without the annotation,

@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 
 use crate::{
     field_path::{FieldPath, Step},
+    gateway::{ADDRESS_NAMESPACES_ANNOTATION, HOST_OWNERS_ANNOTATION, REQUIRE_ANNOTATION},
     kind::Kind,
     schema::{
         FieldRole::{RouteScope, SecurityBlock, SecurityFilter, SecuritySetting},
@@ -24,6 +25,8 @@ static SECURITY_FIELDS: LazyLock<Vec<&str>> =
     LazyLock::new(|| field_names(&[SecurityBlock, SecuritySetting, SecurityFilter]));
 pub(super) static SECURITY_FILTERS: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[SecurityFilter]));
 static ROUTE_SCOPE: LazyLock<Vec<&str>> = LazyLock::new(|| field_names(&[RouteScope]));
+const SECURITY_ANNOTATIONS: [&str; 3] =
+    [REQUIRE_ANNOTATION, ADDRESS_NAMESPACES_ANNOTATION, HOST_OWNERS_ANNOTATION];
 
 /// An object's role in protecting the traffic that it covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,11 +92,23 @@ impl UnknownField<'_> {
         };
         let changes_scope =
             role == Role::ProtectedRoute && self.of_spec.or(self.intended).is_some_and(is_scope);
-        is_inside || is_misspelling || changes_scope || contains_field(self.value, &SECURITY_FIELDS)
+        let contains_one =
+            contains_field(self.value, &SECURITY_FIELDS) || self.security_annotation().is_some();
+        is_inside || is_misspelling || changes_scope || contains_one
+    }
+
+    /// The annotation that restricts what is served, if the field is or contains one.
+    pub(super) fn security_annotation(&self) -> Option<&'static str> {
+        SECURITY_ANNOTATIONS
+            .into_iter()
+            .find(|name| *name == self.name || contains_field(self.value, &[name]))
     }
 
     /// How to correct it, if that is apparent. `kind` is that of its object.
     pub(super) fn hint(&self, kind: Option<Kind>) -> Option<String> {
+        if let Some(name) = self.security_annotation() {
+            return Some(format!("{name} belongs under metadata.annotations"));
+        }
         let belongs_in = |policy| {
             kind != Some(policy)
                 && SECURITY_FIELDS.contains(&self.name)
@@ -251,6 +266,20 @@ mod tests {
             ((Kind::HttpRouteFilter, json!({"match": []})), "PC0254 spec.match"),
         ] {
             assert_eq!(diagnostics(kind, &spec), [expected], "{kind} {spec}");
+        }
+    }
+
+    #[test]
+    fn a_requirement_outside_the_annotations_is_an_error() {
+        let name = "portcullis.dev/require";
+        let ingress = json!({"defaultBackend": {"service": {"name": "a", "port": {"number": 80}}}});
+        for (kind, spec) in [(Kind::HttpRoute, json!({})), (Kind::Ingress, ingress)] {
+            for metadata in [json!({"name": "x", name: "a"}), json!({"name": "x", "annotation": {name: "a"}})]
+            {
+                let object = json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": metadata, "spec": spec});
+                let codes: Vec<_> = admit(object).diagnostics.iter().map(|found| found.rule.code).collect();
+                assert_eq!(codes, ["PC0254"], "{kind} {metadata}");
+            }
         }
     }
 }

@@ -86,15 +86,17 @@ fn remove_unknown(
     }
 }
 
-/// Warns about one unknown field.
+/// Reports an unknown field of a core kind.
 pub(super) fn report_unknown<'a>(
     name: &str,
+    value: &Value,
     known: impl Iterator<Item = &'a str>,
     ctx: &mut ValidationContext,
 ) {
     let intended = nearest(name, known);
-    let field = UnknownField { parent: &ctx.path, name, intended, of_spec: None, value: &Value::Null };
-    ctx.push(diagnostic(&field, false, ctx.kind));
+    let field = UnknownField { parent: &ctx.path, name, intended, of_spec: None, value };
+    let is_error = ctx.kind == Some(Kind::Ingress) && field.security_annotation().is_some();
+    ctx.push(diagnostic(&field, is_error, ctx.kind));
 }
 
 fn diagnostic(field: &UnknownField<'_>, is_error: bool, kind: Option<Kind>) -> Diagnostic {

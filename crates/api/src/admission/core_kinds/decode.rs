@@ -84,8 +84,8 @@ impl<'de> Deserializer<'de> for TrackingDeserializer<'de, '_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let Value::Object(fields) = self.value else { return self.deserialize_any(visitor) };
-        for name in fields.keys().filter(|name| !known.contains(&name.as_str())) {
-            prune::report_unknown(name, known.iter().copied(), self.ctx);
+        for (name, value) in fields.iter().filter(|(name, _)| !known.contains(&name.as_str())) {
+            prune::report_unknown(name, value, known.iter().copied(), self.ctx);
         }
         visitor.visit_map(Entries::new(fields, Step::Field, self.ctx))
     }
