@@ -2,7 +2,7 @@
 //!
 //! Each module builds on those before it:
 //!
-//! - Parents: [`gateways`], [`host_owners`], [`mesh`]
+//! - Parents: [`gateways`], [`host_owners`], [`mesh`], [`restrictions`]
 //! - Which policy applies: [`policy_hierarchy`]
 //! - Listeners: [`listeners`], [`listener_acceptance`], [`acme`]
 //! - What attaches where: [`route_attachment`], [`policy_attachment`]
@@ -20,6 +20,7 @@ pub(crate) mod listeners;
 pub(crate) mod mesh;
 pub(crate) mod policy_attachment;
 pub(crate) mod policy_hierarchy;
+pub(crate) mod restrictions;
 pub(crate) mod route_attachment;
 pub(crate) mod route_resolution;
 pub(crate) mod routes;

@@ -26,6 +26,7 @@ pub use attachment::gateways::FleetSettings;
 pub use attachment::host_owners::{HostOwners, MAX_LISTED_HOSTS};
 pub use attachment::ingress::ingress_reference;
 pub use attachment::mesh::{MAX_MESH_PORTS, MESH_FEATURES, MESH_LABEL, is_enrolled, mesh_fleet};
+pub use attachment::restrictions::{ParentRequirements, Restrictions};
 pub use base::causes::{CAUSES, Cause, SHADOWED_RULE};
 pub use base::engine::{
     BootstrapValidator, Capabilities, ENVOY_CONTROLLER, Engine, FieldEffect, IgnoredField, MeshOptions,

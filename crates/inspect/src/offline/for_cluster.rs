@@ -41,6 +41,8 @@ const ROUTE_NOT_SERVED: &str = "PC0405";
 const POLICY_TARGET_MISSING: &str = "PC0451";
 /// A value of a policy, or the object that it refers to, is invalid.
 const POLICY_INVALID: &str = "PC0510";
+/// The list of host owners has no entry.
+const HOST_OWNERS_EMPTY: &str = "PC0394";
 /// The listener's TLS options exclude the certificate's key.
 const KEY_EXCLUDED: &str = "PC0608";
 /// The certificate of an Ingress is not valid for its host.
@@ -134,8 +136,14 @@ impl ForCluster {
             || !is_from_loading(finding) && finding.object.as_ref().is_some_and(is_placeholder)
             || (code == POLICY_TARGET_MISSING || is_about_content)
                 && self.external.is_policy_target_of(finding, &self.offline.store)
+            || code == HOST_OWNERS_EMPTY && self.host_list_of(finding).as_ref().is_some_and(is_placeholder)
             || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)
                 && self.external.is_target_of(finding, &self.offline.store)
+    }
+
+    fn host_list_of(&self, finding: &Diagnostic) -> Option<ObjectKey> {
+        let Object::Gateway(gateway) = self.offline.store.get(finding.object.as_ref()?)? else { return None };
+        gateway.host_owners()
     }
 
     /// Turns a "not allowed by the selector" error into a note if the files do not define the object's namespace,

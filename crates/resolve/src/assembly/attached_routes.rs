@@ -1,6 +1,7 @@
 //! A resolved route together with its attachments. [`variants`] applies each policy kind to it, and [`listener_routes`]
 //! collects the routes of each listener.
 
+mod enforcement;
 pub(crate) mod header_operators;
 mod listener_routes;
 mod mesh;
@@ -11,9 +12,11 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_model::Cluster;
 
+use crate::attachment::restrictions;
 use crate::attachment::route_attachment::{Attachment, Attachments};
 use crate::attachment::route_resolution::ResolvedRouteOf;
 use crate::attachment::routes::{ResolvedRoute, ServedRoute};
+use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::recent::Recent;
 use crate::base::view::View;
@@ -88,6 +91,26 @@ impl AttachedRoute {
             .iter()
             .any(|attachment| attachment.listeners.is_ok())
             .then_some(&resolved_route.route)
+    }
+
+    /// Why restrictions block its rules on the listeners of one attachment.
+    pub(crate) fn violations<'a>(
+        &'a self,
+        attachment: &'a Attachment,
+    ) -> impl Iterator<Item = &'a Finding> + Clone {
+        let all = self.variants.iter().flat_map(|variants| &variants.violations);
+        all.filter(|(index, _)| *index == attachment.index).map(|(_, finding)| finding)
+    }
+
+    /// Those of all attachments, and a mistake in its own annotation, which need not block anything yet.
+    pub(crate) fn restriction_findings(&self, view: &View<'_>, key: &ObjectKey) -> Vec<Finding> {
+        let mut findings = Vec::from_iter(restrictions::requirements(view, key).and_then(Result::err));
+        for finding in self.attachments.iter().flat_map(|attachment| self.violations(attachment)) {
+            if !findings.contains(finding) {
+                findings.push(finding.clone());
+            }
+        }
+        findings
     }
 
     /// The listeners of `parent` that serve the route. May contain duplicates.

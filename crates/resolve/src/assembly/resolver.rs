@@ -21,6 +21,7 @@ use crate::assembly::served_listeners::AllBoundPorts;
 use crate::attachment::gateways::{FleetSettings, FleetSettingsOf};
 use crate::attachment::host_owners::{HostOwners, host_owners};
 use crate::attachment::listeners::http3_ports;
+use crate::attachment::restrictions::{Restrictions, RestrictionsOf};
 use crate::base::causes::DOWNLOAD_PENDING;
 use crate::base::engine::Engine;
 use crate::base::memo::{Memo, NodeId};
@@ -132,6 +133,12 @@ impl Resolver {
     #[must_use]
     pub fn host_owners(&self, store: &Store, gateway: &ObjectKey) -> Option<Arc<HostOwners>> {
         host_owners(&View::new(store, &self.engine, &self.memo), gateway)
+    }
+
+    /// What a Gateway or ListenerSet imposes on its routes. `store` must be the one last resolved.
+    #[must_use]
+    pub fn restrictions(&self, store: &Store, parent: &ObjectKey) -> Arc<Restrictions> {
+        View::new(store, &self.engine, &self.memo).get(&RestrictionsOf { parent: parent.clone() })
     }
 
     /// The ports of a Gateway or ListenerSet on which a ClientTrafficPolicy asks for HTTP/3. `store` must be the one

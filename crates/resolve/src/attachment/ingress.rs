@@ -60,6 +60,7 @@ use reader::AnnotationReader;
 pub(crate) use class::{ClassOf, class_keys, ingress_class};
 pub(crate) use gateway_defaults::{default_tracing, gateway_defaults};
 pub(crate) use host_certificates::is_valid_for;
+pub(crate) use paths::is_challenge_path;
 pub use reference::ingress_reference;
 
 /// Resolves an Ingress. `None` if it does not exist or is not ours.

@@ -234,6 +234,9 @@ causes! {
     HOSTS_EXCLUDED = "PC0393" Warning "HostNotOwned",
         "the route or listener matches hosts that are listed for other namespaces, and does not get their requests",
         "to silence this, list its hostnames and leave out the reserved ones; its other hosts are served as usual";
+    HOST_OWNERS_EMPTY = "PC0394" Warning "",
+        "the list of host owners has no entry, so any namespace may serve any host",
+        "add lines such as `shop.example: shop` to the ConfigMap's data, or remove the annotation";
     // Routes.
     ROUTE_NO_MATCHING_PARENT = "PC0401" Error "NoMatchingParent",
         "no listener of the parent matches the parentRef's sectionName and port",
@@ -526,6 +529,15 @@ causes! {
     INVALID_FLAG_ANNOTATION = "PC0563" Warning "",
         "an annotation is neither true nor false, so it has no effect",
         "write \"true\" or \"false\", in quotes";
+    RESTRICTION_INVALID = "PC0564" Error "InvalidAnnotation",
+        "an annotation that requires protections or restricts addresses is invalid, misspelt or misplaced, so it allows nothing",
+        "correct the annotation";
+    PROTECTION_MISSING = "PC0565" Error "ProtectionMissing",
+        "a rule lacks a protection that portcullis.dev/require lists, so it is blocked",
+        "attach a policy that has the protection, and neither fails open nor lets everyone pass; or have the annotation's owner change it";
+    ADDRESS_NOT_PERMITTED = "PC0566" Error "RefNotPermitted",
+        "a backend names addresses, and its namespace is not in portcullis.dev/address-namespaces, so its rules are blocked",
+        "refer to a Service with a selector, or ask the Gateway's owner to list the namespace";
     // TLS.
     INVALID_CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
         "a certificate of the listener cannot be used",

@@ -65,6 +65,8 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 /// other queries and in this order, so each may depend, even indirectly, only on earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Barrier {
+    /// What a Gateway requires of all its routes.
+    Restrictions,
     /// Whether any policy of a kind exists, and the selectors of a policy. Every route may read them.
     PolicyTargets,
     /// Whether any policy of a security-relevant kind exists.

@@ -5,6 +5,7 @@ mod external;
 mod groups;
 mod hints;
 mod inference_pool;
+mod named_addresses;
 mod protocols;
 mod routing;
 mod service_cluster;
@@ -39,6 +40,7 @@ pub(crate) use endpoints::{EndpointsOf, is_address_allowed, may_reach_blocked_ad
 pub(crate) use external::{describe_address, has_only_blocked_addresses, is_dynamic_resolver, service_error};
 pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use inference_pool::{BlockedMembers, PickerOf};
+pub(crate) use named_addresses::{is_url_host, objects_with_addresses};
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use service_cluster::ServiceCluster;
 pub(crate) use services::{cannot_check_l4_names, ingress_port};

@@ -1,4 +1,4 @@
-//! A Gateway with host owners, its list, and objects of another namespace that compete for its hosts.
+//! A Gateway with host owners and restrictions, its list, and objects of another namespace that compete for its hosts.
 
 use serde_json::{Value, json};
 
@@ -23,7 +23,12 @@ pub(super) fn object(name: &'static str, picks: &mut Picks<'_>) -> Value {
         _ => {
             let hostnames: Vec<Value> =
                 [(); 2].map(|()| hostname(picks)).into_iter().filter(Value::is_string).collect();
-            json!({"HTTPRoute": picks.of(&["other/r", "other/s", "r"]), "parentRefs": [parent], "hostnames": hostnames})
+            let route = json!({
+                "HTTPRoute": picks.of(&["other/r", "other/s", "r"]), "parentRefs": [parent], "hostnames": hostnames,
+                "rules": [{"backendRefs": [{"name": "by-address", "port": 80}]}],
+                "annotations": picks.value(json!([{}, {}, {"portcullis.dev/require": "authorization"}])),
+            });
+            json!({"given": [route, {"Service": "other/by-address", "ports": [80], "endpoints": ["10.1.0.9:80"]}]})
         }
     }
 }
@@ -34,8 +39,16 @@ fn gateway(list: &str, picks: &mut Picks<'_>) -> Value {
         {"name": "http", "port": 80, "protocol": "HTTP", "allowedRoutes": all},
         {"name": "https", "port": 443, "protocol": "HTTPS", "allowedRoutes": all, "tls": {"certificateRefs": [{"name": "cert"}]}},
     ]);
+    let mut annotations = picks.value(json!([
+        {}, {}, {},
+        {"portcullis.dev/require": "authentication or authorization", "portcullis.dev/require-except": "a.test"},
+        {"portcullis.dev/require": "https: backend-tls or client-certificate"},
+        {"portcullis.dev/require": "login"},
+        {"portcullis.dev/address-namespaces": ""},
+    ]));
+    annotations["portcullis.dev/host-owners"] = json!(list);
     json!({
-        "Gateway": picks.of(&["gw", "gw", "gw", "gx"]), "annotations": {"portcullis.dev/host-owners": list},
+        "Gateway": picks.of(&["gw", "gw", "gw", "gx"]), "annotations": annotations,
         "allowedListeners": all, "listeners": listeners,
     })
 }
@@ -48,6 +61,7 @@ fn list(name: &str, picks: &mut Picks<'_>) -> Value {
         "*.test: other\na.i.test:",
         "a.test: not_a_namespace",
         "*: other",
+        "# nobody yet",
     ]);
     json!({"ConfigMap": name, "data": {"hosts": hosts}})
 }

@@ -11,11 +11,13 @@ use portcullis_model::{
     Action, Cluster, ClusterKey, L4Route, Route, Rule, RuleOptions, Target, WeightedBackend,
 };
 
+use super::enforcement::Enforcer;
 use super::header_operators;
 use super::mesh::MeshAdapter;
 use crate::assembly::policy_filters::FilterApplier;
 use crate::attachment::listeners::DeclaredListener;
 use crate::attachment::policy_hierarchy::{AppliedPolicy, ROUTE_POLICY_KINDS};
+use crate::attachment::restrictions::{self, RestrictionsOf};
 use crate::attachment::route_attachment::Attachment;
 use crate::attachment::routes::{HostRoute, IngressRoutes, ServedRoute};
 use crate::base::finding::Finding;
@@ -42,6 +44,8 @@ pub(crate) struct RouteVariants {
     /// The settings of its policies that give way to an endpoint picker.
     pub(crate) picker_findings: Box<[Finding]>,
     pub(crate) policy_failures: Box<[PolicyFailure]>,
+    /// Why restrictions block its rules, each with the index of the attachment.
+    pub(super) violations: Box<[(usize, Finding)]>,
 }
 
 /// A policy that cannot be enforced, and fails traffic of the route on one listener.
@@ -61,7 +65,7 @@ impl PolicyFailure {
 }
 
 impl RouteVariants {
-    /// `None` if no policy governs the route, it has no operators to expand and no Service parent, and it is no Ingress.
+    /// `None` if no policy or restriction governs the route, it has no operators to expand and no Service parent, and it is no Ingress.
     /// That is the common case.
     pub(crate) fn of(
         view: &View<'_>,
@@ -70,9 +74,15 @@ impl RouteVariants {
         attachments: &[Attachment],
     ) -> Option<Box<RouteVariants>> {
         let kinds = view.get(&RoutePolicyKinds);
+        let required = restrictions::requirements(view, key);
+        let restrictions_of =
+            |attachment: &Attachment| view.get(&RestrictionsOf { parent: attachment.parent.key().clone() });
         let depends_on_parent = matches!(route, ServedRoute::Ingress(_))
+            || required.is_some()
             || attachments.iter().any(|attachment| {
-                attachment.parent.is_service() || header_operators::are_expanded(route, attachment)
+                attachment.parent.is_service()
+                    || header_operators::are_expanded(route, attachment)
+                    || !restrictions_of(attachment).is_empty()
             });
         if kinds.is_empty() && !depends_on_parent {
             return None;
@@ -80,7 +90,9 @@ impl RouteVariants {
         let mut effects = PolicyEffects { has_applied: depends_on_parent, ..PolicyEffects::default() };
         let mut by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)> = Vec::new();
         let mut policy_failures = Vec::new();
+        let mut violations = Vec::new();
         for attachment @ Attachment { parent, listeners, .. } in attachments {
+            let of_parent = restrictions_of(attachment);
             for name in listeners.iter().flatten() {
                 let gateway = parent.gateway(view)?;
                 let place = RoutePlace { view, route: key, gateway, parent, listener: name, served: route };
@@ -92,39 +104,34 @@ impl RouteVariants {
                 if parent.is_service() {
                     MeshAdapter { view, effects: &mut effects }.route(&mut served);
                 }
+                if let Some(enforcer) =
+                    Enforcer::new(&place, required.as_ref(), &of_parent, &effects.clusters)
+                {
+                    violations.extend(
+                        enforcer.enforce(&mut served).into_iter().map(|error| (attachment.index, error)),
+                    );
+                }
                 if let Some((_, _, same)) = by_listener.iter().find(|(_, _, other)| *other == served) {
                     served.clone_from(same);
                 }
                 by_listener.push((parent.key().clone(), Arc::clone(name), served));
             }
         }
-        by_listener.shrink_to_fit();
-        let PolicyEffects {
-            clusters: variants,
-            skipped_checks,
-            backend_policies,
-            mesh_findings,
-            picker_findings,
-            has_applied: true,
-            ..
-        } = effects
-        else {
+        if !effects.has_applied {
             return None;
-        };
-        let mut keys: Vec<ClusterKey> =
-            by_listener.iter().flat_map(|(_, _, route)| route.clusters()).collect();
-        keys.sort();
-        keys.dedup();
-        let cluster =
-            |key| variants.get(&key).cloned().unwrap_or_else(|| Arc::clone(&*view.get(&ClusterOf { key })));
+        }
+
+        by_listener.shrink_to_fit();
+        violations.dedup();
         Some(Box::new(RouteVariants {
+            clusters: used_clusters(view, by_listener.iter().map(|(_, _, route)| route), &effects),
             by_listener,
-            clusters: keys.into_iter().map(cluster).collect(),
-            skipped_checks,
-            backend_policies,
-            mesh_findings: mesh_findings.into(),
-            picker_findings: picker_findings.into(),
+            skipped_checks: effects.skipped_checks,
+            backend_policies: effects.backend_policies,
+            mesh_findings: effects.mesh_findings.into(),
+            picker_findings: effects.picker_findings.into(),
             policy_failures: policy_failures.into(),
+            violations: violations.into(),
         }))
     }
 
@@ -142,6 +149,21 @@ impl RouteVariants {
             old.on(owner, name).into_iter().for_each(|old| route.reuse(old));
         }
     }
+}
+
+/// The clusters of these routes, sorted by key.
+fn used_clusters<'r>(
+    view: &View<'_>,
+    routes: impl Iterator<Item = &'r ServedRoute>,
+    effects: &PolicyEffects,
+) -> Box<[Arc<Cluster>]> {
+    let mut keys: Vec<ClusterKey> = routes.flat_map(ServedRoute::clusters).collect();
+    keys.sort();
+    keys.dedup();
+    let cluster = |key| {
+        effects.clusters.get(&key).cloned().unwrap_or_else(|| Arc::clone(&*view.get(&ClusterOf { key })))
+    };
+    keys.into_iter().map(cluster).collect()
 }
 
 /// Query: those of [`ROUTE_POLICY_KINDS`] of which a policy exists. It is all that a route reads while none does.

@@ -20,6 +20,7 @@ use crate::attachment::gateways::{
 use crate::attachment::host_owners::HostListOf;
 use crate::attachment::listeners::DeclaredListeners;
 use crate::attachment::policy_attachment::UnappliedPolicies;
+use crate::attachment::restrictions;
 use crate::attachment::route_attachment::is_default_gateway;
 use crate::base::aggregate::AggregateOf;
 use crate::base::causes::{
@@ -322,6 +323,8 @@ impl StatusBuilder<'_> {
         let host_list = self.view.get(&HostListOf { gateway: self.key.clone() });
         let mut unresolved: Vec<Finding> =
             host_list.iter().flat_map(|list| &list.findings).cloned().collect();
+        self.findings.extend(unresolved.extract_if(.., |finding| !finding.is_error()));
+        unresolved.extend(restrictions::findings(self.view, self.key));
         let certificate = self.view.get(&ClientCertificate { gateway: self.key.clone() });
         if let Some(Err(finding)) = certificate.as_ref() {
             unresolved.push(finding.clone());

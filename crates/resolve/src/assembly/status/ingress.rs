@@ -33,6 +33,7 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     let rules = || FieldPath::of("spec").field("rules");
     findings
         .extend(attached.attachments.iter().filter_map(|attachment| attachment.ownership_finding(rules())));
+    findings.extend(attached.restriction_findings(view, key));
     findings.extend(LostTraffic::new(view, key, losses).findings(Some(&ingress)));
     let addresses = view.get(&AddressesOf { gateway: class.gateway.clone() });
     // An empty list would have external-dns delete records while a restarted controller waits for the addresses.

@@ -12,6 +12,7 @@ use super::listener;
 use crate::assembly::served_listeners::{ListenerState, ListenerStates, Programmed};
 use crate::attachment::listener_acceptance::{SetAttachment, SetAttachmentOf};
 use crate::attachment::listeners::DeclaredListeners;
+use crate::attachment::restrictions;
 use crate::base::aggregate::Aggregate;
 use crate::base::causes::{
     Cause, LISTENER_SET_LISTENERS_NOT_VALID, LISTENER_SET_NOT_ALLOWED, LISTENER_SET_PARENT_NOT_ACCEPTED,
@@ -72,6 +73,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         SetAttachment::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
     };
     findings.extend(listener::findings(view, key));
+    findings.extend(restrictions::findings(view, key));
     let listeners = listener::statuses(view, key, generation);
     let status = ListenerSetStatus { conditions, listeners };
     Outcome::new(key, Some(Status::ListenerSet(status)), &findings)

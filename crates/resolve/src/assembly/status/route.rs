@@ -60,6 +60,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
             lost: &lost,
             unserved: None,
             mesh_errors: Vec::new(),
+            violations: attached_route.violations(attachment).collect(),
             policy_failures: policy_failures::messages(view, key, &attached_route, attachment),
         };
         if attachment.parent.is_service() {
@@ -86,6 +87,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey, losses: Option<&Losses>)
     findings.extend(variants.iter().flat_map(|variants| &variants.picker_findings).cloned());
     let termination = attachments.iter().find_map(|parent| termination_error(view, parent, resolved_route));
     findings.extend(termination.cloned());
+    findings.extend(attached_route.restriction_findings(view, key));
     findings.extend(lost.findings(None));
     Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
 }
@@ -104,6 +106,8 @@ struct ParentState<'a> {
     unserved: Option<UnservedRoute>,
     /// Only for a Service.
     mesh_errors: Vec<Finding>,
+    /// Why restrictions block its rules.
+    violations: Vec<&'a Finding>,
     /// Why policies make its traffic fail.
     policy_failures: BTreeSet<String>,
 }
@@ -209,7 +213,8 @@ fn set_resolved_refs(
         .unresolved
         .iter()
         .chain(termination_error(view, parent.attachment, route))
-        .chain(parent.mesh_errors(&MESH_BACKEND_UNSUPPORTED));
+        .chain(parent.mesh_errors(&MESH_BACKEND_UNSUPPORTED))
+        .chain(parent.violations.iter().copied());
     let reason = unresolved.clone().next().map_or(policy_failures::REASON, |first| first.cause.reason);
 
     let findings = messages(unresolved.chain(parent.mesh_errors(&MESH_PROTECTION_REFUSED)));

@@ -9,7 +9,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::HostPattern;
 
 use super::syntax::{Entries, EntryError, MAX_LISTED_HOSTS, add_entries};
-use crate::base::causes::{HOST_OWNERS_ENTRY_INVALID, HOST_OWNERS_UNUSABLE};
+use crate::base::causes::{HOST_OWNERS_EMPTY, HOST_OWNERS_ENTRY_INVALID, HOST_OWNERS_UNUSABLE};
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
@@ -65,6 +65,10 @@ impl HostList {
         if self.entries.len() > MAX_LISTED_HOSTS {
             self.entries.clear();
             self.close(&format!("{key} lists more than {MAX_LISTED_HOSTS} hostnames"));
+        }
+        if self.entries.is_empty() && !self.is_closed {
+            let message = format!("{key} has no entry, so no host is reserved");
+            self.findings.push(Finding::new(&HOST_OWNERS_EMPTY, annotation_path(), message));
         }
     }
 }

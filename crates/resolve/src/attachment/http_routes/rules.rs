@@ -20,6 +20,7 @@ use super::backend_refs::{BackendReader, has_picker};
 use super::redirect_hosts;
 use super::widening::Widen;
 use crate::attachment::policy_hierarchy::section_policies;
+use crate::attachment::restrictions;
 use crate::attachment::route_attachment::CommonRouteSpec;
 use crate::attachment::routes::RouteBlock;
 use crate::base::causes::{
@@ -79,7 +80,7 @@ impl RuleRef<'_> {
         self.resolve_with_matches(view, rule, matches, resolved_rule)
     }
 
-    /// Whether a security filter or policy applies. Its invalid matches then still capture requests.
+    /// Whether a security filter or policy applies, or is required. Its invalid matches then still capture requests.
     fn is_protected(&self, view: &View<'_>, rule: &HttpRouteRule) -> bool {
         let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
         let mut blocks = self.blocked.iter().flat_map(|blocked| &blocked.policies);
@@ -88,6 +89,7 @@ impl RuleRef<'_> {
         rule.filters.iter().chain(backend_filters).any(|filter| filter.filter_type.may_protect())
             || blocks.any(|block| block.covers(rule.name.as_ref()))
             || protecting_kinds().any(has_policy)
+            || restrictions::requirements(view, self.route).is_some()
     }
 
     /// Resolves the rest of a rule, given its matches.

@@ -16,6 +16,7 @@ use super::hosts::Host;
 use super::paths::search;
 use super::reader::{AnnotationReader, nginx_field};
 use super::schemes::HostRule;
+use crate::attachment::restrictions::check_canary;
 use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 
 /// The lowest `canary-weight-total`. As in ingress-nginx, a lower one counts as this.
@@ -178,6 +179,7 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
         reader.validator.ignored(&field, "a canary takes only the requests of the paths that it lists");
     }
     let view = reader.validator.view;
+    let mut unmet = None;
     for host in hosts {
         let is_main = |key: &ObjectKey| {
             claim_of(view, key)
@@ -187,13 +189,14 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
             .ingresses_of(&host.name)
             .into_iter()
             .filter(is_main)
-            .filter_map(|key| view.ingress(&key))
+            .filter_map(|key| Some((view.ingress(&key)?, key)))
             .collect();
         for (indexes, path) in reader.ingress.paths_of(&host.name) {
             let has_path =
-                |main: &&Arc<Ingress>| main.paths_of(&host.name).any(|(_, other)| is_same_path(path, other));
-            let mut namespaces =
-                mains.iter().filter(has_path).filter_map(|main| main.metadata.namespace.as_deref());
+                |main: &Ingress| main.paths_of(&host.name).any(|(_, other)| is_same_path(path, other));
+            let keys = mains.iter().filter(|(main, _)| has_path(main)).map(|(_, key)| key);
+            unmet = unmet.or_else(|| keys.clone().find_map(|main| check_canary(view, reader.key, main)));
+            let mut namespaces = keys.map(|key| &*key.namespace);
             let Some(first) = namespaces.clone().next() else {
                 reader
                     .validator
@@ -208,4 +211,5 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
             }
         }
     }
+    reader.validator.add(unmet);
 }

@@ -127,7 +127,7 @@ impl Location {
 }
 
 /// Whether a path is that of ACME challenges, which by default are neither redirected to HTTPS nor authenticated.
-pub(super) fn is_challenge_path(path: &str) -> bool {
+pub(crate) fn is_challenge_path(path: &str) -> bool {
     let rest = path.strip_prefix(ACME_PREFIX);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '('])) && !has_alternatives(path)
 }

@@ -27,6 +27,7 @@ use super::snippets::{self, Snippet};
 use super::{
     access, bindings, error_pages, forward_auth, gateway_owner, geo_ip, maps, passthrough, variables,
 };
+use crate::attachment::restrictions::check_canary;
 use crate::attachment::routes::IngressRoutes;
 use crate::base::causes::{
     INGRESS_CLOSED, INGRESS_HOST_NOT_OWNED, INGRESS_PATH_BY_SEGMENTS, INGRESS_SETTING_UNKNOWN,
@@ -435,7 +436,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
     fn canary(&mut self, path: &IngressPath) -> Option<(&'b Canary, WeightedBackend)> {
         let host = self.host;
         host.shared.canaries.iter().find_map(|(key, canary)| {
-            let ingress = self.reader.validator.view.ingress(key)?;
+            let view = self.reader.validator.view;
+            let ingress = view.ingress(key).filter(|_| check_canary(view, key, self.reader.key).is_none())?;
             let (_, same) = ingress.paths_of(&host.name).find(|(_, other)| is_same_path(path, other))?;
             Some((canary, self.backends.resolve_canary(key, &same.backend)?))
         })

@@ -8,6 +8,7 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{self as model, Failure, FailureReason, FilterKind, ListenerFilters};
 
 use super::declared::DeclaredListeners;
+use crate::attachment::restrictions::RestrictionsOf;
 use crate::base::causes::{
     INVALID_LISTENER_FILTER_REF, LISTENER_FILTER_CANNOT_SET_HOST, LISTENER_FILTER_INVALID, REF_NOT_PERMITTED,
     UNSUPPORTED_LISTENER_VALUE,
@@ -155,8 +156,10 @@ impl Reader<'_> {
         match external_auth::resolve(self.view, self.owner, source) {
             Ok(auth) => {
                 self.outcome.notes.extend(external_auth::empty_list_warning(&auth, path));
+                let restrictions = self.view.get(&RestrictionsOf { parent: self.owner.clone() });
+                let error = restrictions.check_addresses(self.view, &auth.cluster, path);
                 self.auths.push(auth);
-                None
+                error
             }
             // Reported by `errors`.
             Err(FilterError::Invalid(..) | FilterError::Unresolved(..)) => None,

@@ -62,6 +62,14 @@ impl ResolvedXBackend {
         self.settings.as_ref().err()
     }
 
+    /// The Service that has its pods.
+    pub(super) fn service(&self) -> Option<&ObjectKey> {
+        match &self.settings.as_ref().ok()?.source {
+            EndpointSource::Service(service, _) => Some(service),
+            EndpointSource::Name(_) | EndpointSource::PendingService => None,
+        }
+    }
+
     /// Whether it waits for the controller to create its Service.
     pub(crate) fn is_pending(&self) -> bool {
         self.settings.as_ref().is_ok_and(|settings| settings.source == EndpointSource::PendingService)

@@ -1,0 +1,54 @@
+//! Finds an annotation that must not go unnoticed if it is misspelt or misplaced.
+
+use portcullis_api::FieldPath;
+use portcullis_api::gateway::REQUIRE_EXCEPT_ANNOTATION;
+use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use portcullis_api::spelling::nearest_within;
+
+use crate::base::causes::RESTRICTION_INVALID;
+use crate::base::finding::Finding;
+
+/// The most edits by which a key counts as a misspelling.
+const MAX_TYPOS: usize = 4;
+
+/// The value of the annotation, or what is wrong with an attempt to write it. `None` if there is no such attempt.
+pub(super) fn find<'m>(metadata: &'m ObjectMeta, name: &'static str) -> Option<Result<&'m str, Finding>> {
+    let mut found = None;
+    for (field, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
+        for (key, value) in entries.iter().flatten() {
+            if field == "annotations" && key == name {
+                found = Some(Ok(value.as_str()));
+            } else if is_meant_as(key, name) {
+                let path = FieldPath::of("metadata").field(field).key(key.as_str());
+                let message = format!("{key} in metadata.{field} should be the annotation {name}");
+                return Some(Err(Finding::new(&RESTRICTION_INVALID, path, message)));
+            }
+        }
+    }
+    found
+}
+
+pub(super) fn is_meant_as(key: &str, name: &'static str) -> bool {
+    // This is cheaper than the distance, and rules out nearly all other keys.
+    if !["ort", "ull", "equ", "ORT", "-namespaces"].iter().any(|part| key.contains(part)) {
+        return false;
+    }
+    match nearest_within(MAX_TYPOS, key, [name, REQUIRE_EXCEPT_ANNOTATION].into_iter()) {
+        Some(nearest) => nearest == name,
+        None => key.starts_with(name) || has_wrong_prefix(key, name),
+    }
+}
+
+/// Whether a key is the name without a prefix, or with another that is read here.
+fn has_wrong_prefix(key: &str, name: &str) -> bool {
+    let (prefix, local) = key.split_once('/').unwrap_or(("", key));
+    let is_read_here =
+        prefix.is_empty() || prefix.contains("portcullis") || prefix.ends_with("ingress.kubernetes.io");
+    is_read_here && name.split_once('/').is_some_and(|(_, own)| own == local)
+}
+
+/// The error for an annotation's value.
+pub(super) fn invalid(name: &'static str, problem: impl std::fmt::Display) -> Finding {
+    let path = FieldPath::of("metadata").field("annotations").key(name);
+    Finding::new(&RESTRICTION_INVALID, path, format!("{name} is invalid: {problem}"))
+}
