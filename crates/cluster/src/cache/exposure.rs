@@ -3,6 +3,7 @@
 //! Only resolution knows the exact effect. This compares fields, and errs on the side of "widens".
 
 use portcullis_api::Kind;
+use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_api::ingress::{ANNOTATION_PREFIX, Annotation, Role};
 use serde_json::{Map, Value};
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -57,6 +58,7 @@ impl Exposure {
             kind if kind.is_route() => exposure.add_route(spec),
             _ => {}
         }
+        exposure.add_restrictions(field(field(object, "metadata"), "annotations"));
         exposure.parts.sort_unstable_by_key(|part| part.id);
         exposure.parts.shrink_to_fit();
         exposure
@@ -94,6 +96,17 @@ impl Exposure {
 
     fn protect(&mut self, listener: Option<u64>, settings: impl Hash) {
         self.protections.push(Protection { listener, settings: hash(settings) });
+    }
+
+    /// Any edit of one may tighten it.
+    fn add_restrictions(&mut self, annotations: &Value) {
+        let values = fields(
+            annotations,
+            [REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION, ADDRESS_NAMESPACES_ANNOTATION],
+        );
+        if values.iter().any(|value| !value.is_null()) {
+            self.protect(None, values);
+        }
     }
 
     fn add_route(&mut self, spec: &Value) {
@@ -286,6 +299,7 @@ mod tests {
             ("/spec/rules/0/http/paths/0/path", json!("/"), WIDENS),
             ("/metadata/annotations", annotated("server-alias"), WIDENS),
             ("/metadata/annotations", annotated("auth-url"), TIGHTENS),
+            ("/metadata/annotations", json!({REQUIRE_ANNOTATION: "authentication"}), TIGHTENS),
             ("/metadata/annotations", annotated("proxy-body-size"), NEITHER),
         ];
         assert_effects(Kind::Ingress, &ingress, &cases);
