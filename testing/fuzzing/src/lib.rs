@@ -29,6 +29,7 @@ mod load_reports;
 mod lua_patterns;
 mod multiplexed;
 mod processor_messages;
+mod requirements;
 mod resolve;
 mod route_tests;
 mod routing;
@@ -49,7 +50,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 23] = [
+pub const TARGETS: [Target; 24] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
@@ -67,6 +68,7 @@ pub const TARGETS: [Target; 23] = [
     Target { name: "lua_patterns", body: lua_patterns::run },
     Target { name: "multiplexed", body: multiplexed::run },
     Target { name: "processor_messages", body: processor_messages::run },
+    Target { name: "requirements", body: requirements::run },
     Target { name: "resolve", body: resolve::run },
     Target { name: "route_tests", body: route_tests::run },
     Target { name: "routing", body: routing::run },
