@@ -22,6 +22,7 @@ mod output;
 mod ports;
 mod renames;
 mod requests;
+mod restrictions;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -156,13 +157,17 @@ impl Diff {
     pub fn between(old: &Configuration, new: &Configuration) -> Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
-        let changed_services = renames::changed_services(configurations);
+        let mut changed_services = renames::changed_services(configurations);
         for entry in entries::paired(configurations) {
+            changed_services.extend(restrictions::backends_of_changed_routes(&entry, configurations));
             let matches = Matches::of(&entry.models, &changed_services);
             if let Some(difference) = ports::difference(&entry, configurations) {
                 collector.add_for_port(&entry, &matches, difference);
             }
-            for (name, difference) in host_owners::differences(&entry, configurations) {
+            let of_owners = host_owners::differences(&entry, configurations);
+            for (name, difference) in
+                of_owners.into_iter().chain(restrictions::of_listeners(&entry, configurations))
+            {
                 collector.add_for_hosts(&entry, &matches, &name, difference);
             }
             if matches.has_changes() {

@@ -10,7 +10,7 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
 use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
-use portcullis_resolve::HostOwners;
+use portcullis_resolve::{HostOwners, Restrictions};
 use portcullis_store::{AcmeKey, Bucket, Change, each_target};
 use tempfile::TempDir;
 
@@ -324,6 +324,15 @@ impl Configuration {
     pub(super) fn host_owners(&self, gateway: &Origin) -> Option<Arc<HostOwners>> {
         let key = object_key(gateway).filter(|key| key.kind == Kind::Gateway)?;
         self.offline.resolver.host_owners(&self.offline.store, &key)
+    }
+
+    pub(super) fn restrictions(&self, parent: &ObjectKey) -> Arc<Restrictions> {
+        self.offline.resolver.restrictions(&self.offline.store, parent)
+    }
+
+    /// An object, even a placeholder.
+    pub(super) fn object(&self, object: &Origin) -> Option<&Object> {
+        self.offline.store.get(&object_key(object)?)
     }
 
     pub(super) fn has_diagnostic(&self, object: &Origin, code: &str) -> bool {

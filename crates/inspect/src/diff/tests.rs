@@ -3,6 +3,7 @@ mod every_field;
 mod groups;
 mod pools;
 mod protections;
+mod restrictions;
 mod settings;
 
 use std::collections::BTreeSet;

@@ -6,6 +6,7 @@ use portcullis_model::{Action, FailureReason, ProtectionCategory, ProtectionLoss
 
 use super::exposure::{Exposure, FurtherRequest};
 use super::outages::Outages;
+use super::restrictions::{self, REQUIREMENT};
 use super::settings::SettingChanges;
 use super::treatment::Treatment;
 use super::weakening::Weakenings;
@@ -37,7 +38,8 @@ impl<'c> Judge<'c> {
     /// `None` if nothing differs. Calls to Services expose nothing, since pods can reach each other anyway.
     pub(super) fn verdict(&mut self, treatments: &Both<Treatment<'_>>, is_call: bool) -> Option<Verdict> {
         let mut settings = SettingChanges::between(treatments, self.configurations);
-        let loss = self.weakenings.loss(treatments);
+        let mut loss = self.weakenings.loss(treatments);
+        self.compare_requirements(treatments, &mut settings, &mut loss);
         let kind = match treatments.map(|it| it.result) {
             _ if !loss.is_empty() => ChangeKind::LostProtection,
             _ if settings.is_empty() => return None,
@@ -60,6 +62,27 @@ impl<'c> Judge<'c> {
             new: statements.new.into_iter().chain(std::mem::take(&mut settings.hidden)).collect(),
         };
         Some(Verdict { difference, settings })
+    }
+
+    fn compare_requirements(
+        &self,
+        treatments: &Both<Treatment<'_>>,
+        settings: &mut SettingChanges,
+        loss: &mut ProtectionLoss,
+    ) {
+        let required = restrictions::of_routes(treatments, self.configurations);
+        for (side, own) in required.sides() {
+            for requirement in own.difference(required.get(side.other())) {
+                settings
+                    .statements
+                    .get_mut(side)
+                    .insert(Statement { aspect: REQUIREMENT, value: requirement.to_string() });
+            }
+        }
+        if restrictions::is_any_lost(&required, &treatments.new, self.configurations.new) {
+            loss.lost.push(ProtectionCategory::Requirement);
+            loss.lost.sort();
+        }
     }
 
     /// See [`Exposure::further_requests`].
