@@ -7,7 +7,7 @@
 //! - The files: `folder`, `file`, `manifest` and `fields` (objects in memory), `yaml_edit` and `yaml_text` (their text), `commit`.
 //! - The request: `settings`, `scope` (the objects of one site), `change` (which calls the next).
 //! - The settings: `access`, `passwords` with `password_rules` and `users`, `applications` with `rules`, `traffic`, `www` with
-//!   `certificates`, and `removal`.
+//!   `certificates`, `require_annotation` and `removal`.
 //! - The result: `verification` with `requirement`, and `listing`.
 
 mod access;
@@ -23,6 +23,7 @@ mod manifest;
 mod password_rules;
 mod passwords;
 mod removal;
+mod require_annotation;
 mod requirement;
 mod rules;
 mod scope;
@@ -102,6 +103,7 @@ impl<'a> Plan<'a> {
             request,
             if before.is_for_envoy { PasswordHash::Sha1 } else { PasswordHash::Bcrypt },
         )?;
+        change.update_required()?;
         usage.remove_unused(change.site.folder)?;
 
         let after = Served::of(change.site.folder);

@@ -2,12 +2,14 @@
 
 use std::fmt::Display;
 
+use portcullis_api::gateway::REQUIRE_ANNOTATION;
 use portcullis_api::http_route::{KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
 use portcullis_api::ingress::Annotation;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::{
-    Action, CustomResponse, FailureReason, ForwardedHost, HeaderModifier, HeaderName, Match, Origin,
-    PathRewrite, Redirect, ResponseBody, Rule, ValueMatch,
+    Action, CustomResponse, FailureReason, ForwardedHost, HeaderModifier, HeaderName, ListenerGuards, Match,
+    Origin, PathRewrite, ProtectionCategory, Redirect, Requirement, Requirements, ResponseBody, Rule,
+    ValueMatch,
 };
 use serde_json::{Map, Value, json};
 
@@ -31,13 +33,14 @@ impl Inexpressible {
     }
 }
 
-/// What a rule shares with the others of its route: the fields of a SecurityPolicy and a BackendTrafficPolicy, and an
-/// annotation.
+/// What a rule shares with the others of its route: the fields of a SecurityPolicy and a BackendTrafficPolicy, and
+/// annotations.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Policies {
     pub(super) security: Map<String, Value>,
     pub(super) traffic: Map<String, Value>,
     pub(super) max_body_size: Option<String>,
+    required: Requirements,
 }
 
 impl Policies {
@@ -49,6 +52,9 @@ impl Policies {
         }
         if self.traffic.contains_key("compressor") {
             annotations.insert(KEEP_ACCEPT_ENCODING_ANNOTATION.into(), "true".into());
+        }
+        if !self.required.is_empty() {
+            annotations.insert(REQUIRE_ANNOTATION.into(), self.required.to_string().into());
         }
         (!annotations.is_empty()).then(|| annotations.into())
     }
@@ -90,6 +96,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         for filter in &rule.filters {
             converter.filter(filter, rule)?;
         }
+        converter.require_protections(rule);
         converter.report_options(rule);
         converter.match_cookies(&rule.matches);
         let backends = converter.action(rule)?;
@@ -98,6 +105,29 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         let matches: Vec<Value> = rule.matches.iter().map(|one| route_match(one, ordered)).collect();
         let rule = json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session});
         Ok(ConvertedRule { rule, policies })
+    }
+
+    /// An Ingress's protections cannot go missing, but a policy can. The body limit is an annotation itself.
+    fn require_protections(&mut self, rule: &Rule) {
+        let key = ObjectKey::new(Kind::Ingress, &self.ingress.namespace, &*self.ingress.name);
+        let annotations = self
+            .host
+            .source
+            .input
+            .store
+            .get(&key)
+            .and_then(|ingress| ingress.metadata().annotations.as_ref());
+        let mut required: Requirements =
+            annotations.and_then(|all| all.get(REQUIRE_ANNOTATION)?.parse().ok()).unwrap_or_default();
+
+        let mut categories = rule.guaranteed_categories(&ListenerGuards::default());
+        categories.retain(|category| {
+            !matches!(category, ProtectionCategory::BodyLimit | ProtectionCategory::DenialByDefault)
+        });
+        for requirement in categories.into_iter().filter_map(Requirement::of) {
+            required.insert(None, requirement);
+        }
+        self.parts.policies.required = required;
     }
 
     fn report_options(&mut self, rule: &Rule) {

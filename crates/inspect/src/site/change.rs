@@ -1,16 +1,19 @@
 //! Applies settings to a site, and records what the result must and may do.
 
+use std::collections::BTreeSet;
+
 use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
 use portcullis_controller_core::FatalError;
 use portcullis_model::ProtectionCategory::{
     self, Authentication, Authorization, BodyLimit, DenialByDefault, RateLimit,
 };
 
+use super::manifest::SECURITY_POLICY;
 use super::requirement::Requirement;
 use super::scope::Scope;
 use super::settings::{Passwords, Setting, Settings, SitePath};
 use super::verification::Served;
-use super::{access, applications, passwords, traffic, www};
+use super::{access, applications, passwords, require_annotation, traffic, www};
 use crate::init::{PasswordHash, htpasswd_of};
 
 pub(super) struct Change<'f> {
@@ -19,11 +22,19 @@ pub(super) struct Change<'f> {
     pub(super) may_weaken: Vec<ProtectionCategory>,
     requirements: Vec<Requirement>,
     application_paths: Vec<SitePath>,
+    /// The categories that other rules may have now.
+    moved: BTreeSet<ProtectionCategory>,
 }
 
 impl<'f> Change<'f> {
     pub(super) fn of(site: Scope<'f>) -> Change<'f> {
-        Change { site, may_weaken: Vec::new(), requirements: Vec::new(), application_paths: Vec::new() }
+        Change {
+            site,
+            may_weaken: Vec::new(),
+            requirements: Vec::new(),
+            application_paths: Vec::new(),
+            moved: BTreeSet::new(),
+        }
     }
 
     pub(super) fn set(&mut self, settings: &Settings, default_hash: PasswordHash) -> Result<(), FatalError> {
@@ -37,6 +48,7 @@ impl<'f> Change<'f> {
         if !settings.allow_list.is_empty() {
             access::set_allow_list(&mut self.site, &settings.allow_list)?;
             self.may_weaken.push(Authorization);
+            self.moved.insert(Authorization);
             self.requirements.push(Requirement::allow_list(&settings.allow_list));
         }
         if let Some(passwords) = &settings.passwords {
@@ -44,6 +56,7 @@ impl<'f> Change<'f> {
         }
         if settings.passwords.is_some() || !settings.applications.is_empty() {
             self.require_passwords(|path| !path.is_root());
+            self.note_moved_rules();
         }
         self.set_traffic(settings)
     }
@@ -100,6 +113,11 @@ impl<'f> Change<'f> {
             Setting::UploadLimit => &[BodyLimit],
             _ => &[],
         });
+        match setting {
+            Setting::Password(_) | Setting::Application(_) => self.note_moved_rules(),
+            Setting::AllowList => self.moved.extend([Authorization]),
+            _ => {}
+        }
         let site = &mut self.site;
         match setting {
             Setting::Password(path) => passwords::unset(site, &path.to_lowercase()),
@@ -115,6 +133,24 @@ impl<'f> Change<'f> {
             Setting::ErrorPages => traffic::remove_annotation(site, ERROR_PAGES_ANNOTATION, "error pages"),
             Setting::Application(path) => applications::unset(site, path),
         }
+    }
+
+    /// Passwords and applications add and remove named rules, which an annotation may list for either of the site's protections.
+    fn note_moved_rules(&mut self) {
+        if !passwords::policies(&self.site).is_empty() {
+            self.moved.insert(Authentication);
+        }
+        if self.site.gateway_policies(SECURITY_POLICY).iter().any(access::has_own_allow_list) {
+            self.moved.insert(Authorization);
+        }
+    }
+
+    /// Brings the routes' `portcullis.dev/require` up to date.
+    pub(super) fn update_required(&mut self) -> Result<(), FatalError> {
+        if self.may_weaken.iter().any(|category| self.moved.contains(category)) {
+            self.may_weaken.push(ProtectionCategory::Requirement);
+        }
+        require_annotation::update(&mut self.site, &self.moved)
     }
 
     /// Checks that what was set takes effect.

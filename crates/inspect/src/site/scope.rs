@@ -125,7 +125,7 @@ impl<'f> Scope<'f> {
         self.folder.update(id, |old| *old = value)
     }
 
-    fn is_shared(&self, object: &Manifest) -> bool {
+    pub(super) fn is_shared(&self, object: &Manifest) -> bool {
         let has_other_parent = |object: &Manifest| object.parents().any(|(parent, _)| parent != self.id);
         let is_own =
             |id: &ObjectId| *id == self.id || self.routes().any(|it| it.id == *id && !has_other_parent(it));

@@ -323,3 +323,25 @@ fn a_file_that_was_edited_meanwhile_is_not_overwritten() {
     assert!(error.ends_with("app.yaml changed meanwhile; nothing was written"), "{error}");
     assert_eq!(sites.files(), before);
 }
+
+#[test]
+fn routes_require_the_password_and_the_allow_list_for_as_long_as_they_have_them() {
+    let sites = Sites::new();
+    let before = sites.files();
+    let required = || -> Vec<String> {
+        let folder = Folder::read(sites.root()).unwrap();
+        let field = fields::annotation("portcullis.dev/require");
+        folder.manifests().filter_map(|object| object.value.text(&field)).map(str::to_owned).collect()
+    };
+    sites.set(&password("/admin", "ann")).unwrap();
+    assert_eq!(required(), ["password-admin: authentication"]);
+    sites.set(&allow("10.0.0.0/8")).unwrap();
+    assert_eq!(required(), ["authorization; password-admin: authentication"]);
+    sites.set(&password("/", "bob")).unwrap();
+    assert_eq!(required(), ["authentication, authorization"]);
+    sites.unset(Setting::Password("/".parse().unwrap())).unwrap();
+    sites.unset(Setting::AllowList).unwrap();
+    assert_eq!(required(), ["password-admin: authentication"]);
+    sites.unset(Setting::Password("/admin".parse().unwrap())).unwrap();
+    assert_eq!(sites.files(), before);
+}
