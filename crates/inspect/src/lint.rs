@@ -3,6 +3,7 @@
 mod certificates;
 mod client_ip;
 mod fleets;
+mod foreign_addresses;
 mod health_checks;
 mod host_certificates;
 mod hostnames;
@@ -13,6 +14,7 @@ mod rules;
 mod shadowed;
 mod taken_requests;
 mod unused;
+mod wildcard_hosts;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -43,11 +45,17 @@ pub(crate) fn lint(
 ) -> Vec<Diagnostic> {
     let ports = distinct_ports(&resolved.model);
     let mut found = lint_ports(&ports, store, now, known);
+    found.extend(lint_tenants(&ports, &resolved.model, store));
     found.extend(host_certificates::lint(&ports, store, resolved));
     found.extend(health_checks::lint(&resolved.model));
     found.extend(route_annotations::lint(store));
     found.extend(unused::lint(store, resolved));
     found
+}
+
+/// The warnings about namespaces that reach each other's backends or take each other's hosts, on these [distinct ports](distinct_ports).
+pub(crate) fn lint_tenants(ports: &[&Arc<Port>], model: &Model, store: &Store) -> Vec<Diagnostic> {
+    [foreign_addresses::lint(ports, model, store), wildcard_hosts::lint(ports)].concat()
 }
 
 /// The warnings that apply only to the native proxy.
@@ -83,5 +91,7 @@ pub(crate) fn distinct_ports(model: &Model) -> Vec<&Arc<Port>> {
 
 #[cfg(test)]
 mod overlap_tests;
+#[cfg(test)]
+mod tenant_tests;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,6 @@
 //! The annotations of routes where they have no effect: misspelt, on another kind, or as labels.
 
+use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_api::http_route::{
     ERROR_PAGES_ANNOTATION, KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION,
 };
@@ -9,8 +10,28 @@ use portcullis_store::Store;
 
 use super::rules::ANNOTATION_WITHOUT_EFFECT;
 
-const ANNOTATIONS: [&str; 3] =
-    [ERROR_PAGES_ANNOTATION, KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION];
+/// Each annotation, with the kinds that read it.
+const ANNOTATIONS: [(&str, &[Kind]); 6] = [
+    (ERROR_PAGES_ANNOTATION, HTTP_ROUTES),
+    (KEEP_ACCEPT_ENCODING_ANNOTATION, HTTP_ROUTES),
+    (MAX_BODY_SIZE_ANNOTATION, HTTP_ROUTES),
+    (
+        REQUIRE_ANNOTATION,
+        &[
+            Kind::HttpRoute,
+            Kind::GrpcRoute,
+            Kind::TlsRoute,
+            Kind::TcpRoute,
+            Kind::UdpRoute,
+            Kind::Ingress,
+            Kind::Gateway,
+            Kind::ListenerSet,
+        ],
+    ),
+    (REQUIRE_EXCEPT_ANNOTATION, &[Kind::Gateway, Kind::ListenerSet]),
+    (ADDRESS_NAMESPACES_ANNOTATION, &[Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet]),
+];
+const HTTP_ROUTES: &[Kind] = &[Kind::HttpRoute, Kind::GrpcRoute];
 /// The edit distance up to which a key counts as a misspelling.
 const MAX_TYPOS: usize = 3;
 
@@ -20,17 +41,23 @@ pub(super) fn lint(store: &Store) -> Vec<Diagnostic> {
 
 fn lint_object(object: &Object) -> Vec<Diagnostic> {
     let metadata = object.metadata();
-    let is_route = matches!(object.kind(), Kind::HttpRoute | Kind::GrpcRoute);
     let mut found = Vec::new();
     for (field, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
         for (key, _) in entries.iter().flatten() {
-            let Some(meant) = nearest_within(MAX_TYPOS, key, ANNOTATIONS.into_iter()) else { continue };
-            if is_route && field == "annotations" && key == meant {
+            let nearest = nearest_within(MAX_TYPOS, key, ANNOTATIONS.into_iter().map(|(name, _)| name));
+            let Some((meant, kinds)) = ANNOTATIONS.into_iter().find(|(name, _)| Some(*name) == nearest)
+            else {
+                continue;
+            };
+            // A mistake in these blocks traffic, and resolution says so.
+            let is_checked = [REQUIRE_ANNOTATION, ADDRESS_NAMESPACES_ANNOTATION].contains(&meant);
+            if kinds.contains(&object.kind()) && (is_checked || (field == "annotations" && key == meant)) {
                 continue;
             }
             let path = FieldPath::of("metadata").field(field).key(key.as_str());
+            let kinds: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
             let message =
-                format!("{key} has no effect here: {meant} is an annotation of an HTTPRoute or GRPCRoute");
+                format!("{key} does not belong here: {meant} is an annotation for {}", kinds.join(", "));
             found.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path, message).about(object.key()));
         }
     }

@@ -69,9 +69,13 @@ rules! {
     BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",
         "lower it, and limit large uploads with the route's annotation portcullis.dev/max-body-size, unless the proxy runs with a higher --limit copied-bytes";
     ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation for routes is misspelt or in the wrong place, so it has no effect",
-        "write it in metadata.annotations of each HTTPRoute or GRPCRoute that it is meant for";
+        "write it in metadata.annotations of each object that it is meant for";
     PROBES_PER_HOST = "PC0742" Info: "a backend's health check is repeated for each hostname of its routes",
         "set healthCheck.active.http.hostname in the BackendTrafficPolicy, so that the routes share one probe";
+    FOREIGN_ADDRESS = "PC0743" Warning: "a backend has the address of another namespace's pod or Service, which it reaches without a ReferenceGrant and without that namespace's policies",
+        "refer to the Service, with a ReferenceGrant; the Gateway's annotation portcullis.dev/address-namespaces forbids such addresses";
+    WILDCARD_HOST_TAKEN = "PC0744" Warning: "a namespace takes a host from another namespace's wildcard",
+        "list the wildcard among the Gateway's host owners to prevent that, or the host if it is intended";
     FLEET_SETTING_INVALID = "PC0760" Error: "a setting cannot be applied to a fleet's objects, or would cost a listener its traffic",
         "until it is corrected, the fleet is neither created nor updated; the reference on fleet objects lists its containers and ports";
     FLEET_SETTING_DANGLING = "PC0761" Warning: "a setting names a port or a volume that a fleet's objects lack, or leaves a listener without its port",

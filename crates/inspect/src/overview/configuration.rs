@@ -43,7 +43,9 @@ impl Configuration {
         let listeners: ServedListeners<'_> =
             ports.iter().flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
         let mut found = offline::diagnostics(store, sources, admission, resolved, engine);
-        let warnings = lint::lint_ports(&lint::distinct_ports(model), store, now.as_second(), &mut found);
+        let distinct_ports = lint::distinct_ports(model);
+        let mut warnings = lint::lint_ports(&distinct_ports, store, now.as_second(), &mut found);
+        warnings.extend(lint::lint_tenants(&distinct_ports, model, store));
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
         let mut problems = problems::of(&found);
         if engine.source == Source::Files {
