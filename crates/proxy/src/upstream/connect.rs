@@ -114,7 +114,10 @@ impl From<Reason> for ConnectError {
 impl From<io::Error> for ConnectError {
     fn from(error: io::Error) -> ConnectError {
         // Not the endpoint's fault, so it must not be ejected for it.
-        if matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) {
+        if matches!(
+            Errno::from_io_error(&error),
+            Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM)
+        ) {
             return ConnectError { reason: Reason::Overloaded, cause: Some(error) };
         }
         match error.kind() {
