@@ -75,7 +75,7 @@ impl HttpFilter for ApiKeyAuthFilter {
 }
 
 /// The first value of a source, unless it is empty.
-fn read<'r>(request: &'r RequestHead, source: &ApiKeySource) -> Option<Cow<'r, [u8]>> {
+pub(crate) fn read<'r>(request: &'r RequestHead, source: &ApiKeySource) -> Option<Cow<'r, [u8]>> {
     let value: Cow<'r, [u8]> = match source {
         ApiKeySource::Header(name) => {
             let value = request.fields.get(name.as_str().as_bytes())?;

@@ -8,7 +8,7 @@
 //! [`filters`] (the request hooks), [`reroute`] (recomputed routes), [`endpoint_picker`] (InferencePools),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests), [`progress`] and
-//! [`unmatched`] (what views learn).
+//! [`unmatched`] (what views learn), [`revocation`] (closing tunnels).
 
 mod admission;
 mod attempts;
@@ -33,6 +33,7 @@ mod request_body;
 mod reroute;
 mod response;
 mod retry_triggers;
+mod revocation;
 mod route;
 mod session;
 mod stream_options;
@@ -366,10 +367,12 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     fn check_tunnel(&mut self, matched: &RouteMatch) -> Result<(), RequestError> {
         // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
         if self.scratch.request.form() == TargetForm::Authority {
+            self.note_tunnel_match(matched);
             self.filters.terminates_connect =
                 upgrades::check_connect(matched.entry.rule(), &mut self.scratch.request)?;
         } else if let Some(protocols) = self.scratch.request.upgrade() {
             upgrades::check_upgrade(matched.entry.rule(), protocols)?;
+            self.note_tunnel_match(matched);
         }
         Ok(())
     }

@@ -470,7 +470,8 @@ limits! {
          finds it open.";
     revoked_client_time: Duration = Duration::from_secs(60), "revoked-client-time",
         "Grace period for a connection whose client certificate's CA is no longer trusted. Requests in progress may \
-         finish; new ones are not accepted.";
+         finish; new ones are not accepted. The same for a WebSocket that \
+         [has lost its access](../tasks/require-protections.md#open-websockets).";
     memory_bytes: Bytes = Bytes(0), "memory-bytes",
         "Resident memory of the process, near which it [sheds load](../tasks/overload.md). When this is off, the \
          lowest limit of its cgroup, the process and the machine applies. Set it if the proxy shares those with others.";

@@ -16,6 +16,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
+use futures::future::{LocalBoxFuture, OptionFuture};
 use portcullis_telemetry::WorkerMetrics;
 use tokio::io::{AsyncRead, AsyncWrite, Interest};
 use tokio::net::TcpStream;
@@ -50,7 +51,14 @@ pub(crate) struct TunnelStart {
     /// What the endpoint has already sent.
     pub(crate) from_endpoint: InBuf,
     pub(crate) timeouts: Option<Box<TunnelTimeouts>>,
-    pub(crate) admission: Option<Box<Admission>>,
+    pub(crate) terms: Box<TunnelTerms>,
+}
+
+/// What may end an upgraded connection besides its timeouts.
+pub(crate) struct TunnelTerms {
+    pub(crate) admission: Option<Admission>,
+    /// Completes when its client has lost access.
+    pub(crate) revoked: Option<LocalBoxFuture<'static, ()>>,
 }
 
 /// The timeouts that an upgraded connection keeps from its request.
@@ -209,9 +217,10 @@ pub(crate) async fn upgraded(
     client: &mut impl TunnelStream,
     from_client: InBuf,
     endpoint: &mut impl TunnelStream,
-    TunnelStart { from_endpoint, timeouts, admission }: TunnelStart,
+    TunnelStart { from_endpoint, timeouts, terms }: TunnelStart,
 ) -> (u64, u64) {
     metrics.tunnels.add(1);
+    let TunnelTerms { admission, revoked } = *terms;
     let idle = timeouts.as_ref().map(|timeouts| (&timeouts.timer, timeouts.idle));
     let expired = async {
         match timeouts.as_ref().and_then(|timeouts| timeouts.deadline) {
@@ -220,13 +229,20 @@ pub(crate) async fn upgraded(
         }
         Reason::MaxDuration
     };
+    let interrupted = async {
+        tokio::select! {
+            biased;
+            Some(()) = OptionFuture::from(revoked) => Reason::NoRule,
+            reason = expired => reason,
+        }
+    };
     let (transferred, _) = run_until(
         splicer,
         (client, from_client),
         (endpoint, from_endpoint),
         idle,
-        admission.as_deref(),
-        expired,
+        admission.as_ref(),
+        interrupted,
     )
     .await;
     metrics.bytes_received.add(transferred.received);

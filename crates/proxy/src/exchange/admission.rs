@@ -35,9 +35,9 @@ impl<D: Downstream> Exchange<'_, D> {
 
 impl RequestError {
     /// Whether a filter's call failed for the proxy's own overload. That is no failure of the service, so `failOpen` must not
-    /// let the request pass. A call's timeout may be shorter than the wait for a descriptor.
+    /// let the request pass. A call's timeout may be shorter than the wait for a descriptor, and a DNS query needs one too.
     pub(super) fn is_overload(&self) -> bool {
-        let is_timeout = self.status == 504;
-        self.error.reason == Reason::Overloaded || (is_timeout && Descriptors::delay_connections())
+        let may_lack_descriptor = self.status == 504 || self.error.reason == Reason::ResolveFailed;
+        self.error.reason == Reason::Overloaded || (may_lack_descriptor && Descriptors::delay_connections())
     }
 }

@@ -52,6 +52,11 @@ impl<'a> ConnectionContext<'a> {
         self.address.is_some()
     }
 
+    /// The address of that port.
+    pub(super) fn address(&self) -> Option<&BindAddress> {
+        self.address
+    }
+
     /// The configuration of the port: the newest one after [`Self::release_port`].
     #[inline]
     pub(super) fn served(&self) -> Option<Local<ServedPort>> {

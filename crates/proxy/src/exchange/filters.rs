@@ -14,6 +14,7 @@ pub(super) use self::hooks::{HooksOutcome, RequestHooks};
 use super::Exchange;
 use super::request_body::FilteredRequestBody;
 use super::response::LocalResponse;
+use super::revocation::TunnelAccess;
 use crate::error::ProxyError;
 
 /// The filters' state for one request.
@@ -29,6 +30,8 @@ pub(super) struct RequestFilters {
     stop: Option<Stop>,
     /// The request is a CONNECT that the proxy responds to itself. Only the payload goes to the backend.
     pub(super) terminates_connect: bool,
+    /// Only if the request asks for a tunnel.
+    pub(super) tunnel_access: Option<Box<TunnelAccess>>,
 }
 
 impl RequestFilters {
@@ -64,6 +67,7 @@ impl<D> Exchange<'_, D> {
             self.filters.active.follow_redirect(redirect, &mut self.scratch.request);
             (self.filters.metadata, self.filters.request_body) = (None, None);
             self.filters.picked = None;
+            self.filters.tunnel_access = None;
             self.scratch.outgoing.reset();
             self.record.restart();
             self.ctx.hold_port();

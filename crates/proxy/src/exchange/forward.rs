@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use portcullis_filters::RouterStep;
 use portcullis_http1::RequestHead;
 use portcullis_model::UpstreamProtocol;
@@ -30,7 +31,7 @@ use crate::overload::{Activity, Admission, Wait, cancellable};
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::timer::with_timeout;
-use crate::tunnel::TunnelStart;
+use crate::tunnel::{TunnelStart, TunnelTerms};
 use crate::upstream::{
     ConnectionSlot, LocalTarget, ProtocolRequirement, Reuse, Upstream, UpstreamConnection, UpstreamStream,
     authenticates_connection,
@@ -309,8 +310,10 @@ impl Attempt<'_> {
     ) -> ExchangeOutcome {
         let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(exchange.ctx));
         exchange.note_activity(Activity::Running);
-        let admission = exchange.admission.take().map(Box::new);
-        ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts, admission })
+        let admission = exchange.admission.take();
+        let revoked = exchange.filters.tunnel_access.take().map(|access| access.revoked().boxed_local());
+        let terms = Box::new(TunnelTerms { admission, revoked });
+        ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts, terms })
     }
 
     /// Keeps a connection for reuse. Once it has carried a client's NTLM or Negotiate credentials, it is pinned to

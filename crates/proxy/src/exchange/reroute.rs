@@ -31,6 +31,9 @@ impl<D: Downstream> Exchange<'_, D> {
                 HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
                 HooksOutcome::Rerouted(other) => {
                     self.namespace = RouteNamespace::of(&other);
+                    if self.filters.tunnel_access.is_some() {
+                        self.note_tunnel_match(&other);
+                    }
                     self.apply_forwarding(other.entry.rule());
                     *matched = other;
                 }

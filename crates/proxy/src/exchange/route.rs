@@ -61,7 +61,7 @@ impl RouteNamespace {
 }
 
 /// A request's headers, for route matching.
-struct Headers<'h>(&'h RequestHead);
+pub(super) struct Headers<'h>(pub(super) &'h RequestHead);
 
 impl HeaderSource for Headers<'_> {
     fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
