@@ -1,6 +1,7 @@
 //! A local Envoy as the engine of `run --envoy`: models are translated to xDS, and its ACKs and NACKs become
 //! reports.
 
+mod admin_ports;
 mod endpoints;
 pub(crate) mod log_relay;
 mod process;
@@ -15,12 +16,14 @@ use portcullis_ads::{Audience, DroppedRule, Event, NackReason, Resource, Resourc
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{BindFailure, Report};
 use portcullis_store::Change;
-use portcullis_xds::{Settings, Translator, rules_over_limit};
+use portcullis_xds::{ProcessLimits, Settings, Translator, rules_over_limit};
+use rustix::process::{Resource as Limit, getrlimit};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use crate::nacks::Nacks;
 use crate::reconciler::DataPlane;
+use admin_ports::AdminPortFilter;
 pub(crate) use endpoints::EnvoyEndpoints;
 use log_relay::LogRelays;
 pub(crate) use process::{EnvoyProcess, StartOptions};
@@ -45,6 +48,7 @@ pub(crate) struct EnvoyReports {
 
 struct State {
     translator: Translator,
+    admin_ports: AdminPortFilter,
     /// The last model, to translate it again if Envoy rejects a patch.
     model: Arc<Model>,
     nacks: Nacks,
@@ -55,14 +59,19 @@ struct State {
 }
 
 impl LocalEnvoy {
-    /// Starts with an empty configuration.
-    pub(crate) fn new(settings: Settings) -> (Arc<Self>, EnvoyReports) {
+    /// Starts with an empty configuration. No route may reach the `admin_ports`.
+    pub(crate) fn new(settings: Settings, admin_ports: Vec<u16>) -> (Arc<Self>, EnvoyReports) {
         let (server, events) = Server::new();
         let (reports, reports_rx) = unbounded_channel();
         let (changes, nacks) = unbounded_channel();
         let port_offset = settings.port_offset;
+        let mut process = ProcessLimits::default();
+        // Envoy inherits the limit, and raises it to the hard one.
+        process.descriptors = getrlimit(Limit::Nofile).maximum;
+        process.admin_ports.clone_from(&admin_ports);
         let state = State {
-            translator: Translator::new(settings),
+            translator: Translator::new(settings).within(process),
+            admin_ports: AdminPortFilter::new(admin_ports),
             model: Arc::default(),
             nacks: Nacks::default(),
             changes,
@@ -111,7 +120,7 @@ impl DataPlane for LocalEnvoy {
         self.models.send_replace(Arc::clone(model));
         // A panic during an update leaves the previous snapshot, which the next model replaces.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.model = self.relays().model(model);
+        state.model = state.admin_ports.apply(self.relays().model(model));
         state.publish(&self.server);
         let is_out_of_range = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
         let out_of_range: BTreeSet<BindAddress> =

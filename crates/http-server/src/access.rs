@@ -2,8 +2,7 @@
 //!
 //! Fleets expose the admin port for probes, so the peer must be local. A browser on this machine is a local peer for
 //! any site that it shows, so the Host must be local too: a site can point its own name at 127.0.0.1 (DNS rebinding).
-//! A proxy on this machine is a local peer for all of its clients, so the request must not be forwarded: a route may lead to
-//! the admin address, say for `/metrics`.
+//! A proxy on this machine is a local peer for all of its clients, so the request must not be forwarded.
 
 use std::net::IpAddr;
 

@@ -10,6 +10,7 @@ pub(crate) mod load_balancing;
 mod outlier_detection;
 mod overload;
 mod picked;
+pub(crate) mod process_limits;
 pub(crate) mod shared;
 
 use std::collections::HashMap;
@@ -21,10 +22,13 @@ use envoy_types::pb::envoy::config::cluster::v3::cluster::{
 };
 use envoy_types::pb::envoy::config::cluster::v3::{Cluster as EnvoyCluster, TrackClusterStats};
 use portcullis_ads::{JsonError, Resource};
-use portcullis_model::{Cluster, Endpoints, Origin, Statistics, TrafficPolicy, UpstreamProtocol};
+use portcullis_model::{
+    Cluster, Endpoints, Origin, Statistics, TrafficPolicy, UpstreamProtocol, UpstreamScope,
+};
 use serde_json::Value;
 
 pub(crate) use self::discovery::dns_cache;
+use self::process_limits::ClusterLimits;
 use crate::connection_options::Http1Format;
 use crate::names;
 use crate::routes::{ClusterVariant, UsedCluster};
@@ -41,6 +45,7 @@ pub(crate) fn resource(
     used: &UsedCluster,
     backend_endpoints: Option<&Endpoints>,
     settings: &Settings,
+    limits: ClusterLimits,
 ) -> Arc<Resource> {
     let (backend, policy) = (&*used.cluster, &*used.cluster.policy);
     let dns_names = backend_endpoints.filter(|all| endpoints::has_dns_names(all));
@@ -69,7 +74,10 @@ pub(crate) fn resource(
     // Envoy runs the upstream filters of this cluster, not those of the member that it selects.
     let members = used.extension.as_ref().and_then(|extension| extension.members.as_ref());
     let resolves_names = dns_names.is_some() || backend.is_dynamic_resolver || members.is_some();
-    let address_filter = blocked_addresses::filter(&settings.upstreams).filter(|_| resolves_names);
+    let not_local =
+        limits.has_admin_port.then(|| UpstreamScope::Network { allowed: Arc::default(), unix: false });
+    let address_filter = blocked_addresses::filter(not_local.as_ref().unwrap_or(&settings.upstreams))
+        .filter(|_| resolves_names);
     if let Some(options) = http::options(used, upstream_tls.as_ref(), address_filter) {
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
@@ -86,6 +94,7 @@ pub(crate) fn resource(
     cluster.track_cluster_stats = track_cluster_stats(used.statistics);
     for thresholds in cluster.circuit_breakers.iter_mut().flat_map(|breakers| &mut breakers.thresholds) {
         thresholds.track_remaining = used.statistics.circuit_breakers;
+        limits.apply(thresholds);
     }
     if let Some(members) = members {
         cluster = members.cluster(cluster);
@@ -161,7 +170,7 @@ pub fn static_cluster(
         variant: ClusterVariant::Plain,
         extension: None,
     };
-    resource(&name.into(), &used, dns_endpoints, settings).json_with_keys()
+    resource(&name.into(), &used, dns_endpoints, settings, ClusterLimits::NONE).json_with_keys()
 }
 
 /// The optional statistics.

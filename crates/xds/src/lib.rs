@@ -36,6 +36,7 @@ mod translate;
 mod values;
 
 pub use bootstrap::{BootstrapChange, BootstrapError, changed as changed_bootstrap};
+pub use clusters::process_limits::ProcessLimits;
 pub use clusters::static_cluster;
 pub use deprecated::*;
 pub use limits::LIST_COPIES;

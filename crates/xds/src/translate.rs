@@ -12,6 +12,7 @@ use portcullis_ads::{Event, NackReason, Resource, ResourceType, Snapshot};
 use portcullis_model::{BindAddress, Certificate, Endpoints, HostPattern, Model, Origin, Port, Transport};
 
 use crate::backends::Backends;
+use crate::clusters::process_limits::{ClusterLimits, DescriptorShares, ProcessLimits};
 use crate::endpoints::EndpointLayout;
 use crate::patches::{PatchFailure, Patcher};
 use crate::routes::{
@@ -25,6 +26,7 @@ use cached::{CachedResource, ResourceInput};
 #[derive(Debug)]
 pub struct Translator {
     settings: Settings,
+    process: ProcessLimits,
     /// Without patches.
     snapshot: Snapshot,
     previous: Cache,
@@ -43,6 +45,7 @@ struct Cache {
 #[derive(Debug)]
 struct CachedCluster {
     used: UsedCluster,
+    limits: ClusterLimits,
     endpoints: Option<Arc<Endpoints>>,
     resource: Arc<Resource>,
     /// Its EDS resource, unless its endpoints are inline.
@@ -55,10 +58,17 @@ impl Translator {
     pub fn new(settings: Settings) -> Translator {
         Translator {
             settings,
+            process: ProcessLimits::default(),
             snapshot: Snapshot::default(),
             previous: Cache::default(),
             patcher: Patcher::default(),
         }
+    }
+
+    /// For a process with these limits.
+    #[must_use]
+    pub fn within(self, process: ProcessLimits) -> Translator {
+        Translator { process, ..self }
     }
 
     /// The resources of a model.
@@ -168,8 +178,9 @@ impl Translator {
     ) -> Vec<CachedCluster> {
         let mut previous: HashMap<Arc<str>, CachedCluster> =
             previous.into_iter().map(|cached| (Arc::clone(&cached.resource.name), cached)).collect();
+        let shares = DescriptorShares::new(&self.process, &used);
         used.into_iter()
-            .map(|(name, used)| self.cluster(&name, used, previous.remove(&name).as_ref(), backends))
+            .map(|(name, used)| self.cluster(&name, used, previous.remove(&name).as_ref(), backends, &shares))
             .collect()
     }
 
@@ -180,6 +191,7 @@ impl Translator {
         used: UsedCluster,
         previous: Option<&CachedCluster>,
         backends: &Backends<'_>,
+        shares: &DescriptorShares<'_>,
     ) -> CachedCluster {
         let endpoints = backends.endpoints(
             &used.cluster.key.endpoints,
@@ -201,12 +213,14 @@ impl Translator {
         // A cluster that uses EDS does not contain its endpoints, so it can be reused when only they change.
         let still_uses_eds =
             previous.filter(|previous| previous.assignment.is_some() && assignment.is_some());
-        let resource =
-            match with_same_endpoints.or(still_uses_eds).filter(|previous| previous.used.is_same(&used)) {
-                Some(previous) => Arc::clone(&previous.resource),
-                None => clusters::resource(name, &used, endpoints.as_deref(), &self.settings),
-            };
-        CachedCluster { used, endpoints, resource, assignment }
+        let limits = shares.of(&used, endpoints.as_deref().filter(|_| assignment.is_none()));
+        let is_current =
+            |previous: &&CachedCluster| previous.used.is_same(&used) && previous.limits == limits;
+        let resource = match with_same_endpoints.or(still_uses_eds).filter(is_current) {
+            Some(previous) => Arc::clone(&previous.resource),
+            None => clusters::resource(name, &used, endpoints.as_deref(), &self.settings, limits),
+        };
+        CachedCluster { used, limits, endpoints, resource, assignment }
     }
 }
 

@@ -45,17 +45,19 @@ impl Standalone {
         let engine = bootstrap::engine();
         let settings = process_settings(&store, &engine);
         let metric_sinks = metric_sinks::of(&process_metric_collectors(&store, &engine), &xds_settings);
-        let (local_envoy, mut reports_rx) = LocalEnvoy::new(xds_settings);
+        let dashboard_port = if admin.is_some() { Some(ForwardedPort::bind().await?) } else { None };
+        let dashboard_address = dashboard_port.as_ref().map(ForwardedPort::address);
+        let admin_ports = admin.iter().chain(&dashboard_address).map(SocketAddr::port).collect();
+        let (local_envoy, mut reports_rx) = LocalEnvoy::new(xds_settings, admin_ports);
         let data_plane = Arc::clone(&local_envoy) as Arc<dyn DataPlane>;
         let mut reconciler = self.reconciler(engine, data_plane, loaded).await?;
 
         let workers = self.overrides.workers(settings.as_deref());
-        let dashboard_port = if admin.is_some() { Some(ForwardedPort::bind().await?) } else { None };
         let start = StartOptions {
             program,
             workers,
             admin_address: admin,
-            dashboard_address: dashboard_port.as_ref().map(ForwardedPort::address),
+            dashboard_address,
             settings: settings.as_deref(),
             metric_sinks,
         };

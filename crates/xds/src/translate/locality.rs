@@ -52,7 +52,13 @@ impl Translator {
         let dns_clusters = self.previous.clusters.iter().filter(|cluster| cluster.assignment.is_none());
         let dns_clusters = dns_clusters.filter_map(|cluster| {
             let all = cluster.local_endpoints()?;
-            Some(clusters::resource(&cluster.resource.name, &cluster.used, Some(all), &settings))
+            Some(clusters::resource(
+                &cluster.resource.name,
+                &cluster.used,
+                Some(all),
+                &settings,
+                cluster.limits,
+            ))
         });
         let mut inline: Vec<Arc<Resource>> = dns_clusters.collect();
         let weighted = self.previous.listeners.iter().filter(|(_, cached)| !cached.udp_clusters.is_empty());

@@ -5,14 +5,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use portcullis_e2e::http::{self, Connection};
-use portcullis_e2e::{Engine, Engines, Portcullis, echo, manifests, ports, program};
+use portcullis_e2e::{Backend, Engine, Engines, Portcullis, echo, files, manifests, ports, program};
 use portcullis_testkit::{Stopwatch, wait_for};
 use serde_json::{Value, json};
 
 #[test]
 fn a_forwarded_request_gets_the_metrics_but_no_private_page() {
-    let placeholder = ports::free();
-    let Some(engines) = Engines::start(&manifests::prefix("admin", "/", placeholder)) else { return };
+    let Some(engines) = Engines::start("") else { return };
     let check = |address, header: &str| {
         let get = |path: &str| {
             let mut connection = Connection::open(address)?;
@@ -30,10 +29,33 @@ fn a_forwarded_request_gets_the_metrics_but_no_private_page() {
         check(admin, "X-Forwarded-For: 192.0.2.1\r\n");
         assert_eq!(http::get(admin, "localhost", "/ui/").unwrap().status, 200, "{engine:?}");
     }
-    // Unlike the native proxy, Envoy accepts its own admin address as an endpoint.
-    let admin_port = engines.process(Engine::Envoy).admin.port();
-    engines.replace_in_manifests(&format!("port: {placeholder}"), &format!("port: {admin_port}"));
-    check(engines.address(Engine::Envoy), "");
+}
+
+#[test]
+fn no_route_reaches_the_admin_address() {
+    let app = Backend::named("app");
+    let by_address = manifests::prefix("metrics", "/metrics", app.address.port());
+    let by_name = manifests::prefix("livez", "/livez", app.address.port())
+        .replace("IPv4", "FQDN")
+        .replace("127.0.0.1", "localhost");
+    let Some(engines) = Engines::start(&(by_address + &by_name)) else { return };
+    for engine in Engine::ALL {
+        let await_status = |expected| {
+            wait_for("the status", || {
+                let found = ["/metrics", "/livez"]
+                    .map(|path| http::get(engines.address(engine), "localhost", path).unwrap().status);
+                if found == [expected; 2] { Ok(()) } else { Err(format!("{engine:?}: {found:?}")) }
+            });
+        };
+        await_status(200);
+        let [old, new] =
+            [app.address, engines.process(engine).admin].map(|address| format!("port: {}", address.port()));
+        files::replace(
+            &engines.file(engine),
+            &fs::read_to_string(engines.file(engine)).unwrap().replace(&old, &new),
+        );
+        await_status(503);
+    }
 }
 
 #[test]

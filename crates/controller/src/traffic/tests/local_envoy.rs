@@ -49,7 +49,7 @@ fn start(manifests: &str) -> Option<RunningEnvoy> {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("xds.sock");
     let (envoy, reader) = runtime.block_on(async {
-        let (local_envoy, _) = LocalEnvoy::new(Settings::default());
+        let (local_envoy, _) = LocalEnvoy::new(Settings::default(), Vec::new());
         local_envoy.apply(&model(manifests));
         let server = local_envoy.server().clone();
         let listener = UnixListener::bind(&socket).unwrap();

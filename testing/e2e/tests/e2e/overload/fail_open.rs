@@ -1,5 +1,6 @@
 //! `failOpen` passes a request whose service fails, but not one whose call the proxy itself has no descriptor for.
 
+use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 
 use bytes::Bytes;
@@ -7,8 +8,8 @@ use h2::client::{ResponseFuture, SendRequest};
 use portcullis_e2e::files::replace;
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::manifests::{http_gateway, policy, route, route_with_rules, service};
-use portcullis_e2e::{Backend, Portcullis, ports};
-use portcullis_testkit::wait_for_async;
+use portcullis_e2e::{Backend, Portcullis, ports, program};
+use portcullis_testkit::{backend, wait_for, wait_for_async};
 use tempfile::TempDir;
 
 use super::Hanging;
@@ -138,4 +139,49 @@ async fn a_call_that_waits_for_a_descriptor_sheds_its_request_whatever_its_timeo
             assert_eq!(get(&mut client, route).await.unwrap().status(), 503, "{route}, {timeout}");
         }
     }
+}
+
+#[test]
+fn on_envoy_a_hanging_mirror_leaves_descriptors_for_a_check() {
+    const DESCRIPTORS: usize = 256;
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let app = Backend::named("app");
+    let hanging = Hanging::start();
+    let denying = backend::spawn(|mut stream| {
+        BufReader::new(&stream).lines().map(Result::unwrap).find(String::is_empty);
+        stream.write_all(b"HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n").unwrap();
+    });
+    let port = ports::free();
+    let manifests = [
+        http_gateway(port),
+        service("app", app.address.port())
+            + &service("hanging", hanging.port)
+            + &service("auth", denying.port()),
+        route(
+            "mirrored",
+            "filters: [{type: RequestMirror, requestMirror: {backendRef: {name: hanging, port: 80}}}]",
+        ),
+        local_route("checked"),
+        policy(
+            "SecurityPolicy",
+            "HTTPRoute",
+            "checked",
+            "extAuth: {failOpen: true, http: {backendRefs: [{name: auth, port: 80}]}}",
+        ),
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("site.yaml");
+    replace(&file, &manifests.concat());
+    let limit = format!("--nofile={DESCRIPTORS}");
+    let [program, file, envoy] = [program::binary(), &file, &envoy].map(|path| path.to_str().unwrap());
+    let arguments = [&limit, program, "run", file, "--bind=127.0.0.1", "--workers=1", "--envoy", envoy];
+    let mut process = Portcullis::begin_binary("prlimit".as_ref(), &folder.path().join("log"), arguments);
+    process.wait_until_ready();
+
+    let mut client = Connection::open((Ipv4Addr::LOCALHOST, port).into()).unwrap();
+    for _ in 0..2 * DESCRIPTORS {
+        assert_eq!(client.get("a.test", "/mirrored").unwrap().status, 200);
+    }
+    assert_eq!(client.get("a.test", "/checked").unwrap().status, 403);
+    wait_for("the mirror has its share", || hanging.connections() == DESCRIPTORS / 16);
 }
