@@ -29,6 +29,8 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
   name: app
+  annotations:
+    portcullis.dev/require: authentication # blocks the route if its policy is missing
 spec:
   parentRefs:
     - name: web

@@ -43,6 +43,8 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
   name: app
+  annotations:
+    portcullis.dev/require: authorization # blocks the route if its policy is missing
 spec:
   parentRefs:
     - name: web

@@ -215,6 +215,10 @@ fn a_dropped_password_is_caught_although_the_secrets_are_not_committed() {
     for line in ["rm gateway/admin.yaml", "clean --force -X gateway"] {
         git(root, line);
         let (code, output, _) = portcullis(root, "diff git:HEAD gateway");
-        assert_eq!((code, output.lines().next()), (3, Some("Protection lost: authentication")), "{line}");
+        assert_eq!(
+            (code, output.lines().next()),
+            (3, Some("Protection lost: authentication, requirement")),
+            "{line}"
+        );
     }
 }

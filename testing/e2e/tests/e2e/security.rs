@@ -12,6 +12,8 @@ mod forged_credentials;
 mod jwt;
 mod listener_filters;
 mod oidc;
+mod requirements;
+mod revoked_tunnels;
 mod secrets;
 
 use portcullis_e2e::{Engine, Engines, program};
