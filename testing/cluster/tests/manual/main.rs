@@ -15,6 +15,7 @@
 mod installation;
 mod load_balancer;
 mod manual;
+mod requirements;
 mod traffic;
 
 use portcullis_cluster_testing::network::{FIRST_NODE, SECOND_NODE};

@@ -4,7 +4,7 @@
 //!
 //! 1. The Service of a living Gateway keeps its uid and address, and users' objects change only in their status.
 //! 2. A route that has been served with its policy is never served without it while that policy exists. No new route is
-//!    served while the policies are known not to be current.
+//!    served while the policies are known not to be current. A route that requires its protection is never open, whatever the order.
 //! 3. A route loses no request while its proxy and endpoints live, and nothing that it depends on is edited or restored.
 //! 4. After the faults end, what is served and every status equal a fresh resolution.
 //!

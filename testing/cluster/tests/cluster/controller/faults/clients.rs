@@ -15,7 +15,7 @@ use tokio::{
 
 use super::{
     judge::Judge,
-    world::{CREDENTIALS, Outcome, Place, Target},
+    world::{CREDENTIALS, Outcome, Place, REQUIRING, Target},
 };
 
 /// The kernel accepts a connection, however busy the machine is.
@@ -49,6 +49,7 @@ pub(super) async fn observe(address: IpAddr, target: Target) -> Outcome {
     }
     match response {
         Ok((200, body)) => body.parse().map_or(Outcome::Failed(body), served),
+        Ok((500, _)) if target.route == REQUIRING => Outcome::Blocked,
         Ok((404, _)) => Outcome::NotFound,
         Ok((status, body)) => Outcome::Failed(format!("{status} {}", body.trim())),
         Err(outcome) => outcome,

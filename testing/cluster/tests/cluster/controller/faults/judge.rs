@@ -6,7 +6,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use super::world::{Edit, NEW_ROUTES, OLD_ROUTES, Outcome, Place, Service, Target, World};
+use super::world::{Edit, NEW_ROUTES, OLD_ROUTES, Outcome, Place, REQUIRING, Service, Target, World};
 
 /// The invariants, in the order of this test's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,13 +98,19 @@ impl Judge {
         for (&target, history) in &mut self.histories {
             let before = self.world.expected(target);
             let after = world.expected(target);
-            if before.is_served() && !after.is_served() {
+            if (before.is_served() && !after.is_served())
+                || (before == Outcome::Blocked && after == Outcome::NotFound)
+            {
                 history.service = Promise::Deleted;
             } else if before != after && history.service == Promise::Observed {
                 history.service = Promise::Pending;
             }
             if self.world.policies.contains(target.route) && !world.policies.contains(target.route) {
                 history.policy = Promise::Deleted;
+                // A proxy that gets the deletion late then blocks the route.
+                if target.route == REQUIRING {
+                    history.service = Promise::Deleted;
+                }
             }
             let is_new = before == Outcome::NotFound && history.service != Promise::Deleted;
             history.must_wait |= is_new && after.is_served() && self.are_policies_stale;
@@ -117,9 +123,11 @@ impl Judge {
         self.histories.values_mut().for_each(|history| history.must_wait = false);
     }
 
-    /// Whether a target is worth a request: it is not if it has never been served.
+    /// Whether a target is worth a request: it is not if it has never been served or blocked.
     pub(super) fn has_existed(&self, target: Target) -> bool {
-        self.world.expected(target).is_served() || self.histories[&target].service == Promise::Deleted
+        target.route == REQUIRING
+            || self.world.expected(target).is_served()
+            || self.histories[&target].service == Promise::Deleted
     }
 
     /// Judges an outcome. `controller` is the one to which the proxy last connected.
@@ -127,6 +135,9 @@ impl Judge {
         let source = controller.map(|index| format!(" from controller {index}")).unwrap_or_default();
         let history = &self.histories[&target];
         let violation = match &outcome {
+            Outcome::Open(_) if target.route == REQUIRING => {
+                Some((Invariant::PoliciesHold, "it requires authentication"))
+            }
             Outcome::Open(_) if history.policy == Promise::Observed => {
                 Some((Invariant::PoliciesHold, "it has lost its policy"))
             }
@@ -192,6 +203,12 @@ fn a_proxy_may_lag_but_not_go_back() {
     let protect = |route| Write(Edit::AddPolicy(route));
     let cases = [
         (guarded, vec![See(Open(0))], Some(PoliciesHold)),
+        (
+            REQUIRING,
+            vec![create(REQUIRING), See(Outcome::Blocked), protect(REQUIRING), See(Protected(0))],
+            None,
+        ),
+        (REQUIRING, vec![create(REQUIRING), See(Open(0))], Some(PoliciesHold)),
         (open, vec![See(NotFound)], Some(NoRequestIsLost)),
         (open, vec![protect(open), See(Open(0)), See(Protected(0))], None),
         (open, vec![protect(open), See(Protected(0)), See(Open(0))], Some(PoliciesHold)),

@@ -2,7 +2,7 @@
 
 use portcullis_cluster_testing::relay::{Hidden, KindFault, Link};
 
-use super::world::{Edit, NEW_ROUTES, OLD_ROUTES, PORTS, Service, World};
+use super::world::{Edit, NEW_ROUTES, OLD_ROUTES, PORTS, REQUIRING, Service, World};
 
 /// How many random choices make a schedule. One choice can add several steps.
 const CHOICES: usize = 14;
@@ -125,6 +125,7 @@ pub(super) fn schedule(seed: u64) -> Vec<Step> {
     ]);
     let backup_at = generator.random.below(CHOICES / 3);
     let accident_at = CHOICES / 2 + generator.random.below(CHOICES / 2);
+    let mut order = Random(!seed);
     for choice in 0..CHOICES {
         if choice == backup_at && accident == Some(Step::Restore) {
             generator.push(Step::Backup);
@@ -132,6 +133,7 @@ pub(super) fn schedule(seed: u64) -> Vec<Step> {
         if let Some(accident) = accident.filter(|_| choice == accident_at) {
             generator.push(accident);
         }
+        generator.edit_requiring(&mut order);
         generator.choose();
     }
     generator.end_all(|_| true);
@@ -193,6 +195,17 @@ impl Generator {
             8 => Edit::AddListener(port),
             _ if self.world.has_mistake => Edit::FixMistake,
             _ => Edit::MakeMistake,
+        };
+        self.push(Step::Edit(edit));
+    }
+
+    /// Creates or deletes [`REQUIRING`] or its policy.
+    fn edit_requiring(&mut self, order: &mut Random) {
+        let edit = match order.below(2) {
+            0 if self.world.routes.contains_key(REQUIRING) => Edit::DeleteRoute(REQUIRING),
+            0 => Edit::SetRoute(REQUIRING, Service::Fixed),
+            _ if self.world.policies.contains(REQUIRING) => Edit::DeletePolicy(REQUIRING),
+            _ => Edit::AddPolicy(REQUIRING),
         };
         self.push(Step::Edit(edit));
     }

@@ -24,6 +24,8 @@ const FOLLOWER: &str = "follower";
 pub(super) const OLD_ROUTES: [&str; 3] = ["old-1", "old-2", "old-3"];
 /// The routes that are edited, and do not exist at first.
 pub(super) const NEW_ROUTES: [&str; 4] = ["new-1", "new-2", "new-3", "new-4"];
+/// The route that requires authentication. It and its policy come and go in any order.
+pub(super) const REQUIRING: &str = "requiring";
 /// The ports of the listeners that come and go. The first exists at first.
 pub(super) const PORTS: [u16; 2] = [8080, 8081];
 
@@ -85,7 +87,8 @@ impl Place {
         let target = |route, port| Target { place: self, route, port };
         match self {
             Self::Pod(_) => {
-                let routes = [OPEN, GUARDED, FOLLOWER].into_iter().chain(OLD_ROUTES).chain(NEW_ROUTES);
+                let routes =
+                    [OPEN, GUARDED, FOLLOWER, REQUIRING].into_iter().chain(OLD_ROUTES).chain(NEW_ROUTES);
                 routes.map(|route| target(route, 80)).chain(PORTS.map(|port| target(GUARDED, port))).collect()
             }
             Self::Address(SIDE) => vec![target(SIDE, SIDE_PORT)],
@@ -121,6 +124,8 @@ pub(super) enum Outcome {
     Open(usize),
     /// A client without credentials gets 401, and one with them reaches this backend.
     Protected(usize),
+    /// [`REQUIRING`] responds with 500.
+    Blocked,
     NotFound,
     NoConnection,
     Failed(String),
@@ -195,6 +200,8 @@ impl World {
         };
         if self.policies.contains(target.route) {
             Outcome::Protected(backend)
+        } else if target.route == REQUIRING {
+            Outcome::Blocked
         } else {
             Outcome::Open(backend)
         }
@@ -269,5 +276,9 @@ fn route(name: &str, gateway: &str, service: Service) -> Value {
         "hostnames": [format!("{name}.example")],
         "rules": [{"backendRefs": [{"name": service.name(), "port": 80}]}],
     });
-    object(GATEWAY_API, "HTTPRoute", name, json!({"spec": spec}))
+    let mut route = object(GATEWAY_API, "HTTPRoute", name, json!({"spec": spec}));
+    if name == REQUIRING {
+        route["metadata"]["annotations"]["portcullis.dev/require"] = json!("authentication");
+    }
+    route
 }
