@@ -3,7 +3,7 @@
 //! It sends connections to the node port of each node whose kube-proxy reports a ready pod of the Service.
 
 use std::{
-    io::{self, Read, Write},
+    io::{self, BufRead, BufReader, Write},
     net::{IpAddr, SocketAddr, TcpStream},
     time::{Duration, Instant},
 };
@@ -30,12 +30,24 @@ impl LoadBalancer {
 
     /// Sends a request to the next healthy node, and returns the whole response.
     pub(crate) fn get(&mut self, host: &str, path: &str) -> io::Result<String> {
+        get(self.next_address()?, host, path)
+    }
+
+    /// Like [`Self::get`], but does not wait for the connection's end, which Envoy delays by a second.
+    pub(crate) fn status_line(&mut self, host: &str, path: &str) -> io::Result<String> {
+        let stream = send(self.next_address()?, host, path)?;
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line)?;
+        Ok(line)
+    }
+
+    fn next_address(&mut self) -> io::Result<SocketAddr> {
         if Instant::now() >= self.next_check {
             self.check_health();
         }
         let node = *self.healthy_nodes.first().ok_or_else(|| io::Error::other("no node is healthy"))?;
         self.healthy_nodes.rotate_left(1);
-        get(SocketAddr::new(node, self.node_port), host, path)
+        Ok(SocketAddr::new(node, self.node_port))
     }
 
     /// If no node is healthy, the last healthy ones stay, as in the load balancers of clouds.
@@ -53,11 +65,13 @@ impl LoadBalancer {
 }
 
 fn get(address: SocketAddr, host: &str, path: &str) -> io::Result<String> {
+    io::read_to_string(send(address, host, path)?)
+}
+
+fn send(address: SocketAddr, host: &str, path: &str) -> io::Result<TcpStream> {
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream
         .write_all(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    Ok(response)
+    Ok(stream)
 }

@@ -104,8 +104,8 @@ fn prepare(installation: &Installation) -> LoadBalancer {
 fn count_statuses(mut load_balancer: LoadBalancer, is_done: &AtomicBool) -> BTreeMap<String, usize> {
     let mut statuses = BTreeMap::new();
     while !is_done.load(Ordering::Relaxed) {
-        let status = match load_balancer.get(HOST, "/") {
-            Ok(response) => response.split(' ').nth(1).unwrap_or("no response").to_owned(),
+        let status = match load_balancer.status_line(HOST, "/") {
+            Ok(line) => line.split(' ').nth(1).unwrap_or("no response").to_owned(),
             Err(error) => error.to_string(),
         };
         *statuses.entry(status).or_default() += 1;
