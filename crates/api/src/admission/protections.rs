@@ -98,7 +98,7 @@ impl UnknownField<'_> {
     }
 
     /// The annotation that restricts what is served, if the field is or contains one.
-    pub(super) fn security_annotation(&self) -> Option<&'static str> {
+    fn security_annotation(&self) -> Option<&'static str> {
         SECURITY_ANNOTATIONS
             .into_iter()
             .find(|name| *name == self.name || contains_field(self.value, &[name]))
@@ -272,14 +272,10 @@ mod tests {
     #[test]
     fn a_requirement_outside_the_annotations_is_an_error() {
         let name = "portcullis.dev/require";
-        let ingress = json!({"defaultBackend": {"service": {"name": "a", "port": {"number": 80}}}});
-        for (kind, spec) in [(Kind::HttpRoute, json!({})), (Kind::Ingress, ingress)] {
-            for metadata in [json!({"name": "x", name: "a"}), json!({"name": "x", "annotation": {name: "a"}})]
-            {
-                let object = json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": metadata, "spec": spec});
-                let codes: Vec<_> = admit(object).diagnostics.iter().map(|found| found.rule.code).collect();
-                assert_eq!(codes, ["PC0254"], "{kind} {metadata}");
-            }
+        for metadata in [json!({"name": "x", name: "a"}), json!({"name": "x", "annotation": {name: "a"}})] {
+            let route = json!({"apiVersion": Kind::HttpRoute.api_version(), "kind": "HTTPRoute", "metadata": metadata, "spec": {}});
+            let codes: Vec<_> = admit(route).diagnostics.iter().map(|found| found.rule.code).collect();
+            assert_eq!(codes, ["PC0254"], "{metadata}");
         }
     }
 }

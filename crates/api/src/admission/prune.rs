@@ -86,7 +86,7 @@ fn remove_unknown(
     }
 }
 
-/// Reports an unknown field of a core kind.
+/// Warns about one unknown field.
 pub(super) fn report_unknown<'a>(
     name: &str,
     value: &Value,
@@ -95,8 +95,7 @@ pub(super) fn report_unknown<'a>(
 ) {
     let intended = nearest(name, known);
     let field = UnknownField { parent: &ctx.path, name, intended, of_spec: None, value };
-    let is_error = ctx.kind == Some(Kind::Ingress) && field.security_annotation().is_some();
-    ctx.push(diagnostic(&field, is_error, ctx.kind));
+    ctx.push(diagnostic(&field, false, ctx.kind));
 }
 
 fn diagnostic(field: &UnknownField<'_>, is_error: bool, kind: Option<Kind>) -> Diagnostic {
