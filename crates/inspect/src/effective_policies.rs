@@ -6,6 +6,7 @@ use portcullis_model::{EffectiveField, EffectivePolicy, ListenerId, Model, Origi
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::credentials::shown_field;
 use crate::origin::origin;
 
 /// An effective policy. Its JSON keys are a stable interface.
@@ -33,7 +34,7 @@ impl PolicyView {
     pub(crate) fn new(policy: &EffectivePolicy) -> PolicyView {
         let field = |field: &EffectiveField| FieldView {
             path: field.path.to_string(),
-            value: serde_json::from_str(&field.value).unwrap_or_default(),
+            value: shown_field(&field.value),
             from: field.origin.clone(),
             overrides: field.overrides.clone(),
         };

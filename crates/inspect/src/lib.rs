@@ -28,6 +28,7 @@ mod admin;
 pub mod banner;
 pub mod check;
 pub mod convert;
+mod credentials;
 pub mod diff;
 mod effective_policies;
 pub mod explain;

@@ -10,6 +10,7 @@ use super::treatment::{RequestResult, Treatment, Winner};
 use super::undecided::UndecidedRules;
 use super::verdict::Judge;
 use super::{Both, Change, Configuration, Diff, Difference, Group, Requests, Sample};
+use crate::credentials::shown_pair;
 use crate::samples::{self, Fields, HostItems, HostSamples, Matches, RequestParts};
 use crate::trace::{ConnectionQuery, Detail, Explainer, RequestQuery, l4};
 
@@ -237,7 +238,8 @@ impl<'c> Collector<'c> {
         if self.seen.insert(key) {
             let sources = self.judge.sources(&treatments, &verdict);
             let routes = treatments.map(|it| it.winner.as_ref().map(|winner| winner.route.clone()));
-            let requests = Requests { scope: scope(entry, &treatments), sample, sources, routes };
+            let requests =
+                Requests { scope: scope(entry, &treatments), sample: redacted(sample), sources, routes };
             self.changes.entry(verdict.difference).or_default().push(requests);
         }
     }
@@ -285,6 +287,17 @@ fn scope(entry: &Entry, treatments: &Both<Treatment<'_>>) -> String {
 fn sample(entry: &Entry, url: String) -> Sample {
     let client = entry.call.as_ref().map(|(_, client)| client.clone());
     Sample { method: None, url, headers: Vec::new(), gateway: entry.gateway.clone(), client }
+}
+
+fn redacted(sample: Sample) -> Sample {
+    let url = match sample.url.split_once('?') {
+        Some((start, query)) => {
+            let parameters: Vec<String> = query.split('&').map(|pair| shown_pair(pair, "=")).collect();
+            format!("{start}?{}", parameters.join("&"))
+        }
+        None => sample.url,
+    };
+    Sample { url, headers: sample.headers.iter().map(|header| shown_pair(header, ": ")).collect(), ..sample }
 }
 
 fn request_sample(entry: &Entry, scheme: &str, host: &str, path: &str, fields: &Fields<'_>) -> Sample {

@@ -18,6 +18,7 @@ use serde::Serialize;
 use super::treatment::Treatment;
 use super::values::{Differences, Form, Hidden, Provider, tree};
 use super::{Both, Configuration, Side, Statement};
+use crate::credentials::shown_field;
 
 /// The prefixes of paths that only say where the model keeps a setting.
 const STRUCTURAL_PREFIXES: [&str; 3] = ["client.", "tuning.", "policy."];
@@ -80,7 +81,11 @@ impl Comparison<'_, '_> {
     }
 
     fn state_policy_field(&mut self, side: Side, field: &EffectiveField) {
-        self.state(side, "policy", format!("{} {}: {}", field.origin.kind, field.path, field.value));
+        self.state(
+            side,
+            "policy",
+            format!("{} {}: {}", field.origin.kind, field.path, shown_field(&field.value)),
+        );
     }
 
     fn state_hidden(&mut self, aspect: &'static str, value: String) {

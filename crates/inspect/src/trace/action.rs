@@ -20,6 +20,7 @@ use super::query::RequestQuery;
 use super::{
     access_control, endpoint_picker, extension_filters, ingress_filters, policy_filters, security_filters,
 };
+use crate::credentials;
 use crate::effective_policies::PolicyView;
 
 /// The host and path of a request, before the router's step.
@@ -427,8 +428,12 @@ fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
 
 fn headers(modifier: &HeaderModifier) -> HeadersView {
     let pairs = |pairs: &[(portcullis_model::HeaderName, portcullis_model::HeaderValue)]| {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        pairs.iter().map(|(name, value)| (name.as_str().to_owned(), text(value.as_bytes()))).collect()
+        let text =
+            |name: &str, bytes: &[u8]| credentials::shown(name, &String::from_utf8_lossy(bytes)).to_owned();
+        pairs
+            .iter()
+            .map(|(name, value)| (name.as_str().to_owned(), text(name.as_str(), value.as_bytes())))
+            .collect()
     };
     HeadersView {
         set: pairs(&modifier.set),

@@ -9,6 +9,7 @@ use portcullis_routing::{Criterion, Mismatch, Request, Shadowed, Traced, Tried, 
 use serde::Serialize;
 
 use super::explanation::{Object, RuleView};
+use crate::credentials;
 
 type HeaderRequest<'r> = Request<'r, [(HeaderName, HeaderValue)]>;
 
@@ -211,25 +212,33 @@ fn describe_mismatch(
             let values: Vec<_> =
                 values.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect();
             let got = if values.is_empty() { "none".to_owned() } else { format!("{:?}", values.join(",")) };
-            ("header", format!("header {name}: want {}, got {got}", expected_text(&header.value)))
+            ("header", format!("header {name}: want {}, got {got}", expected_text(name, &header.value)))
         }
         Mismatch::Cookie(cookie) => {
             let headers = request.headers.iter().filter(|(name, _)| name.as_str() == "cookie");
             let got = portcullis_routing::cookie(headers.map(|(_, value)| value.as_bytes()), &cookie.name);
             let got = got.map_or("none".to_owned(), |got| format!("{:?}", String::from_utf8_lossy(got)));
-            ("cookie", format!("cookie {}: want {}, got {got}", cookie.name, expected_text(&cookie.value)))
+            (
+                "cookie",
+                format!(
+                    "cookie {}: want {}, got {got}",
+                    cookie.name,
+                    expected_text(&cookie.name, &cookie.value)
+                ),
+            )
         }
         Mismatch::Query(query) => {
             let got = request.parameter(&query.name);
             let got = got.map_or("none".to_owned(), |got| format!("{:?}", String::from_utf8_lossy(&got)));
-            let (name, want) = (&query.name, expected_text(&query.value));
+            let (name, want) = (&query.name, expected_text(&query.name, &query.value));
             ("queryParam", format!("query parameter {name}: want {want}, got {got}"))
         }
     }
 }
 
-fn expected_text(value: &ValueMatch) -> String {
+fn expected_text(name: &str, value: &ValueMatch) -> String {
     match value {
+        _ if credentials::is_credential(name) => credentials::REDACTED.to_owned(),
         ValueMatch::Exact(text) => format!("{text:?}"),
         ValueMatch::Regex(pattern) => format!("a match of {}", pattern.as_str()),
     }
@@ -264,7 +273,7 @@ impl ValueView {
             ValueMatch::Exact(text) => ("Exact", text.as_ref()),
             ValueMatch::Regex(pattern) => ("RegularExpression", pattern.as_str()),
         };
-        ValueView { name: Some(name.to_owned()), kind, value: value.to_owned() }
+        ValueView { name: Some(name.to_owned()), kind, value: credentials::shown(name, value).to_owned() }
     }
 
     pub(super) fn text(&self) -> String {

@@ -8,6 +8,7 @@ use portcullis_model::{
 use super::action::duration;
 use super::explanation::{FilterView, HeadersView, Object};
 use super::security_filters::verb;
+use crate::credentials;
 
 /// How many networks of a rule are listed.
 const MAX_NETWORKS: usize = 8;
@@ -73,7 +74,8 @@ pub(super) fn forward_auth(ForwardAuth { cluster, target, .. }: &ForwardAuth) ->
 }
 
 pub(super) fn proxy_headers(headers: &ProxyHeaders) -> FilterView {
-    let texts = headers.0.iter().map(|(name, value)| (name.as_str().to_owned(), value.to_string()));
+    let shown = |name: &str, value: &str| (name.to_owned(), credentials::shown(name, value).to_owned());
+    let texts = headers.0.iter().map(|(name, value)| shown(name.as_str(), &value.to_string()));
     let (removed, set): (Vec<_>, Vec<_>) = texts.partition(|(_, value)| value.is_empty());
     FilterView::RequestHeaderModifier(HeadersView {
         set: set.into_iter().collect(),

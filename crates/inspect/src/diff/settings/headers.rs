@@ -7,11 +7,8 @@ use portcullis_model::{
 };
 
 use super::{Both, Comparison};
+use crate::credentials::{REDACTED, is_credential};
 use crate::diff::treatment::Treatment;
-
-/// Their values are not shown.
-const CREDENTIAL_HEADERS: [&str; 5] =
-    ["authorization", "cookie", "proxy-authorization", "set-cookie", "x-api-key"];
 
 /// One change of a header.
 #[derive(PartialEq)]
@@ -123,8 +120,8 @@ impl Edit<'_> {
             Edit::Set(text) => ("set", text),
             Edit::Add(text) => ("add", text),
         };
-        if CREDENTIAL_HEADERS.contains(&name) {
-            return format!("{verb} {name}: [redacted]");
+        if is_credential(name) {
+            return format!("{verb} {name}: {REDACTED}");
         }
         match text {
             Text::Literal(bytes) => format!("{verb} {name}: {}", String::from_utf8_lossy(bytes)),

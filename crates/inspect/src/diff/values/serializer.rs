@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize, Serializer, ser};
 
 use super::marks::{self, Mark};
 use super::{Hidden, Value};
+use crate::credentials::{REDACTED, is_credential};
 
 /// The kinds of objects whose data the model holds.
 const DATA_KINDS: [Kind; 3] = [Kind::Secret, Kind::ConfigMap, Kind::ClusterTrustBundle];
@@ -274,8 +275,23 @@ impl Fields<'_> {
         self.add(&position.to_string(), value)
     }
 
+    /// A header is a pair, or a struct that has its name beside its value.
+    fn redact_credential(&mut self) {
+        for (name, value) in [("0", "1"), ("name", "value"), ("name", "values")] {
+            if self.fields.get(name).is_some_and(|name| is_credential(name.text()))
+                && let Some(value) =
+                    self.fields.get_mut(value).filter(|value| !matches!(value, Value::Hidden(_)))
+            {
+                *value = plain(REDACTED);
+            }
+        }
+    }
+
     /// A hidden field that names no object itself is read from those that the other fields name.
     fn finish(mut self) -> Value {
+        if self.builder.form == Form::Readable {
+            self.redact_credential();
+        }
         let named: BTreeSet<Origin> =
             self.builder.objects.borrow_mut().split_off(self.earlier_objects).into_iter().collect();
         let mut is_claimed = false;
