@@ -10,7 +10,7 @@ use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
 
-use crate::offline::{ForCluster, Offline, ServingOptions};
+use crate::offline::{ForCluster, Offline, Rendered, ServingOptions};
 use crate::overview::{backend_diagnostics, traffic};
 use crate::render::{Paint, diagnostics_text, tally};
 use crate::{admin, lint};
@@ -80,6 +80,23 @@ impl Report {
     /// If no placeholder certificate can be generated.
     pub fn for_checkout(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
         Ok(Self::of_cluster(&ForCluster::new(portcullis_files::load_checkout(paths), envoy, options)?))
+    }
+
+    /// Like [`Self::for_cluster`] or [`Self::for_files`], for the output of a command.
+    ///
+    /// # Errors
+    /// If no placeholder certificate can be generated.
+    pub fn for_rendered(
+        rendered: &Rendered,
+        for_cluster: bool,
+        envoy: bool,
+        options: ServingOptions,
+    ) -> Result<Self, FatalError> {
+        if for_cluster {
+            return Ok(Self::of_cluster(&ForCluster::of_rendered(rendered.load(), envoy, options)?));
+        }
+        let offline = Offline::new(rendered.load(), envoy, options);
+        Ok(Self::new(findings(&offline, Timestamp::now().as_second()), &offline))
     }
 
     fn of_cluster(cluster: &ForCluster) -> Self {

@@ -52,7 +52,7 @@ pub mod translate;
 
 pub use acme::AcmeReport;
 pub use effective_policies::EffectivePolicies;
-pub use offline::{ClusterSource, Offline, ServingOptions};
+pub use offline::{ClusterSource, Offline, Rendered, ServingOptions};
 pub use ports::PortsReport;
 pub use running::RunningView;
 pub use status::mesh_nodes_text;

@@ -7,6 +7,7 @@ pub(crate) mod over_limit;
 mod parents;
 mod patches;
 pub(crate) mod references;
+mod rendered;
 #[cfg(test)]
 pub(crate) mod sample;
 
@@ -31,6 +32,7 @@ use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders, placeholders_for_hosts};
 pub(crate) use parents::unserved_routes;
 use references::References;
+pub use rendered::Rendered;
 
 /// The codes of resolution's diagnostics about automatic certificates.
 pub(crate) const ACME_CODES: std::ops::RangeInclusive<&str> = "PC0620"..="PC0626";
@@ -95,8 +97,13 @@ impl Offline {
 
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
+        Self::new(portcullis_files::load(paths), envoy, options)
+    }
+
+    /// The same for what has been loaded.
+    pub(crate) fn new(loaded: LoadResult, envoy: bool, options: ServingOptions) -> Self {
         let engine = |store: &Store| if envoy { bootstrap::engine() } else { selected_engine(store) };
-        Self::read_by(paths, options, engine)
+        Self::from_loaded(loaded, options, engine)
     }
 
     /// Resolves loaded files, for the engine that they select.
@@ -106,7 +113,7 @@ impl Offline {
 
     /// Reads files and directories for a given engine.
     pub(crate) fn read_for(engine: Engine, paths: &[PathBuf], options: ServingOptions) -> Self {
-        Self::read_by(paths, options, |_| engine)
+        Self::from_loaded(portcullis_files::load(paths), options, |_| engine)
     }
 
     /// Reads manifests that are not in a file yet, for the native engine.
@@ -119,10 +126,6 @@ impl Offline {
     pub(crate) fn of_store(store: Store, engine: Engine) -> Self {
         let resolver = Resolver::new(engine.assuming_bound(), &store);
         Self { store, sources: SourceMap::default(), admission: Vec::new(), resolver }
-    }
-
-    fn read_by(paths: &[PathBuf], options: ServingOptions, engine: impl FnOnce(&Store) -> Engine) -> Self {
-        Self::from_loaded(portcullis_files::load(paths), options, engine)
     }
 
     pub(crate) fn from_loaded(

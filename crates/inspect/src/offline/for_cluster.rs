@@ -55,7 +55,7 @@ pub(crate) struct ForCluster {
     external: External,
     /// One diagnostic for each object that is referenced but missing.
     absent: Vec<Diagnostic>,
-    unknown: UnknownFields,
+    pub(crate) unknown: UnknownFields,
 }
 
 /// Valid objects in place of those that the store refers to and lacks.
@@ -71,7 +71,15 @@ pub(crate) fn placeholders_for_hosts(store: &Store) -> Result<Vec<Object>, Fatal
 impl ForCluster {
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
+        Self::of_rendered(portcullis_files::load_with_kustomize_namespaces(paths), envoy, options)
+    }
+
+    /// The same for what has nothing left to render.
+    pub(crate) fn of_rendered(
+        loaded: LoadResult,
+        envoy: bool,
+        options: ServingOptions,
+    ) -> Result<Self, FatalError> {
         Self::new((loaded, UnknownFields::new()), envoy, options)
     }
 

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Position};
 use portcullis_controller_core::FatalError;
-use portcullis_files::rules::MISSING;
+use portcullis_files::rules::{MISSING, NOT_CHECKED, PROTECTION_NOT_CHECKED};
 
 use super::coverage::{Coverage, ReachedRules};
 use super::expectation::{Difference, Expectation, names_rule};
 use super::file::{TestCase, TestSuite};
-use crate::offline::{ForCluster, Offline, ServingOptions};
+use crate::offline::{ForCluster, Offline, Rendered, ServingOptions};
 use crate::trace::{Candidate, Cause, Detail, Explainer, Explanation, Outcome};
 
 /// How many failed cases get notes on their cause. Finding it visits every rule for the request's host.
@@ -36,11 +36,40 @@ impl Manifests {
     }
 
     /// Reads manifests for a cluster, with placeholders for the objects that something else may create.
+    /// They need not be rendered: see [`unchecked`](Self::unchecked).
     ///
     /// # Errors
     /// As for [`for_files`](Self::for_files), or if no placeholder certificate can be generated.
     pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        let cluster = ForCluster::read(paths, envoy, options)?;
+        Self::of_cluster(ForCluster::new(portcullis_files::load_checkout(paths), envoy, options)?)
+    }
+
+    /// Like [`Self::for_cluster`] or [`Self::for_files`], for the output of a command.
+    ///
+    /// # Errors
+    /// As for those.
+    pub fn for_rendered(
+        rendered: &Rendered,
+        for_cluster: bool,
+        envoy: bool,
+        options: ServingOptions,
+    ) -> Result<Self, FatalError> {
+        if for_cluster {
+            return Self::of_cluster(ForCluster::of_rendered(rendered.load(), envoy, options)?);
+        }
+        let offline = Offline::new(rendered.load(), envoy, options);
+        Self::new(offline.admission.clone(), offline)
+    }
+
+    /// The variables, patches and encrypted files, for which a cluster may behave otherwise than the cases show.
+    pub fn unchecked(&self) -> impl Iterator<Item = &Diagnostic> {
+        self.offline
+            .admission
+            .iter()
+            .filter(|found| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&found.rule))
+    }
+
+    fn of_cluster(cluster: ForCluster) -> Result<Self, FatalError> {
         Self::new(cluster.adjust(cluster.offline.admission.clone()), cluster.offline)
     }
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use clap::{Args, ValueEnum};
 use portcullis_api::Severity;
 use portcullis_controller::FatalError;
+use portcullis_inspect::Rendered;
 use portcullis_inspect::check::Report;
 use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
 
@@ -14,6 +15,7 @@ use crate::{output, progress};
 
 /// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
 #[derive(Args, Debug)]
+#[command(mut_args(PathOptions::or_render))]
 #[command(after_help = "Exit code: 0 no errors, 1 errors (with --strict, also warnings), 2 usage error.
 
 Examples:
@@ -21,10 +23,14 @@ Examples:
   portcullis check --strict deploy
   portcullis check /etc/portcullis --admin 127.0.0.1:9975
   kubectl kustomize overlays/prod | portcullis check --for cluster -
+  portcullis check --for cluster --render 'helm template shop chart'
   portcullis check -o sarif deploy > portcullis.sarif")]
 pub(crate) struct Check {
     #[command(flatten)]
     paths: PathOptions,
+    /// Check what this shell command prints, instead of PATH
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["paths", "from", "admin"])]
+    render: Option<String>,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
@@ -66,15 +72,7 @@ enum Format {
 
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let paths = self.paths.all();
-        let report = progress::show_load(|| match (self.target, self.admin) {
-            (_, Some(admin)) => Report::for_running(&paths, self.envoy, admin, self.resolution.settings()),
-            (Target::Files, None) => Ok(Report::for_files(&paths, self.envoy, self.resolution.settings())),
-            (Target::Cluster, None) if !self.strict => {
-                Report::for_checkout(&paths, self.envoy, self.resolution.settings())
-            }
-            (Target::Cluster, None) => Report::for_cluster(&paths, self.envoy, self.resolution.settings()),
-        })?;
+        let report = self.report()?;
         match self.output {
             Format::Text => output::print(&report.text(self.notes, Paint::stdout()))?,
             Format::Json => output::print_json(&diagnostics_json(&report.diagnostics))?,
@@ -85,6 +83,27 @@ impl Check {
             Outcome::Errors
         } else {
             Outcome::Clean
+        })
+    }
+
+    fn report(&self) -> Result<Report, FatalError> {
+        if let Some(command) = &self.render {
+            let rendered = Rendered::by_command(command, ".".as_ref())?;
+            return Report::for_rendered(
+                &rendered,
+                self.target == Target::Cluster,
+                self.envoy,
+                self.resolution.settings(),
+            );
+        }
+        let paths = self.paths.all();
+        progress::show_load(|| match (self.target, self.admin) {
+            (_, Some(admin)) => Report::for_running(&paths, self.envoy, admin, self.resolution.settings()),
+            (Target::Files, None) => Ok(Report::for_files(&paths, self.envoy, self.resolution.settings())),
+            (Target::Cluster, None) if !self.strict => {
+                Report::for_checkout(&paths, self.envoy, self.resolution.settings())
+            }
+            (Target::Cluster, None) => Report::for_cluster(&paths, self.envoy, self.resolution.settings()),
         })
     }
 }

@@ -8,6 +8,7 @@ use clap::Args;
 use portcullis_controller::FatalError;
 use portcullis_inspect::render::{Paint, diagnostics_text, tally};
 use portcullis_inspect::route_tests::{Manifests, TestReport, TestSuite};
+use portcullis_inspect::{Rendered, ServingOptions};
 
 use super::check::Target;
 use crate::exit::Outcome;
@@ -44,6 +45,9 @@ pub(crate) struct Test {
     /// default: the directories that are named, or that have the test files)
     #[arg(long, value_name = "PATH")]
     from: Vec<PathBuf>,
+    /// Take the manifests from what this shell command prints
+    #[arg(long, value_name = "COMMAND", conflicts_with = "from")]
+    render: Option<String>,
     /// Also write the results to this file, as JUnit XML
     #[arg(long, value_name = "FILE", value_parser = junit_path)]
     junit: Option<PathBuf>,
@@ -74,14 +78,11 @@ impl Test {
             let _ = fs::write(path, "");
         }
         let suites = self.suites()?;
-        let (paths, mut settings) = (self.manifest_paths(), self.resolution.settings());
+        let mut settings = self.resolution.settings();
         if suites.iter().any(TestSuite::has_client) {
             settings.mesh.get_or_insert_default();
         }
-        let manifests = progress::show_load(|| match self.target {
-            Target::Files => Manifests::for_files(&paths, self.envoy, settings),
-            Target::Cluster => Manifests::for_cluster(&paths, self.envoy, settings),
-        })?;
+        let manifests = self.manifests(settings)?;
         let report =
             progress::show("Running cases", || TestReport::run(&suites, &manifests, self.fail_on_unreached));
         output::print(&report.text(Paint::stdout()))?;
@@ -90,6 +91,26 @@ impl Test {
                 .map_err(|error| FatalError::new(format!("cannot write {}: {error}", path.display())))?;
         }
         Ok(if report.has_passed() { Outcome::Clean } else { Outcome::Errors })
+    }
+
+    fn manifests(&self, settings: ServingOptions) -> Result<Manifests, FatalError> {
+        if let Some(command) = &self.render {
+            let rendered = Rendered::by_command(command, ".".as_ref())?;
+            return Manifests::for_rendered(&rendered, self.target == Target::Cluster, self.envoy, settings);
+        }
+        let paths = self.manifest_paths();
+        let manifests = progress::show_load(|| match self.target {
+            Target::Files => Manifests::for_files(&paths, self.envoy, settings),
+            Target::Cluster => Manifests::for_cluster(&paths, self.envoy, settings),
+        })?;
+        let unchecked: Vec<_> = manifests.unchecked().cloned().collect();
+        if !unchecked.is_empty() {
+            output::print_error(&diagnostics_text(&unchecked, Paint::stderr()));
+            output::print_error(
+                "warning: the cases run on manifests that are not rendered; --render runs your tool first\n",
+            );
+        }
+        Ok(manifests)
     }
 
     /// Reads the test files, or prints the errors of all of them.

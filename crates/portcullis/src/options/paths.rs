@@ -19,6 +19,11 @@ impl PathOptions {
         [&self.paths[..], &self.from].concat()
     }
 
+    /// For `mut_args` of a command that has `--render`.
+    pub(crate) fn or_render(argument: Arg) -> Arg {
+        if argument.get_id() == "paths" { argument.required_unless_present("render") } else { argument }
+    }
+
     /// For `mut_args` of a command that can read a cluster instead. With one of `others` it needs no path either.
     pub(crate) fn or_cluster(others: &'static [&'static str]) -> impl Fn(Arg) -> Arg {
         const CLUSTER: [&str; 2] = ["kubeconfig", "context"];
