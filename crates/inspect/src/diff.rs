@@ -7,16 +7,20 @@
 //! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `changes` (the samples),
 //! `treatment` (what one side does with one), `verdict` (its groups, from `weakening`, `outages` and `exposure`), `settings`
 //! (its typed values, compared with `values` and `renames`), `undecided` (what is too costly to sample), `groups`, `output`,
-//! `requests`, `history`.
+//! `requests`, `history`. What no sample can show is in `absent_targets` and `not_compared`.
 
+mod absent_targets;
 mod changes;
 mod entries;
 mod exposure;
+mod files;
+mod git;
 mod groups;
 mod history;
 mod host_owners;
 mod input;
 mod losses;
+mod not_compared;
 mod outages;
 mod output;
 mod ports;
@@ -32,6 +36,7 @@ mod values;
 mod verdict;
 mod weakening;
 
+use portcullis_controller_core::FatalError;
 use portcullis_model::Origin;
 use serde::Serialize;
 
@@ -39,6 +44,7 @@ use crate::samples::{Both, Matches, Side};
 use changes::Collector;
 pub use groups::Group;
 pub use input::{Configuration, Input};
+use not_compared::NotCompared;
 use outages::Outage;
 pub(crate) use requests::ChangedRequest;
 
@@ -51,6 +57,8 @@ pub struct Diff {
     changes: Vec<Change>,
     /// The rules for which not every request could be examined.
     may_change: Vec<UndecidedRule>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    not_compared: Vec<NotCompared>,
 }
 
 #[derive(Debug, Serialize)]
@@ -177,6 +185,24 @@ impl Diff {
         collector.finish()
     }
 
+    /// Like [`between`](Self::between), and also accounts for every other file and object that differs.
+    ///
+    /// # Errors
+    /// If no placeholder certificate can be generated.
+    pub fn of_inputs(old: &Configuration, new: &Configuration) -> Result<Diff, FatalError> {
+        let configurations = Both { old, new };
+        let mut diff = Diff::between(old, new);
+        diff.changes.extend(absent_targets::changes(configurations)?);
+        diff.changes.sort_by_key(|change| change.group);
+        diff.not_compared = not_compared::find(configurations);
+        Ok(diff)
+    }
+
+    /// Whether a file or object differs whose effect on requests is unknown.
+    pub fn has_uncompared_input(&self) -> bool {
+        !self.not_compared.is_empty()
+    }
+
     /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it; or that could not
     /// be ruled out.
     pub fn loses_protection(&self) -> bool {
@@ -195,6 +221,6 @@ impl Diff {
 
     /// Whether no request changes, and none may.
     pub fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.may_change.is_empty()
+        self.changes.is_empty() && self.may_change.is_empty() && self.not_compared.is_empty()
     }
 }

@@ -1,21 +1,22 @@
 //! Reads one side of a comparison: files, standard input, a git revision or a cluster.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
 use portcullis_files::rules::MISSING;
+use portcullis_files::{LoadResult, UnknownFields};
 use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
 use portcullis_resolve::{HostOwners, Restrictions};
 use portcullis_store::{AcmeKey, Bucket, Change, each_target};
-use tempfile::TempDir;
 
+use super::files::Files;
+use super::git::{Checkout, Extent, check_out, ignored_files};
 use super::{Side, Source};
-use crate::offline::{ClusterSource, ForCluster, Offline, ServingOptions, placeholders};
+use crate::offline::{ClusterSource, ForCluster, Offline, Rendered, ServingOptions, placeholders};
 use crate::origin::origin;
 use crate::trace::Mesh;
 
@@ -57,8 +58,11 @@ pub struct Configuration {
     offline: Offline,
     is_for_cluster: bool,
     is_cluster: bool,
-    /// For a git revision: the directory in which it was read, and what stands for that in positions.
-    checkout: Option<(PathBuf, String)>,
+    checkout: Option<Arc<Checkout>>,
+    /// What it was read from, unless that is a cluster.
+    pub(super) files: Option<Files>,
+    /// What variables and patches set.
+    pub(super) unknown: UnknownFields,
     /// The Secrets that are placeholders, whose content is unknown.
     assumed: BTreeSet<ObjectKey>,
 }
@@ -89,56 +93,92 @@ impl Configuration {
         source: &ClusterSource,
         options: ServingOptions,
     ) -> Result<Configuration, FatalError> {
-        let envoy = source.envoy;
-        let read_files = |path: &Path, options| {
-            let paths = [path.to_owned()];
-            if !for_cluster {
-                return Ok((Offline::read(&paths, envoy, options), BTreeSet::new()));
-            }
-            let cluster = ForCluster::read(&paths, envoy, options)?;
-            let (admission, assumed) =
-                (cluster.adjust(cluster.offline.admission.clone()), cluster.assumed_secrets());
-            Ok::<_, FatalError>((Offline { admission, ..cluster.offline }, assumed))
-        };
-        let ((offline, assumed), checkout) = match input {
-            Input::Path(path) => (read_files(path, options)?, None),
+        Self::read_rendered(input, None, for_cluster, source, options)
+    }
+
+    /// Like [`read_with`](Self::read_with), but a directory stands for what the shell command `render` prints there.
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read) and [`Rendered::by_command`].
+    pub fn read_rendered(
+        input: &Input,
+        render: Option<&str>,
+        for_cluster: bool,
+        source: &ClusterSource,
+        options: ServingOptions,
+    ) -> Result<Configuration, FatalError> {
+        let (given, checkout) = match input {
+            Input::Path(path) => (path, None),
             Input::Git { revision, path } => {
-                let (_guard, directory) = check_out(revision, path)?;
-                (read_files(&directory.join(path), options)?, Some((directory, format!("{revision}:"))))
+                let extent = if render.is_some() { Extent::Repository } else { Extent::Path };
+                (path, Some(Arc::new(check_out(revision, path, extent)?)))
             }
             Input::Cluster(context) => {
                 let access =
                     ConnectOptions { context: context.clone(), ..source.access.clone() }.or_current_context();
                 let offline = Offline::read_source(&ClusterSource { access, ..source.clone() }, options);
-                ((offline.map_err(|error| FatalError::usage(error.to_string()))?, BTreeSet::new()), None)
+                let offline = offline.map_err(|error| FatalError::usage(error.to_string()))?;
+                return Ok(Configuration {
+                    is_for_cluster: for_cluster,
+                    ..Self::of_cluster_objects(offline)
+                });
             }
         };
-        let missing = offline
-            .admission
-            .iter()
-            .filter(|found| found.rule == &MISSING)
-            .find_map(|found| found.position.as_ref());
-        if let Some(position) = missing {
-            return Err(FatalError::usage(format!("{}: no such file or directory", position.file.display())));
+        let path = checkout.as_ref().map_or_else(|| given.clone(), |checkout| checkout.directory.join(given));
+        let files = match render.filter(|_| path.as_os_str() != "-") {
+            Some(command) if path.is_dir() => Files::Stream(Rendered::by_command(command, &path)?),
+            Some(_) => {
+                return Err(FatalError::usage(format!(
+                    "--render runs in {}, which must be a directory on both sides",
+                    given.display()
+                )));
+            }
+            None => Files::open(path)?,
+        };
+
+        let (loaded, unknown) = files.load(for_cluster);
+        if loaded.diagnostics.iter().any(|found| found.rule == &MISSING) {
+            return Err(FatalError::usage(format!("{}: no such file or directory", given.display())));
         }
+        let resolved = if for_cluster {
+            Self::for_cluster(ForCluster::new((loaded, unknown), source.envoy, options)?)
+        } else {
+            Self::of_files(Offline::new(loaded, source.envoy, options))
+        };
+        Ok(Configuration { checkout, files: Some(files), ..resolved })
+    }
+
+    fn for_cluster(cluster: ForCluster) -> Configuration {
+        let admission = cluster.adjust(cluster.offline.admission.clone());
+        Configuration {
+            is_for_cluster: true,
+            assumed: cluster.assumed_secrets(),
+            unknown: cluster.unknown,
+            ..Self::of_files(Offline { admission, ..cluster.offline })
+        }
+    }
+
+    /// A cluster's manifests with other objects, but with the same options and positions.
+    pub(super) fn with_objects(&self, objects: Vec<Object>) -> Result<Configuration, FatalError> {
+        let engine = self.offline.resolver.engine();
+        let options = ServingOptions {
+            rate_limit_service: engine.rate_limit_service.clone(),
+            refuses_lua_and_wasm: engine.refuses_lua_and_wasm,
+            ..ServingOptions::default()
+        };
+        let sources = self.offline.sources.clone();
+        let loaded = LoadResult { objects, rejected: Vec::new(), diagnostics: Vec::new(), sources };
         Ok(Configuration {
-            offline,
-            is_for_cluster: for_cluster,
-            is_cluster: matches!(input, Input::Cluster(_)),
-            checkout,
-            assumed,
+            is_cluster: self.is_cluster,
+            checkout: self.checkout.clone(),
+            assumed: self.assumed.clone(),
+            ..Self::for_cluster(ForCluster::of_rendered(loaded, engine.is_envoy(), options)?)
         })
     }
 
     /// A configuration that is compared as a cluster is: without the endpoints of Services, and certificates by their Secrets.
     pub(crate) fn of_cluster_objects(offline: Offline) -> Configuration {
-        Configuration {
-            offline,
-            is_for_cluster: true,
-            is_cluster: true,
-            checkout: None,
-            assumed: BTreeSet::new(),
-        }
+        Configuration { is_for_cluster: true, is_cluster: true, ..Self::of_files(offline) }
     }
 
     #[cfg(test)]
@@ -159,11 +199,12 @@ impl Configuration {
             is_for_cluster: false,
             is_cluster: false,
             checkout: None,
+            files: None,
+            unknown: UnknownFields::new(),
             assumed: BTreeSet::new(),
         }
     }
 
-    #[cfg(test)]
     pub(super) fn offline(&self) -> &Offline {
         &self.offline
     }
@@ -212,6 +253,13 @@ impl Configuration {
             offline.resolver.update(&offline.store, &changes);
         }
         Ok(names)
+    }
+
+    /// If this is the work tree and `other` a revision, the files that are kept out of git.
+    pub(super) fn ignored_files(&self, other: &Configuration) -> BTreeSet<PathBuf> {
+        let is_work_tree = self.checkout.is_none() && other.checkout.is_some();
+        let directory = self.files.as_ref().and_then(Files::directory).filter(|_| is_work_tree);
+        directory.map(ignored_files).unwrap_or_default()
     }
 
     /// One for each Secret that it refers to and lacks.
@@ -366,44 +414,7 @@ impl Configuration {
         }
     }
 
-    fn as_given(&self, position: &Position) -> Position {
-        let in_revision = self.checkout.as_ref().and_then(|(directory, revision)| {
-            Some(format!("{revision}{}", position.file.strip_prefix(directory).ok()?.display()))
-        });
-        in_revision.map_or_else(
-            || position.clone(),
-            |file| Position { file: PathBuf::from(file).into(), ..position.clone() },
-        )
+    pub(super) fn as_given(&self, position: &Position) -> Position {
+        self.checkout.as_ref().map_or_else(|| position.clone(), |checkout| checkout.as_given(position))
     }
-}
-
-/// Writes the path's files as of a revision into a temporary directory, without touching the repository's index or work tree.
-/// Also returns the directory in it that corresponds to the working directory.
-fn check_out(revision: &str, path: &Path) -> Result<(TempDir, PathBuf), FatalError> {
-    if revision.is_empty() || revision.starts_with('-') || path.is_absolute() {
-        return Err(FatalError::usage("write git:REVISION or git:REVISION:PATH, with a relative path"));
-    }
-    let failure = |error: &dyn std::fmt::Display| {
-        FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()))
-    };
-    let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
-    let tree = folder.path().join("tree");
-    let git = |configure: &dyn Fn(&mut Command) -> &mut Command| {
-        let output =
-            configure(Command::new("git").env("GIT_INDEX_FILE", folder.path().join("index"))).output();
-        let output = output.map_err(|error| failure(&format!("git: {error}")))?;
-        let text =
-            |bytes: &[u8]| String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned();
-        if output.status.success() { Ok(text(&output.stdout)) } else { Err(failure(&text(&output.stderr))) }
-    };
-    let prefix = git(&|git| git.args(["rev-parse", "--show-prefix"]))?;
-    let directory = tree.join(&prefix);
-    std::fs::create_dir_all(&directory).map_err(|error| failure(&error))?;
-    let repository = git(&|git| git.args(["rev-parse", "--absolute-git-dir"]))?;
-    git(&|git| {
-        git.current_dir(&directory).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
-        git.args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"])
-            .arg(path)
-    })?;
-    Ok((folder, directory))
 }

@@ -6,13 +6,15 @@ use std::fmt::{self, Display, Write};
 
 use portcullis_telemetry::escape;
 
-use super::{Change, Diff, Difference, Group, Requests, Sample, Side, Source, Statement};
+use super::{Change, Diff, Difference, Group, NotCompared, Requests, Sample, Side, Source, Statement};
 use crate::render::{Paint, shell_word};
 
 /// How many changes of a group are shown, unless it is a serious one. JSON has all.
 const MAX_CHANGES: usize = 25;
 /// How many rules a change names.
 const MAX_REQUESTS: usize = 10;
+/// How many fields are named of what is not compared.
+const MAX_FIELDS: usize = 5;
 /// The size of the Markdown, below the 65,536 characters of a comment on GitHub.
 const MAX_MARKDOWN_BYTES: usize = 60_000;
 
@@ -70,11 +72,18 @@ impl Diff {
         counts.push((self.may_change.len(), "may change"));
         counts.retain(|(count, _)| *count > 0);
         let parts: Vec<String> = counts.iter().map(|(count, what)| format!("{count} {what}")).collect();
-        if parts.is_empty() {
-            "No request changes.".to_owned()
-        } else {
-            format!("Matches: {}.", parts.join(", "))
+
+        let mut sentences = Vec::new();
+        if !parts.is_empty() {
+            sentences.push(format!("Matches: {}.", parts.join(", ")));
         }
+        if !self.not_compared.is_empty() {
+            sentences.push(format!(
+                "Not compared: {} of the files and objects that differ.",
+                self.not_compared.len()
+            ));
+        }
+        if sentences.is_empty() { "No request changes.".to_owned() } else { sentences.join(" ") }
     }
 
     fn listed_under(&self, group: Group) -> impl Iterator<Item = &Change> {
@@ -87,6 +96,12 @@ impl Diff {
             sections.extend(self.sections_of(group));
             if group == Group::LostProtection {
                 sections.extend(self.undecided_section(true));
+            } else if group == Group::ExposedBackend {
+                sections.extend(
+                    self.not_compared
+                        .chunk_by(|one, next| one.reason == next.reason)
+                        .filter_map(not_compared_section),
+                );
             }
         }
         sections.extend(self.undecided_section(false));
@@ -118,6 +133,25 @@ impl Diff {
         let lines = limited(rules.into_iter(), MAX_CHANGES);
         (!lines.is_empty()).then(|| Section { heading: heading.to_owned(), is_serious: is_protected, lines })
     }
+}
+
+/// For items with the same reason.
+fn not_compared_section(items: &[NotCompared]) -> Option<Section> {
+    let heading = format!("Not compared: {}", items.first()?.reason.words());
+    Some(Section {
+        heading,
+        is_serious: true,
+        lines: limited(items.iter().map(not_compared_lines), MAX_CHANGES),
+    })
+}
+
+fn not_compared_lines(item: &NotCompared) -> Vec<String> {
+    let subject: Vec<&str> = item.object.iter().chain(&item.position).map(String::as_str).collect();
+    let mut lines = vec![format!("  {} {}", item.change.word(), subject.join(", "))];
+    let fields = limited(item.fields.iter().map(|field| vec![format!("  in {field}")]), MAX_FIELDS);
+    lines.extend(fields.iter().map(|line| format!("  {line}")));
+    lines.extend(item.message.iter().map(|message| format!("    {message}")));
+    lines
 }
 
 /// The lines of the statements about some aspects.

@@ -27,7 +27,8 @@ Exit code: 0 compared, 1 NEW has objects that cannot be loaded, 2 usage error, 3
 
 Examples:
   portcullis diff git:main gateway/
-  portcullis diff --for cluster git:origin/main clusters/prod --fail-on changed-protection,outage,exposed-backend
+  portcullis diff --for cluster git:origin/main clusters/prod --fail-on changed-protection,outage,exposed-backend,not-compared
+  portcullis diff --for cluster git:origin/main . --render 'kustomize build clusters/prod'
   kubectl kustomize overlays/prod | portcullis diff cluster:prod -")]
 pub(crate) struct Diff {
     /// The configuration before the change
@@ -37,6 +38,9 @@ pub(crate) struct Diff {
     /// Where the manifests will be used (implied by cluster:)
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
+    /// Compare what this shell command prints in the directory of each side
+    #[arg(long, value_name = "COMMAND")]
+    render: Option<String>,
     /// Resolve files, and a cluster with --own-controller-name, for the Envoy engine (implied for files if a
     /// GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long)]
@@ -72,6 +76,7 @@ enum FailOn {
     Changed,
     Added,
     MayChange,
+    NotCompared,
 }
 
 impl FailOn {
@@ -84,6 +89,7 @@ impl FailOn {
             FailOn::Changed => diff.has(Group::Changed),
             FailOn::Added => diff.has(Group::Added),
             FailOn::MayChange => diff.is_incomplete(),
+            FailOn::NotCompared => diff.has_uncompared_input(),
         }
     }
 }
@@ -91,7 +97,7 @@ impl FailOn {
 impl Diff {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let ([old, new], supplied) = progress::show("Reading both configurations", || self.read())?;
-        let diff = progress::show("Comparing", || diff::Diff::between(&old, &new));
+        let diff = progress::show("Comparing", || diff::Diff::of_inputs(&old, &new))?;
         match self.output {
             Format::Text => output::print(&diff.text(Paint::stdout()))?,
             Format::Markdown => output::print(&diff.markdown())?,
@@ -143,7 +149,15 @@ impl Diff {
             self.controller_names.forbid_namespaces("a side that is cluster:")?;
         }
         let for_cluster = has_cluster || self.target == Target::Cluster;
-        let read = |input| Configuration::read_with(input, for_cluster, &source, self.resolution.settings());
+        let read = |input| {
+            Configuration::read_rendered(
+                input,
+                self.render.as_deref(),
+                for_cluster,
+                &source,
+                self.resolution.settings(),
+            )
+        };
         let [old, new] = &inputs;
         let (old, new) = thread::scope(|scope| {
             let old = scope.spawn(|| read(old));

@@ -1,0 +1,98 @@
+//! The files that one side was read from, including those that give it no object.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use portcullis_controller_core::FatalError;
+use portcullis_files::{LoadResult, UnknownFields, describe_io_error};
+
+use crate::offline::Rendered;
+
+pub(super) enum Files {
+    /// A directory or a regular file.
+    Path(PathBuf),
+    /// It can be read only once.
+    Stream(Rendered),
+}
+
+impl Files {
+    pub(super) fn open(path: PathBuf) -> Result<Files, FatalError> {
+        let stream = if path.as_os_str() == "-" {
+            Rendered::read(&path, io::stdin().lock())
+        } else if path.exists() && !path.is_dir() && !path.is_file() {
+            File::open(&path).and_then(|pipe| Rendered::read(&path, pipe))
+        } else {
+            return Ok(Files::Path(path));
+        };
+        stream
+            .map(Files::Stream)
+            .map_err(|error| FatalError::usage(format!("{}: {}", path.display(), describe_io_error(&error))))
+    }
+
+    pub(super) fn load(&self, for_cluster: bool) -> (LoadResult, UnknownFields) {
+        match self {
+            Files::Path(path) if for_cluster => portcullis_files::load_checkout(std::slice::from_ref(path)),
+            Files::Path(path) => (portcullis_files::load(std::slice::from_ref(path)), UnknownFields::new()),
+            Files::Stream(stream) => (stream.load(), UnknownFields::new()),
+        }
+    }
+
+    pub(super) fn directory(&self) -> Option<&Path> {
+        match self {
+            Files::Path(path) if path.is_dir() => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Each file's path, by the part that is below the side's own. A directory that cannot be listed counts as a file.
+    pub(super) fn list(&self) -> BTreeMap<PathBuf, PathBuf> {
+        let (Files::Path(root) | Files::Stream(Rendered { name: root, .. })) = self;
+        let mut files = BTreeMap::new();
+        let mut visited = HashSet::new();
+        let mut pending = vec![(PathBuf::new(), root.clone())];
+        while let Some((relative, path)) = pending.pop() {
+            let Some(mut entries) = self.entries(&path) else {
+                files.insert(relative, path);
+                continue;
+            };
+            if visited.insert(fs::canonicalize(&path).unwrap_or_else(|_| path.clone())) {
+                entries.sort();
+                pending.extend(
+                    entries
+                        .iter()
+                        .filter(|name| !is_hidden(name))
+                        .map(|name| (relative.join(name), path.join(name))),
+                );
+            }
+        }
+        files
+    }
+
+    fn entries(&self, directory: &Path) -> Option<Vec<PathBuf>> {
+        let Files::Path(_) = self else { return None };
+        fs::read_dir(directory).ok()?.map(|entry| Some(entry.ok()?.file_name().into())).collect()
+    }
+
+    /// The content of one that is listed. `None` if it cannot be read.
+    pub(super) fn read(&self, path: &Path) -> Option<Cow<'_, [u8]>> {
+        match self {
+            Files::Stream(stream) => Some(Cow::Borrowed(&stream.bytes)),
+            Files::Path(_) if path.is_file() => {
+                Some(Rendered::read(path, File::open(path).ok()?).ok()?.bytes.into())
+            }
+            Files::Path(_) => None,
+        }
+    }
+}
+
+/// Kustomize, Helm, Flux and Argo CD read the exceptions.
+fn is_hidden(name: &Path) -> bool {
+    let name = name.to_string_lossy();
+    name.starts_with('.')
+        && ![".env", ".helmignore", ".htpasswd", ".sourceignore", ".argocd-source"]
+            .iter()
+            .any(|start| name.starts_with(start))
+}

@@ -1,0 +1,76 @@
+//! The files of a git revision.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use portcullis_api::Position;
+use portcullis_controller_core::FatalError;
+use tempfile::TempDir;
+
+/// Files of a revision in a temporary directory.
+pub(super) struct Checkout {
+    _folder: TempDir,
+    /// It corresponds to the working directory.
+    pub(super) directory: PathBuf,
+    revision: String,
+}
+
+/// Which files are checked out.
+#[derive(Clone, Copy)]
+pub(super) enum Extent {
+    Path,
+    /// For a tool that follows references such as `../base`.
+    Repository,
+}
+
+impl Checkout {
+    /// A position with `REVISION:` in place of the directory.
+    pub(super) fn as_given(&self, position: &Position) -> Position {
+        let path = position.file.strip_prefix(&self.directory).unwrap_or(&position.file);
+        let file = PathBuf::from(format!("{}:{}", self.revision, path.display()));
+        Position { file: file.into(), ..position.clone() }
+    }
+}
+
+/// Writes the path's files as of a revision into a temporary directory, without touching the repository's index or work tree.
+pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<Checkout, FatalError> {
+    if revision.is_empty() || revision.starts_with('-') || path.is_absolute() {
+        return Err(FatalError::usage("write git:REVISION or git:REVISION:PATH, with a relative path"));
+    }
+    let failure = |error: &dyn std::fmt::Display| {
+        FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()))
+    };
+    let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
+    let tree = folder.path().join("tree");
+    let git = |configure: &dyn Fn(&mut Command) -> &mut Command| {
+        let output =
+            configure(Command::new("git").env("GIT_INDEX_FILE", folder.path().join("index"))).output();
+        let output = output.map_err(|error| failure(&format!("git: {error}")))?;
+        let text =
+            |bytes: &[u8]| String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(failure(&text(&output.stderr))) }
+    };
+    let prefix = git(&|git| git.args(["rev-parse", "--show-prefix"]))?;
+    let directory = tree.join(&prefix);
+    std::fs::create_dir_all(&directory).map_err(|error| failure(&error))?;
+    let repository = git(&|git| git.args(["rev-parse", "--absolute-git-dir"]))?;
+    let (start, selected) = match extent {
+        Extent::Path => (&directory, path),
+        Extent::Repository => (&tree, Path::new(".")),
+    };
+    git(&|git| {
+        git.current_dir(start).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
+        git.args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"])
+            .arg(selected)
+    })?;
+    Ok(Checkout { _folder: folder, directory, revision: revision.to_owned() })
+}
+
+/// The files below a directory of the work tree that git ignores, relative to it. Outside a repository there are none.
+pub(super) fn ignored_files(directory: &Path) -> BTreeSet<PathBuf> {
+    let mut git = Command::new("git");
+    git.current_dir(directory).args(["ls-files", "--others", "--ignored", "--exclude-standard", "-z"]);
+    let names = git.output().map(|output| output.stdout).unwrap_or_default();
+    String::from_utf8_lossy(&names).split_terminator('\0').map(PathBuf::from).collect()
+}

@@ -1,0 +1,123 @@
+//! The YAML documents and other files in which two sides differ.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use portcullis_api::{FieldPath, Position};
+use portcullis_files::{YamlValue, parse_documents};
+use serde_json::Value;
+
+use crate::diff::Both;
+use crate::diff::files::Files;
+
+/// A YAML document or an item of a List, or a whole file that is not YAML.
+pub(super) struct Document {
+    pub(super) position: Position,
+    /// Null for a whole file.
+    pub(super) content: Value,
+}
+
+/// What pairs the documents of two sides: the file, and the name of an object.
+type Identity<'f> = (&'f PathBuf, Option<String>);
+
+impl Document {
+    /// The text at a JSON Pointer.
+    pub(super) fn text(&self, pointer: &str) -> Option<&str> {
+        self.content.pointer(pointer)?.as_str()
+    }
+
+    /// Its API group and kind.
+    pub(super) fn kind(&self) -> Option<(&str, &str)> {
+        let group = self.text("/apiVersion")?.split_once('/').map_or("", |(group, _)| group);
+        Some((group, self.text("/kind")?))
+    }
+
+    /// `KIND/NAMESPACE/NAME`, as far as it is written.
+    pub(super) fn name(&self) -> Option<String> {
+        self.text("/metadata/name")?;
+        let parts =
+            ["/kind", "/metadata/namespace", "/metadata/name"].into_iter().filter_map(|part| self.text(part));
+        Some(parts.collect::<Vec<_>>().join("/"))
+    }
+}
+
+/// The versions of each document that differs. A side without files has none.
+pub(super) fn differing(
+    files: Both<Option<&Files>>,
+    ignored: &BTreeSet<PathBuf>,
+) -> Vec<Both<Option<Document>>> {
+    let listed = files.map(|files| files.map(Files::list).unwrap_or_default());
+    let names: BTreeSet<&PathBuf> = listed.old.keys().chain(listed.new.keys()).collect();
+    let mut versions: BTreeMap<Identity<'_>, Both<Vec<Document>>> = BTreeMap::new();
+    for name in names.into_iter().filter(|name| !ignored.contains(*name)) {
+        let paths = listed.map(|listed| listed.get(name));
+        let contents = paths.map_with_side(|side, path| (*files.get(side))?.read((*path)?));
+        if contents.old.is_some() && contents.old == contents.new {
+            continue;
+        }
+        for (side, path) in paths.sides() {
+            let Some(path) = path else { continue };
+            for document in parse(path, contents.get(side).as_deref().filter(|_| is_manifest(name))) {
+                versions.entry((name, document.name())).or_default().get_mut(side).push(document);
+            }
+        }
+    }
+    versions.into_values().flat_map(paired).filter(|pair| !is_same(pair)).collect()
+}
+
+fn paired(documents: Both<Vec<Document>>) -> impl Iterator<Item = Both<Option<Document>>> {
+    let count = documents.old.len().max(documents.new.len());
+    let mut old = documents.old.into_iter();
+    let mut new = documents.new.into_iter();
+    (0..count).map(move |_| Both { old: old.next(), new: new.next() })
+}
+
+fn is_same(pair: &Both<Option<Document>>) -> bool {
+    matches!(pair, Both { old: Some(old), new: Some(new) } if !old.content.is_null() && old.content == new.content)
+}
+
+/// A side that is a single file has no name below itself.
+pub(super) fn is_manifest(name: &Path) -> bool {
+    name.as_os_str().is_empty() || has_extension(name, &["yaml", "yml", "json"])
+}
+
+pub(super) fn has_extension(path: &Path, extensions: &[&str]) -> bool {
+    path.extension().is_some_and(|own| extensions.iter().any(|one| own.eq_ignore_ascii_case(one)))
+}
+
+pub(super) fn parse(path: &Path, bytes: Option<&[u8]>) -> Vec<Document> {
+    let Some(documents) = bytes.and_then(|bytes| parse_documents(path, bytes).ok()) else {
+        let position = Position { file: Arc::new(path.to_owned()), line: 1, column: 1 };
+        return vec![Document { position, content: Value::Null }];
+    };
+    let objects =
+        documents.into_iter().flat_map(|document| list_items(&document).unwrap_or_else(|| vec![document]));
+    objects.map(|object| Document { position: object.position(), content: object.to_json() }).collect()
+}
+
+fn list_items(document: &YamlValue) -> Option<Vec<YamlValue>> {
+    let fields: BTreeMap<&str, YamlValue> = document.entries()?.into_iter().collect();
+    fields.get("kind")?.text()?.strip_suffix("List")?;
+    fields.get("items")?.items()
+}
+
+/// The outermost fields that only one side has, and the innermost that differ.
+pub(super) fn changed_fields(old: &Value, new: &Value, path: &FieldPath) -> Vec<FieldPath> {
+    match (old, new) {
+        _ if old == new => Vec::new(),
+        (Value::Object(old), Value::Object(new)) => {
+            let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+            let of_field = |name: &String| match old.get(name).zip(new.get(name)) {
+                Some((old, new)) => changed_fields(old, new, &path.field(name)),
+                None => vec![path.field(name)],
+            };
+            names.into_iter().flat_map(of_field).collect()
+        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            let items = old.iter().zip(new).enumerate();
+            items.flat_map(|(index, (old, new))| changed_fields(old, new, &path.index(index))).collect()
+        }
+        _ => vec![path.clone()],
+    }
+}

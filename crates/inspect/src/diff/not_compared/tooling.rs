@@ -1,0 +1,88 @@
+//! What a side's files tell about Kustomize, Flux and Argo CD, which will process them.
+
+use std::collections::BTreeSet;
+use std::path::{Component, Path};
+
+use portcullis_api::Position;
+use portcullis_api::field_path::leaves;
+use portcullis_files::decode_text;
+use serde_json::Value;
+
+use super::documents::{Document, is_manifest, parse};
+use crate::diff::files::Files;
+
+/// The lists that name the objects from which variables and values are taken.
+const VALUE_SOURCES: [&str; 3] = ["replacements", "substituteFrom", "valuesFrom"];
+/// The parts of the tools' API groups.
+const GROUPS: [&str; 3] = ["argoproj.io", "fluxcd.io", "kustomize."];
+/// A kustomization's lists of paths.
+const INCLUSIONS: [&str; 5] = ["bases", "components", "patches", "patchesStrategicMerge", "resources"];
+
+#[derive(Default)]
+pub(super) struct Tooling {
+    /// The words in [`VALUE_SOURCES`], and in the patches that have one.
+    pub(super) value_sources: BTreeSet<String>,
+    /// Whether the cluster gets charts, which may have routes.
+    pub(super) installs_charts: bool,
+    /// Whether a patch selects objects by their labels or annotations.
+    pub(super) selects_metadata: bool,
+    /// The paths that are included from outside the side's directory, each with the place that names it.
+    pub(super) outside_paths: Vec<(Position, String)>,
+}
+
+impl Tooling {
+    pub(super) fn of(files: &Files) -> Tooling {
+        let mut tooling = Tooling::default();
+        for (name, path) in files.list().iter().filter(|(name, _)| is_manifest(name)) {
+            let bytes = files.read(path).unwrap_or_default();
+            let is_kustomization =
+                name.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("kustomization"));
+            if !is_kustomization && !decode_text(&bytes).is_some_and(|text| contains_any(&text, &GROUPS)) {
+                continue;
+            }
+            for document in parse(path, Some(&bytes)) {
+                tooling.add(&document);
+                let outside = files.directory().and_then(|root| outside_path(&document, name, root));
+                tooling
+                    .outside_paths
+                    .extend(outside.map(|outside| (document.position.clone(), outside.to_owned())));
+            }
+        }
+        tooling
+    }
+
+    fn add(&mut self, document: &Document) {
+        let is_release =
+            matches!(document.text("/kind"), Some("HelmRelease" | "Application" | "ApplicationSet"));
+        self.installs_charts |= is_release || document.content.get("helmCharts").is_some();
+        for (path, value) in leaves(&document.content) {
+            let text = format!("{path} {value}").replace("\\n", " ");
+            self.selects_metadata |=
+                !is_release && contains_any(&text, &["labelSelector", "annotationSelector"]);
+            if contains_any(&text, &VALUE_SOURCES) {
+                let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
+                self.value_sources.extend(words.map(str::to_owned));
+            }
+        }
+    }
+}
+
+fn contains_any(text: &str, parts: &[&str]) -> bool {
+    parts.iter().any(|part| text.contains(part))
+}
+
+/// The first path outside `root` that a document includes. `file` is its own, below `root`.
+fn outside_path<'d>(document: &'d Document, file: &Path, root: &Path) -> Option<&'d str> {
+    // Those of Flux and Argo CD start at the top of the repository.
+    if let Some(path) = document.text("/spec/path").or_else(|| document.text("/spec/source/path")) {
+        let root = root.canonicalize().ok()?;
+        let top = root.ancestors().find(|directory| directory.join(".git").exists())?;
+        let included = top.join(path.trim_start_matches('/')).canonicalize().ok()?;
+        return (!included.starts_with(&root)).then_some(path);
+    }
+    let entries = INCLUSIONS.into_iter().filter_map(|list| document.content.get(list)?.as_array()).flatten();
+    let mut paths = entries.map(|entry| entry.get("path").unwrap_or(entry)).filter_map(Value::as_str);
+    let levels_up =
+        |path: &str| Path::new(path).components().filter(|part| *part == Component::ParentDir).count();
+    paths.find(|path| !path.contains('\n') && levels_up(path) >= file.components().count())
+}
