@@ -1,5 +1,9 @@
 //! `portcullis diff` on a git repository: output, exit codes, and samples that `explain` confirms.
 
+mod accounting;
+mod credentials;
+mod rendering;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -11,7 +15,11 @@ use tempfile::TempDir;
 
 /// The exit code, standard output and standard error of a command line that runs in `folder`.
 fn portcullis(folder: &Path, line: &str) -> (i32, String, String) {
-    let output = Command::new(program::binary()).args(line.split(' ')).current_dir(folder).output().unwrap();
+    run(folder, &line.split(' ').collect::<Vec<_>>())
+}
+
+fn run(folder: &Path, arguments: &[&str]) -> (i32, String, String) {
+    let output = Command::new(program::binary()).args(arguments).current_dir(folder).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
@@ -36,6 +44,20 @@ fn repository(from: &str, to: &str) -> TempDir {
     }
     assert!(text.contains(from));
     fs::write(&file, text.replacen(from, to, 1)).unwrap();
+    folder
+}
+
+/// The directories `old` and `new`, with a Gateway, a route and one more file, in which `from` becomes `to`.
+fn sides(file: &str, text: &str, (from, to): (&str, &str)) -> TempDir {
+    assert!(text.contains(from), "{from}");
+    let folder = tempfile::tempdir().unwrap();
+    for (side, text) in [("old", text.to_owned()), ("new", text.replace(from, to))] {
+        let directory = folder.path().join(side);
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("base.yaml"), manifests::http_gateway(80) + &manifests::route("shop", ""))
+            .unwrap();
+        fs::write(directory.join(file), text).unwrap();
+    }
     folder
 }
 

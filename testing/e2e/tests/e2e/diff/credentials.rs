@@ -1,0 +1,53 @@
+//! A credential that is written in a route or policy is compared, but not printed.
+
+use portcullis_e2e::manifests::{policy, route};
+
+use super::{portcullis, sides};
+
+#[test]
+fn no_view_prints_a_credential() {
+    let matching =
+        |conditions: &str| route("other", "").replace("matches: [{", &format!("matches: [{{{conditions}, "));
+    let header = "{name: X-Auth-Token, value: made-up-one}";
+    let limit = "limit: {requests: 1, unit: Hour}";
+    for text in [
+        matching("headers: [{name: Authorization, value: Bearer made-up-one}]"),
+        matching("queryParams: [{name: api_key, value: made-up-one}]"),
+        route(
+            "other",
+            &format!(
+                "filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {{set: [{header}]}}}}]"
+            ),
+        ),
+        policy(
+            "ClientTrafficPolicy",
+            "Gateway",
+            "web",
+            &format!("headers: {{earlyRequestHeaders: {{set: [{header}]}}}}"),
+        ),
+        policy(
+            "BackendTrafficPolicy",
+            "Gateway",
+            "web",
+            &format!(
+                "rateLimit: {{local: {{rules: [{{clientSelectors: [{{headers: [{header}]}}], {limit}}}]}}}}"
+            ),
+        ),
+    ] {
+        let folder = sides("a.yaml", &text, ("made-up-one", "made-up-two"));
+        for line in [
+            "diff --for cluster old new",
+            "explain http://a.test/other new",
+            "explain http://a.test/shop new",
+            "status new",
+        ] {
+            for format in ["", " -o json"] {
+                let (_, output, errors) = portcullis(folder.path(), &format!("{line}{format}"));
+                assert!(
+                    output.contains("HTTPRoute") && !output.contains("made-up"),
+                    "{line}: {text}{output}{errors}"
+                );
+            }
+        }
+    }
+}
