@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portcullis_api::gateway::REQUIRE_ANNOTATION;
+use portcullis_api::gateway::{REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_controller_core::FatalError;
 use portcullis_model::{Action, ListenerGuards, Model, ProtectionCategory, Requirement, Requirements, Rule};
 
@@ -50,6 +50,7 @@ fn without_requirements(site: &Scope<'_>) -> Offline {
         loaded.objects.iter_mut().filter_map(|object| object.metadata_mut().annotations.as_mut())
     {
         annotations.remove(REQUIRE_ANNOTATION);
+        annotations.remove(REQUIRE_EXCEPT_ANNOTATION);
     }
     Offline::of_files(loaded)
 }

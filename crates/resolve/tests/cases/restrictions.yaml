@@ -34,7 +34,7 @@ name: a mistake in the requirement blocks the route
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80]}
-  - &route {HTTPRoute: r, annotations: {example.com/require: x}, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - &route {HTTPRoute: r, annotations: {example.com/require: x, require: review}, labels: {require: authentication}, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
 expect: {model: {rules: {r: ["app:80 1"]}}}
 then:
   - given: [{<<: *route, annotations: {portcullis.dev/require: authn}}]

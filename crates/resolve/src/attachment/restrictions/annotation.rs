@@ -1,9 +1,10 @@
 //! Finds an annotation that must not go unnoticed if it is misspelt or misplaced.
 
 use portcullis_api::FieldPath;
-use portcullis_api::gateway::REQUIRE_EXCEPT_ANNOTATION;
+use portcullis_api::gateway::{REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use portcullis_api::spelling::nearest_within;
+use portcullis_model::Requirements;
 
 use crate::base::causes::RESTRICTION_INVALID;
 use crate::base::finding::Finding;
@@ -18,7 +19,7 @@ pub(super) fn find<'m>(metadata: &'m ObjectMeta, name: &'static str) -> Option<R
         for (key, value) in entries.iter().flatten() {
             if field == "annotations" && key == name {
                 found = Some(Ok(value.as_str()));
-            } else if is_meant_as(key, name) {
+            } else if is_meant_as(key, name) || (field == "annotations" && lacks_prefix(key, value, name)) {
                 let path = FieldPath::of("metadata").field(field).key(key.as_str());
                 let message = format!("{key} in metadata.{field} should be the annotation {name}");
                 return Some(Err(Finding::new(&RESTRICTION_INVALID, path, message)));
@@ -39,12 +40,16 @@ pub(super) fn is_meant_as(key: &str, name: &'static str) -> bool {
     }
 }
 
-/// Whether a key is the name without a prefix, or with another that is read here.
+/// Whether a key is the name with another prefix that is read here. Keys without one are the user's own.
 fn has_wrong_prefix(key: &str, name: &str) -> bool {
-    let (prefix, local) = key.split_once('/').unwrap_or(("", key));
-    let is_read_here =
-        prefix.is_empty() || prefix.contains("portcullis") || prefix.ends_with("ingress.kubernetes.io");
+    let Some((prefix, local)) = key.split_once('/') else { return false };
+    let is_read_here = prefix.contains("portcullis") || prefix.ends_with("ingress.kubernetes.io");
     is_read_here && name.split_once('/').is_some_and(|(_, own)| own == local)
+}
+
+/// Whether an annotation without a prefix has a value that only a requirement would have.
+fn lacks_prefix(key: &str, value: &str, name: &str) -> bool {
+    name == REQUIRE_ANNOTATION && key == "require" && value.parse::<Requirements>().is_ok()
 }
 
 /// The error for an annotation's value.
