@@ -21,6 +21,7 @@ pub struct Certificate {
     key_der: Arc<PrivateKeyDer<'static>>,
     names: Vec<HostPattern>,
     not_after: i64,
+    lifetime: i64,
 }
 
 /// Why a Secret's certificate cannot be served. No message contains key material.
@@ -92,10 +93,20 @@ impl Certificate {
         let signer = signer.map_err(|_| unsupported(leaf).unwrap_or(CertificateError::UnsupportedKey))?;
         check_pair(&parsed, &*signer)?;
         let names = dns_names(leaf);
-        let not_after =
-            parsed.iter().map(|one| one.validity().not_after.timestamp()).min().unwrap_or(i64::MAX);
+        let shortest =
+            parsed.iter().map(|one| one.validity()).min_by_key(|validity| validity.not_after.timestamp());
+        let validity = shortest.unwrap_or(leaf.validity());
+        let not_after = validity.not_after.timestamp();
+        let lifetime = not_after.saturating_sub(validity.not_before.timestamp());
         let certified = CertifiedKey::new(chain, signer);
-        Ok(Certificate { origin, key: Arc::new(certified), key_der: Arc::new(key), names, not_after })
+        Ok(Certificate {
+            origin,
+            key: Arc::new(certified),
+            key_der: Arc::new(key),
+            names,
+            not_after,
+            lifetime,
+        })
     }
 
     /// Adds an OCSP response in DER (RFC 6960) for stapling. Anything but a complete DER sequence is ignored,
@@ -168,6 +179,12 @@ impl Certificate {
     #[must_use]
     pub fn not_after(&self) -> i64 {
         self.not_after
+    }
+
+    /// The whole validity period of the certificate that expires at [`not_after`](Self::not_after), in seconds.
+    #[must_use]
+    pub fn lifetime(&self) -> i64 {
+        self.lifetime
     }
 }
 

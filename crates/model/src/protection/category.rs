@@ -37,6 +37,9 @@ pub enum ProtectionCategory {
     RateLimit,
     /// What a route or its parent [requires](crate::Requirements). Only a comparison of configurations reports it.
     Requirement,
+    /// Browsers keep other sites from reading responses to a user's credentials, unless CORS allows that for any origin. Only a
+    /// comparison reports it.
+    SameOriginPolicy,
     /// Directives of nginx that may keep a request or a header from the backend.
     Snippet,
 }
@@ -58,6 +61,7 @@ impl ProtectionCategory {
             Self::Extension => "extension",
             Self::RateLimit => "rate limit",
             Self::Requirement => "requirement",
+            Self::SameOriginPolicy => "same-origin policy",
             Self::Snippet => "snippet",
         }
     }
@@ -78,6 +82,7 @@ impl ProtectionCategory {
             | Self::BodyLimit
             | Self::RateLimit
             | Self::Requirement
+            | Self::SameOriginPolicy
             | Self::Snippet => false,
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::set::{access_control_kinds, access_through};
+use super::set::{access_control_kinds, access_through, limits_body};
 use super::{
     Access, ProtectionCategory, Protections, Reach, authorization, client_address, client_certificates,
     identity_headers, rate_limits, settings, snippets,
@@ -91,11 +91,21 @@ fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionC
     if old.has_route_body_limit && new.forwards && !new.filters.iter().any(limits_body) {
         lost.insert(ProtectionCategory::BodyLimit);
     }
+    if old.reach != Reach::Nothing && is_open_to_any_site(new) && !is_open_to_any_site(old) {
+        lost.insert(ProtectionCategory::SameOriginPolicy);
+    }
     lost
 }
 
-fn limits_body(filter: &Filter) -> bool {
-    matches!(filter, Filter::BodyLimit(_) | Filter::RequestBuffer(_))
+/// Whether any site's scripts may send requests with a user's cookies, and read the responses.
+fn is_open_to_any_site(protections: &Protections) -> bool {
+    // Every site can have the last, in a sandboxed frame.
+    const FOREIGN_ORIGINS: [&[u8]; 3] = [b"https://foreign.invalid", b"http://foreign.invalid", b"null"];
+
+    protections.filters.iter().any(|filter| match filter {
+        Filter::Cors(cors) => cors.credentials && FOREIGN_ORIGINS.iter().any(|origin| cors.allows(origin)),
+        _ => false,
+    })
 }
 
 /// Whether access control that admits only known clients has come in place of a denial. What was there anyway has not.

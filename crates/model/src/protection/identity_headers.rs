@@ -3,8 +3,8 @@
 
 use super::{ProtectionCategory, Protections};
 use crate::{
-    Directive, Filter, HeaderMutations, HeaderName, JwtRequirement, Template, TemplatePart, TokenLocation,
-    XfccMode,
+    AuthorizationAction, Directive, Filter, HeaderName, JwtRequirement, Template, TemplatePart,
+    TokenLocation, XfccMode,
 };
 
 const AUTHORIZATION: &str = "authorization";
@@ -12,10 +12,13 @@ const XFCC: &str = "x-forwarded-client-cert";
 
 /// The categories of the protections that set a header in `old` which a client can choose in `new`.
 pub(super) fn left_to_clients(old: &Protections, new: &Protections) -> Vec<ProtectionCategory> {
-    if !old.forwards || !new.forwards {
-        return Vec::new();
-    }
     let mut categories = Vec::new();
+    if has_forgeable_condition(old, new) {
+        categories.push(ProtectionCategory::Authorization);
+    }
+    if !old.forwards || !new.forwards {
+        return categories;
+    }
     let kept = identity_headers(&new.filters);
     if identity_headers(&old.filters).iter().any(|name| !kept.contains(name) && !is_replaced(name, new)) {
         categories.push(ProtectionCategory::Authentication);
@@ -25,6 +28,21 @@ pub(super) fn left_to_clients(old: &Protections, new: &Protections) -> Vec<Prote
         categories.push(ProtectionCategory::ClientCertificate);
     }
     categories
+}
+
+/// Whether an Allow rule reads a header that the listener used to take from clients, and no longer does.
+fn has_forgeable_condition(old: &Protections, new: &Protections) -> bool {
+    let is_left_to_clients = |name: &str| {
+        let alias = name.replace('_', "-");
+        let is_discarded = |side| is_replaced_early(name, side) || is_replaced_early(&alias, side);
+        is_discarded(old) && !is_discarded(new) && !identity_headers(&new.filters).contains(&alias)
+    };
+    let rules = new.authorization().flat_map(|rules| &rules.rules);
+    rules.filter(|rule| rule.action == AuthorizationAction::Allow).any(|rule| {
+        // An expression names a header in a string.
+        let in_expression = rule.cel.iter().flat_map(|expression| expression.as_str().split(['"', '\'']));
+        rule.headers.iter().map(|header| header.name.as_str()).chain(in_expression).any(is_left_to_clients)
+    })
 }
 
 /// Each with `-` for `_`: a filter that sets a header removes its aliases too.
@@ -65,14 +83,17 @@ fn proxy_headers(filters: &[Filter]) -> impl Iterator<Item = &(HeaderName, Templ
 
 /// Whether something else removes, replaces or verifies the client's header.
 fn is_replaced(name: &str, protections: &Protections) -> bool {
-    let replaces_early = |early: &HeaderMutations| {
-        let mut replaced = early.set.iter().map(|(header, _)| header).chain(&early.remove);
-        replaced.any(|header| has_name(header, name))
-            || early.ordered.iter().any(|mutation| mutation.discards(name))
-            || early.remove_matching.iter().any(|pattern| pattern.matches(name.as_bytes()))
-    };
-    protections.filters.iter().any(|filter| replaces(filter, name))
-        || protections.client.as_ref().is_some_and(|client| replaces_early(&client.headers.early_request))
+    protections.filters.iter().any(|filter| replaces(filter, name)) || is_replaced_early(name, protections)
+}
+
+/// Whether the listener removes or replaces the client's header, before any filter reads it.
+fn is_replaced_early(name: &str, protections: &Protections) -> bool {
+    let Some(client) = &protections.client else { return false };
+    let early = &client.headers.early_request;
+    let mut replaced = early.set.iter().map(|(header, _)| header).chain(&early.remove);
+    replaced.any(|header| has_name(header, name))
+        || early.ordered.iter().any(|mutation| mutation.discards(name))
+        || early.remove_matching.iter().any(|pattern| pattern.matches(name.as_bytes()))
 }
 
 fn replaces(filter: &Filter, name: &str) -> bool {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::ProtectionCategory;
 use super::backend_tls::{BackendConnections, ClientStream};
 use crate::{
-    Action, AuthorizationRules, ClientMode, ClientOptions, ClientValidation, Filter, FilterKind, FilterKinds,
+    Action, AuthorizationRules, ClientMode, ClientOptions, ClientValidation, Filter, FilterKinds,
     HostPattern, L4Route, Listener, ListenerFilters, ListenerProtocol, Model, Rule, WeightedBackend,
 };
 
@@ -74,8 +74,7 @@ impl Protections {
         protections.is_closed |= rule.denies_every_request();
         protections.is_denial |= rule.is_denial();
         protections.forwards = matches!(rule.action, Action::Forward(_));
-        protections.has_route_body_limit =
-            !rule.is_of_ingress() && rule.filter_kinds().contains(FilterKind::BodyLimit);
+        protections.has_route_body_limit = !rule.is_of_ingress() && rule.filters.iter().any(limits_body);
         protections.reach = match &rule.action {
             _ if protections.is_closed => Reach::Nothing,
             Action::Forward(forward) => reach_of(&forward.backends),
@@ -196,6 +195,10 @@ impl Protections {
             _ => None,
         })
     }
+}
+
+pub(super) fn limits_body(filter: &Filter) -> bool {
+    matches!(filter, Filter::BodyLimit(_) | Filter::RequestBuffer(_))
 }
 
 pub(super) fn access_control_kinds(filters: &[Filter]) -> FilterKinds {
