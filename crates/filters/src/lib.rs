@@ -7,6 +7,7 @@
 //!
 //! Read in this order: `filter` (the hooks), `registry` (the list of filters), [`Chain`] (the request path),
 //! [`ActiveFilters`] (the response path), [`RouterStep`] (header modifiers, rewrites, mirrors), then any filter.
+//! What precedes the chain is in [`preparation`].
 //!
 //! To add a filter, implement `HttpFilter` in a new module and add its line to `registry`.
 #![forbid(unsafe_code)]
@@ -51,6 +52,7 @@ mod metadata;
 mod oidc;
 mod outcome;
 mod passed;
+pub mod preparation;
 mod proxy_headers;
 mod rate_limit;
 mod registry;

@@ -4,7 +4,7 @@
 //! model's, and filters, redirects and rewrites are run by the proxy's own code.
 //!
 //! Read in this order: `query` (the request), `explanation` (the result), `explainer` (the tables, and the port), `listeners`
-//! (the listener), `client_options` and `client` (what it does before routing), `matching` (the rule), `action` (filters and
+//! (the listener), `preparation` and `head` (what it does before routing), `matching` (the rule), `action` (filters and
 //! backends), `access_control` (what may deny it), `evaluation` (what the filters decide), `unjudged` (what cannot be
 //! known), `candidates` (the other rules), `nearest` (near misses), `live_endpoints` (their states in a running proxy),
 //! `words`, `l4` (the same for connections and datagrams), and `mesh` (calls from pods to Services).
@@ -12,13 +12,12 @@
 mod access_control;
 mod action;
 mod candidates;
-mod client;
-mod client_options;
 mod endpoint_picker;
 mod evaluation;
 mod explainer;
 mod explanation;
 mod extension_filters;
+mod head;
 mod ingress_filters;
 pub(crate) mod l4;
 mod listeners;
@@ -27,6 +26,7 @@ mod matching;
 mod mesh;
 mod nearest;
 mod policy_filters;
+mod preparation;
 mod query;
 mod security_filters;
 mod unjudged;
@@ -53,6 +53,7 @@ pub use l4::ConnectionQuery;
 use listeners::PortTables;
 pub(crate) use mesh::{Mesh, listeners_for, model_of as model_of_frontend};
 pub use mesh::{MeshView, RouteGroup};
+use preparation::{PreparedRequest, QuerySource};
 pub use query::{QueryError, RequestQuery};
 pub(crate) use unjudged::{Cause, Scope, Unjudged};
 pub use unserved_route::UnservedRoute;
@@ -89,17 +90,16 @@ fn trace(
     let options = reached_port.plaintext_options.as_ref().filter(|_| query.scheme == Scheme::Http);
     let options = options.unwrap_or(&listener.client);
     explanation.policies.extend(options.effective_policy.as_deref().map(PolicyView::new));
-    // `None`: the listener responds itself.
-    let Some((mut query, client)) = client_options::apply(options, query, detail, explanation)? else {
-        return Ok(());
+    let mut source = QuerySource::new(query, listener, detail);
+    let Some(PreparedRequest { query, received }) = source.prepare(options, explanation)? else {
+        return Ok(()); // the listener responds itself
     };
-    query.path = query.canonical_path()?.into_owned();
     let mut query = pass_listener_filters(&listener.filters, query, explanation)?;
     if let Some(path) = matching::normalized_path(table, &query) {
         explanation.request.path.clone_from(&path);
         query.path = path;
     }
-    let arrival = Arrival { table, options, query: &query, client };
+    let arrival = Arrival { table, options, query: &query, source: &source, received: &received };
     if detail != Detail::Outcome {
         explanation.unjudged = evaluation::before_matching(arrival);
     }

@@ -3,8 +3,8 @@
 //! [`Exchange`] holds its state. The heads, parsers and buffers are in a `Scratch`, which comes from the worker's pool
 //! to avoid allocations.
 //!
-//! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
-//! [`route`] (route matching), [`admission`] (load shedding), [`forwarding`] (the received forwarding headers),
+//! Read in this order: [`identity`] (the client), [`preparation`] (forwarding headers), [`client_options`] (the listener's settings),
+//! [`route`] (route matching), [`admission`] (load shedding),
 //! [`filters`] (the request hooks), [`reroute`] (recomputed routes), [`endpoint_picker`] (InferencePools),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests), [`progress`] and
@@ -21,12 +21,12 @@ mod endpoint;
 mod endpoint_picker;
 mod filters;
 mod forward;
-mod forwarding;
 mod grpc_timeout;
 mod identity;
 mod mirror;
 mod operators;
 mod outgoing;
+mod preparation;
 mod progress;
 mod relay;
 mod request_body;
@@ -50,8 +50,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use portcullis_filters::LocalReply;
-use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
+use portcullis_http1::{Fields, Framing, Method, ResponseHead, TargetForm};
 use portcullis_model::{CpuLimit, SecretParameters};
 
 pub(crate) use call::{call, send};
@@ -69,7 +68,7 @@ use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::{Backend, CompiledAction, CompiledTarget, DirectResponse, WeightedBackends};
 use crate::tables::{BoundChain, CompiledRule, ServedPort};
-use crate::telemetry::{LogContext, Record, RequestSummary};
+use crate::telemetry::{Record, RequestSummary};
 use crate::tunnel::TunnelStart;
 use crate::upstream::UpstreamStream;
 use crate::view::Local;
@@ -262,7 +261,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     /// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
     async fn handle(&mut self, matched: &mut Option<RouteMatch>) -> Result<ExchangeOutcome, RequestError> {
         if !self.filters.active.follows_redirect()
-            && let Some(reply) = prepare(self.ctx, self.scratch, self.record)?
+            && let Some(reply) = preparation::prepare(self.ctx, self.scratch, self.record)?
         {
             self.send_local(LocalResponse::Reply(reply)).await?;
             return Ok(ExchangeOutcome::Responded);
@@ -423,36 +422,5 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             self.record.status = 0; // no response was sent after all
         }
         error
-    }
-}
-
-/// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
-fn prepare(
-    ctx: &ConnectionContext<'_>,
-    Scratch { request: head, received, .. }: &mut Scratch,
-    record: &mut Record,
-) -> Result<Option<Box<LocalReply>>, RequestError> {
-    let Some(options) = ctx.options() else {
-        forwarding::save(head, received);
-        identity::set_forwarding_headers(ctx, None, head, record);
-        start_logging(ctx, head, record);
-        return Ok(None);
-    };
-    let valid = client_options::prepare_head(options, head);
-    operators::mutate_request(&options.headers, ctx.client, head, record);
-    forwarding::save(head, received);
-    let detected = client_options::detect_client(&options.client_ip.source, head, record);
-    identity::set_forwarding_headers(ctx, Some(options), head, record);
-    operators::restore_forwarding_headers(&options.headers.early_request, head);
-    start_logging(ctx, head, record); // rejected requests are logged too
-    valid?;
-    detected?;
-    Ok(client_options::check_path(ctx, options, head, record)?)
-}
-
-fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
-    if let Some(logs) = ctx.served().as_ref().and_then(|served| served.logs.as_ref()) {
-        record.log_context = Some(Box::new(LogContext::new(logs, head, ctx.client, ctx.worker)));
-        record.refresh_request_id(head);
     }
 }

@@ -16,16 +16,18 @@ mod unknown_inputs;
 
 use std::collections::BTreeSet;
 
+use portcullis_filters::preparation::{apply_forwarded_host, apply_forwarding};
 use portcullis_filters::{ActiveFilters, ChainScope, Host, StateRegistry, Stop};
+use portcullis_http1::Fields;
 use portcullis_model::{ClientOptions, Filter, FilterKind, Listener, Model, Origin, Reason, Rule};
 use portcullis_routing::ListenerTable;
 
 use self::host::SimulatedHost;
 use self::snippets::Marker;
 use self::unknown_inputs::UnknownInputs;
-use super::client::Client;
 use super::explanation::{EarlierRule, Explanation, Rejection};
 use super::matching::RuleMatch;
+use super::preparation::QuerySource;
 use super::query::RequestQuery;
 use super::unjudged::{Cause, Scope, Unjudged};
 use super::{access_control, action};
@@ -36,7 +38,9 @@ pub(super) struct Arrival<'t> {
     pub(super) table: &'t ListenerTable<()>,
     pub(super) options: &'t ClientOptions,
     pub(super) query: &'t RequestQuery,
-    pub(super) client: Client,
+    pub(super) source: &'t QuerySource<'t>,
+    /// The forwarding headers that it came with.
+    pub(super) received: &'t Fields,
 }
 
 /// The state of one request in the chain.
@@ -108,6 +112,10 @@ pub(super) fn record<'t>(
         // A request may move only once.
         ChainEnd::Moved(_) => Some(Stop::Error { status: 500, reason: Reason::RouteRecomputation }),
     };
+    let rule = evaluation.host.rule.rule();
+    if stop.is_none() && !rule.backends().is_empty() {
+        apply_forwarded_host(rule, arrival.received, evaluation.host.request());
+    }
     let query = evaluation.host.query();
     action::record(model, arrival.table.listener(), evaluation.host.rule, &matched_path, &query, explanation);
     // The later protections do not cover what a filter serves before them. An error serves nothing.
@@ -132,7 +140,7 @@ impl<'t> Evaluation<'t> {
             host: SimulatedHost::new(arrival, rule)?,
             active: ActiveFilters::default(),
             registry: StateRegistry::default(),
-            unknown: UnknownInputs::new(arrival.options, arrival.client),
+            unknown: UnknownInputs::new(arrival.options, arrival.source),
             markers: Vec::new(),
             unjudged: Vec::new(),
             met: Vec::new(),
@@ -169,6 +177,16 @@ impl<'t> Evaluation<'t> {
     fn run_chain(&mut self, passed: &[&Filter]) -> ChainEnd<'t> {
         let rule = self.host.rule.rule();
         self.check_upgrade(rule);
+        if let Some(forwarding) = rule.forwarding() {
+            let Arrival { options, source, received, .. } = self.arrival;
+            apply_forwarding(
+                &mut source.clone(),
+                Some(options),
+                forwarding,
+                received,
+                &mut self.host.request().fields,
+            );
+        }
         for filter in self.listener().filter_chain(rule, None).rule {
             if passed.contains(&filter) {
                 continue;

@@ -2,9 +2,9 @@
 //!
 //! Command operators are the placeholders of Envoy's access log formats, such as `%REQ(user-agent)%`.
 
-use portcullis_filters::{ExpandedMutations, Formatter, InvalidRewrite, RouterStep};
+use portcullis_filters::{Formatter, InvalidRewrite, RouterStep};
 use portcullis_http1::{RequestHead, ResponseHead};
-use portcullis_model::{ClientHeaderOptions, FormatString, HeaderMutations, HeaderValue};
+use portcullis_model::{FormatString, HeaderMutations};
 use portcullis_telemetry::{ExpansionBudget, InFlightRequest};
 
 use super::Client;
@@ -23,10 +23,15 @@ impl<'r> RequestFormatter<'r> {
     pub(super) fn new(client: &'r Client, request: &'r RequestHead, record: &'r Record) -> Self {
         RequestFormatter { client, request, record, budget: ExpansionBudget::default() }
     }
-}
 
-impl Formatter for RequestFormatter<'_> {
-    fn expand(&self, format: &FormatString, response: Option<&ResponseHead>, absent: &str) -> String {
+    /// Expands a format within a budget that other formatters share.
+    pub(super) fn expand_within(
+        &self,
+        budget: &ExpansionBudget,
+        format: &FormatString,
+        response: Option<&ResponseHead>,
+        absent: &str,
+    ) -> String {
         let redacted = self.record.redact_headers(self.request);
         let request = InFlightRequest {
             entry: self.record.entry(),
@@ -37,7 +42,13 @@ impl Formatter for RequestFormatter<'_> {
             peer: self.client.peer,
             fingerprints: self.client.fingerprints.as_deref(),
         };
-        request.expand_within(&self.budget, format, absent)
+        request.expand_within(budget, format, absent)
+    }
+}
+
+impl Formatter for RequestFormatter<'_> {
+    fn expand(&self, format: &FormatString, response: Option<&ResponseHead>, absent: &str) -> String {
+        self.expand_within(&self.budget, format, response, absent)
     }
 }
 
@@ -55,43 +66,6 @@ pub(super) fn modify_request(
     let formatter = RequestFormatter::new(client, request, record);
     let expanded = routers.map(|router| Some(router?.for_request(&formatter)));
     RouterStep::on_request(expanded.each_ref().map(Option::as_ref), request, prefix_len)
-}
-
-/// Applies `earlyRequestHeaders`, and prepares the record for `lateResponseHeaders`.
-#[inline(never)]
-pub(super) fn mutate_request(
-    options: &ClientHeaderOptions,
-    client: &Client,
-    request: &mut RequestHead,
-    record: &mut Record,
-) {
-    record.has_operators |= !options.late_response.is_empty();
-    if !options.early_request.is_empty() {
-        request.strip_hop_by_hop(); // or the client could remove the new headers by listing them in Connection
-        let mut budget = ExpansionBudget::default();
-        for mutation in &options.early_request.ordered {
-            let formatter = RequestFormatter { client, request, record, budget };
-            let expanded = ExpandedMutations::single(mutation, &formatter, None);
-            budget = formatter.budget;
-            expanded.apply(&mut request.fields);
-        }
-        let formatter = RequestFormatter { client, request, record, budget };
-        ExpandedMutations::new(&options.early_request, &formatter, None).apply(&mut request.fields);
-    }
-}
-
-/// Restores the forwarding headers that `earlyRequestHeaders` sets to a constant. `set_forwarding_headers` cannot tell
-/// them from a client's own, and has removed or replaced them.
-#[inline(never)]
-pub(super) fn restore_forwarding_headers(mutations: &HeaderMutations, request: &mut RequestHead) {
-    if mutations.set.is_empty() && mutations.ordered.is_empty() {
-        return;
-    }
-    for name in ["forwarded", "x-forwarded-host", "x-forwarded-port"] {
-        if let Some(value) = mutations.constant(name).and_then(|text| HeaderValue::new(text.as_bytes())) {
-            request.fields.set(name.as_bytes(), value.as_bytes());
-        }
-    }
 }
 
 /// Applies `lateResponseHeaders`.

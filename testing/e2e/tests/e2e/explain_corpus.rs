@@ -1,6 +1,7 @@
 //! `explain` and the proxy agree on overlapping rules, for every request of a corpus.
 
 mod filters;
+mod headers;
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -95,7 +95,11 @@ impl Evaluation<'_> {
     }
 
     fn reduction(&mut self) -> Reduction<'_> {
-        Reduction { unknown: &mut self.unknown, markers: &mut self.markers, client: self.arrival.client }
+        Reduction {
+            unknown: &mut self.unknown,
+            markers: &mut self.markers,
+            client: self.arrival.source.client,
+        }
     }
 
     /// Denies the request if no client could pass with it.

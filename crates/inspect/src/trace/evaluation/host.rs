@@ -11,15 +11,15 @@ use portcullis_filters::{
     Formatter, Host, Reservation, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, Timer,
     TrustedHeaders,
 };
-use portcullis_http1::{Framing, HeadLimits, RequestHead, RequestParser, ResponseHead};
-use portcullis_model::{FormatString, HeaderName, HeaderValue, Reason};
+use portcullis_http1::{Framing, RequestHead, ResponseHead};
+use portcullis_model::{FormatString, Reason};
 use portcullis_routing::Scheme;
 use portcullis_telemetry::{InFlightRequest, RequestEntry};
 
 use super::Arrival;
-use crate::trace::client::Client;
 use crate::trace::explanation::Rejection;
 use crate::trace::matching::{self, RuleMatch};
+use crate::trace::preparation::Client;
 use crate::trace::query::RequestQuery;
 use crate::trace::scheme_name;
 
@@ -52,7 +52,7 @@ impl<'t> SimulatedHost<'t> {
             has_matched_again: false,
             is_route_stale: false,
             new_rule: None,
-            head: parse_head(arrival.query)?,
+            head: arrival.query.prepared_head()?,
             metadata: DynamicMetadata::default(),
             trusted_headers: TrustedHeaders::default(),
         })
@@ -64,17 +64,7 @@ impl<'t> SimulatedHost<'t> {
 
     /// The request as the filters have left it so far.
     pub(super) fn query(&self) -> RequestQuery {
-        let fields = self.head.fields.iter().map(|(name, value, _)| (name, value));
-        let upgrade = self.head.upgrade().map(|protocols| (&b"upgrade"[..], protocols));
-        let headers = fields.chain(upgrade).filter_map(|(name, value)| {
-            HeaderName::new(str::from_utf8(name).ok()?).zip(HeaderValue::new(value))
-        });
-        RequestQuery {
-            path: self.path(),
-            query: self.head.query().map(|query| String::from_utf8_lossy(query).into_owned()),
-            headers: headers.collect(),
-            ..self.arrival.query.clone()
-        }
+        self.arrival.query.with_head(&self.head)
     }
 
     /// The rule that the request has moved to, if it has.
@@ -101,26 +91,6 @@ impl<'t> SimulatedHost<'t> {
             && found.matched.prefix_len() == self.rule.matched.prefix_len();
         Ok(if is_same { None } else { Some(found) })
     }
-}
-
-/// The head that the proxy's parser makes of a query. The limits of a head are options of the proxy, so none applies.
-fn parse_head(query: &RequestQuery) -> Result<RequestHead, Rejection> {
-    // The parser takes CONNECT only without a path.
-    let method = if query.method == "CONNECT" { "GET" } else { &query.method };
-    let path = query.canonical_path()?;
-    let parameters = query.query.as_ref().map(|parameters| format!("?{parameters}")).unwrap_or_default();
-    let mut text = format!("{method} {path}{parameters} HTTP/1.1\r\n").into_bytes();
-    for (name, value) in &query.headers {
-        text.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
-    }
-    text.extend_from_slice(b"\r\n");
-    let mut head = RequestHead::new();
-    RequestParser::new(HeadLimits { block: usize::MAX, fields: usize::MAX })
-        .parse(&text, &mut head)
-        .map_err(|error| Rejection::with(error.status(), Reason::BadRequest, error.to_string()))?;
-    head.set_method(query.method.as_bytes());
-    head.strip_hop_by_hop();
-    Ok(head)
 }
 
 impl Formatter for SimulatedHost<'_> {
@@ -170,11 +140,11 @@ impl Host for SimulatedHost<'_> {
     }
 
     fn client_address(&self) -> SocketAddr {
-        SocketAddr::new(self.arrival.client.address().unwrap_or(NO_ADDRESS), 0)
+        SocketAddr::new(self.arrival.source.client.address().unwrap_or(NO_ADDRESS), 0)
     }
 
     fn is_client_unknown(&self) -> bool {
-        matches!(self.arrival.client, Client::Behind(_))
+        matches!(self.arrival.source.client, Client::Behind(_))
     }
 
     fn connection(&self) -> ConnectionInfo<'_> {

@@ -12,7 +12,7 @@ use portcullis_model::{
 };
 
 use super::unknown_inputs::{Causes, UnknownInputs};
-use crate::trace::client::Client;
+use crate::trace::preparation::Client;
 use crate::trace::unjudged::{Cause, Scope, Unjudged};
 
 /// A place in a snippet where an unknown value decides something.

@@ -2,18 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use portcullis_filters::preparation::RequestSource;
 use portcullis_model::{
     ClientOptions, FormatString, Listener, Operator, Part, Substitution, Template, TemplatePart,
 };
 
-use crate::trace::client::Client;
+use crate::trace::preparation::{Client, QuerySource};
 use crate::trace::unjudged::{Cause, Scope, Unjudged};
 
 /// Why a value is not known. Empty if it is.
 pub(super) type Causes = BTreeSet<Cause>;
-
-/// The proxy makes their values for each request or connection.
-const GENERATED_HEADERS: [&str; 2] = ["x-request-id", "x-forwarded-client-cert"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct UnknownInputs {
@@ -27,12 +25,13 @@ pub(super) struct UnknownInputs {
 }
 
 impl UnknownInputs {
-    pub(super) fn new(options: &ClientOptions, client: Client) -> UnknownInputs {
+    pub(super) fn new(options: &ClientOptions, source: &QuerySource<'_>) -> UnknownInputs {
         let mut unknown = UnknownInputs::of_early_headers(options);
-        for name in GENERATED_HEADERS {
-            unknown.add_header(name, [Cause::GeneratedValues]);
+        unknown.add_header("x-request-id", [Cause::GeneratedValues]);
+        if source.has_verified_certificate() {
+            unknown.add_header("x-forwarded-client-cert", [Cause::GeneratedValues]);
         }
-        if client == Client::Unspecified {
+        if source.client == Client::Unspecified {
             unknown.client_address.insert(Cause::ClientAddress);
             unknown.add_header("x-forwarded-for", [Cause::ClientAddress]);
         }

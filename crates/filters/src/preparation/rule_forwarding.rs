@@ -1,10 +1,10 @@
-//! A rule's [`Forwarding`], which uses the forwarding headers as they were before [`identity`](super::identity) replaced them.
+//! A rule's [`Forwarding`], which uses the forwarding headers as they were before the listener replaced them.
 
 use portcullis_http1::{Fields, Known, KnownSet, RequestHead};
-use portcullis_model::{ForwardedHost, Forwarding, Rule};
+use portcullis_model::{ClientOptions, ForwardedHost, Forwarding, Rule};
 use portcullis_routing::Scheme;
 
-use super::{Client, Downstream, Exchange};
+use super::RequestSource;
 
 const SAVED: KnownSet =
     KnownSet::of(&[Known::XForwardedFor, Known::XForwardedHost, Known::XForwardedPort, Known::XRequestId]);
@@ -29,44 +29,37 @@ pub(super) fn save(head: &RequestHead, received: &mut Fields) {
     }
 }
 
-impl<D: Downstream> Exchange<'_, D> {
-    /// Applies the rule's forwarding, except for the Host.
-    #[inline]
-    pub(super) fn apply_forwarding(&mut self, rule: &Rule) {
-        if let Some(forwarding) = rule.forwarding() {
-            self.restore_request_id();
-            apply(forwarding, self.ctx.client, &self.scratch.received, &mut self.scratch.request.fields);
-        }
-    }
-
-    /// Gives the backend the forwarded Host, if the rule asks for that. It follows the filters, which decide by the routed one.
-    #[inline]
-    pub(super) fn apply_forwarded_host(&mut self, rule: &Rule) {
-        if rule.forwarding().is_some_and(|forwarding| forwarding.host == ForwardedHost::ReplacesHost)
-            && let Some(host) = first_host(&self.scratch.received)
-        {
-            // An invalid one leaves the Host as it is.
-            _ = self.scratch.request.set_authority(host);
-        }
-    }
-
-    fn restore_request_id(&mut self) {
-        if let Some(id) = self.scratch.received.known_value(Known::XRequestId)
-            && self.ctx.options().is_none_or(|options| options.headers.request_id.is_none())
-        {
-            self.scratch.request.fields.set(Known::XRequestId.name().as_bytes(), id);
-            self.record.refresh_request_id(&self.scratch.request);
-        }
+/// Gives the backend the forwarded Host, if the rule asks for that. It follows the filters, which decide by the routed one.
+#[inline]
+pub fn apply_forwarded_host(rule: &Rule, received: &Fields, head: &mut RequestHead) {
+    if rule.forwarding().is_some_and(|forwarding| forwarding.host == ForwardedHost::ReplacesHost)
+        && let Some(host) = first_host(received)
+    {
+        // An invalid one leaves the Host as it is.
+        _ = head.set_authority(host);
     }
 }
 
-fn apply(forwarding: Forwarding, client: &Client, received: &Fields, fields: &mut Fields) {
+/// Applies a rule's forwarding, except for the Host. It precedes the rule's filters.
+pub fn apply_forwarding(
+    source: &mut impl RequestSource,
+    options: Option<&ClientOptions>,
+    forwarding: Forwarding,
+    received: &Fields,
+    fields: &mut Fields,
+) {
+    if let Some(id) = received.known_value(Known::XRequestId)
+        && options.is_none_or(|options| options.headers.request_id.is_none())
+    {
+        fields.set(Known::XRequestId.name().as_bytes(), id);
+        source.keep_request_id(id);
+    }
     if !forwarding.keeps_underscores {
         fields.remove_underscored();
     }
     fields.remove_all_with_aliases(&ORIGINALS.iter().map(|(name, _)| *name));
-    for (name, source) in ORIGINALS {
-        for value in received.known_values(source) {
+    for (name, original) in ORIGINALS {
+        for value in received.known_values(original) {
             fields.push(name, value);
         }
     }
@@ -76,20 +69,20 @@ fn apply(forwarding: Forwarding, client: &Client, received: &Fields, fields: &mu
         fields.set(Known::XForwardedHost.name().as_bytes(), host);
     }
     if forwarding.sets_port() {
-        set_port(forwarding, client, received, fields);
+        set_port(forwarding, source, received, fields);
     }
 }
 
-fn set_port(forwarding: Forwarding, client: &Client, received: &Fields, fields: &mut Fields) {
+fn set_port(forwarding: Forwarding, source: &impl RequestSource, received: &Fields, fields: &mut Fields) {
     let name = Known::XForwardedPort.name().as_bytes();
     if forwarding.keeps_port
         && let Some(port) = received.known_value(Known::XForwardedPort)
     {
         fields.set(name, port);
     } else if forwarding.uses_proxy_port {
-        fields.set(name, client.destination.port().to_string().as_bytes());
+        fields.set(name, source.destination_port().to_string().as_bytes());
     } else {
-        let port: &[u8] = match client.scheme {
+        let port: &[u8] = match source.scheme() {
             Scheme::Http => b"80",
             Scheme::Https => b"443",
         };

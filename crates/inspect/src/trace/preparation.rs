@@ -1,0 +1,187 @@
+//! Has the proxy's code prepare a request for route matching, on the connection that its query describes.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use portcullis_filters::is_health_check;
+use portcullis_filters::preparation::{self, PreparationError, RequestSource};
+use portcullis_http1::{Fields, Known, RequestHead};
+use portcullis_model::{CertificateDetail, ClientOptions, FormatString, Listener, Part, Reason};
+use portcullis_routing::Scheme;
+
+use super::Detail;
+use super::action::respond;
+use super::explanation::{Explanation, Rejection};
+use super::query::RequestQuery;
+
+/// Stands for the ID that the proxy generates.
+const REQUEST_ID: &[u8] = b"00000000-0000-4000-8000-000000000000";
+
+/// Who the filters take the client for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Client {
+    /// The query has no address.
+    Unspecified,
+    At(IpAddr),
+    /// The trusted proxy at this address has named a client whose address cannot be read.
+    Behind(IpAddr),
+}
+
+impl Client {
+    /// The address that filters see.
+    pub(super) fn address(self) -> Option<IpAddr> {
+        match self {
+            Client::Unspecified => None,
+            Client::At(address) | Client::Behind(address) => Some(address),
+        }
+    }
+}
+
+/// The connection of a query.
+#[derive(Clone)]
+pub(super) struct QuerySource<'q> {
+    query: &'q RequestQuery,
+    peer_text: Option<String>,
+    detail: Detail,
+    /// A client is taken to pass the listener's validation.
+    has_certificate: bool,
+    pub(super) client: Client,
+}
+
+/// A request as it goes on to route matching.
+pub(super) struct PreparedRequest {
+    pub(super) query: RequestQuery,
+    /// The forwarding headers that it came with.
+    pub(super) received: Fields,
+}
+
+impl<'q> QuerySource<'q> {
+    pub(super) fn new(query: &'q RequestQuery, listener: &Listener, detail: Detail) -> Self {
+        QuerySource {
+            query,
+            peer_text: query.peer.map(|peer| peer.to_canonical().to_string()),
+            detail,
+            has_certificate: listener.protocol.tls().is_some_and(|tls| tls.clients.is_some()),
+            client: query.peer.filter(|_| detail != Detail::Outcome).map_or(Client::Unspecified, Client::At),
+        }
+    }
+
+    /// `None` if the listener responds itself, which is recorded.
+    pub(super) fn prepare(
+        &mut self,
+        options: &ClientOptions,
+        explanation: &mut Explanation,
+    ) -> Result<Option<PreparedRequest>, Rejection> {
+        // A sample stands for all requests of its rule. So it keeps the headers that the rule asks for, although they may be
+        // valid only together with others, and it needs no client address.
+        let is_sample = self.detail == Detail::Outcome;
+        let mut sent = self.query.clone();
+        let kept: Vec<_> =
+            sent.headers.extract_if(.., |(name, _)| is_sample && name.is_hop_by_hop_or_framing()).collect();
+
+        let mut head = sent.head()?;
+        if !self.keeps_forwarding_headers() && options.headers.xfcc.is_none() {
+            // The trust in a query without an address does not extend to certificates.
+            head.fields.remove_known(Known::XForwardedClientCert);
+        }
+        let mut received = Fields::new();
+        match preparation::prepare(self, Some(options), &mut head, &mut received) {
+            Err(PreparationError::ClientUnknown) if is_sample => {}
+            prepared => prepared.map_err(|error| rejection(error, options))?,
+        }
+        if let Client::At(address) = self.client {
+            explanation.client_address = Some(address);
+        }
+
+        if let Some(redirect) =
+            preparation::normalize_path(options.path, &mut head).map_err(|error| rejection(error, options))?
+        {
+            let location = redirect.headers.get(b"location").unwrap_or_default();
+            explanation.redirect(redirect.status, String::from_utf8_lossy(location).into_owned());
+            return Ok(None);
+        }
+        let mut query = sent.with_head(&head);
+        query.headers.extend(kept);
+        query.path = query.canonical_path()?.into_owned();
+        explanation.request.path.clone_from(&query.path);
+
+        if is_health_check(options, &head) {
+            respond(
+                explanation,
+                200,
+                Reason::HealthCheck.as_str(),
+                "this is the listener's health check path",
+            );
+            return Ok(None);
+        }
+        Ok(Some(PreparedRequest { query, received }))
+    }
+}
+
+fn rejection(error: PreparationError, options: &ClientOptions) -> Rejection {
+    match (error, options.client_ip.source.header_name()) {
+        (PreparationError::ClientUnknown, Some(header)) => {
+            Rejection::with(403, Reason::ClientIpUnknown, format!("{error} in {header}"))
+        }
+        _ => Rejection::with(400, Reason::BadRequest, error.to_string()),
+    }
+}
+
+impl RequestSource for QuerySource<'_> {
+    fn peer(&self) -> IpAddr {
+        self.query.peer.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+    }
+
+    fn peer_text(&self) -> Option<&str> {
+        self.peer_text.as_deref()
+    }
+
+    /// Manifests do not show `--trusted-proxies`. An address is taken not to be among them.
+    fn is_trusted(&self) -> bool {
+        self.query.peer.is_none()
+    }
+
+    fn scheme(&self) -> Scheme {
+        self.query.scheme
+    }
+
+    fn destination_port(&self) -> u16 {
+        self.query.port
+    }
+
+    fn has_proxy_header(&self) -> bool {
+        false
+    }
+
+    fn keeps_forwarding_headers(&self) -> bool {
+        self.query.client.is_some() || self.detail == Detail::Outcome
+    }
+
+    fn has_verified_certificate(&self) -> bool {
+        self.has_certificate
+    }
+
+    /// Only the query's own header can say what the certificate is.
+    fn describe_certificate(&self, _: Option<&[CertificateDetail]>, write: impl FnOnce(&[u8])) {
+        if let Some(element) = self.query.header("x-forwarded-client-cert") {
+            write(element);
+        }
+    }
+
+    /// Command operators stay as written, since there is no connection to take their values from.
+    fn expand(&self, _: &RequestHead, format: &FormatString, _: &str) -> String {
+        match format.parts() {
+            [Part::Literal(text)] => text.to_string(),
+            _ => format.as_str().to_owned(),
+        }
+    }
+
+    fn set_client(&mut self, address: Option<IpAddr>) {
+        if let Client::At(peer) = self.client {
+            self.client = address.map_or(Client::Behind(peer), Client::At);
+        }
+    }
+
+    fn generate_request_id(&mut self, write: impl FnOnce(&[u8])) {
+        write(REQUEST_ID);
+    }
+}

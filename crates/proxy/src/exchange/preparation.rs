@@ -1,0 +1,163 @@
+//! The proxy's side of a request's [`preparation`].
+
+use std::net::{IpAddr, SocketAddr};
+
+use portcullis_filters::LocalReply;
+use portcullis_filters::preparation::{self, PreparationError, RequestSource};
+use portcullis_http1::{Fields, RequestHead};
+use portcullis_model::{CertificateDetail, FormatString, Rule};
+use portcullis_routing::Scheme;
+use portcullis_telemetry::ExpansionBudget;
+
+use super::client_options::{BAD_REQUEST, check_path};
+use super::operators::RequestFormatter;
+use super::{Client, ConnectionContext, Exchange, RequestError};
+use crate::error::ProxyError;
+use crate::reason::Reason;
+use crate::scratch::Scratch;
+use crate::telemetry::{LogContext, Record, RequestId};
+use crate::worker::Worker;
+
+/// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
+pub(super) fn prepare(
+    ctx: &ConnectionContext<'_>,
+    Scratch { request: head, received, .. }: &mut Scratch,
+    record: &mut Record,
+) -> Result<Option<Box<LocalReply>>, RequestError> {
+    let prepared = preparation::prepare(&mut Source::new(ctx, record), ctx.options(), head, received);
+    start_logging(ctx, head, record); // rejected requests are logged too
+    let Some(options) = ctx.options() else { return Ok(None) };
+
+    record.has_operators |= !options.headers.late_response.is_empty();
+    match prepared {
+        Ok(()) => Ok(check_path(ctx, options, head, record)?),
+        Err(PreparationError::ClientUnknown) => {
+            Err(RequestError { status: 403, error: ProxyError::configuration(Reason::ClientIpUnknown) })
+        }
+        Err(_) => Err(BAD_REQUEST.into()),
+    }
+}
+
+fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
+    if let Some(logs) = ctx.served().as_ref().and_then(|served| served.logs.as_ref()) {
+        record.log_context = Some(Box::new(LogContext::new(logs, head, ctx.client, ctx.worker)));
+        record.refresh_request_id(head);
+    }
+}
+
+impl<D> Exchange<'_, D> {
+    #[inline]
+    pub(super) fn apply_forwarding(&mut self, rule: &Rule) {
+        if let Some(forwarding) = rule.forwarding() {
+            let Scratch { request, received, .. } = self.scratch;
+            let mut source = Source::new(self.ctx, self.record);
+            preparation::apply_forwarding(
+                &mut source,
+                self.ctx.options(),
+                forwarding,
+                received,
+                &mut request.fields,
+            );
+        }
+    }
+
+    #[inline]
+    pub(super) fn apply_forwarded_host(&mut self, rule: &Rule) {
+        preparation::apply_forwarded_host(rule, &self.scratch.received, &mut self.scratch.request);
+    }
+}
+
+struct Source<'r> {
+    worker: &'r Worker,
+    client: &'r Client,
+    record: &'r mut Record,
+    budget: ExpansionBudget,
+}
+
+impl<'r> Source<'r> {
+    #[inline]
+    fn new(ctx: &ConnectionContext<'r>, record: &'r mut Record) -> Self {
+        Source { worker: ctx.worker, client: ctx.client, record, budget: ExpansionBudget::default() }
+    }
+}
+
+impl RequestSource for Source<'_> {
+    fn peer(&self) -> IpAddr {
+        self.client.address.ip()
+    }
+
+    fn peer_text(&self) -> Option<&str> {
+        Some(&self.client.ip)
+    }
+
+    fn is_trusted(&self) -> bool {
+        self.client.trusted
+    }
+
+    fn scheme(&self) -> Scheme {
+        self.client.scheme
+    }
+
+    fn destination_port(&self) -> u16 {
+        self.client.destination.port()
+    }
+
+    fn has_proxy_header(&self) -> bool {
+        self.client.address != self.client.peer
+    }
+
+    fn keeps_forwarding_headers(&self) -> bool {
+        self.worker.pod.is_some()
+    }
+
+    fn has_verified_certificate(&self) -> bool {
+        self.client.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_verified())
+    }
+
+    fn describe_certificate(&self, details: Option<&[CertificateDetail]>, write: impl FnOnce(&[u8])) {
+        let Client { client_auth: Some(client_auth), tls_listener: Some(listener), .. } = self.client else {
+            return;
+        };
+        match details {
+            None => write(client_auth.forwarded().unwrap_or_default()),
+            Some(details) => write(&client_auth.forwarded_with(details, listener).unwrap_or_default()),
+        }
+    }
+
+    fn expand(&self, head: &RequestHead, format: &FormatString, absent: &str) -> String {
+        RequestFormatter::new(self.client, head, self.record).expand_within(
+            &self.budget,
+            format,
+            None,
+            absent,
+        )
+    }
+
+    fn set_client(&mut self, address: Option<IpAddr>) {
+        match address {
+            Some(address) => self.record.client = SocketAddr::new(address, 0),
+            None => self.record.is_client_unknown = true,
+        }
+    }
+
+    #[inline]
+    fn generate_request_id(&mut self, write: impl FnOnce(&[u8])) {
+        let id = RequestId::new(self.worker.random(), self.worker.random());
+        write(id.as_bytes());
+        self.keep_request_id(id.as_bytes());
+    }
+
+    #[inline]
+    fn keep_request_id(&mut self, id: &[u8]) {
+        if self.record.summary.is_some() || self.record.wants_debug_header {
+            id.clone_into(&mut self.record.request_id);
+        }
+    }
+
+    #[inline]
+    fn take_debug_header(&mut self, fields: &mut Fields) {
+        if let Some(name) = &self.worker.shared.options.debug_header {
+            self.record.wants_debug_header = fields.remove(name.as_str().as_bytes()) && self.client.trusted;
+        }
+    }
+}
