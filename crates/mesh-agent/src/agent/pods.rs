@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::retry::Retry;
 use super::session::{Namespaces, Notifier};
-use crate::limits::{ENROL_TIME_SLICE, LIVENESS_INTERVAL};
+use crate::limits::{ENROL_TIME_SLICE, LIVENESS_INTERVAL, STARTUP_PERIOD};
 use crate::pod::{self, EnrolError, Interception, Namespace, Node, Process};
 use crate::protocol::Response;
 use crate::{DesiredPods, Frontends, PodUid};
@@ -52,6 +52,9 @@ pub(super) struct Pods {
     desired: DesiredPods,
     enrolled: BTreeMap<PodUid, Pod>,
     waiting: BTreeMap<PodUid, Retry>,
+    /// When enrolled pods ceased to be desired. A proxy that restarts from its saved configuration lacks the newest
+    /// pods for a moment, and their connections must survive the second enrolment.
+    recently_removed: BTreeMap<PodUid, Instant>,
     next_scan: Instant,
     next_liveness_check: Instant,
     /// Whether an unreadable process has been logged. Every scan would find it again.
@@ -67,6 +70,7 @@ impl Pods {
             desired: DesiredPods::new(),
             enrolled: BTreeMap::new(),
             waiting: BTreeMap::new(),
+            recently_removed: BTreeMap::new(),
             next_scan: Instant::now(),
             next_liveness_check: Instant::now(),
             has_logged_unreadable: false,
@@ -90,7 +94,11 @@ impl Pods {
         self.desired = desired;
         let known = self.enrolled.keys().chain(self.waiting.keys());
         let undesired: Vec<PodUid> = known.filter(|uid| !self.desired.contains_key(*uid)).cloned().collect();
+        self.recently_removed.retain(|_, removed| removed.elapsed() <= STARTUP_PERIOD);
         for uid in &undesired {
+            if self.enrolled.contains_key(uid) {
+                self.recently_removed.insert(uid.clone(), Instant::now());
+            }
             self.remove(uid);
         }
     }
@@ -216,7 +224,8 @@ impl Pods {
         let Some((namespace, process)) = self.node.find(processes)? else { return Ok(None) };
         let mut interception = Interception::create(&namespace)?;
         interception.redirect(&namespace, frontends)?;
-        if let Err(error) = pod::handle_unrouted(uid, process.age, &namespace, &interception, frontends) {
+        let is_new = process.age <= STARTUP_PERIOD && !self.recently_removed.contains_key(uid);
+        if let Err(error) = pod::handle_unrouted(uid, is_new, &namespace, &interception, frontends) {
             tracing::warn!(pod = uid, %error, "cannot list or abort connections opened before enrolment");
         }
         tracing::info!(pod = uid, "pod enrolled");

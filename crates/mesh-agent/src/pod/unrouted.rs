@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use netlink_bindings::consts::NETLINK_SOCK_DIAG;
 use netlink_bindings::inet_diag::{Msg, ReqV2, Request, Sockid};
@@ -12,7 +11,6 @@ use rustix::io::Errno;
 use super::netlink::{Messages, Netlink};
 use super::{Interception, Namespace};
 use crate::Frontends;
-use crate::limits::STARTUP_PERIOD;
 
 const SOCK_DESTROY: u16 = 21;
 const AF_INET: u8 = 2;
@@ -32,7 +30,7 @@ struct Connection {
 /// again. In an older pod they may carry real work, and are only counted.
 pub(crate) fn handle_unrouted(
     pod: &str,
-    age: Duration,
+    is_new: bool,
     namespace: &Namespace,
     interception: &Interception,
     frontends: &Frontends,
@@ -45,7 +43,7 @@ pub(crate) fn handle_unrouted(
     if unrouted.is_empty() {
         return Ok(());
     }
-    if age > STARTUP_PERIOD {
+    if !is_new {
         tracing::info!(
             pod,
             connections = unrouted.len(),

@@ -71,6 +71,20 @@ fn a_new_pods_earlier_connections_to_frontends_are_aborted() {
     other.assert_open();
 }
 
+#[test]
+#[ignore = "needs root and nftables"]
+fn a_second_enrolment_aborts_no_connection() {
+    let Some(node) = Node::start() else { return };
+    let (pod, _agent) = (node.pod(), node.agent("a"));
+    let mut proxy = Proxy::serving(&node, "a", &pod, &[WEB]);
+    proxy.set(&[], &[WEB]);
+    assert_eq!(proxy.event(&pod.uid), Event::Removed);
+    let unrouted = connect_directly(&node, &pod, WEB);
+    proxy.set(&[&pod], &[WEB]);
+    assert_eq!(proxy.event(&pod.uid), Event::Enrolled);
+    unrouted.assert_open();
+}
+
 /// To the agent's chain, an earlier DNAT looks like socket-level load balancing.
 #[test]
 #[ignore = "needs root and nftables"]
