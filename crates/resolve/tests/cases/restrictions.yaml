@@ -71,6 +71,9 @@ given:
       - {matches: [{path: {value: /old}}], filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}
       - {matches: [{path: {type: Exact, value: /.well-known/acme-challenge/token}}], backendRefs: *to}
       - {matches: [{path: {value: /.well-known/acme-challenge}}, {path: {value: /more}}], backendRefs: *to}
+      - matches: [{path: {value: /.well-known/acme-challenge/x}}]
+        filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]
+        backendRefs: *to
   - {TCPRoute: tcp, parentRefs: *gw, rules: *app}
 expect:
   TCPRoute/tcp: &blocked {parents: [{ResolvedRefs: False/ProtectionMissing ~ the Gateway}]}
@@ -79,7 +82,7 @@ expect:
       public: ["app:80 1"]
       listed: ["app:80 1"]
       mixed: [500 filter_unresolved]
-      r: [500 filter_unresolved, redirect 302 https, "app:80 1", 500 filter_unresolved]
+      r: [500 filter_unresolved, redirect 302 https, "app:80 1", 500 filter_unresolved, 500 filter_unresolved]
 then:
   - given:
       - SecurityPolicy: p
