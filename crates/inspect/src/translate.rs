@@ -1,4 +1,4 @@
-//! The configuration that an engine would receive, as JSON with private keys redacted.
+//! The configuration that an engine would receive, as JSON with private keys and credentials redacted.
 //!
 //! Each `to_` function also returns the resolved manifests, which list the objects that were rejected, and fails only if the
 //! result cannot be built or serialized.
@@ -18,13 +18,13 @@ use portcullis_xds::{Settings, Translator};
 use serde_json::{Map, Value, json};
 
 pub use self::stream::{Syntax, write_xds};
-use crate::{Offline, ServingOptions, render};
+use crate::{Offline, ServingOptions, credentials, render};
 
 /// The engine-neutral model.
 pub fn to_model(paths: &[PathBuf], options: ServingOptions) -> Result<(Value, Offline), FatalError> {
     let offline = Offline::read_for(Engine::native_from_files(), paths, options);
     let json = serde_json::to_value(&*offline.resolver.resolved().model);
-    Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
+    Ok((redacted(json)?, offline))
 }
 
 /// Envoy's xDS resources, with `port_offset` added to every listener port.
@@ -36,7 +36,13 @@ pub fn to_xds(
     let offline = Offline::read_for(bootstrap::engine(), paths, options);
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
     let json = xds(translator.update(&offline.resolver.resolved().model));
-    Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
+    Ok((redacted(json)?, offline))
+}
+
+fn redacted(json: Result<Value, impl ToString>) -> Result<Value, FatalError> {
+    let mut json = json.map_err(|error| FatalError::new(error.to_string()))?;
+    credentials::redact(&mut json);
+    Ok(json)
 }
 
 /// The resources of [`to_xds`] for [`write_xds`], which needs a fraction of the memory, and the parse and admission diagnostics.

@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portcullis_api::label_selector::LabelOperator;
+use portcullis_api::policy::TargetSelector;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -93,11 +95,23 @@ fn absent_targets(configurations: Both<&Configuration>) -> BTreeMap<Target, Sect
             add(reference.kind.as_str(), Selection::Name(reference.name.as_str().into()), section);
         }
         for selector in &policy.target_selectors {
-            add(selector.kind.as_str(), Selection::Labels(selector.match_labels.clone()), None);
+            add(selector.kind.as_str(), Selection::Labels(selected_labels(selector)), None);
         }
     }
     targets.retain(|target, _| !target.is_in(configurations.old) && !target.is_in(configurations.new));
     targets
+}
+
+/// Labels that a selector matches.
+fn selected_labels(selector: &TargetSelector) -> BTreeMap<Arc<str>, Arc<str>> {
+    let mut labels = selector.match_labels.clone();
+    for requirement in &selector.match_expressions {
+        if matches!(requirement.operator, LabelOperator::In | LabelOperator::Exists) {
+            let value = requirement.values.first().cloned().unwrap_or_else(|| PLACEHOLDER.into());
+            labels.entry(Arc::clone(&requirement.key)).or_insert(value);
+        }
+    }
+    labels
 }
 
 impl Target {

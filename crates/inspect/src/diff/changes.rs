@@ -10,7 +10,7 @@ use super::treatment::{RequestResult, Treatment, Winner};
 use super::undecided::UndecidedRules;
 use super::verdict::Judge;
 use super::{Both, Change, Configuration, Diff, Difference, Group, Requests, Sample};
-use crate::credentials::shown_pair;
+use crate::credentials::{shown_pair, shown_url};
 use crate::samples::{self, Fields, HostItems, HostSamples, Matches, RequestParts};
 use crate::trace::{ConnectionQuery, Detail, Explainer, RequestQuery, l4};
 
@@ -290,13 +290,7 @@ fn sample(entry: &Entry, url: String) -> Sample {
 }
 
 fn redacted(sample: Sample) -> Sample {
-    let url = match sample.url.split_once('?') {
-        Some((start, query)) => {
-            let parameters: Vec<String> = query.split('&').map(|pair| shown_pair(pair, "=")).collect();
-            format!("{start}?{}", parameters.join("&"))
-        }
-        None => sample.url,
-    };
+    let url = shown_url(&sample.url);
     Sample { url, headers: sample.headers.iter().map(|header| shown_pair(header, ": ")).collect(), ..sample }
 }
 

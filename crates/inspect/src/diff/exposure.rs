@@ -10,7 +10,7 @@ pub(super) mod repeated_slash;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
-use portcullis_model::{ProtectionComparer, Protections, WeightedBackend};
+use portcullis_model::{ProtectionComparer, Protections};
 
 use super::renames::{Reference, is_equivalent};
 use super::treatment::Treatment;
@@ -35,7 +35,7 @@ pub(super) struct FurtherRequest {
 }
 
 /// A backend of a sample, and the path that it gets. A connection has all paths.
-type Arrival<'t> = (&'t WeightedBackend, Option<&'t str>);
+type Arrival<'t> = (Reference<'t>, Option<&'t str>);
 
 impl<'c> Exposure<'c> {
     pub(super) fn new(configurations: Both<&'c Configuration>) -> Exposure<'c> {
@@ -49,7 +49,7 @@ impl<'c> Exposure<'c> {
         for (backend, path) in self.new_arrivals(treatments) {
             if is_opened || self.is_exposed(backend, path, &treatments.new) {
                 let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
-                names.push(format!("{}{port}", Object::of(&backend.origin)));
+                names.push(format!("{}{port}", Object::of(backend.object)));
             }
         }
         names
@@ -83,14 +83,14 @@ impl<'c> Exposure<'c> {
         let Both { old, mut new } = treatments.map(Treatment::arrivals);
         new.retain(|(backend, path)| {
             !old.iter().any(|(old_backend, old_path)| {
-                let references = Both { old: Reference::of(old_backend), new: Reference::of(backend) };
+                let references = Both { old: *old_backend, new: *backend };
                 old_path == path && is_equivalent(references, self.configurations)
             })
         });
         new
     }
 
-    fn is_exposed(&mut self, backend: &WeightedBackend, path: Option<&str>, new: &Treatment<'_>) -> bool {
+    fn is_exposed(&mut self, backend: Reference<'_>, path: Option<&str>, new: &Treatment<'_>) -> bool {
         let old_access = self.old_access.get_or_init(|| OldAccess::of(self.configurations.old));
         let request = new.request.map(|(query, _)| query).zip(path);
         let mut was_protected = false;

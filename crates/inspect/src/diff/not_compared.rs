@@ -1,11 +1,12 @@
 //! Accounts for the whole input: what differs is compared, cannot matter, or is listed with the reason.
 //!
 //! [`documents`] finds what differs in the files, and [`unloaded`] judges what gave no object. [`unserved`] finds the objects
-//! whose changes no sample can show.
+//! whose changes no sample can show, and [`unmodelled`] such fields.
 
 mod documents;
 mod tooling;
 mod unloaded;
+mod unmodelled;
 mod unserved;
 
 use serde::Serialize;
@@ -37,6 +38,7 @@ pub(super) enum Reason {
     NotLoaded,
     NotRead,
     NotServed,
+    NotModelled,
     OtherRoutes,
     Moved,
     NotRendered,
@@ -63,6 +65,7 @@ impl Reason {
             Reason::OtherRoutes => "it may also apply to routes that a chart makes",
             Reason::Moved => "it has moved to another file, which may not be deployed",
             Reason::NotServed => "it is not in effect in these manifests",
+            Reason::NotModelled => "the field has an effect that no sample request shows",
             Reason::NotRendered => "it is input to a tool, which --render can run",
             Reason::UnknownContent => "it supplies a Secret, variables or a chart's values",
             Reason::OtherKind => "another controller may make routes or policies from it",
@@ -93,6 +96,7 @@ impl Edit {
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     let mut found = unserved::find(configurations);
     found.extend(unloaded::find(configurations));
+    found.extend(unmodelled::find(configurations));
     found.sort();
     found
 }

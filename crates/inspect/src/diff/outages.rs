@@ -1,14 +1,16 @@
 //! Requests that worked and now fail, although nobody has removed their route.
 
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portcullis_model::{Action, ClusterKey, FailureReason, Model, Origin, Target, WeightedBackend};
+use portcullis_api::Object;
+use portcullis_model::{Action, ClusterKey, FailureReason, Filter, Model, Origin, Target, WeightedBackend};
 use serde::Serialize;
 
 use super::renames::{Reference, ServiceChange, is_equivalent};
 use super::treatment::{RequestResult, Treatment};
 use super::{Both, Configuration};
+use crate::origin::origin;
 
 /// How requests fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -25,6 +27,8 @@ pub(super) enum Outage {
     BackendRemoved,
     /// The certificate no longer has their host's name.
     WrongCertificate,
+    /// Fault injection aborts all of them.
+    Aborted,
 }
 
 impl Outage {
@@ -36,6 +40,7 @@ impl Outage {
             Outage::NoEndpoints => "a backend has no endpoints",
             Outage::BackendRemoved => "a backend is no longer in the files",
             Outage::WrongCertificate => "the certificate is not for the host",
+            Outage::Aborted => "fault injection aborts every request",
         }
     }
 }
@@ -44,6 +49,8 @@ pub(super) struct Outages<'c> {
     configurations: Both<&'c Configuration>,
     /// The routes that any listener of the new configuration has, found at first use.
     served_routes: OnceCell<BTreeSet<&'c Origin>>,
+    /// Those that only the new configuration has, and no listener of it, by their hostnames.
+    new_unserved_routes: OnceCell<BTreeMap<BTreeSet<String>, Origin>>,
 }
 
 /// The shares of a rule's requests that fail, from 0 to 1.
@@ -56,7 +63,7 @@ struct Failures {
 
 impl<'c> Outages<'c> {
     pub(super) fn new(configurations: Both<&'c Configuration>) -> Outages<'c> {
-        Outages { configurations, served_routes: OnceCell::new() }
+        Outages { configurations, served_routes: OnceCell::new(), new_unserved_routes: OnceCell::new() }
     }
 
     pub(super) fn of(&self, treatments: &Both<Treatment<'_>>) -> Option<Outage> {
@@ -69,23 +76,44 @@ impl<'c> Outages<'c> {
         }
         if new.result.is_none() {
             // A route that is deleted, or that now matches other requests, is taken as meant.
-            self.configurations.new.defined(route)?;
+            let route = &self.successor(route)?;
             if new.is_refused {
                 Some(Outage::NoListener)
             } else {
                 self.is_unserved(route).then_some(Outage::RouteNotServed)
             }
+        } else if is_aborted(new) && !is_aborted(old) {
+            Some(Outage::Aborted)
         } else if failures.new.invalid > failures.old.invalid {
             Some(Outage::ErrorResponse)
         } else if failures.new.unavailable > failures.old.unavailable {
             Some(Outage::NoEndpoints)
-        } else if self.has_other_backends(treatments) && self.is_unserved(route) {
+        } else if self.has_other_backends(treatments)
+            && self.successor(route).is_some_and(|route| self.is_unserved(&route))
+        {
             Some(Outage::RouteNotServed)
         } else if new.backends().iter().any(|backend| self.is_removed(backend)) {
             Some(Outage::BackendRemoved)
         } else {
             self.loses_certificate(treatments).then_some(Outage::WrongCertificate)
         }
+    }
+
+    /// The route itself, or else a new one with its hostnames that no listener has.
+    fn successor(&self, route: &Origin) -> Option<Origin> {
+        let Both { old, new } = self.configurations;
+        if new.defined(route).is_some() {
+            return Some(route.clone());
+        }
+        let unserved = self.new_unserved_routes.get_or_init(|| {
+            let routes = new.offline().store.objects().filter(|object| object.kind().is_route());
+            let routes = routes.map(|object| (hostnames(object), origin(&object.key())));
+            routes.filter(|(_, route)| old.defined(route).is_none() && self.is_unserved(route)).collect()
+        });
+        unserved
+            .get(&hostnames(old.defined(route)?))
+            .filter(|successor| successor.kind == route.kind)
+            .cloned()
     }
 
     /// Whether a route exists in the new configuration, but no listener has it.
@@ -144,6 +172,15 @@ impl Failures {
         };
         Failures { invalid: share(&is_invalid), unavailable: share(&is_unavailable) }
     }
+}
+
+fn hostnames(route: &Object) -> BTreeSet<String> {
+    route.route_hostnames().iter().map(ToString::to_string).collect()
+}
+
+fn is_aborted(treatment: &Treatment<'_>) -> bool {
+    let mut filters = treatment.rule.into_iter().flat_map(|rule| &rule.filters);
+    filters.any(|filter| matches!(filter, Filter::Fault(fault) if fault.abort.is_some_and(|abort| abort.share.percent() >= 100.0)))
 }
 
 fn lacks_endpoints(

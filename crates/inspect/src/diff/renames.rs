@@ -63,6 +63,31 @@ pub(super) fn changed_services(configurations: Both<&Configuration>) -> BTreeSet
     keys.filter(|key| Reference::of_key(key).service_change(configurations).is_some()).cloned().collect()
 }
 
+impl Destination<'_> {
+    /// Whether one selects all pods of the other, on a port that may be the same.
+    pub(super) fn shares_pods(&self, other: &Destination<'_>) -> bool {
+        let Destination::Pods { selector: own, port: own_port, .. } = self else { return false };
+        let Destination::Pods { selector, port, .. } = other else { return false };
+        let shared = own.iter().filter(|label| selector.contains(label)).count();
+        shared == own.len().min(selector.len()) && own_port.may_equal(port)
+    }
+}
+
+impl TargetPort<'_> {
+    fn may_equal(&self, other: &TargetPort<'_>) -> bool {
+        use TargetPort::{Name, Number, Numbers};
+        match (self, other) {
+            (Numbers(own), Numbers(other)) => !own.is_disjoint(other),
+            (Number(one), Numbers(all)) | (Numbers(all), Number(one)) => {
+                all.iter().any(|port| i32::from(*port) == *one)
+            }
+            (Number(_), Number(_)) | (Name(_), Name(_)) => self == other,
+            // Only the pods know the number of a name.
+            (Name(_), _) | (_, Name(_)) => true,
+        }
+    }
+}
+
 impl fmt::Display for Destination<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Destination::Pods { selector, port, .. } = self else { return f.write_str("its endpoints") };

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    Action, EffectivePolicy, FailureReason, HostPattern, L4Route, Listener, Model, Origin, Protections,
-    Reach, Reason, Rule, WeightedBackend,
+    Action, EffectivePolicy, FailureReason, Filter, HostPattern, L4Route, Listener, Model, Origin,
+    Protections, Reach, Reason, Rule, WeightedBackend,
 };
 
+use super::renames::Reference;
 use crate::trace::l4::{self, TlsMode};
 use crate::trace::{Explanation, MatchView, Outcome, RequestQuery, Tls};
 
@@ -162,12 +163,24 @@ impl<'e> Treatment<'e> {
         self.rule.map(Rule::backends).or(of_route).unwrap_or_default()
     }
 
-    /// The backends with a weight, and the path that each gets if the proxy reads the request.
-    pub(super) fn arrivals(&self) -> Vec<(&'e WeightedBackend, Option<&'e str>)> {
+    /// The backends with a weight and the mirrors, and the path that each gets if the proxy reads the request.
+    pub(super) fn arrivals(&self) -> Vec<(Reference<'e>, Option<&'e str>)> {
         let views = self.request.map(|(_, explanation)| &explanation.backends[..]).unwrap_or_default();
         let path = |index: usize| views.get(index)?.path.split('?').next();
         let with_weight = self.backends().iter().enumerate().filter(|(_, backend)| backend.weight > 0);
-        with_weight.map(|(index, backend)| (backend, path(index))).collect()
+        let mut arrivals: Vec<_> =
+            with_weight.map(|(index, backend)| (Reference::of(backend), path(index))).collect();
+
+        let Some(&(_, path)) = arrivals.first() else { return arrivals };
+        let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);
+        for filter in self.rule.into_iter().flat_map(|rule| &rule.filters).chain(of_backends) {
+            if let Filter::Mirror(mirror) = filter
+                && mirror.share.numerator > 0
+            {
+                arrivals.push((Reference { object: &mirror.origin, port: mirror.port }, path));
+            }
+        }
+        arrivals
     }
 
     /// The policies in effect on it.

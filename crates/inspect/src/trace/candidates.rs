@@ -238,9 +238,9 @@ fn describe_mismatch(
 
 fn expected_text(name: &str, value: &ValueMatch) -> String {
     match value {
-        _ if credentials::is_credential(name) => credentials::REDACTED.to_owned(),
+        ValueMatch::Exact(text) if credentials::is_credential(name, text) => credentials::REDACTED.to_owned(),
         ValueMatch::Exact(text) => format!("{text:?}"),
-        ValueMatch::Regex(pattern) => format!("a match of {}", pattern.as_str()),
+        ValueMatch::Regex(pattern) => format!("a match of {}", credentials::shown(name, pattern.as_str())),
     }
 }
 

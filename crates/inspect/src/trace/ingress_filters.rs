@@ -69,7 +69,7 @@ pub(super) fn forward_auth(ForwardAuth { cluster, target, .. }: &ForwardAuth) ->
     FilterView::ExternalAuth {
         object: Object::of(&cluster.endpoints.origin),
         port: Some(cluster.endpoints.port),
-        path: Some(target.to_string()),
+        path: Some(credentials::shown_url(&target.to_string())),
     }
 }
 

@@ -8,6 +8,7 @@ use portcullis_telemetry::escape;
 use serde_json::Value;
 
 use super::TITLES;
+use crate::credentials;
 use crate::render::{yaml, yaml_entry, yaml_key};
 
 /// The number of bytes that are collected before they are written.
@@ -138,12 +139,16 @@ impl Writer<'_> {
         if self.chunk.len() >= CHUNK_BYTES {
             self.flush()?;
         }
-        match part {
+        let mut part = match part {
             JsonPart::Encoded(message) if self.is_open => {
-                message.expand().map_err(|error| FatalError::new(error.to_string()))
+                message.expand().map_err(|error| FatalError::new(error.to_string()))?
             }
-            other => Ok(other),
+            other => other,
+        };
+        if let JsonPart::Value(value) = &mut part {
+            credentials::redact(value);
         }
+        Ok(part)
     }
 
     /// Adds text, indenting its lines after the first.

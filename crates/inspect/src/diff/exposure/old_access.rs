@@ -21,23 +21,27 @@ const MAX_ENTRANCES: usize = 64;
 /// The most protected paths of one backend that are tried on a new rule.
 const MAX_PROTECTED_REQUESTS: usize = 256;
 
+/// The most labels of a selector whose subsets are looked up.
+const MAX_LABELS: usize = 8;
+
 pub(super) struct OldAccess<'c> {
     configuration: &'c Configuration,
     explainer: Explainer,
     backends: Vec<Backend<'c>>,
     /// Indexes of `backends`.
     by_name: BTreeMap<Reference<'c>, usize>,
-    /// A second Service for the same addresses or pods is another way to them.
-    by_destination: BTreeMap<Identity<'c>, Vec<usize>>,
+    /// A second Service for the same addresses is another way to them.
+    by_address: BTreeMap<&'c EndpointAddress, Vec<usize>>,
+    /// So is a Service or pool for the same pods. By their namespace, and by each label that they select.
+    by_label: BTreeMap<(&'c str, Label<'c>), Vec<usize>>,
+    /// The same by all of those labels.
+    by_selector: BTreeMap<(&'c str, Vec<Label<'c>>), Vec<usize>>,
     /// The rules that deny every request.
     denials: BTreeMap<Site<'c>, Vec<&'c Rule>>,
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Identity<'c> {
-    Address(&'c EndpointAddress),
-    Pods(Destination<'c>),
-}
+/// A name and a value.
+type Label<'c> = (&'c str, &'c str);
 
 /// A host of a listener.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,15 +93,28 @@ impl<'c> OldAccess<'c> {
             explainer: Explainer::new(configuration.model()),
             backends: Vec::new(),
             by_name: BTreeMap::new(),
-            by_destination: BTreeMap::new(),
+            by_address: BTreeMap::new(),
+            by_label: BTreeMap::new(),
+            by_selector: BTreeMap::new(),
             denials: BTreeMap::new(),
         };
         for (address, port) in gateway_ports(configuration.model()) {
             port.listeners.iter().for_each(|listener| access.add_listener(listener, address.port));
         }
         for (reference, index) in &access.by_name {
-            for identity in identities(*reference, configuration) {
-                access.by_destination.entry(identity).or_default().push(*index);
+            match reference.destination(configuration) {
+                Some(Destination::Endpoints(endpoints)) => {
+                    for (address, _) in endpoints {
+                        access.by_address.entry(address).or_default().push(*index);
+                    }
+                }
+                Some(Destination::Pods { namespace, selector, .. }) => {
+                    for label in &selector {
+                        access.by_label.entry((namespace, *label)).or_default().push(*index);
+                    }
+                    access.by_selector.entry((namespace, selector)).or_default().push(*index);
+                }
+                None => {}
             }
         }
         access
@@ -150,24 +167,54 @@ impl<'c> OldAccess<'c> {
     }
 
     /// The old backends that a backend of the new configuration is.
-    fn same_as(&self, backend: &WeightedBackend, new: &Configuration) -> Vec<&Backend<'c>> {
-        let reference = Reference::of(backend);
-        let mut indexes: BTreeSet<usize> = self.by_name.get(&reference).copied().into_iter().collect();
-        for identity in identities(reference, new) {
-            indexes.extend(self.by_destination.get(&identity).into_iter().flatten());
+    fn same_as(&self, backend: Reference<'_>, new: &Configuration) -> Vec<&Backend<'c>> {
+        let mut indexes: BTreeSet<usize> = self.by_name.get(&backend).copied().into_iter().collect();
+        match backend.destination(new) {
+            Some(Destination::Endpoints(endpoints)) => {
+                indexes.extend(
+                    endpoints.iter().filter_map(|(address, _)| self.by_address.get(address)).flatten(),
+                );
+            }
+            Some(ref pods @ Destination::Pods { namespace, ref selector, .. }) => {
+                let destination =
+                    |index: &usize| self.backends.get(*index)?.reference.destination(self.configuration);
+                let candidates = self.with_similar_selector(namespace, selector).into_iter();
+                indexes.extend(
+                    candidates.filter(|index| destination(index).is_some_and(|old| old.shares_pods(pods))),
+                );
+            }
+            None => {}
         }
         indexes.into_iter().filter_map(|index| self.backends.get(index)).collect()
     }
 
+    /// The backends that select a part of these labels, or may select all and more.
+    fn with_similar_selector(&self, namespace: &str, selector: &[Label<'_>]) -> Vec<usize> {
+        let with_label = selector
+            .iter()
+            .map(|label| self.by_label.get(&(namespace, *label)).map_or(&[][..], Vec::as_slice));
+        let mut indexes = with_label.min_by_key(|indexes| indexes.len()).unwrap_or_default().to_vec();
+
+        let mut subsets = vec![Vec::new()];
+        for label in selector.iter().take(MAX_LABELS) {
+            let extended: Vec<_> = subsets.iter().map(|subset| [subset, &[*label][..]].concat()).collect();
+            subsets.extend(extended);
+        }
+        indexes.extend(
+            subsets.into_iter().filter_map(|subset| self.by_selector.get(&(namespace, subset))).flatten(),
+        );
+        indexes
+    }
+
     /// The widest access that any rule or route had to it.
-    pub(super) fn widest(&self, backend: &WeightedBackend, new: &Configuration) -> Option<Access> {
+    pub(super) fn widest(&self, backend: Reference<'_>, new: &Configuration) -> Option<Access> {
         self.same_as(backend, new).iter().map(|record| record.widest).min()
     }
 
     /// Requests that it got behind a protection, or that were denied beside it.
     pub(super) fn protected_requests(
         &self,
-        backend: &WeightedBackend,
+        backend: Reference<'_>,
         new: &Configuration,
     ) -> Vec<&ProtectedRequest> {
         let records = self.same_as(backend, new);
@@ -177,7 +224,7 @@ impl<'c> OldAccess<'c> {
     /// What became of a request that would bring the backend this path, on each way to it. `None` stands for a connection.
     pub(super) fn outcomes(
         &self,
-        backend: &WeightedBackend,
+        backend: Reference<'_>,
         new: &Configuration,
         request: Option<(&RequestQuery, &str)>,
     ) -> Vec<OldOutcome> {
@@ -286,15 +333,5 @@ impl Site<'_> {
 }
 
 fn arriving_path<'t>(treatment: &Treatment<'t>, backend: Reference<'_>) -> Option<&'t str> {
-    treatment.arrivals().into_iter().find(|(own, _)| Reference::of(own) == backend)?.1
-}
-
-fn identities<'c>(reference: Reference<'c>, configuration: &'c Configuration) -> Vec<Identity<'c>> {
-    match reference.destination(configuration) {
-        Some(Destination::Endpoints(endpoints)) => {
-            endpoints.into_iter().map(|(address, _)| Identity::Address(address)).collect()
-        }
-        Some(pods @ Destination::Pods { .. }) => vec![Identity::Pods(pods)],
-        None => Vec::new(),
-    }
+    treatment.arrivals().into_iter().find(|(own, _)| *own == backend)?.1
 }

@@ -31,12 +31,18 @@ struct Loaded<'c> {
     tooling: Tooling,
 }
 
+/// Where the objects that a file has gained are, by their `spec`.
+type AddedSpecs<'d> = HashMap<String, &'d Position>;
+
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     let loaded = configurations.map(|configuration| Loaded::new(configuration));
     let Both { old, new } = configurations;
     let ignored = &old.ignored_files(new) | &new.ignored_files(old);
     let pairs =
         documents::differing(configurations.map(|configuration| configuration.files.as_ref()), &ignored);
+    let added = pairs.iter().filter(|pair| pair.old.is_none()).flat_map(|pair| &pair.new);
+    let added: AddedSpecs<'_> =
+        added.filter_map(|document| Some((spec(document)?, &document.position))).collect();
     let unread = loaded.new.tooling.outside_paths.iter().map(|(position, path)| NotCompared {
         reason: Reason::NotRead,
         position: Some(configurations.new.as_given(position).to_string()),
@@ -45,10 +51,14 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
         fields: Vec::new(),
         message: Some(format!("it includes {path}")),
     });
-    pairs.iter().filter_map(|pair| judge(pair, &loaded)).chain(unread).collect()
+    pairs.iter().filter_map(|pair| judge(pair, &loaded, &added)).chain(unread).collect()
 }
 
-fn judge(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> Option<NotCompared> {
+fn judge(
+    pair: &Both<Option<Document>>,
+    loaded: &Both<Loaded<'_>>,
+    added: &AddedSpecs<'_>,
+) -> Option<NotCompared> {
     let mut fields = match pair {
         Both { old: Some(old), new: Some(new) } if !old.content.is_null() => {
             changed_fields(&old.content, &new.content, &FieldPath::ROOT)
@@ -59,35 +69,45 @@ fn judge(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> Option<Not
     let document = pair.get(side).as_ref()?;
     // The image of a Wasm module may be a protection.
     if document.text("/kind") != Some(Kind::EnvoyExtensionPolicy.as_str()) {
-        fields.retain(|field| !is_image(field));
+        fields.retain(|field| !is_image(field) && !is_image_parameter(field, document));
     }
     fields.first()?;
 
     let reason_on = |side| loaded.get(side).reason(pair.get(side).as_ref()?, &fields);
-    let moved = || (side == Side::Old && has_moved(document, loaded)).then_some(Reason::Moved);
+    let moved = || (side == Side::Old && has_moved(document, loaded, added)).then_some(Reason::Moved);
     let reason = reason_on(Side::New).or_else(|| reason_on(Side::Old)).or_else(moved)?;
     Some(NotCompared {
         reason,
         position: Some(loaded.get(side).configuration.as_given(&document.position).to_string()),
         object: document.name(),
-        change: Edit::of(pair),
+        // A cluster is not asked for other kinds.
+        change: if loaded.get(side.other()).configuration.is_cluster() {
+            Edit::Unknown
+        } else {
+            Edit::of(pair)
+        },
         fields: fields.iter().filter(|field| !field.is_root()).map(ToString::to_string).collect(),
         message: None,
     })
 }
 
-/// Whether an object that has left a file of a cluster's manifests is in another.
-fn has_moved(document: &Document, loaded: &Both<Loaded<'_>>) -> bool {
+/// Whether an object that has left a file of a cluster's manifests is in another, under any name.
+fn has_moved(document: &Document, loaded: &Both<Loaded<'_>>, added: &AddedSpecs<'_>) -> bool {
     let file_below_root = |side: Side| {
         let configuration = loaded.get(side).configuration;
         let root = configuration.files.as_ref()?.directory().filter(|_| configuration.is_for_cluster())?;
         let position = configuration
             .offline()
             .sources
-            .locate(loaded.old.objects.get(&document.position)?, &FieldPath::ROOT)?;
+            .locate(loaded.old.objects.get(&document.position)?, &FieldPath::ROOT);
+        let position = position.as_ref().or_else(|| added.get(&spec(document)?).copied())?;
         Some(position.file.strip_prefix(root).ok()?.to_owned())
     };
     file_below_root(Side::Old).zip(file_below_root(Side::New)).is_some_and(|(old, new)| old != new)
+}
+
+fn spec(document: &Document) -> Option<String> {
+    Some(document.content.get("spec")?.to_string())
 }
 
 impl<'c> Loaded<'c> {
@@ -124,7 +144,10 @@ impl<'c> Loaded<'c> {
         if let Some(name) = data_name(document) {
             let is_unknown =
                 (key.is_none() && self.is_assumed(name)) || self.tooling.value_sources.contains(name);
-            return is_unknown.then_some(Reason::UnknownContent);
+            if is_unknown {
+                return Some(Reason::UnknownContent);
+            }
+            return key.filter(|key| self.is_in_another_overlay(key, document)).map(|_| Reason::NotRendered);
         }
         let Some(key) = key else { return reason_without_object(document, is_other_kind) };
         let may_change_patches = self.tooling.selects_metadata
@@ -213,4 +236,15 @@ fn is_image(field: &FieldPath) -> bool {
     names.next().is_some_and(|last| {
         names_image(last) || (IMAGE_PARTS.contains(&last) && names.next().is_some_and(names_image))
     })
+}
+
+/// Whether a field is the value of a Helm parameter of Argo CD, such as `image.tag`.
+fn is_image_parameter(field: &FieldPath, document: &Document) -> bool {
+    let [parameter @ .., Step::Field(last)] = field.steps() else { return false };
+    let parameter = parameter.iter().try_fold(&document.content, |value, step| match step {
+        Step::Field(name) | Step::Key(name) => value.get(&**name),
+        Step::Index(index) => value.get(index),
+    });
+    let name = parameter.and_then(|parameter| parameter.get("name")?.as_str());
+    **last == *"value" && name.is_some_and(|name| is_image(&FieldPath::ROOT.fields(name)))
 }

@@ -100,9 +100,10 @@ impl Causes {
         let mut causes = Causes::default();
         causes.add_diagnostics(configuration);
         listeners(configuration.model()).for_each(|listener| causes.add_failing_rules(listener));
+        causes.add_unused_listeners(configuration);
         if configuration.is_for_cluster() {
             causes.add_unused(configuration);
-            causes.add_unused_listeners(configuration);
+
             causes.add_unserved_ingresses(configuration);
         }
         causes.add_policies(store);
@@ -151,8 +152,9 @@ impl Causes {
         let mut granting_namespaces = BTreeSet::new();
         for object in store.objects() {
             for target in targets(object).into_iter().filter(|target| !takes_policies(target.kind)) {
-                granting_namespaces
-                    .extend((target.namespace != object.key().namespace).then(|| target.namespace.clone()));
+                if target.namespace != object.key().namespace {
+                    granting_namespaces.insert(target.namespace.clone());
+                }
                 used.insert(target);
             }
         }

@@ -8,6 +8,7 @@ use portcullis_model::{
 use serde_json::Value;
 
 use super::{Both, Comparison};
+use crate::credentials::REDACTED;
 use crate::diff::treatment::Treatment;
 
 const ASPECT: &str = "authorization";
@@ -32,6 +33,9 @@ impl Comparison<'_, '_> {
     }
 
     fn edited_rules(&mut self, sets: Both<&AuthorizationRules>) {
+        if is_reordered(sets) {
+            return;
+        }
         let fields = self.field_lines(ASPECT, "", &sets);
         let words = sets.map_with_side(|side, set| describe(set, Some(sets.get(side.other()))));
         // Words leave out the order of rules and the GeoIP databases.
@@ -60,6 +64,18 @@ fn rule_sets<'m>(treatment: &Treatment<'m>) -> Vec<&'m AuthorizationRules> {
         _ => None,
     });
     of_filters.chain(treatment.l4_route.and_then(|route| route.authorization.as_deref())).collect()
+}
+
+/// Whether only neighbours with the same action have changed places, which changes no decision.
+fn is_reordered(sets: Both<&AuthorizationRules>) -> bool {
+    let runs: Both<Vec<_>> =
+        sets.map(|set| set.rules.chunk_by(|one, next| one.action == next.action).collect());
+    let includes =
+        |run: &[AuthorizationRule], other: &[AuthorizationRule]| other.iter().all(|rule| run.contains(rule));
+    let AuthorizationRules { rules: _, default_action, geo_ip } = sets.old;
+    (default_action, geo_ip) == (&sets.new.default_action, &sets.new.geo_ip)
+        && runs.old.len() == runs.new.len()
+        && runs.old.iter().zip(&runs.new).all(|(old, new)| includes(old, new) && includes(new, old))
 }
 
 fn allows_all(set: &AuthorizationRules) -> bool {
@@ -106,7 +122,7 @@ fn conditions_json(conditions: &AuthorizationRule) -> Option<String> {
     fields.remove("action");
     // These may hold secrets.
     for name in ["cel", "headers"] {
-        fields.entry(name).and_modify(|value| *value = "[redacted]".into());
+        fields.entry(name).and_modify(|value| *value = REDACTED.into());
     }
     serde_json::to_string(&fields).ok()
 }

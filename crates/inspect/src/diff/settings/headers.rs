@@ -7,7 +7,7 @@ use portcullis_model::{
 };
 
 use super::{Both, Comparison};
-use crate::credentials::{REDACTED, is_credential};
+use crate::credentials::shown;
 use crate::diff::treatment::Treatment;
 
 /// One change of a header.
@@ -120,13 +120,11 @@ impl Edit<'_> {
             Edit::Set(text) => ("set", text),
             Edit::Add(text) => ("add", text),
         };
-        if is_credential(name) {
-            return format!("{verb} {name}: {REDACTED}");
-        }
-        match text {
-            Text::Literal(bytes) => format!("{verb} {name}: {}", String::from_utf8_lossy(bytes)),
-            Text::Format(bytes) => format!("{verb} {name}: {}", String::from_utf8_lossy(bytes)),
-            Text::Template(template) => format!("{verb} {name}: {template}"),
-        }
+        let value = match text {
+            Text::Literal(bytes) => String::from_utf8_lossy(bytes),
+            Text::Format(bytes) => String::from_utf8_lossy(bytes),
+            Text::Template(template) => template.to_string().into(),
+        };
+        format!("{verb} {name}: {}", shown(name, &value))
     }
 }

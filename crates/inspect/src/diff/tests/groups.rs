@@ -20,6 +20,13 @@ fn endpoints(service: &str, address: &str) -> Value {
     })
 }
 
+fn aborting(percentage: u8) -> Vec<Value> {
+    let mut objects =
+        secured("a", json!({"faultInjection": {"abort": {"httpStatus": 503, "percentage": percentage}}}));
+    objects[1]["kind"] = json!("BackendTrafficPolicy");
+    objects
+}
+
 #[test]
 fn requests_that_fail_while_their_route_exists_are_an_outage() {
     let http = gateway("gw", &json!([{"name": "http", "port": 80, "protocol": "HTTP"}]));
@@ -36,6 +43,16 @@ fn requests_that_fail_while_their_route_exists_are_an_outage() {
         ),
         (vec![with(site("a"), "/spec/rules/0/backendRefs", json!([]))], invalid),
         (vec![with(site("a"), "/spec/rules/0/backendRefs", half_missing)], invalid),
+        (
+            vec![with(
+                with(site("a"), "/metadata/name", json!("renamed")),
+                "/spec/parentRefs/0/name",
+                json!("typo"),
+            )],
+            "Outage: the route is no longer served",
+        ),
+        (aborting(100), "Outage: fault injection aborts every request"),
+        (aborting(10), "Changed"),
         (vec![site("missing")], invalid),
         (secured("a", json!({"basicAuth": {"users": {"name": "missing"}}})), invalid),
         (vec![site("b")], "Outage: a backend has no endpoints"),
@@ -89,6 +106,34 @@ fn a_backend_that_was_only_behind_a_protection_is_newly_exposed() {
     ] {
         let old = [vec![site(backend), guard("p", "r")], kept].concat();
         assert_eq!(heading(&old, &[&old[..], &added].concat()), expected, "{added:?}");
+    }
+}
+
+#[test]
+fn a_mirror_or_a_pool_over_its_pods_exposes_a_protected_backend() {
+    let spec = json!({"selector": {"app": "x", "tier": "web"}, "ports": [{"port": 80, "targetPort": 8000}]});
+    let old = [site("x"), guard("p", "r"), object("v1", "Service", "x", spec)];
+    let open = route("open", &["y.test"], &[(prefix("/"), "b")]);
+    let heading_with = |added: &[Value]| heading(&old, &[&old[..], added].concat());
+
+    let mut mirroring = open.clone();
+    mirroring["spec"]["rules"][0]["filters"] =
+        json!([{"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "x", "port": 80}}}]);
+    assert_eq!(heading_with(&[mirroring]), "Newly exposed backend");
+
+    let reference = json!({"group": "inference.networking.k8s.io", "kind": "InferencePool", "name": "pool"});
+    let to_pool = with(open, "/spec/rules/0/backendRefs/0", reference);
+    for (labels, port, expected) in [
+        (json!({"app": "x", "tier": "web"}), 8000, "Newly exposed backend"),
+        (json!({"app": "x"}), 8000, "Newly exposed backend"),
+        (json!({"app": "x", "gpu": "yes", "tier": "web"}), 8000, "Newly exposed backend"),
+        (json!({"app": "x", "tier": "model"}), 8000, "Newly served"),
+        (json!({"app": "x"}), 9000, "Newly served"),
+    ] {
+        let picker = json!({"name": "b", "port": {"number": 80}});
+        let spec = json!({"selector": {"matchLabels": labels}, "targetPorts": [{"number": port}], "endpointPickerRef": picker});
+        let pool = object("inference.networking.k8s.io/v1", "InferencePool", "pool", spec);
+        assert_eq!(heading_with(&[to_pool.clone(), pool]), expected, "{labels} {port}");
     }
 }
 

@@ -354,3 +354,58 @@ fn a_policy_is_lost_even_while_its_rule_has_no_backend() {
         assert_eq!(found, [NONE, "lost authorization"], "{old_weight} to {new_weight}");
     }
 }
+
+#[test]
+fn a_request_buffer_is_a_body_limit() {
+    let buffered = policy("BackendTrafficPolicy", &json!({"requestBuffer": {"limit": "1Mi"}}));
+    assert_eq!(losses(&buffered, &buffered[..1]), "lost body limit");
+}
+
+#[test]
+fn credentials_for_any_origin_lose_the_same_origin_policy() {
+    let cors = |origin: &str, credentials: bool| {
+        policy(
+            "SecurityPolicy",
+            &json!({"cors": {"allowOrigins": [origin], "allowCredentials": credentials}}),
+        )
+    };
+    for (new, expected) in [
+        (cors("*", true), "lost same-origin policy"),
+        (cors("https://*", true), "lost same-origin policy"),
+        (cors("*", false), NONE),
+        (cors("https://*.x.test", true), NONE),
+    ] {
+        assert_eq!(losses(&cors("https://x.test", true), &new), expected, "{new:?}");
+        assert_eq!(losses(&cors("*", true), &new), NONE);
+    }
+}
+
+#[test]
+fn a_header_that_an_allow_rule_trusts_must_still_be_removed() {
+    let rule = json!({"action": "Allow", "principal": {"headers": [{"name": "X-Staff", "values": ["yes"]}]}});
+    let removing = |names: &[&str]| {
+        let mut objects =
+            policy("SecurityPolicy", &json!({"authorization": {"defaultAction": "Deny", "rules": [rule]}}));
+        objects.push(client_policy(&json!({"headers": {"earlyRequestHeaders": {"remove": names}}})));
+        objects
+    };
+    let old = removing(&["x-staff", "x-other"]);
+    assert_eq!(losses(&old, &removing(&["x-other"])), "weakened authorization");
+    assert_eq!(losses(&old, &removing(&["x-staff"])), NONE);
+}
+
+#[test]
+fn the_order_of_rules_matters_only_between_different_actions() {
+    let rule =
+        |action: &str, network: &str| json!({"action": action, "principal": {"clientCIDRs": [network]}});
+    let rules = [rule("Deny", "10.1.0.0/16"), rule("Allow", "10.0.0.0/8"), rule("Allow", "172.16.0.0/12")];
+    let ordered = |order: [usize; 3]| {
+        let rules = order.map(|index| &rules[index]);
+        configuration(&policy(
+            "SecurityPolicy",
+            &json!({"authorization": {"defaultAction": "Deny", "rules": rules}}),
+        ))
+    };
+    assert!(Diff::between(&ordered([0, 1, 2]), &ordered([0, 2, 1])).is_empty());
+    assert!(Diff::between(&ordered([0, 1, 2]), &ordered([1, 0, 2])).loses_protection());
+}

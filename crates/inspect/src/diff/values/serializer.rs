@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize, Serializer, ser};
 
 use super::marks::{self, Mark};
 use super::{Hidden, Value};
-use crate::credentials::{REDACTED, is_credential};
+use crate::credentials::{REDACTED, is_credential, shown_url};
 
 /// The kinds of objects whose data the model holds.
 const DATA_KINDS: [Kind; 3] = [Kind::Secret, Kind::ConfigMap, Kind::ClusterTrustBundle];
@@ -152,11 +152,18 @@ impl<'b> Serializer for Builder<'b> {
     type SerializeStructVariant = Fields<'b>;
 
     scalars!(
-        serialize_bool: bool, serialize_char: char, serialize_str: &str, serialize_bytes: &[u8],
+        serialize_bool: bool, serialize_char: char, serialize_bytes: &[u8],
         serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64,
         serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64,
         serialize_f32: f32, serialize_f64: f64
     );
+
+    fn serialize_str(self, value: &str) -> Result<Value, Error> {
+        Ok(match self.form {
+            Form::Exact => quoted(value),
+            Form::Readable => quoted(shown_url(value)),
+        })
+    }
 
     fn is_human_readable(&self) -> bool {
         self.form == Form::Readable
@@ -278,9 +285,9 @@ impl Fields<'_> {
     /// A header is a pair, or a struct that has its name beside its value.
     fn redact_credential(&mut self) {
         for (name, value) in [("0", "1"), ("name", "value"), ("name", "values")] {
-            if self.fields.get(name).is_some_and(|name| is_credential(name.text()))
-                && let Some(value) =
-                    self.fields.get_mut(value).filter(|value| !matches!(value, Value::Hidden(_)))
+            let pair = self.fields.get(name).zip(self.fields.get(value));
+            if pair.is_some_and(|(name, value)| has_credential(name.text(), value))
+                && let Some(value) = self.fields.get_mut(value)
             {
                 *value = plain(REDACTED);
             }
@@ -368,5 +375,14 @@ impl ser::SerializeMap for Fields<'_> {
 
     fn end(self) -> Result<Value, Error> {
         Ok(self.finish())
+    }
+}
+
+fn has_credential(name: &str, value: &Value) -> bool {
+    match value {
+        Value::Scalar(text) => is_credential(name, text),
+        Value::List(items) => items.iter().any(|item| has_credential(name, item)),
+        Value::Fields(fields) => fields.values().any(|field| has_credential(name, field)),
+        Value::Absent | Value::Hidden(_) => false,
     }
 }

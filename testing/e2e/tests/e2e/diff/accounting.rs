@@ -36,13 +36,24 @@ fn a_change_is_listed_unless_it_is_compared_or_cannot_matter() {
     let beside_chart = policy("SecurityPolicy", "Gateway", "web", ALLOW_LIST) + RELEASE;
     let variable = security_policy("shop", &ALLOW_LIST.replace("10.0.0.0/8", "'${LAN}'"));
     let with_password = security_policy("shop", PASSWORD) + &encrypted("users");
-    let cases: [(&str, &str, _, &[&str]); 19] = [
+    let parameters = "{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: a}, \
+                      spec: {source: {helm: {parameters: [{name: image.tag, value: v1.0}, {name: login, value: sso}]}}}}";
+    let envoy = "{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: EnvoyProxy, metadata: {name: a}, spec: {extraArgs: [--one]}}";
+    let endpoints = "authorizationEndpoint: 'https://id.test/a', tokenEndpoint: 'https://id.test/t'";
+    let oidc = format!(
+        "oidc: {{provider: {{issuer: 'https://one.test', {endpoints}}}, clientID: a, clientSecret: {{name: a}}}}"
+    );
+    let cases: [(&str, &str, _, &[&str]); 23] = [
         ("kustomization.yaml", kustomization, ("base.yaml", ""), &["notRendered"]),
         ("kustomization.yaml", kustomization, ("v1.0", "v2.0"), &[]),
         ("a.yaml", RELEASE, ("inner", "outer"), &["otherKind"]),
         ("a.yaml", RELEASE, ("v1.0", "v2.0"), &[]),
         ("a.yaml", RELEASE, ("---", "# a comment"), &[]),
         ("a.yaml", deployment, ("2", "3"), &[]),
+        ("a.yaml", parameters, ("v1.0", "v2.0"), &[]),
+        ("a.yaml", parameters, ("sso", "none"), &["otherKind"]),
+        ("a.yaml", envoy, ("--one", "--two"), &["notServed", "notModelled"]),
+        ("a.yaml", &security_policy("shop", &oidc), ("one.test", "two.test"), &["notModelled"]),
         ("README.md", "one", ("one", "two"), &[]),
         ("routes.jsonnet", "one", ("one", "two"), &["notRendered"]),
         ("a.yaml", &blocked, ("name: gate,", "name: door,"), &["notServed"]),
@@ -106,12 +117,15 @@ fn a_policy_loses_protections_even_if_its_target_is_elsewhere() {
     let selecting = on_route
         .replace("targetRefs", "targetSelectors")
         .replace("Route, name: wiki", "Route, matchLabels: {a: b}");
+    let by_expression =
+        selecting.replace("matchLabels: {a: b}", "matchExpressions: [{key: a, operator: Exists}]");
     let on_gateway = policy("SecurityPolicy", "Gateway", "shared", ALLOW_LIST);
     for (text, edit, lost) in [
         (&on_route, (on_route.as_str(), ""), Some("authentication")),
         (&on_route, ("Route, name: wiki", "Route, name: wiki, sectionName: admin"), Some("authentication")),
         (&on_route, ("metadata: {name: ", "metadata: {name: renamed-"), None),
         (&selecting, (selecting.as_str(), ""), Some("authentication")),
+        (&by_expression, (by_expression.as_str(), ""), Some("authentication")),
         (&on_gateway, ("/8", "/7"), Some("authorization (weakened)")),
         (&on_gateway, ("/8", "/9"), None),
     ] {
@@ -124,13 +138,16 @@ fn a_policy_loses_protections_even_if_its_target_is_elsewhere() {
 #[test]
 fn a_policy_that_leaves_its_file_is_listed_although_another_has_it() {
     let text = security_policy("shop", PASSWORD);
-    for (other_overlays, reason) in
-        [(&["new/staging"][..], "moved"), (&["old/staging", "new/staging"], "notRendered")]
-    {
+    let renamed = text.replace("metadata: {name: ", "metadata: {name: renamed-");
+    for (other_overlays, other_text, reason) in [
+        (&["new/staging"][..], &text, "moved"),
+        (&["new/staging"], &renamed, "moved"),
+        (&["old/staging", "new/staging"], &text, "notRendered"),
+    ] {
         let folder = sides("a.yaml", &text, (&text, ""));
         for directory in other_overlays.iter().map(|name| folder.path().join(name)) {
             fs::create_dir(&directory).unwrap();
-            fs::write(directory.join("a.yaml"), &text).unwrap();
+            fs::write(directory.join("a.yaml"), other_text).unwrap();
         }
         let (code, output, _) = portcullis(folder.path(), &format!("{DIFF} -o json"));
         let diff: Value = serde_json::from_str(&output).unwrap();

@@ -1,6 +1,6 @@
 //! A credential that is written in a route or policy is compared, but not printed.
 
-use portcullis_e2e::manifests::{policy, route};
+use portcullis_e2e::manifests::{ingress, ingress_class, policy, route};
 
 use super::{portcullis, sides};
 
@@ -12,6 +12,13 @@ fn no_view_prints_a_credential() {
     let limit = "limit: {requests: 1, unit: Hour}";
     for text in [
         matching("headers: [{name: Authorization, value: Bearer made-up-one}]"),
+        matching("headers: [{name: X-Origin-Verify, value: made-up-one-9f86d081884c7d659a}]"),
+        ingress_class(&[])
+            + &ingress(
+                "other",
+                &[("auth-url", "http://auth.test/check?token=made-up-one")],
+                &["Prefix a.test/other app"],
+            ),
         matching("queryParams: [{name: api_key, value: made-up-one}]"),
         route(
             "other",
@@ -40,11 +47,14 @@ fn no_view_prints_a_credential() {
             "explain http://a.test/other new",
             "explain http://a.test/shop new",
             "status new",
+            "translate --to model new",
+            "translate --to xds new",
         ] {
             for format in ["", " -o json"] {
                 let (_, output, errors) = portcullis(folder.path(), &format!("{line}{format}"));
                 assert!(
-                    output.contains("HTTPRoute") && !output.contains("made-up"),
+                    ["HTTPRoute", "Ingress"].iter().any(|kind| output.contains(kind))
+                        && !output.contains("made-up"),
                     "{line}: {text}{output}{errors}"
                 );
             }
