@@ -130,6 +130,7 @@ pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome,
 
 /// One test at a time, because each has a cluster with two nodes.
 pub(super) fn manual(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    tools::try_install(&[tools::ENVSUBST])?;
     let helm = tools::HELM.install()?;
     let components = ["kubernetes-client", "kubernetes-node", "kubernetes-server"];
     let kubernetes = tools::conda_packages("kubelet", &components, tools::OLDEST_KUBERNETES)

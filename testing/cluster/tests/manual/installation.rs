@@ -277,7 +277,7 @@ fn prepare_folder(folder: &Path, kubernetes: &Kubernetes) {
     fs::set_permissions(bin.join("kubectl"), fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-fn provided(variable: &str) -> PathBuf {
+pub(crate) fn provided(variable: &str) -> PathBuf {
     env::var_os(variable).expect("run `cargo xtask test --only manual`").into()
 }
 

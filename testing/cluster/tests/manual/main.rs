@@ -12,6 +12,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod diff_recipes;
 mod installation;
 mod load_balancer;
 mod manual;

@@ -3,6 +3,7 @@
 /// The Markdown of a page.
 pub(crate) struct Page<'a>(pub(crate) &'a str);
 
+pub(crate) const DIFF: Page<'_> = Page(include_str!("../../../../docs/tasks/diff.md"));
 pub(crate) const HELM: Page<'_> = Page(include_str!("../../../../docs/start/helm.md"));
 pub(crate) const INSTALL: Page<'_> = Page(include_str!("../../../../docs/start/install.md"));
 pub(crate) const MIGRATION: Page<'_> =
