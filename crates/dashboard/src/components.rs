@@ -177,7 +177,7 @@ impl<'a> ProblemRow<'a> {
 /// The tap of its requests, and the change that came just before it.
 fn next_steps(context: &PageContext<'_>, found: &TrafficProblem) -> Vec<NameLink> {
     let mut links = Vec::new();
-    if context.has_tap {
+    if context.has_tap && !found.tap_filter.is_empty() {
         let filter = found.tap_filter.iter().map(|(name, value)| (*name, value.as_str()));
         links.push(NameLink { text: "Show these requests".to_owned(), href: Some(link("/ui/tap", filter)) });
     }

@@ -1,7 +1,7 @@
 //! What the traffic figures leave out, in words.
 
 use portcullis_inspect::overview::{Mode, Overview};
-use portcullis_telemetry::{MissingFigure, TrafficCoverage, UnreadProxy};
+use portcullis_telemetry::{MissingFigure, TrafficCoverage, Unobserved, UnreadProxy};
 
 use crate::format::{count, plural};
 use crate::limits::CELL_ITEMS;
@@ -19,8 +19,15 @@ pub(crate) fn notes(overview: &Overview) -> Vec<String> {
     if unread.len() > CELL_ITEMS {
         notes.push(format!("Neither is that of {} more.", count(unread.len() - CELL_ITEMS)));
     }
-    if !missing.is_empty() {
-        let figures: Vec<&str> = missing.iter().map(|figure| name(*figure)).collect();
+    if overview.undecided_requests() > 0 {
+        notes.push("Requests of a new route have waited for over 5 s. They may be long polls.".to_owned());
+    }
+    let figures: Vec<&str> = missing
+        .iter()
+        .map(|figure| name(*figure))
+        .chain(overview.unobserved().map(Unobserved::words))
+        .collect();
+    if !figures.is_empty() {
         notes.push(format!("Not available here: {}.", figures.join("; ")));
     }
     notes

@@ -37,7 +37,7 @@ use pages::changes::Comparisons;
 use parameters::Parameters;
 use recent::{RecentTraffic, Subject};
 use response::Response;
-use traffic::{CurrentTraffic, Reading, TrafficHistory};
+use traffic::{CurrentTraffic, TrafficHistory};
 
 const STYLE_SHEET: &str = include_str!("../assets/dashboard.css");
 const SCRIPT: &str = include_str!("../assets/dashboard.js");
@@ -157,7 +157,7 @@ impl Dashboard {
         let now = Instant::now();
         let earlier = || self.source.recent().samples(&subject, now);
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
-        response::json(&history.sample(route.clone(), Reading::of(&report, route.as_ref()), now, earlier))
+        response::json(&history.sample(route, report, now, earlier))
     }
 
     /// How long ago each change within a chart's window was, in seconds.

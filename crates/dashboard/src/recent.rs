@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use portcullis_inspect::overview::BackendId;
 use portcullis_model::Origin;
-use portcullis_telemetry::{SeriesKey, TrafficReport, TrafficTotals};
+use portcullis_telemetry::{SeriesKey, TrafficReport};
 
 use crate::limits::{CHART_WINDOW, MIN_ROW_INTERVAL, REMEMBERED_SUBJECTS};
-use crate::traffic::{Sample, Unmatched};
+use crate::traffic::{Finished, Sample};
 
 /// What traffic is summed for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,7 +32,7 @@ impl Subject {
 #[derive(Default)]
 pub(crate) struct Interval {
     length: Duration,
-    added: HashMap<Subject, TrafficTotals>,
+    added: HashMap<Subject, Finished>,
     /// Whether all but the busiest subjects have been dropped.
     is_truncated: bool,
 }
@@ -40,13 +40,13 @@ pub(crate) struct Interval {
 impl Interval {
     /// `None` if that is not known.
     pub(crate) fn sample(&self, subject: &Subject, time: f64) -> Option<Sample> {
-        let idle = (!self.is_truncated && !self.length.is_zero()).then(TrafficTotals::default);
+        let idle = (!self.is_truncated && !self.length.is_zero()).then(Finished::default);
         self.added.get(subject).or(idle.as_ref()).map(|added| Sample::new(time, added, self.length))
     }
 
     fn truncated(&self) -> Interval {
         let mut busiest: Vec<_> = self.added.iter().collect();
-        busiest.sort_by_key(|(_, totals)| Reverse(totals.requests()));
+        busiest.sort_by_key(|(_, added)| Reverse(added.totals.requests()));
         let added = busiest
             .into_iter()
             .take(REMEMBERED_SUBJECTS)
@@ -57,9 +57,7 @@ impl Interval {
 
 #[derive(Default)]
 pub(crate) struct RecentTraffic {
-    last_reading: Option<(Instant, HashMap<Subject, TrafficTotals>)>,
-    /// As of the last reading.
-    unmatched: Unmatched,
+    last_reading: Option<(Instant, TrafficReport)>,
     /// Each with its end, oldest first.
     intervals: VecDeque<(Instant, Arc<Interval>)>,
 }
@@ -70,15 +68,8 @@ impl RecentTraffic {
         if self.last_reading.as_ref().is_some_and(|(time, _)| now.duration_since(*time) < MIN_ROW_INTERVAL) {
             return;
         }
-        let totals = by_subject(report);
-        let unmatched = Unmatched::of(report);
         if let Some((time, earlier)) = &self.last_reading {
-            let since = |(subject, now): (&Subject, &TrafficTotals)| {
-                let added = earlier.get(subject).map_or_else(|| now.clone(), |earlier| now.since(earlier));
-                (added.requests() > 0).then(|| (subject.clone(), added))
-            };
-            let mut added: HashMap<Subject, TrafficTotals> = totals.iter().filter_map(since).collect();
-            unmatched.add_since(&self.unmatched, added.entry(Subject::All).or_default());
+            let added = by_subject(&report.since(earlier));
             let interval = Interval { length: now.duration_since(*time), added, is_truncated: false };
             if let Some((_, previous)) =
                 self.intervals.back_mut().filter(|(_, it)| it.added.len() > REMEMBERED_SUBJECTS)
@@ -88,8 +79,7 @@ impl RecentTraffic {
             self.intervals.retain(|(end, _)| now.duration_since(*end) <= CHART_WINDOW);
             self.intervals.push_back((now, Arc::new(interval)));
         }
-        self.last_reading = Some((now, totals));
-        self.unmatched = unmatched;
+        self.last_reading = Some((now, report.clone()));
     }
 
     pub(crate) fn latest(&self) -> Arc<Interval> {
@@ -105,19 +95,20 @@ impl RecentTraffic {
     }
 }
 
-fn by_subject(report: &TrafficReport) -> HashMap<Subject, TrafficTotals> {
-    let mut sums: HashMap<Subject, TrafficTotals> = HashMap::new();
-    for series in &report.series {
+fn by_subject(added: &TrafficReport) -> HashMap<Subject, Finished> {
+    let mut sums: HashMap<Subject, Finished> = HashMap::new();
+    for series in added.series.iter().filter(|series| series.totals.requests() > 0) {
         for subject in Subject::all_of(&series.key) {
-            sums.entry(subject).or_default().add(&series.totals);
+            sums.entry(subject).or_default().add(series);
         }
     }
+    sums.insert(Subject::All, Finished::of(added));
     sums
 }
 
 #[cfg(test)]
 mod tests {
-    use portcullis_telemetry::SeriesReport;
+    use portcullis_telemetry::{SeriesReport, TrafficTotals};
 
     use super::*;
 

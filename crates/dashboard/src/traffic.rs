@@ -7,7 +7,7 @@ use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use portcullis_model::Origin;
-use portcullis_telemetry::{OpenRequests, SeriesKey, TrafficReport, TrafficTotals};
+use portcullis_telemetry::{OpenRequests, SeriesKey, SeriesReport, TrafficReport, TrafficTotals};
 use serde::Serialize;
 
 use crate::limits::{CHART_WINDOW, MAX_CHARTED_ROUTES, MAX_SAMPLE_INTERVAL, MIN_SAMPLE_INTERVAL};
@@ -17,7 +17,7 @@ use crate::recent::Subject;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RequestCounts {
     pub(crate) requests: u64,
-    /// Responses with a 5xx status.
+    /// Those with a 5xx status, a gRPC error or an incomplete response.
     pub(crate) errors: u64,
     pub(crate) open: OpenRequests,
 }
@@ -37,7 +37,7 @@ impl CurrentTraffic {
             for subject in Subject::all_of(&series.key) {
                 let sum = counts.entry(subject).or_default();
                 sum.requests = sum.requests.saturating_add(series.totals.requests());
-                sum.errors = sum.errors.saturating_add(series.totals.errors());
+                sum.errors = sum.errors.saturating_add(series.failed_requests());
                 sum.open.add(&series.open);
             }
         }
@@ -50,51 +50,26 @@ impl CurrentTraffic {
     }
 }
 
-/// The requests that matched no rule, by Gateway and host. Idle hosts leave a report, so their sum can decrease.
-#[derive(Default)]
-pub(crate) struct Unmatched(HashMap<(Option<Origin>, Option<String>), u64>);
-
-impl Unmatched {
-    pub(crate) fn of(report: &TrafficReport) -> Unmatched {
-        let hosts = report.unmatched.iter();
-        Unmatched(hosts.map(|it| ((it.gateway.clone(), it.host.clone()), it.requests)).collect())
-    }
-
-    /// Adds those since an earlier reading to `totals`, as the 404 responses that they got.
-    pub(crate) fn add_since(&self, earlier: &Unmatched, totals: &mut TrafficTotals) {
-        for (host, requests) in &self.0 {
-            let added = requests.saturating_sub(earlier.0.get(host).copied().unwrap_or_default());
-            totals.responses[4] = totals.responses[4].saturating_add(added);
-        }
-    }
+/// The finished requests of a subject between two readings.
+#[derive(Clone, Default)]
+pub(crate) struct Finished {
+    pub(crate) totals: TrafficTotals,
+    failed: u64,
 }
 
-/// The counters of one chart.
-#[derive(Default)]
-pub(crate) struct Reading {
-    totals: TrafficTotals,
-    unmatched: Unmatched,
-}
-
-impl Reading {
-    /// Those of one route, or of all requests.
-    pub(crate) fn of(report: &TrafficReport, route: Option<&Origin>) -> Reading {
-        let mut reading = Reading::default();
-        for series in &report.series {
-            if route.is_none() || series.key.route.as_ref() == route {
-                reading.totals.add(&series.totals);
-            }
-        }
-        if route.is_none() {
-            reading.unmatched = Unmatched::of(report);
-        }
-        reading
+impl Finished {
+    /// All in the difference of two reports. Those that matched no rule count as the 404 responses that they got.
+    pub(crate) fn of(added: &TrafficReport) -> Finished {
+        let mut all = Finished::default();
+        added.series.iter().for_each(|series| all.add(series));
+        let unmatched = added.unmatched.iter().map(|unmatched| unmatched.requests);
+        all.totals.responses[4] = unmatched.fold(all.totals.responses[4], u64::saturating_add);
+        all
     }
 
-    fn since(&self, earlier: &Reading) -> TrafficTotals {
-        let mut added = self.totals.since(&earlier.totals);
-        self.unmatched.add_since(&earlier.unmatched, &mut added);
-        added
+    pub(crate) fn add(&mut self, series: &SeriesReport) {
+        self.totals.add(&series.totals);
+        self.failed = self.failed.saturating_add(series.failed_requests());
     }
 }
 
@@ -107,7 +82,7 @@ pub(crate) struct Sample {
     pub(crate) rate: f64,
     /// The percentage of 4xx responses.
     pub(crate) rejections: Option<f64>,
-    /// The percentage of 5xx responses.
+    /// The percentage of 5xx responses, gRPC errors and incomplete responses.
     pub(crate) errors: Option<f64>,
     /// The median duration, in milliseconds.
     pub(crate) p50: Option<f64>,
@@ -119,7 +94,11 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    pub(crate) fn new(time: f64, added: &TrafficTotals, interval: Duration) -> Sample {
+    pub(crate) fn new(
+        time: f64,
+        Finished { totals: added, failed }: &Finished,
+        interval: Duration,
+    ) -> Sample {
         let requests = added.requests() as f64;
         let share = |count: u64| (requests > 0.0).then(|| 100.0 * count as f64 / requests);
         let millis = |quantile| added.durations.quantile(quantile).map(|it| it.as_micros() as f64 / 1e3);
@@ -127,7 +106,7 @@ impl Sample {
             time,
             rate: requests / interval.as_secs_f64(),
             rejections: share(added.responses[4]),
-            errors: share(added.errors()),
+            errors: share(added.requests().min(*failed)),
             p50: millis(0.5),
             p95: millis(0.95),
             p99: millis(0.99),
@@ -142,7 +121,7 @@ pub(crate) struct TrafficHistory(HashMap<Option<Origin>, SampleSeries>);
 struct SampleSeries {
     started_at: Instant,
     read_at: Instant,
-    reading: Reading,
+    reading: TrafficReport,
     samples: VecDeque<Sample>,
 }
 
@@ -151,10 +130,14 @@ impl TrafficHistory {
     pub(crate) fn sample(
         &mut self,
         route: Option<Origin>,
-        reading: Reading,
+        mut reading: TrafficReport,
         now: Instant,
         earlier: impl FnOnce() -> VecDeque<Sample>,
     ) -> Vec<Sample> {
+        if route.is_some() {
+            let series = reading.series.extract_if(.., |series| series.key.route == route).collect();
+            reading = TrafficReport { series, ..TrafficReport::default() };
+        }
         self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
         if let Some(series) = self.0.get_mut(&route) {
             series.record(reading, now);
@@ -174,13 +157,13 @@ impl TrafficHistory {
 }
 
 impl SampleSeries {
-    fn record(&mut self, reading: Reading, now: Instant) {
+    fn record(&mut self, reading: TrafficReport, now: Instant) {
         let interval = now.duration_since(self.read_at);
         if interval < MIN_SAMPLE_INTERVAL {
             return;
         }
         let time = now.duration_since(self.started_at).as_secs_f64();
-        self.samples.push_back(Sample::new(time, &reading.since(&self.reading), interval));
+        self.samples.push_back(Sample::new(time, &Finished::of(&reading.since(&self.reading)), interval));
         self.samples.retain(|sample| time - sample.time <= CHART_WINDOW.as_secs_f64());
         self.reading = reading;
         self.read_at = now;
@@ -189,21 +172,30 @@ impl SampleSeries {
 
 #[cfg(test)]
 mod tests {
+    use portcullis_telemetry::UnmatchedRequests;
+
     use super::*;
 
-    fn totals(successes: u64, errors: u64) -> Reading {
+    fn totals(successes: u64, errors: u64) -> TrafficReport {
         let totals = TrafficTotals { responses: [0, 0, successes, 0, 0, errors], ..TrafficTotals::default() };
-        Reading { totals, ..Reading::default() }
+        TrafficReport {
+            series: vec![SeriesReport { totals, ..SeriesReport::default() }],
+            ..TrafficReport::default()
+        }
     }
 
     #[test]
     fn unmatched_requests_are_4xx_even_if_another_host_has_left_the_report() {
         let reading = |successes, hosts: &[(&str, u64)]| {
-            let hosts = hosts.iter().map(|(host, requests)| ((None, Some((*host).to_owned())), *requests));
-            Reading { unmatched: Unmatched(hosts.collect()), ..totals(successes, 0) }
+            let hosts = hosts.iter().map(|(host, requests)| UnmatchedRequests {
+                gateway: None,
+                host: Some((*host).to_owned()),
+                requests: *requests,
+            });
+            TrafficReport { unmatched: hosts.collect(), ..totals(successes, 0) }
         };
         let added = reading(30, &[("a", 15)]).since(&reading(10, &[("a", 5), ("gone", 100)]));
-        assert_eq!(added.responses, [0, 0, 20, 0, 10, 0]);
+        assert_eq!(Finished::of(&added).totals.responses, [0, 0, 20, 0, 10, 0]);
     }
 
     #[test]
@@ -227,7 +219,7 @@ mod tests {
         let durations = (1..=100).map(|tens| Duration::from_micros(10 * tens)).collect();
         let added = TrafficTotals { responses: [0, 0, 25, 0, 75, 0], durations, ..TrafficTotals::default() };
         let Sample { rejections, errors, p50, p95, p99, .. } =
-            Sample::new(0.0, &added, Duration::from_secs(1));
+            Sample::new(0.0, &Finished { totals: added, failed: 0 }, Duration::from_secs(1));
         assert_eq!([rejections, errors, p50, p95, p99], [75.0, 0.0, 0.5, 0.95, 0.99].map(Some));
     }
 
@@ -245,5 +237,13 @@ mod tests {
             history.sample(Some(route), totals(0, 0), start + Duration::from_secs(200), VecDeque::new);
         }
         assert_eq!(history.0.len(), MAX_CHARTED_ROUTES);
+    }
+
+    #[test]
+    fn grpc_errors_are_errors_and_idle_streams_are_not() {
+        let mut report = totals(10, 0);
+        report.series[0].failures = [("grpc_unavailable".to_owned(), 4), ("idle".to_owned(), 1)].into();
+        report.series[0].failures_without_5xx = 5;
+        assert_eq!(Sample::new(0.0, &Finished::of(&report), Duration::from_secs(1)).errors, Some(40.0));
     }
 }

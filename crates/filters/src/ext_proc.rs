@@ -37,6 +37,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::{Host, ServiceId};
+use crate::outcome::Verdict;
 
 #[derive(Debug)]
 pub(crate) struct ExtProcFilter {
@@ -109,7 +110,11 @@ async fn process_request(call: &SharedCall, host: &mut impl Host) -> Result<(), 
         Poll::Ready(stop) => Poll::Ready(Err(stop)),
         Poll::Pending => head.poll(cx, call, &mut HostedRequest(&mut *host)),
     });
-    processed.await
+    processed.await?;
+    if call.borrow().has_failed_open() {
+        Verdict::FailedOpen.report(host);
+    }
+    Ok(())
 }
 
 impl PendingResponse {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use envoy_types::pb::google::protobuf::Struct;
 use portcullis_http1::{Fields, Framing, RequestHead};
 use portcullis_model::{
-    AuthProtocol, ExtAuthOptions, ExternalAuth, HeaderName, HeaderValue, Reason, canonical_path,
+    AuthProtocol, ExtAuthOptions, ExternalAuth, FilterKind, HeaderName, HeaderValue, Reason, canonical_path,
 };
 
 use self::http::ReturnedHeaders;
@@ -22,7 +22,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::{Host, ServiceId, Subrequest};
-use crate::outcome::Verdict;
+use crate::outcome::fail_open;
 use crate::request_values::set_trusted_header;
 
 /// The namespace of the dynamic metadata that a gRPC service returns.
@@ -131,7 +131,7 @@ impl ExternalAuthFilter {
             (Ok(Decision::Allow(mutations)), _) => mutations,
             (Ok(Decision::Deny(reply)), _) => return Err(reply.into()),
             (Ok(Decision::Error(_)) | Err(Stop::Error { .. }), Some(options)) if options.fail_open => {
-                Verdict::FailedOpen.report(host);
+                fail_open(host, FilterKind::Auth);
                 Mutations::default()
             }
             (Ok(Decision::Error(ServiceError { status, headers, body })), options) => {

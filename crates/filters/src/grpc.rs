@@ -124,3 +124,10 @@ pub fn reply<'b>(head: &ResponseHead, trailers: &Fields, body: &'b [u8]) -> Opti
     let is_whole = u32::from_be_bytes(*length) as usize == message.len();
     (head.status() == 200 && status == Some(b"0") && is_whole).then_some(message)
 }
+
+/// The gRPC status in a response's head or trailers.
+#[inline]
+#[must_use]
+pub fn status(fields: &Fields) -> Option<u8> {
+    str::from_utf8(fields.known_value(Known::GrpcStatus)?).ok()?.parse().ok()
+}

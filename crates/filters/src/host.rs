@@ -14,7 +14,9 @@ use portcullis_http1::{Fields, RequestHead, ResponseHead};
 use portcullis_model::{FilterKind, FormatString, Origin, Reason};
 
 use crate::budget::{CpuShare, FilterBudgets};
-use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, FilterOutcomes, Stop, TrustedHeaders};
+use crate::{
+    BodyChunk, BodyFilter, BodySource, DynamicMetadata, FilterOutcomes, SkippedFilters, Stop, TrustedHeaders,
+};
 
 /// The proxy's side of one request, as the request hooks see it.
 ///
@@ -69,6 +71,11 @@ pub trait Host: BodySource {
     /// Where the filters' decisions are recorded, if the request is tapped.
     fn outcomes(&mut self) -> Option<&mut FilterOutcomes> {
         None
+    }
+
+    /// Where filters note that they have failed open.
+    fn skipped_filters(&mut self) -> SkippedFilters {
+        SkippedFilters::default()
     }
 
     /// Reports that a filter's request hooks have run, and `stop` if they ended the request. For the chain.

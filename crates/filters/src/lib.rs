@@ -86,7 +86,7 @@ pub use implied::{health_check_reply, is_health_check};
 pub use jwt::fuzz_token;
 pub use limits::{MAX_CLAIM_HEADER_BYTES, MAX_PROCESSOR_FIELD_BYTES, NAMESPACE_BUCKETS};
 pub use metadata::DynamicMetadata;
-pub use outcome::{FilterOutcome, FilterOutcomes, Verdict};
+pub use outcome::{FilterOutcome, FilterOutcomes, SkippedFilters, Verdict};
 pub use passed::TrustedHeaders;
 pub use response_override::InternalRedirect;
 pub use revocation::keeps_credential;

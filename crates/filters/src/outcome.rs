@@ -1,6 +1,9 @@
 //! What each filter decided about a request, and which policy configured it. Kept only while the request is tapped.
 
-use portcullis_model::{Filter, FilterKind, Origin, Reason, Rule};
+use std::cell::Cell;
+use std::rc::Rc;
+
+use portcullis_model::{Filter, FilterKind, FilterKinds, Origin, Reason, Rule};
 
 use crate::host::Host;
 
@@ -36,6 +39,29 @@ impl Verdict {
             outcomes.reported = self;
         }
     }
+}
+
+/// The filters that a request has passed unchecked, because their services failed. It is kept whether or not the request is
+/// tapped. Clones share it, since a processor may fail long after its request hooks have returned.
+#[derive(Clone, Debug, Default)]
+pub struct SkippedFilters(Rc<Cell<FilterKinds>>);
+
+impl SkippedFilters {
+    pub(crate) fn add(&self, kind: FilterKind) {
+        self.0.set(self.0.get().with(kind));
+    }
+
+    /// Those so far.
+    #[must_use]
+    pub fn kinds(&self) -> FilterKinds {
+        self.0.get()
+    }
+}
+
+/// Reports that the running filter lets the request pass, because its service has failed.
+pub(crate) fn fail_open(host: &mut impl Host, kind: FilterKind) {
+    Verdict::FailedOpen.report(host);
+    host.skipped_filters().add(kind);
 }
 
 /// One filter's decision.

@@ -11,7 +11,7 @@ use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use portcullis_controller_core::FatalError;
-use portcullis_telemetry::EndpointsReport;
+use portcullis_telemetry::{EndpointFault, EndpointsReport, OutcomeReport, SeriesKey};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -106,4 +106,11 @@ pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError
         FatalError::new(format!("{admin} does not know the state of endpoints"))
             .hint("the controller of fleets never does, and a local Envoy is only asked about 1,000 backends or fewer")
     })
+}
+
+/// Why endpoints fail. Empty unless the process has a native proxy that tells.
+pub(crate) fn endpoint_faults(admin: SocketAddr) -> Vec<(SeriesKey, EndpointFault)> {
+    let response = AdminResponse::get(admin, "/traffic").ok();
+    let report = response.and_then(|response| serde_json::from_reader(io::BufReader::new(response)).ok());
+    report.map(|report: OutcomeReport| report.endpoints).unwrap_or_default()
 }

@@ -59,7 +59,7 @@ impl Report {
         let expired = lint::listeners_without_valid_certificate(&offline.resolver.resolved().model, now);
         found.extend(expired.into_iter().map(|finding| offline.sources.with_position(finding)));
         found.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
-        found.extend(backend_diagnostics(&offline, &live));
+        found.extend(backend_diagnostics(&offline, &live, &admin::endpoint_faults(admin)));
         found.extend(
             traffic::diagnostics(admin).into_iter().map(|finding| offline.sources.with_position(finding)),
         );

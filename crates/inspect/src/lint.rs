@@ -28,11 +28,11 @@ pub(crate) use certificates::{lint as lint_certificates, listeners_without_valid
 pub(crate) use client_ip::peer_address_on_envoy;
 pub(crate) use fleets::lint as lint_fleets;
 pub(crate) use namespace_budgets::unlimited_on_envoy;
-pub(crate) use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
+pub(crate) use portcullis_controller_core::expiry::is_automatic;
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON,
-    EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES, TRAFFIC_ERRORS, TRAFFIC_REFUSED,
-    TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
+    CONNECTIONS_FAIL, ENDPOINT_SLOW, EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,
+    TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_REJECTED, TRAFFIC_UNCHECKED, TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
 };
 pub(crate) use unused::NO_MEMBERS_HINT;
 

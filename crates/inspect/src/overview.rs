@@ -3,7 +3,7 @@
 //! An [`Overview`] is plain data without secrets. An [`Observer`] takes it from a running process, on request.
 //!
 //! Read in this order: `summary` (the types), `configuration` (what changes only with the configuration: `gateways`, `routes`,
-//! `policies`, `certificates`), `backends` (live health), `traffic`, `problems`, `observer`.
+//! `policies`, `certificates`, `services`), `backends` (live health), `traffic`, `problems`, `observer`.
 
 mod backends;
 mod certificates;
@@ -13,12 +13,13 @@ mod observer;
 mod policies;
 mod problems;
 mod routes;
+mod services;
 mod summary;
 #[cfg(test)]
 mod tests;
 pub(crate) mod traffic;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
@@ -31,7 +32,7 @@ pub use portcullis_controller_core::ConfigurationChange;
 use portcullis_controller_core::{FatalError, Snapshot, object_key};
 use portcullis_model::Origin;
 use portcullis_resolve::{Engine, Placement, Source};
-use portcullis_telemetry::{EndpointsReport, TrafficCoverage};
+use portcullis_telemetry::{EndpointsReport, TrafficCoverage, Unobserved};
 use serde_json::Value;
 
 pub use crate::effective_policies::{PolicyField, PolicySummary};
@@ -39,6 +40,7 @@ use crate::offline::references;
 pub use crate::origin::{origin, parse_origin};
 use crate::trace::Explainer;
 use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
+use backends::EndpointFaults;
 pub(crate) use backends::diagnostics as backend_diagnostics;
 use configuration::Configuration;
 pub use observer::Observer;
@@ -78,6 +80,8 @@ pub struct Overview {
     live: Option<EndpointsReport>,
     traffic_problems: Vec<TrafficProblem>,
     traffic_coverage: Option<TrafficCoverage>,
+    unobserved: BTreeSet<Unobserved>,
+    undecided_requests: u64,
     /// The backends that traffic shows not to be healthy.
     backends_by_traffic: HashMap<BackendId, Health>,
 }
@@ -93,7 +97,7 @@ impl Overview {
 
     /// Like [`Self::of_files`], for a configuration that is already resolved.
     pub fn of_offline(offline: &Offline) -> Overview {
-        Overview::with_endpoints(offline, None)
+        Overview::with_endpoints(offline, None, &[])
     }
 
     /// Like [`Self::of_offline`], with the endpoint states and the traffic problems of the process with this admin address,
@@ -102,20 +106,27 @@ impl Overview {
     /// # Errors
     /// If the admin endpoint cannot be queried.
     pub fn of_running(offline: &Offline, admin: SocketAddr) -> Result<Overview, FatalError> {
-        let overview = Overview::with_endpoints(offline, admin::known_endpoints(admin)?);
+        let overview =
+            Overview::with_endpoints(offline, admin::known_endpoints(admin)?, &admin::endpoint_faults(admin));
         Ok(overview.with_traffic(traffic::fetch(admin), None))
     }
 
-    fn with_endpoints(offline: &Offline, live: Option<EndpointsReport>) -> Overview {
+    fn with_endpoints(offline: &Offline, live: Option<EndpointsReport>, faults: &EndpointFaults) -> Overview {
         let now = Timestamp::now();
-        Overview::new(Arc::new(Configuration::new(Arc::new(offline.snapshot()), now)), live, now)
+        Overview::new(Arc::new(Configuration::new(Arc::new(offline.snapshot()), now)), live, faults, now)
     }
 
-    fn new(configuration: Arc<Configuration>, live: Option<EndpointsReport>, now: Timestamp) -> Overview {
+    fn new(
+        configuration: Arc<Configuration>,
+        live: Option<EndpointsReport>,
+        faults: &EndpointFaults,
+        now: Timestamp,
+    ) -> Overview {
         let snapshot = &configuration.snapshot;
         let backends =
             backends::summaries(&snapshot.resolved.model, &configuration.backend_uses, live.as_ref());
-        let of_backends = backends::findings(&backends, &configuration.backend_uses, &snapshot.sources);
+        let of_backends =
+            backends::findings(&backends, &configuration.backend_uses, faults, &snapshot.sources);
         let problems =
             problems::sorted(of_backends.iter().map(Problem::of).chain(configuration.problems.clone()));
         let mut overview = Overview {
@@ -134,6 +145,8 @@ impl Overview {
             live,
             traffic_problems: Vec::new(),
             traffic_coverage: None,
+            unobserved: BTreeSet::new(),
+            undecided_requests: 0,
             backends_by_traffic: HashMap::new(),
         };
         overview.unhealthy = problems::unhealthy_objects(&overview);
@@ -143,6 +156,7 @@ impl Overview {
     fn with_traffic(mut self, found: Vec<TrafficProblem>, coverage: Option<TrafficCoverage>) -> Overview {
         self.traffic_coverage = coverage;
         if !found.is_empty() {
+            problems::refine_hints(&mut self.problems, &found);
             let added = found.iter().map(|found| found.problem.clone());
             self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(added));
             self.traffic_problems = found;
@@ -160,6 +174,16 @@ impl Overview {
     /// What its traffic figures include. `None` without any.
     pub fn traffic_coverage(&self) -> Option<&TrafficCoverage> {
         self.traffic_coverage.as_ref()
+    }
+
+    /// The kinds of faults that some of its proxies cannot show.
+    pub fn unobserved(&self) -> impl Iterator<Item = Unobserved> {
+        self.unobserved.iter().copied()
+    }
+
+    /// How many overdue requests of a new route may be long polls, and so are no problem yet.
+    pub fn undecided_requests(&self) -> u64 {
+        self.undecided_requests
     }
 
     /// A backend's health by its endpoints and by its traffic.

@@ -15,6 +15,7 @@ use crate::listen::{AcceptedConnection, OpenPort, balance};
 use crate::overload::{CountedSocket, ReceiveBuffer};
 use crate::platform::tcp;
 use crate::reason::Reason;
+use crate::shared::outcomes::OutcomeSource;
 use crate::shared::{ClosingLimit, ProxyState};
 use crate::worker::Worker;
 
@@ -72,9 +73,10 @@ fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
 
 fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<OpenPort>) {
     if !worker.overload.admits_client(peer.ip()) {
-        return worker.metrics.refused(Reason::Overloaded);
+        return worker.refuse_connection(port.address, Reason::Overloaded);
     }
     let Some(slot) = port.admit(worker.shared.options.limits.connections_per_port) else {
+        worker.count_outcome(OutcomeSource::Connection(port.address), Reason::ConnectionLimit);
         return worker.report_limit(ClosingLimit::ConnectionsPerPort, peer);
     };
     let Some(assignment) = worker.shared.balance.assign(worker.index) else { return };
@@ -93,7 +95,7 @@ pub(crate) fn serve(
     AcceptedConnection { peer, slot, assignment, counted }: AcceptedConnection,
 ) {
     let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
-        return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
+        return worker.refuse_connection(slot.port().address, Reason::OutOfDescriptors); // epoll registration failed
     };
     worker.overload.tick();
     if ReceiveBuffer::affordable() == ReceiveBuffer::Small {

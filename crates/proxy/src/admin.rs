@@ -162,7 +162,7 @@ fn hides_metrics(shared: &ProxyState) -> bool {
     shared.config().sinks.exposition == Some(Exposition::Hidden)
 }
 
-/// A client that may not see the private pages learns no more than from `/metrics`, which names no host.
+/// A client that may not see the private pages learns no host that other clients have asked for.
 fn traffic(request: &Request, shared: &ProxyState) -> (u16, &'static str, String) {
     if shared.options.admin_access.check(request).is_ok() {
         json(serde_json::to_string(&report::with_hosts(shared)))

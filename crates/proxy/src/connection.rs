@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, SocketOptions, Transport};
 use portcullis_routing::Scheme;
+use portcullis_telemetry::Outcome;
 use tokio::net::TcpStream;
 
 use self::policy::ConnectionPolicy;
@@ -34,6 +35,7 @@ use crate::listen::proxy_protocol::{self, Addresses, Header};
 use crate::listen::{OpenPort, socket_options};
 use crate::options::ProxyOptions;
 use crate::reason::Reason;
+use crate::shared::outcomes::OutcomeSource;
 use crate::stream::{PrefixedStream, Stream};
 use crate::tables::{ClientSettings, ServedPort};
 use crate::telemetry::ConnectionLog;
@@ -170,6 +172,10 @@ impl Connection {
         self.worker.shared.unmatched.count(served.sole_gateway(), &host, std::time::Instant::now(), || false);
     }
 
+    pub(crate) fn count_handshake(&self, name: String, outcome: Outcome) {
+        self.worker.count_outcome(OutcomeSource::Handshake(self.address, name.into()), outcome);
+    }
+
     async fn start_tls(
         mut self,
         served: &ServedPort,
@@ -178,7 +184,8 @@ impl Connection {
     ) -> Result<Serving, Reason> {
         let stream = PrefixedStream::new(input.take(), stream);
         let on_unknown_name = |name: &str| self.count_unknown_name(served, name);
-        let handshake = Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name));
+        let on_end = |name, outcome| self.count_handshake(name, outcome);
+        let handshake = Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name, on_end));
         let established = with_timeout(&self.timer, handshake).await;
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
         self.worker.metrics.tls_handshakes.add(1);

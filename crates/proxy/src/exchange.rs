@@ -177,9 +177,13 @@ pub(crate) async fn run<D: Downstream>(
         }
         if !exchange.filters.wants_redirect() || exchange.down.response_started() {
             let route = matched.as_ref().map(|matched| (&*matched.listener, &*matched.entry));
-            exchange.record.count_routed(ctx.worker, route);
+            exchange.record.count_routed(ctx.worker, route, exchange.filters.skipped.as_ref());
             if matches!(exchange.record.reason, Reason::NoRule | Reason::NoListener) {
                 unmatched::count(ctx, &exchange.scratch.request, exchange.record.started);
+            } else if route.is_none()
+                && let Some(address) = ctx.address()
+            {
+                ctx.worker.count_unrouted(*address, exchange.record.reason.into());
             }
             return ended;
         }
@@ -407,6 +411,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     async fn send_error(&mut self, RequestError { mut error, status }: RequestError) -> ProxyError {
         self.record.reason = error.reason;
         self.record.is_server_error = status >= 500;
+        self.note_stall();
         if error.reason == Reason::Overloaded {
             self.down.on_shed();
         }

@@ -1,7 +1,7 @@
 //! The native data plane: serves a [`portcullis_model::Model`] over HTTP/1, HTTP/2, HTTP/3, TLS, TCP and UDP.
 //!
 //! There is one worker thread per core, each with its own runtime, sockets and upstream connections. The request path
-//! competes for no locks, except briefly to queue a log line, to count a request that matched no rule or a quiet one, to
+//! competes for no locks, except briefly to queue a log line, to count a connection, an unmatched request or a quiet one, to
 //! borrow a connection, and for limits that count over all workers. A configuration is compiled once, off that path, and
 //! swapped in without affecting open connections.
 //!

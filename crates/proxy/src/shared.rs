@@ -2,6 +2,7 @@
 
 mod limit_log;
 mod mesh;
+pub(crate) mod outcomes;
 pub(crate) mod surveys;
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -50,6 +51,7 @@ pub(crate) struct ProxyState {
     /// Metrics by Gateway, route and backend.
     pub(crate) traffic: TrafficRegistry,
     pub(crate) unmatched: UnmatchedCounts,
+    pub(crate) outcomes: outcomes::OutcomeCounts,
     pub(crate) surveys: Surveys,
     /// The cap on the series of the `nginx_ingress_controller_*` metrics.
     pub(crate) nginx_series: NginxSeriesLimit,
@@ -122,6 +124,7 @@ impl ProxyState {
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             traffic: TrafficRegistry::new(options.workers, options.limits.metric_series),
             unmatched: UnmatchedCounts::default(),
+            outcomes: outcomes::OutcomeCounts::default(),
             surveys: Surveys::new(options.workers),
             nginx_series: NginxSeriesLimit::new(options.workers, options.limits.metric_series),
             balance: WorkerBalancer::new(options.workers),

@@ -6,6 +6,7 @@ pub(crate) mod endpoints;
 mod export;
 pub(crate) mod metrics;
 mod nginx_metrics;
+mod outcomes;
 mod record;
 pub(crate) mod report;
 mod session;

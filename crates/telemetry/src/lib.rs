@@ -6,8 +6,8 @@
 //!
 //! Read in this order: `entry` (what is reported about a request), `access_log` and `writer` (log lines), `metrics`
 //! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export), `in_flight`
-//! (format operators outside of logs). `endpoints`, `mesh`, `tap_filter`, `traffic_reader` and `traffic_report` are what the
-//! proxy shares with its views.
+//! (format operators outside of logs). `endpoints`, `mesh`, `outcome`, `outcome_report`, `tap_filter`, `traffic_reader` and
+//! `traffic_report` are what the proxy shares with its views.
 #![forbid(unsafe_code)]
 
 mod access_log;
@@ -19,6 +19,8 @@ mod in_flight;
 mod mesh;
 mod metrics;
 mod otlp;
+mod outcome;
+mod outcome_report;
 mod request_id;
 mod sinks;
 mod tap_filter;
@@ -43,6 +45,8 @@ pub use metrics::{
     TrafficTotals, UnmatchedCounts, WorkerMetrics, XdsMetrics, encode_prometheus,
 };
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
+pub use outcome::{Outcome, OutcomeClass};
+pub use outcome_report::{EndpointFault, OutcomeKey, OutcomeReport, Stage, Unobserved};
 pub use request_id::RequestId;
 pub use sinks::Sinks;
 pub use tap_filter::{TapFilter, TapFilterError};

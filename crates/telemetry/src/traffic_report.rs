@@ -8,9 +8,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_model::Origin;
+use portcullis_model::{Origin, Reason};
 
-use crate::{TrafficKey, TrafficTotals};
+use crate::{OutcomeReport, TrafficKey, TrafficTotals};
 
 /// Counts since the start, which never decrease while their series exists, and the requests in flight now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -80,6 +80,32 @@ impl SeriesReport {
         self.refusals_with_5xx = self.refusals_with_5xx.saturating_add(other.refusals_with_5xx);
         self.response_heads = self.response_heads.saturating_add(other.response_heads);
         self.open.add(&other.open);
+    }
+
+    /// Its `failures`, and the backend's own 5xx responses. Those have the reason `ok`, as in the access log.
+    #[must_use]
+    pub fn errors_by_reason(&self) -> BTreeMap<String, u64> {
+        let mut errors = self.failures.clone();
+        let failures = errors.values().copied().fold(0, u64::saturating_add);
+        let of_proxy =
+            failures.saturating_sub(self.failures_without_5xx).saturating_add(self.refusals_with_5xx);
+        errors.insert(Reason::Ok.as_str().to_owned(), self.totals.errors().saturating_sub(of_proxy));
+        if let Some(idle) = errors.get_mut(Reason::Idle.as_str()) {
+            *idle -= self.idle_streams();
+        }
+        errors.retain(|_, count| *count > 0);
+        errors
+    }
+
+    /// The requests that got a 5xx status, or failed without one.
+    #[must_use]
+    pub fn failed_requests(&self) -> u64 {
+        self.totals.errors().saturating_add(self.failures_without_5xx - self.idle_streams())
+    }
+
+    /// The idle timeout is how a forgotten stream ends.
+    fn idle_streams(&self) -> u64 {
+        self.failures.get(Reason::Idle.as_str()).map_or(0, |idle| self.failures_without_5xx.min(*idle))
     }
 
     /// Adds up the series that have the same key, and sorts them by it.
@@ -182,17 +208,28 @@ pub enum MissingFigure {
 
 /// Reads a process's [`TrafficReport`].
 #[derive(Clone)]
-pub struct TrafficReportReader(Arc<dyn Fn() -> TrafficReport + Send + Sync>);
+pub struct TrafficReportReader(Arc<dyn Fn() -> OutcomeReport + Send + Sync>);
 
 impl TrafficReportReader {
     /// A reader that calls `read`, which must not keep a proxy alive.
     pub fn new(read: impl Fn() -> TrafficReport + Send + Sync + 'static) -> Self {
+        Self::of_outcomes(move || read().into())
+    }
+
+    /// The same for a source that has all outcomes.
+    pub fn of_outcomes(read: impl Fn() -> OutcomeReport + Send + Sync + 'static) -> Self {
         Self(Arc::new(read))
     }
 
     /// It may block for about a second, so it must not be called on an async runtime's own threads.
     #[must_use]
     pub fn read(&self) -> TrafficReport {
+        self.read_outcomes().traffic
+    }
+
+    /// Like [`read`](Self::read), with all outcomes.
+    #[must_use]
+    pub fn read_outcomes(&self) -> OutcomeReport {
         self.0()
     }
 }

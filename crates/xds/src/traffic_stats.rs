@@ -5,22 +5,24 @@
 
 use std::sync::Arc;
 
-use envoy_types::pb::envoy::config::accesslog::v3::AccessLog;
 use envoy_types::pb::envoy::config::accesslog::v3::access_log::ConfigType;
+use envoy_types::pb::envoy::config::accesslog::v3::{AccessLog, AccessLogFilter};
 use envoy_types::pb::envoy::extensions::access_loggers::stats::v3::Config;
 use envoy_types::pb::envoy::extensions::access_loggers::stats::v3::config::{
     Counter, Histogram, Stat, Tag, histogram,
 };
 use envoy_types::pb::envoy::r#type::v3::Scope;
 use envoy_types::pb::google::protobuf::UInt64Value;
-use portcullis_model::{Exposition, Listener};
+use portcullis_model::{Exposition, HostPattern, Listener};
 
 use crate::values::{any, number};
 
 /// The first part of the statistics' names.
 pub const PREFIX: &str = "portcullis";
-/// The counter of finished requests. It has all four tags.
+/// The counter of finished requests. It has all five tags.
 pub const REQUESTS: &str = "rq_total";
+/// The counter of the requests for an IP address that got 404, by [`ROUTE_TAG`].
+pub const BARE_ADDRESS_REQUESTS: &str = "rq_bare_address";
 /// The histogram of their durations in milliseconds, by [`ROUTE_TAG`] and [`CLUSTER_TAG`].
 pub const DURATIONS: &str = "rq_time";
 
@@ -32,28 +34,40 @@ pub const CLUSTER_TAG: &str = "upstream_cluster";
 pub const STATUS_TAG: &str = "response_code";
 /// Envoy's response flags, separated by commas, or `-`.
 pub const FLAGS_TAG: &str = "response_flags";
+/// The status of a gRPC call as a number. Other requests have none.
+pub const GRPC_STATUS_TAG: &str = "grpc_status";
 
 /// The most counters. Envoy keeps those of deleted routes until it restarts.
 pub const MAX_COUNTERS: u32 = 10_000;
 /// The most histograms. Each is 22 time series, and Envoy's main thread merges them all every five seconds.
 pub const MAX_HISTOGRAMS: u32 = 1_000;
 
-/// The logger for the connection manager of these listeners, unless their metrics are disabled.
-pub(crate) fn logger(listeners: &[&Arc<Listener>]) -> Option<AccessLog> {
+/// The loggers for the connection manager of these listeners, unless their metrics are disabled. `is_for_bare_address` selects
+/// the [`BARE_ADDRESS_REQUESTS`].
+pub(crate) fn loggers(listeners: &[&Arc<Listener>], is_for_bare_address: AccessLogFilter) -> Vec<AccessLog> {
     if listeners.iter().all(|listener| listener.tuning.exposition == Some(Exposition::Hidden)) {
-        return None;
+        return Vec::new();
     }
-    let config = Config {
-        stats_scope: Some(scope()),
-        counters: vec![requests()],
-        histograms: vec![durations()],
-        ..Config::default()
-    };
-    Some(AccessLog {
+    let mut loggers = vec![logger(requests(), vec![durations()])];
+    // Only a client that knows the name reaches a TLS listener with a hostname.
+    if listeners
+        .iter()
+        .any(|listener| listener.protocol.tls().is_none() || listener.hostname == HostPattern::Any)
+    {
+        let of_bare_addresses = logger(counter(BARE_ADDRESS_REQUESTS, vec![route_tag()]), Vec::new());
+        loggers.push(AccessLog { filter: Some(is_for_bare_address), ..of_bare_addresses });
+    }
+    loggers
+}
+
+fn logger(counter: Counter, histograms: Vec<Histogram>) -> AccessLog {
+    let config =
+        Config { stats_scope: Some(scope()), counters: vec![counter], histograms, ..Config::default() };
+    AccessLog {
         name: "envoy.access_loggers.stats".to_owned(),
         filter: None,
         config_type: Some(ConfigType::TypedConfig(any(&config))),
-    })
+    }
 }
 
 /// All listeners share it, so that the limits hold for the process, and counts outlive a listener's update.
@@ -70,9 +84,17 @@ fn scope() -> Scope {
 /// The response's details would be more exact than its flags, but clients can vary them without bound.
 fn requests() -> Counter {
     let mut tags = route_tags();
-    tags.extend([tag(STATUS_TAG, "%RESPONSE_CODE%"), tag(FLAGS_TAG, "%RESPONSE_FLAGS%")]);
+    tags.extend([
+        tag(STATUS_TAG, "%RESPONSE_CODE%"),
+        tag(FLAGS_TAG, "%RESPONSE_FLAGS%"),
+        tag(GRPC_STATUS_TAG, "%GRPC_STATUS_NUMBER%"),
+    ]);
+    counter(REQUESTS, tags)
+}
+
+fn counter(name: &str, tags: Vec<Tag>) -> Counter {
     Counter {
-        stat: Some(Stat { name: REQUESTS.to_owned(), tags }),
+        stat: Some(Stat { name: name.to_owned(), tags }),
         value_fixed: Some(UInt64Value { value: 1 }),
         ..Counter::default()
     }
@@ -86,8 +108,12 @@ fn durations() -> Histogram {
     }
 }
 
+fn route_tag() -> Tag {
+    tag(ROUTE_TAG, "%ROUTE_NAME%")
+}
+
 fn route_tags() -> Vec<Tag> {
-    vec![tag(ROUTE_TAG, "%ROUTE_NAME%"), tag(CLUSTER_TAG, "%UPSTREAM_CLUSTER_RAW%")]
+    vec![route_tag(), tag(CLUSTER_TAG, "%UPSTREAM_CLUSTER_RAW%")]
 }
 
 fn tag(name: &str, format: &str) -> Tag {

@@ -2,7 +2,7 @@
 groups:
   - name: portcullis-traffic
     rules:
-      # These four have the shares of the dashboard's problems PC0750 to PC0753.
+      # The first nine have the shares of the dashboard's problems of traffic.
       - alert: PortcullisRouteErrors
         # Requests that end before a backend is chosen are a share of all of their route's.
         expr: |
@@ -47,10 +47,16 @@ groups:
             {{ $value }} requests of {{ $labels.route }} on {{ $labels.gateway }} to backend {{ $labels.backend }} have
             waited for over 5 seconds. `portcullis tap --waiting` lists them.
       - alert: PortcullisUnmatchedRequests
+        # Scanners ask for the bare address all day.
         expr: |
-          sum by (job, gateway) (increase(portcullis_http_unmatched_requests_total[5m])) >= 10
-            unless sum by (job, gateway) (rate(portcullis_http_unmatched_requests_total[5m]))
-              < 0.05 / 0.95 * sum by (job, gateway) (rate(portcullis_http_requests_total[5m]))
+          (
+            sum by (job, gateway) (increase(portcullis_http_unmatched_requests_total[5m]))
+              - sum by (job, gateway) (
+                increase(portcullis_outcomes_total{reason="bare_address"}[5m]) or 0 * portcullis_http_unmatched_requests_total
+              )
+          ) >= clamp_min(0.05 / 0.95 * sum by (job, gateway) (
+            increase(portcullis_http_requests_total[5m]) or 0 * portcullis_http_unmatched_requests_total
+          ), 10)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -58,6 +64,51 @@ groups:
           description: >-
             Requests to {{ $labels.gateway }} get 404 from the proxy. The dashboard names their hosts, and
             `portcullis tap --unmatched` shows them.
+      - alert: PortcullisResponseErrors
+        # The failures that PortcullisRouteErrors does not see. The idle timeout is how a forgotten stream ends.
+        expr: |
+          sum by (job, gateway, route, backend) (increase(portcullis_http_failures_total{backend!="none", reason!="idle"}[5m]))
+            - sum by (job, gateway, route, backend) (increase(portcullis_http_requests_total{class="5xx"}[5m]) or 0 * portcullis_http_requests_total)
+            >= clamp_min(0.05 * sum by (job, gateway, route, backend) (increase(portcullis_http_requests_total[5m])), 10)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: More than 5 % of a route's responses end with a gRPC error or are incomplete.
+          description: >-
+            They are those of {{ $labels.route }} on {{ $labels.gateway }} from backend {{ $labels.backend }}. The label
+            `reason` of portcullis_http_failures_total says why.
+      - alert: PortcullisResponsesStalled
+        expr: sum by (job, gateway, route, backend) (portcullis_http_responses_stalled) >= 3
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A backend stops in the middle of its responses.
+          description: "{{ $value }} responses of {{ $labels.backend }} for {{ $labels.route }} have been silent for 5 seconds."
+      - alert: PortcullisRequestsUnchecked
+        expr: sum by (job, gateway, route, reason) (rate(portcullis_outcomes_total{class="unchecked"}[5m])) > 0
+        for: 6m
+        labels: {severity: critical}
+        annotations:
+          summary: Requests pass unchecked, because a service fails open.
+          description: They are those of {{ $labels.route }} on {{ $labels.gateway }}, with the reason {{ $labels.reason }}.
+      - alert: PortcullisConnectionErrors
+        expr: |
+          sum by (job, gateway, route, stage, port, host) (increase(portcullis_outcomes_total{class=~"failed|refused"}[5m]))
+            >= clamp_min(0.2 * sum by (job, gateway, route, stage, port, host) (increase(portcullis_outcomes_total{class!="abandoned"}[5m])), 10)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Connections fail, or requests fail before they have a route.
+          description: >-
+            They fail on {{ $labels.gateway }} in the stage {{ $labels.stage }}. The label `reason` of portcullis_outcomes_total
+            says why.
+      - alert: PortcullisEndpointSlow
+        expr: max by (job, backend) (portcullis_upstream_slow_endpoint) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: An endpoint is far slower than the others of its backend.
+          description: The dashboard names the endpoint of {{ $labels.backend }}.
       - alert: PortcullisRouteSlow
         expr: |
           histogram_quantile(0.95,
@@ -105,7 +156,12 @@ groups:
           summary: An Envoy is near a limit and refuses requests or connections.
           description: Raise the memory limit of {{ $labels.instance }}, or add replicas.
       - alert: PortcullisCertificateExpiring
-        expr: min without (instance, pod) (portcullis_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+        # A short-lived certificate is renewed when a third of its lifetime is left.
+        expr: |
+          min without (instance, pod) (
+            portcullis_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+              unless portcullis_certificate_expiry_timestamp_seconds - time() > portcullis_certificate_lifetime_seconds / 4
+          )
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
+use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, warning_period};
 use portcullis_model::{Model, Origin, TlsServer};
 use tokio::task::JoinSet;
 
@@ -30,6 +30,7 @@ struct ServedCertificate {
     origin: Origin,
     /// In seconds since the Unix epoch, like all times here.
     not_after: i64,
+    warning_period: i64,
 }
 
 /// When each certificate's next warning is due.
@@ -66,6 +67,7 @@ fn expiring(servers: &[Arc<TlsServer>], now: i64) -> BTreeSet<ServedCertificate>
         .map(|certificate| ServedCertificate {
             origin: certificate.origin().clone(),
             not_after: certificate.not_after(),
+            warning_period: warning_period(certificate),
         })
         .collect()
 }
@@ -76,7 +78,7 @@ fn log_due(servers: &[Arc<TlsServer>], schedule: &Mutex<Schedule>) -> Duration {
     let mut schedule = lock(schedule);
     schedule.set_certificates(expiring(servers, now));
     let mut change_log = ChangeLog::default();
-    for ServedCertificate { origin, not_after } in schedule.take_due(now) {
+    for ServedCertificate { origin, not_after, .. } in schedule.take_due(now) {
         let time = Timestamp::from_second(not_after).unwrap_or(Timestamp::MIN);
         if not_after <= now {
             change_log.expired(&origin, time);
@@ -98,8 +100,7 @@ impl Schedule {
     fn set_certificates(&mut self, served: BTreeSet<ServedCertificate>) {
         self.0.retain(|certificate, _| served.contains(certificate));
         for certificate in served {
-            let notice = if is_automatic(&certificate.origin) { 0 } else { EXPIRY_WARNING_SECONDS };
-            let first_warning = certificate.not_after.saturating_sub(notice);
+            let first_warning = certificate.not_after.saturating_sub(certificate.warning_period);
             self.0.entry(certificate).or_insert(first_warning);
         }
     }
@@ -127,12 +128,16 @@ mod tests {
     fn a_warning_is_repeated_daily_before_the_expiry_and_hourly_from_then_on() {
         const HOUR: i64 = 60 * 60;
         let daily = (1..=14).rev().map(|days| -24 * days);
-        for (kind, expected) in [("Secret", daily.chain(0..3).collect::<Vec<_>>()), ("Acme", vec![0, 1, 2])] {
+        for (kind, warning_period, expected) in [
+            ("Secret", EXPIRY_WARNING_SECONDS, daily.chain(0..3).collect::<Vec<_>>()),
+            ("Acme", 0, vec![0, 1, 2]),
+        ] {
             let origin = Origin { kind: kind.into(), namespace: "default".into(), name: "a".into() };
             let mut schedule = Schedule::default();
             let warnings = (-30 * 24..3).filter(|hour| {
-                schedule
-                    .set_certificates([ServedCertificate { origin: origin.clone(), not_after: 0 }].into());
+                schedule.set_certificates(
+                    [ServedCertificate { origin: origin.clone(), not_after: 0, warning_period }].into(),
+                );
                 let is_due = !schedule.take_due(hour * HOUR).is_empty();
                 assert_eq!(schedule.take_due((hour + 1) * HOUR - 1), []);
                 is_due

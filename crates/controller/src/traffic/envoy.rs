@@ -6,6 +6,7 @@
 mod flags;
 mod histogram;
 mod names;
+mod outcomes;
 mod sample;
 #[cfg(test)]
 mod tests;
@@ -13,20 +14,23 @@ mod tests;
 use std::collections::{BTreeSet, HashMap};
 
 use portcullis_api::Kind;
+use portcullis_model::Reason;
 use portcullis_telemetry::{
-    MissingFigure, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport, UnmatchedRequests, UnreadProxy,
+    MissingFigure, Outcome, OutcomeClass, OutcomeReport, SeriesKey, SeriesReport, TrafficCoverage,
+    TrafficReport, UnmatchedRequests, UnreadProxy,
 };
 use portcullis_xds::traffic_stats::{
-    self, CLUSTER_TAG, DURATIONS, FLAGS_TAG, MAX_COUNTERS, REQUESTS, ROUTE_TAG, STATUS_TAG,
+    self, CLUSTER_TAG, DURATIONS, FLAGS_TAG, GRPC_STATUS_TAG, MAX_COUNTERS, REQUESTS, ROUTE_TAG, STATUS_TAG,
 };
 
 use super::limits::{MAX_COUNT, MAX_SERIES};
 use super::scope::FleetScope;
 use super::source::ReadError;
 use super::totals::series_of;
-use flags::{AUTH_FAILED, LOCAL_REPLY, POOL_OVERLOADED, Reason, ResponseFlags};
+use flags::ResponseFlags;
 use histogram::Histogram;
 use names::ClusterSeries;
+use outcomes::OutcomeStatistics;
 use sample::Sample;
 
 /// Selects the statistics that are read, by a regular expression with its `^`, `\` and `|` percent-encoded.
@@ -34,8 +38,9 @@ pub(super) const QUERY: &str = concat!(
     "usedonly&filter=%5E(portcullis%5C.",
     "%7Cserver%5C.(uptime%7Cstats_overflow)",
     "%7Chttp%5C.http%5C.downstream_rq_(total%7Cactive)$",
-    "%7Clistener%5C..*%5C.no_filter_chain_match$",
-    "%7Ccluster%5C.http.*%5C.ext_authz%5C.(error%7Cfailure_mode_allowed)$",
+    "%7Clistener%5C..*%5C.(no_filter_chain_match%7Cssl%5C.(handshake%7Cconnection_error%7Cfail_verify_.*))$",
+    "%7Ctls_inspector%5C.%7Cproxy_proto%5C.%7C.*%5C.failure_mode_allowed$",
+    "%7Ccluster%5C.http.*%5C.ext_authz%5C.error$",
     "%7Ccluster%5C.http.*%5C.upstream_rq_(active%7Cpending_active%7Ccompleted)$)",
 );
 
@@ -43,22 +48,25 @@ pub(super) const QUERY: &str = concat!(
 const AUTHORIZATION: &str = "ext_authz_";
 
 /// Decodes the response to [`QUERY`]. If the figures are incomplete, the Envoy is in the report's `coverage.unread`.
-pub(super) fn report(text: &str, scope: &FleetScope) -> Result<TrafficReport, ReadError> {
+pub(super) fn report(text: &str, scope: &FleetScope) -> Result<OutcomeReport, ReadError> {
     let clusters = ClusterSeries::new(scope);
     let mut statistics = Statistics::default();
     for sample in text.lines().filter_map(Sample::parse) {
         let Some(value) = sample.whole_value() else { continue };
         statistics.add(&sample, value.min(MAX_COUNT), &clusters);
-        if statistics.series.len().max(statistics.histograms.len()) > MAX_SERIES {
+        if statistics.series.len().max(statistics.histograms.len()).max(statistics.outcomes.len())
+            > MAX_SERIES
+        {
             return Err(ReadError::TooManySeries);
         }
     }
     if !statistics.counts_requests() {
         return Err(ReadError::NotCounted);
     }
-    let mut report = statistics.into_report();
+    let mut report = std::mem::take(&mut statistics.outcomes).into_report(scope);
+    report.traffic = statistics.into_report();
     // Without a Gateway, the requests that failed before they had a route would pass for those beyond a limit on series.
-    for series in report.series.iter_mut().filter(|series| series.key == SeriesKey::default()) {
+    for series in report.traffic.series.iter_mut().filter(|series| series.key == SeriesKey::default()) {
         series.key.gateway = scope.only_gateway().cloned();
     }
     Ok(report)
@@ -69,6 +77,7 @@ struct Statistics {
     series: HashMap<SeriesKey, SeriesReport>,
     histograms: HashMap<SeriesKey, Histogram>,
     authorizations: HashMap<SeriesKey, FailedAuthorizations>,
+    outcomes: OutcomeStatistics,
     unmatched: u64,
     has_request_counters: bool,
     /// Whether a statistic is there that only `matches` removes.
@@ -90,6 +99,7 @@ struct FailedAuthorizations {
 
 impl Statistics {
     fn add(&mut self, sample: &Sample<'_>, value: u64, clusters: &ClusterSeries) {
+        self.outcomes.add(sample, value, clusters);
         match sample.name.split_once('_') {
             Some((traffic_stats::PREFIX, REQUESTS)) => self.add_requests(sample, value),
             Some((traffic_stats::PREFIX, name)) => self.add_durations(name, sample, value),
@@ -115,15 +125,7 @@ impl Statistics {
         let is_5xx = class == 5;
         let flags = ResponseFlags(sample.label(FLAGS_TAG));
         let mut key = series_key(sample);
-        let mut reason = flags.reason(is_5xx);
-        if is_5xx && key.backend.is_none() {
-            reason = reason.or(Some(Reason::Failure(LOCAL_REPLY)));
-        }
-        if status == 429
-            && key.backend.as_ref().is_some_and(|(backend, _)| *backend.kind == *Kind::InferencePool.as_str())
-        {
-            reason = reason.or(Some(Reason::Refusal(POOL_OVERLOADED)));
-        }
+        let outcome = outcome(sample, status, &key);
         if flags.precedes_backend() {
             key.backend = None;
         }
@@ -131,6 +133,8 @@ impl Statistics {
             // Malformed and misdirected requests belong to no series either.
             if status == 404 {
                 add_count(&mut self.unmatched, requests);
+            } else if class == 4 {
+                self.outcomes.add_rejected(key, Reason::BadRequest.into(), requests);
             }
             return;
         }
@@ -138,16 +142,20 @@ impl Statistics {
         if let Some(responses) = series.totals.responses.get_mut(class) {
             add_count(responses, requests);
         }
-        match reason {
-            Some(Reason::Failure(code)) => {
-                add_count(series.failures.entry(code.to_owned()).or_default(), requests);
-                add_count(&mut series.failures_without_5xx, if is_5xx { 0 } else { requests });
-            }
-            Some(Reason::Refusal(code)) => {
-                add_count(series.refusals.entry(code.to_owned()).or_default(), requests);
+        let Some(outcome) = outcome else { return };
+        let code = outcome.as_str().to_owned();
+        match outcome.class() {
+            OutcomeClass::Refused => {
+                add_count(series.refusals.entry(code).or_default(), requests);
                 add_count(&mut series.refusals_with_5xx, if is_5xx { requests } else { 0 });
             }
-            None => {}
+            OutcomeClass::Rejected if !is_5xx => {
+                self.outcomes.add_rejected(series.key.clone(), outcome, requests);
+            }
+            _ => {
+                add_count(series.failures.entry(code).or_default(), requests);
+                add_count(&mut series.failures_without_5xx, if is_5xx { 0 } else { requests });
+            }
         }
     }
 
@@ -182,12 +190,7 @@ impl Statistics {
 
     fn add_authorizations(&mut self, name: &str, sample: &Sample<'_>, checks: u64, clusters: &ClusterSeries) {
         let Some((rest, statistic)) = name.rsplit_once(AUTHORIZATION) else { return };
-        let rest = rest.strip_suffix('_').unwrap_or(rest);
-        let Some(mut key) = clusters.get(sample.label("envoy_cluster_name"), rest).cloned() else { return };
-        // The backend is not at fault, and stands for its routes only if it has several.
-        if key.route.is_some() {
-            key.backend = None;
-        }
+        let Some(key) = clusters.of_filter(sample.label("envoy_cluster_name"), rest) else { return };
         let failed = self.authorizations.entry(key).or_default();
         match statistic {
             "error" => add_count(&mut failed.all, checks),
@@ -224,10 +227,10 @@ impl Statistics {
         for (key, FailedAuthorizations { all, allowed }) in self.authorizations {
             let series = series_of(&mut self.series, key);
             // Those with a 5xx status have been counted by their flags.
-            let counted = series.failures.get(AUTH_FAILED).copied().unwrap_or_default();
+            let counted = series.failures.get(Reason::AuthFailed.as_str()).copied().unwrap_or_default();
             let others = all.saturating_sub(allowed).saturating_sub(counted);
             if others > 0 {
-                add_count(series.failures.entry(AUTH_FAILED.to_owned()).or_default(), others);
+                add_count(series.failures.entry(Reason::AuthFailed.as_str().to_owned()).or_default(), others);
                 add_count(&mut series.failures_without_5xx, others);
             }
         }
@@ -236,6 +239,25 @@ impl Statistics {
             unmatched.push(UnmatchedRequests { gateway: None, host: None, requests: self.unmatched });
         }
         TrafficReport { series: self.series.into_values().collect(), unmatched, coverage }
+    }
+}
+
+/// Why the requests of a sample ended, if not with an ordinary response of their backend.
+fn outcome(sample: &Sample<'_>, status: usize, key: &SeriesKey) -> Option<Outcome> {
+    let is_5xx = status >= 500;
+    let is_pool =
+        key.backend.as_ref().is_some_and(|(backend, _)| *backend.kind == *Kind::InferencePool.as_str());
+    if let Some(reason) = ResponseFlags(sample.label(FLAGS_TAG)).reason(is_5xx) {
+        Some(reason.into())
+    } else if is_5xx && key.backend.is_none() {
+        Some(Outcome::LocalReply)
+    } else if status == 429 && is_pool {
+        Some(Outcome::PoolOverloaded)
+    } else if status == 200 && sample.label(FLAGS_TAG) == "-" {
+        // Envoy makes up a gRPC status for other responses, and for calls that their clients cancel.
+        Outcome::of_grpc_status(sample.label(GRPC_STATUS_TAG).parse().ok()?)
+    } else {
+        None
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portcullis_model::Ports;
-use portcullis_telemetry::{MissingFigure, TrafficCoverage, TrafficReport, UnreadProxy};
+use portcullis_telemetry::{MissingFigure, OutcomeReport, TrafficCoverage, UnreadProxy};
 
 use super::limits::{
     IN_FLIGHT_VALIDITY, MAX_FLEET_SERIES, MAX_PAUSE, MAX_PROXIES, MIN_DECODING_TIME, MIN_PAUSE, PAUSE_FACTOR,
@@ -36,7 +36,7 @@ pub(super) struct ProxyTarget {
 
 /// The outcome of reading a proxy.
 pub(super) struct Reading {
-    pub(super) result: Result<TrafficReport, ReadError>,
+    pub(super) result: Result<OutcomeReport, ReadError>,
     /// How long the proxy took to respond.
     pub(super) response_time: Duration,
     /// How long this process took to decode the response.
@@ -176,8 +176,8 @@ impl FleetTraffic {
     }
 
     /// Adds the report of a proxy that has been taken out of `proxies`.
-    fn count(&mut self, proxy: &mut Proxy, mut report: TrafficReport, now: Instant) -> Result<(), ReadError> {
-        let coverage = std::mem::take(&mut report.coverage);
+    fn count(&mut self, proxy: &mut Proxy, mut report: OutcomeReport, now: Instant) -> Result<(), ReadError> {
+        let coverage = std::mem::take(&mut report.traffic.coverage);
         let counts = ProxyCounts::new(report, &self.scope, &proxy.counts);
         let of_others: usize = self.proxies.values().map(|other| other.counts.len()).sum();
         if of_others + counts.len() > MAX_FLEET_SERIES {
@@ -213,6 +213,7 @@ impl FleetTraffic {
                 None => {
                     coverage.proxies += 1;
                     proxy.add_open_requests(totals, &self.scope, now);
+                    totals.add_state(&proxy.counts);
                 }
             }
         }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use portcullis_model::Origin;
-use portcullis_telemetry::{TrafficCoverage, TrafficReport, TrafficReportReader, UnreadProxy};
+use portcullis_telemetry::{OutcomeReport, TrafficCoverage, TrafficReport, TrafficReportReader, UnreadProxy};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -25,7 +25,7 @@ pub(super) type Targets = BTreeMap<FleetId, FleetTargets>;
 /// A reader of the proxies that `targets` lists at each reading.
 pub(super) fn reader(targets: impl Fn() -> Targets + Send + Sync + 'static) -> TrafficReportReader {
     match Poller::start() {
-        Ok(poller) => TrafficReportReader::new(move || poller.read(targets())),
+        Ok(poller) => TrafficReportReader::of_outcomes(move || poller.read(targets())),
         Err(error) => TrafficReportReader::new(move || without_thread(&error)),
     }
 }
@@ -82,7 +82,7 @@ impl Poller {
         Ok(Self { shared: Arc::new(shared), runtime: handle, _stop: stop })
     }
 
-    fn read(&self, targets: Targets) -> TrafficReport {
+    fn read(&self, targets: Targets) -> OutcomeReport {
         let (pending, all_done) = mpsc::channel();
         self.start_due(targets, &pending);
         drop(pending);
@@ -93,7 +93,7 @@ impl Poller {
         for fleet in self.shared.fleets().values() {
             fleet.traffic.report(&mut totals, &mut coverage, Instant::now());
         }
-        TrafficReport { coverage, ..totals.into_report() }
+        totals.into_report(coverage)
     }
 
     /// Each reading holds a clone of `pending` until it is recorded.

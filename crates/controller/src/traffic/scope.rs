@@ -37,6 +37,14 @@ impl FleetScope {
             for route in listener.routes.iter().chain(&listener.grpc_routes) {
                 scope.add(&listener.id.gateway, route);
             }
+            for route in listener.protocol.l4_routes() {
+                scope
+                    .routes
+                    .entry(route.origin.clone())
+                    .or_default()
+                    .gateways
+                    .insert(listener.id.gateway.clone());
+            }
         }
         let backends = scope.routes.values().flat_map(|route| route.backends.clone()).collect();
         Self { ports, backends, ..scope }

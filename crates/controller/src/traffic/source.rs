@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use http::StatusCode;
 use portcullis_fleet::host::{Admin, HostError};
 use portcullis_fleet::scrape::{self, ScrapeError};
-use portcullis_telemetry::TrafficReport;
+use portcullis_telemetry::OutcomeReport;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::envoy;
-use super::limits::{MAX_COUNT, MAX_FLEET_SERIES, MAX_SERIES};
+use super::limits::{MAX_COUNT, MAX_FLEET_SERIES, MAX_OUTCOME_KEYS, MAX_SERIES};
 use super::scope::FleetScope;
 
 /// The admin or metrics endpoint of a proxy.
@@ -62,7 +62,7 @@ impl Source {
         }
     }
 
-    pub(super) fn decode(&self, body: &[u8], scope: &FleetScope) -> Result<TrafficReport, ReadError> {
+    pub(super) fn decode(&self, body: &[u8], scope: &FleetScope) -> Result<OutcomeReport, ReadError> {
         match self {
             Self::LocalEnvoy(_) | Self::EnvoyPod(_) => {
                 envoy::report(str::from_utf8(body).map_err(|_| ReadError::Malformed)?, scope)
@@ -80,19 +80,30 @@ struct ListLengths {
     unmatched: Vec<IgnoredAny>,
     unread: Vec<IgnoredAny>,
     missing: Vec<IgnoredAny>,
+    outcomes: OutcomeLengths,
 }
 
-fn native_report(body: &[u8]) -> Result<TrafficReport, ReadError> {
-    let ListLengths { series, unmatched, unread, missing } =
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct OutcomeLengths {
+    counts: Vec<IgnoredAny>,
+    stalled: Vec<IgnoredAny>,
+    endpoints: Vec<IgnoredAny>,
+}
+
+fn native_report(body: &[u8]) -> Result<OutcomeReport, ReadError> {
+    let ListLengths { series, unmatched, unread, missing, outcomes } =
         serde_json::from_slice(body).map_err(|_| ReadError::Malformed)?;
-    if [series, unmatched, unread, missing].iter().any(|list| list.len() > MAX_SERIES) {
+    let lists = [series, unmatched, unread, missing, outcomes.stalled, outcomes.endpoints];
+    if outcomes.counts.len() > MAX_OUTCOME_KEYS || lists.iter().any(|list| list.len() > MAX_SERIES) {
         return Err(ReadError::TooManySeries);
     }
-    let mut report: TrafficReport = serde_json::from_slice(body).map_err(|_| ReadError::Malformed)?;
-    if report.series.iter().flat_map(|series| series.totals.responses).any(|count| count > MAX_COUNT) {
+    let mut report: OutcomeReport = serde_json::from_slice(body).map_err(|_| ReadError::Malformed)?;
+    if report.traffic.series.iter().flat_map(|series| series.totals.responses).any(|count| count > MAX_COUNT)
+    {
         return Err(ReadError::Malformed);
     }
     // A proxy speaks for no other.
-    report.coverage.unread.clear();
+    report.traffic.coverage.unread.clear();
     Ok(report)
 }

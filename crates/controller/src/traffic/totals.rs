@@ -4,9 +4,12 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use portcullis_model::Origin;
-use portcullis_telemetry::{OpenRequests, SeriesKey, SeriesReport, TrafficReport, UnmatchedRequests};
+use portcullis_telemetry::{
+    EndpointFault, OpenRequests, OutcomeReport, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport,
+    UnmatchedRequests, add_by_reason,
+};
 
-use super::limits::{MAX_HOST_BYTES, MAX_REASON_BYTES, MAX_REASONS, MAX_UNMATCHED_HOSTS};
+use super::limits::{MAX_HOST_BYTES, MAX_OUTCOME_KEYS, MAX_REASON_BYTES, MAX_REASONS, MAX_UNMATCHED_HOSTS};
 use super::scope::{Backend, FleetScope};
 
 /// The Gateway and host of unmatched requests.
@@ -15,8 +18,7 @@ type UnmatchedKey = (Option<Origin>, Option<String>);
 /// What a proxy last reported, by its own keys.
 #[derive(Debug, Default)]
 pub(super) struct ProxyCounts {
-    series: HashMap<SeriesKey, SeriesReport>,
-    unmatched: HashMap<UnmatchedKey, u64>,
+    report: OutcomeReport,
     /// Those that have finished a request since the reading before.
     responding_backends: HashSet<Backend>,
 }
@@ -24,36 +26,54 @@ pub(super) struct ProxyCounts {
 impl ProxyCounts {
     /// Keeps what the fleet serves. It also keeps the series of `previous`, which would otherwise count twice if their
     /// route came back.
-    pub(super) fn new(report: TrafficReport, scope: &FleetScope, previous: &ProxyCounts) -> Self {
-        let mut counts = Self::default();
-        for mut series in report.series {
-            let before = previous.series.get(&series.key);
-            if before.is_some() || scope.admit(&series.key).is_some() {
-                if series.totals.requests() != before.map_or(0, |before| before.totals.requests()) {
-                    counts.responding_backends.extend(series.key.backend.clone());
-                }
-                series.failures = reason_codes(series.failures);
-                series.refusals = reason_codes(series.refusals);
-                counts.series.insert(series.key.clone(), series);
+    pub(super) fn new(mut report: OutcomeReport, scope: &FleetScope, previous: &ProxyCounts) -> Self {
+        let is_served = |key: &SeriesKey| scope.admit(key).is_some();
+        let earlier: HashMap<&SeriesKey, u64> = previous
+            .report
+            .traffic
+            .series
+            .iter()
+            .map(|series| (&series.key, series.totals.requests()))
+            .collect();
+        let TrafficReport { series, unmatched, .. } = &mut report.traffic;
+        series.retain(|series| earlier.contains_key(&series.key) || is_served(&series.key));
+        unmatched.retain(|UnmatchedRequests { gateway, host, .. }| {
+            host.as_ref().is_none_or(|host| host.len() <= MAX_HOST_BYTES)
+                && gateway.as_ref().is_none_or(|gateway| scope.has_gateway(gateway))
+        });
+
+        let mut responding_backends = HashSet::new();
+        for series in series {
+            if series.totals.requests() != earlier.get(&series.key).copied().unwrap_or_default() {
+                responding_backends.extend(series.key.backend.clone());
             }
+            keep_reason_codes(&mut series.failures);
+            keep_reason_codes(&mut series.refusals);
         }
-        for UnmatchedRequests { gateway, host, requests } in report.unmatched {
-            let is_host = host.as_ref().is_none_or(|host| host.len() <= MAX_HOST_BYTES);
-            if is_host && gateway.as_ref().is_none_or(|gateway| scope.has_gateway(gateway)) {
-                counts.unmatched.insert((gateway, host), requests);
-            }
-        }
-        counts
+
+        report.counts.retain(|key, _| {
+            previous.report.counts.contains_key(key)
+                || (is_served(&key.series) && key.host.as_deref().is_none_or(is_name))
+        });
+        report.counts.values_mut().for_each(keep_reason_codes);
+        report.stalled.retain(|key, _| is_served(key));
+        report.endpoints.retain(|(key, fault)| {
+            is_served(key) && matches!(fault, EndpointFault::Slow { address, .. } if is_name(address))
+        });
+        Self { report, responding_backends }
     }
 
-    /// The number of series and of hosts.
+    /// The number of series and of hosts. The other entries take about a quarter of their memory.
     pub(super) fn len(&self) -> usize {
-        self.series.len() + self.unmatched.len()
+        let OutcomeReport { traffic, counts, stalled, endpoints, .. } = &self.report;
+        let others =
+            counts.values().map(|codes| codes.len().max(1)).sum::<usize>() + stalled.len() + endpoints.len();
+        traffic.series.len() + traffic.unmatched.len() + others / 4
     }
 
     /// The series that had requests in flight.
     pub(super) fn busy_series(&self) -> impl Iterator<Item = &SeriesReport> {
-        self.series.values().filter(|series| series.open != OpenRequests::default())
+        self.report.traffic.series.iter().filter(|series| series.open != OpenRequests::default())
     }
 
     pub(super) fn is_backend_responding(&self, series: &SeriesReport) -> bool {
@@ -61,12 +81,18 @@ impl ProxyCounts {
     }
 }
 
-fn reason_codes(counts: BTreeMap<String, u64>) -> BTreeMap<String, u64> {
+/// Whether it can be a hostname or an address.
+fn is_name(text: &str) -> bool {
+    text.len() <= MAX_HOST_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+fn keep_reason_codes(counts: &mut BTreeMap<String, u64>) {
     let is_code = |code: &str| {
         let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         code.len() <= MAX_REASON_BYTES && code.bytes().all(is_valid)
     };
-    counts.into_iter().filter(|(code, _)| is_code(code)).take(MAX_REASONS).collect()
+    *counts =
+        std::mem::take(counts).into_iter().filter(|(code, _)| is_code(code)).take(MAX_REASONS).collect();
 }
 
 /// The finished requests of a fleet, since its proxies were first read.
@@ -74,26 +100,42 @@ fn reason_codes(counts: BTreeMap<String, u64>) -> BTreeMap<String, u64> {
 pub(super) struct FleetTotals {
     series: HashMap<SeriesKey, SeriesReport>,
     unmatched: HashMap<UnmatchedKey, u64>,
+    /// Without its `traffic`.
+    outcomes: OutcomeReport,
 }
 
 impl FleetTotals {
-    /// Adds what a proxy has counted between two readings. A count that has decreased has started again from zero.
+    /// Adds what a proxy has counted between two readings.
     pub(super) fn add(&mut self, previous: &ProxyCounts, current: &ProxyCounts, scope: &FleetScope) {
-        let zero = SeriesReport::default();
-        for (reported, now) in &current.series {
-            let Some(key) = scope.admit(reported) else { continue };
-            let before = previous.series.get(reported);
-            let before = before.filter(|before| before.totals.requests() <= now.totals.requests());
-            add_increase(series_of(&mut self.series, key), before.unwrap_or(&zero), now);
+        let added = current.report.since(&previous.report);
+        for series in added.traffic.series {
+            let Some(key) = scope.admit(&series.key) else { continue };
+            let sum = series_of(&mut self.series, key);
+            let failures = with_room(&sum.failures, series.failures);
+            let refusals = with_room(&sum.refusals, series.refusals);
+            sum.add(&SeriesReport { failures, refusals, open: OpenRequests::default(), ..series });
         }
-        for (reported, &now) in &current.unmatched {
-            let before = previous.unmatched.get(reported).copied().filter(|before| *before <= now);
-            let increase = now - before.unwrap_or_default();
-            if increase > 0 {
-                let (gateway, host) = reported.clone();
-                self.add_unmatched((gateway.or_else(|| scope.only_gateway().cloned()), host), increase);
+        for UnmatchedRequests { gateway, host, requests } in added.traffic.unmatched {
+            self.add_unmatched((gateway.or_else(|| scope.only_gateway().cloned()), host), requests);
+        }
+        for (mut key, counts) in added.counts {
+            let Some(series) = scope.admit(&key.series) else { continue };
+            key.series = series;
+            if self.outcomes.counts.len() < MAX_OUTCOME_KEYS || self.outcomes.counts.contains_key(&key) {
+                let sums = self.outcomes.counts.entry(key).or_default();
+                add_by_reason(sums, &with_room(sums, counts));
             }
         }
+    }
+
+    /// Adds what a proxy reports about the present, other than its requests in flight.
+    pub(super) fn add_state(&mut self, ProxyCounts { report, .. }: &ProxyCounts) {
+        for (key, count) in &report.stalled {
+            let sum = self.outcomes.stalled.entry(key.clone()).or_default();
+            *sum = sum.saturating_add(*count);
+        }
+        self.outcomes.endpoints.extend_from_slice(&report.endpoints);
+        self.outcomes.unobserved.extend(&report.unobserved);
     }
 
     fn add_unmatched(&mut self, mut key: UnmatchedKey, requests: u64) {
@@ -107,23 +149,26 @@ impl FleetTotals {
     /// Forgets what the fleet no longer serves.
     pub(super) fn retain(&mut self, scope: &FleetScope) {
         self.series.retain(|key, _| scope.admit(key).is_some());
+        self.outcomes.counts.retain(|key, _| scope.admit(&key.series).is_some());
         self.unmatched.retain(|(gateway, _), _| gateway.as_ref().is_none_or(|one| scope.has_gateway(one)));
     }
 
     /// Makes room for new hosts once there is none, by forgetting those that none of `proxies` reports any longer.
     pub(super) fn evict_hosts(&mut self, proxies: &[&ProxyCounts]) {
         if self.unmatched.len() >= MAX_UNMATCHED_HOSTS {
-            let is_reported =
-                |key: &UnmatchedKey| proxies.iter().any(|proxy| proxy.unmatched.contains_key(key));
-            self.unmatched.retain(|key, _| key.1.is_none() || is_reported(key));
+            let reported = proxies.iter().flat_map(|proxy| &proxy.report.traffic.unmatched);
+            let reported: HashSet<_> = reported.map(|one| (&one.gateway, &one.host)).collect();
+            self.unmatched.retain(|(gateway, host), _| host.is_none() || reported.contains(&(gateway, host)));
         }
     }
 
     /// Adds the totals of another fleet.
     pub(super) fn merge(&mut self, other: &FleetTotals) {
-        let zero = SeriesReport::default();
         for (key, series) in &other.series {
-            add_increase(series_of(&mut self.series, key.clone()), &zero, series);
+            series_of(&mut self.series, key.clone()).add(series);
+        }
+        for (key, counts) in &other.outcomes.counts {
+            add_by_reason(self.outcomes.counts.entry(key.clone()).or_default(), counts);
         }
         for (key, requests) in &other.unmatched {
             let total = self.unmatched.entry(key.clone()).or_default();
@@ -135,8 +180,8 @@ impl FleetTotals {
         series_of(&mut self.series, key).open.add(open);
     }
 
-    /// A report without coverage, ordered by keys.
-    pub(super) fn into_report(self) -> TrafficReport {
+    /// A report, ordered by keys.
+    pub(super) fn into_report(self, coverage: TrafficCoverage) -> OutcomeReport {
         let mut series: Vec<SeriesReport> = self.series.into_values().collect();
         series.sort_unstable_by(|one, other| one.key.cmp(&other.key));
         let ordered: BTreeMap<UnmatchedKey, u64> = self.unmatched.into_iter().collect();
@@ -145,7 +190,12 @@ impl FleetTotals {
             host,
             requests,
         });
-        TrafficReport { series, unmatched: unmatched.collect(), ..TrafficReport::default() }
+
+        let mut report = self.outcomes;
+        report.traffic = TrafficReport { series, unmatched: unmatched.collect(), coverage };
+        report.endpoints.sort_by(|(one, _), (other, _)| one.cmp(other));
+        report.endpoints.dedup_by(|(one, _), (other, _)| one == other);
+        report
     }
 }
 
@@ -154,28 +204,10 @@ pub(super) fn series_of(all: &mut HashMap<SeriesKey, SeriesReport>, key: SeriesK
     all.entry(key).or_insert_with_key(|key| SeriesReport { key: key.clone(), ..SeriesReport::default() })
 }
 
-fn add_increase(sum: &mut SeriesReport, before: &SeriesReport, now: &SeriesReport) {
-    sum.totals.add(&now.totals.since(&before.totals));
-    add_reasons(&mut sum.failures, &before.failures, &now.failures);
-    add_reasons(&mut sum.refusals, &before.refusals, &now.refusals);
-    let failures_without_5xx = now.failures_without_5xx.saturating_sub(before.failures_without_5xx);
-    sum.failures_without_5xx = sum.failures_without_5xx.saturating_add(failures_without_5xx);
-    let refusals_with_5xx = now.refusals_with_5xx.saturating_sub(before.refusals_with_5xx);
-    sum.refusals_with_5xx = sum.refusals_with_5xx.saturating_add(refusals_with_5xx);
-    let response_heads = now.response_heads.saturating_sub(before.response_heads);
-    sum.response_heads = sum.response_heads.saturating_add(response_heads);
-}
-
-fn add_reasons(
-    sums: &mut BTreeMap<String, u64>,
-    before: &BTreeMap<String, u64>,
-    now: &BTreeMap<String, u64>,
-) {
-    for (code, count) in now {
-        let increase = count.saturating_sub(before.get(code).copied().unwrap_or_default());
-        if increase > 0 && (sums.len() < MAX_REASONS || sums.contains_key(code)) {
-            let sum = sums.entry(code.clone()).or_default();
-            *sum = sum.saturating_add(increase);
-        }
-    }
+/// Those of `counts` that `sums` has a code for, or room.
+fn with_room(sums: &BTreeMap<String, u64>, counts: BTreeMap<String, u64>) -> BTreeMap<String, u64> {
+    let (mut known, new): (BTreeMap<_, _>, _) =
+        counts.into_iter().partition(|(code, _)| sums.contains_key(code));
+    known.extend(new.into_iter().take(MAX_REASONS.saturating_sub(sums.len())));
+    known
 }

@@ -49,7 +49,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         layout: context.layout("Overview"),
         badge: HealthBadge::icon(overview.problems.first().map_or(Health::Healthy, |worst| worst.health)),
         headline: match overview.problems.len() {
-            0 if has_unread_proxies => "No known problems".to_owned(),
+            0 if has_unread_proxies || overview.undecided_requests() > 0 => "No known problems".to_owned(),
             0 => "No problems".to_owned(),
             number => plural(number, "problem"),
         },

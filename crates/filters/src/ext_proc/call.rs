@@ -21,7 +21,7 @@ use envoy_types::pb::envoy::service::ext_proc::v3::{
     CommonResponse, HeaderMutation, HttpBody, HttpHeaders, HttpTrailers, ProcessingRequest,
     ProcessingResponse, ProtocolConfiguration,
 };
-use portcullis_model::{ExternalProcessor, ProcessingOptions, Reason};
+use portcullis_model::{ExternalProcessor, FilterKind, ProcessingOptions, Reason};
 use prost::Message;
 use serde_json::{Map, Value};
 
@@ -40,6 +40,7 @@ use crate::limits::{
     DUPLEX_TIMEOUT, MAX_PROCESSOR_FIELD_BYTES, MIN_PROCESSOR_MESSAGE_LIMIT, PROCESSOR_BACKLOG_BYTES,
 };
 use crate::metadata::proto::to_struct;
+use crate::outcome::SkippedFilters;
 
 const METHOD: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 
@@ -81,6 +82,9 @@ pub(super) struct ProcessorCall {
     metadata: MetadataAccess,
     /// The request's Content-Type, if it is a gRPC call.
     grpc_content_type: Option<Bytes>,
+    /// Only with `failOpen`.
+    skipped: Option<SkippedFilters>,
+    has_failed_open: bool,
 }
 
 struct DirectionState {
@@ -126,6 +130,8 @@ impl ProcessorCall {
             response: DirectionState::new(config.response.as_ref(), host.timer()),
             metadata: MetadataAccess::new(host.metadata()),
             grpc_content_type: grpc::content_type(host.request()).map(Bytes::copy_from_slice),
+            skipped: config.fail_open.then(|| host.skipped_filters()),
+            has_failed_open: false,
         };
         if role == Role::Picker {
             call.duplex_timeout = host.picker_timeout().unwrap_or(DUPLEX_TIMEOUT).min(DUPLEX_TIMEOUT);
@@ -294,7 +300,14 @@ impl ProcessorCall {
     /// Ends the call after a failure. That fails the request too, unless the policy fails open.
     pub(super) fn fail(&mut self, reason: Reason) -> Result<(), Stop> {
         let error = self.reject(reason);
-        if self.config.fail_open { Ok(()) } else { Err(error) }
+        let Some(skipped) = &self.skipped else { return Err(error) };
+        skipped.add(if self.role == Role::Picker { FilterKind::EndpointPicker } else { FilterKind::ExtProc });
+        self.has_failed_open = true;
+        Ok(())
+    }
+
+    pub(super) fn has_failed_open(&self) -> bool {
+        self.has_failed_open
     }
 
     /// Like [`Self::fail`], unless the proxy's overload is the cause: other requests must not make this one skip the processor.

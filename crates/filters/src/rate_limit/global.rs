@@ -21,7 +21,7 @@ use envoy_types::pb::envoy::r#type::v3::RateLimitUnit as OverrideUnit;
 use envoy_types::pb::google::protobuf::UInt64Value;
 use portcullis_http1::RequestHead;
 use portcullis_model::{
-    ClientSelector, GlobalRateLimit, GlobalRateLimitRule, HeaderName, HeaderValue, MetadataKey,
+    ClientSelector, FilterKind, GlobalRateLimit, GlobalRateLimitRule, HeaderName, HeaderValue, MetadataKey,
     RATE_LIMIT_DOMAIN, RateLimitCost, RateLimitUnit, Reason,
 };
 use prost::Message;
@@ -36,7 +36,7 @@ use crate::filter::{HttpFilter, Next, ResponseHooks, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::header_mutations::is_mutable;
 use crate::host::{DeferredSubrequest, Host, ServiceId, Subrequest};
-use crate::outcome::Verdict;
+use crate::outcome::fail_open;
 use crate::{DynamicMetadata, grpc};
 
 const METHOD: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
@@ -140,7 +140,7 @@ impl HttpFilter for GlobalRateLimitFilter {
             }
             None if self.fail_closed => Err(FAILED),
             None => {
-                Verdict::FailedOpen.report(host);
+                fail_open(host, FilterKind::GlobalRateLimit);
                 Ok(())
             }
         };

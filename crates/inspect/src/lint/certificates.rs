@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule};
-use portcullis_controller_core::expiry::{EXPIRY_WARNING_SECONDS, is_automatic};
+use portcullis_controller_core::expiry::{is_automatic, warning_period};
 use portcullis_controller_core::object_key;
 use portcullis_model::{Certificate, HostPattern, Listener, Model, Port};
 
@@ -55,7 +55,7 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     let remaining = not_after_seconds.saturating_sub(now);
     let (rule, verb) = match remaining {
         ..=0 => (&CERTIFICATE_EXPIRED, "expired"),
-        1..=EXPIRY_WARNING_SECONDS => (&CERTIFICATE_EXPIRES_SOON, "expires"),
+        _ if remaining <= warning_period(certificate) => (&CERTIFICATE_EXPIRES_SOON, "expires"),
         _ => return None,
     };
     let when =

@@ -66,6 +66,14 @@ rules! {
         "check the application and what it depends on, and that the route has a timeout";
     TRAFFIC_UNMATCHED = "PC0753" Warning: "many requests match no rule",
         "look for a route that was removed or narrowed, or explain one of the URLs";
+    TRAFFIC_UNCHECKED = "PC0754" Warning: "requests pass unchecked, because a service fails open",
+        "repair the service, or make its policy fail closed";
+    CONNECTIONS_FAIL = "PC0755" Warning: "many connections fail",
+        "look up the reason code in the manual, and check the listener and what stands before it";
+    TRAFFIC_REJECTED = "PC0756" Warning: "nearly all clients are rejected since a change",
+        "undo the change, unless it was meant to keep these clients out";
+    ENDPOINT_SLOW = "PC0757" Warning: "an endpoint is far slower than the others of its backend",
+        "check that instance and its node, or replace it";
     BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",
         "lower it, and limit large uploads with the route's annotation portcullis.dev/max-body-size, unless the proxy runs with a higher --limit copied-bytes";
     ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation for routes is misspelt or in the wrong place, so it has no effect",

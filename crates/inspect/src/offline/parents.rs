@@ -17,6 +17,8 @@ use crate::trace::UnservedRoute;
 const NOT_SERVED: [&str; 3] = ["PC0405", "PC0406", "PC0392"];
 /// A route does not get some of its hosts, which belong to other namespaces.
 const HOSTS_EXCLUDED: &str = "PC0393";
+/// The class of a Gateway, or the parent of a ListenerSet or route, does not exist or belongs to another controller.
+const NOT_MANAGED: [&str; 3] = ["PC0303", "PC0344", "PC0404"];
 /// The most routes that `explain` lists.
 const MAX_LISTED_ROUTES: usize = 10;
 
@@ -98,4 +100,22 @@ pub(super) fn named_listeners<'a>(
             && reference.port.is_none_or(|port| port == listener.port)
     });
     Some((parent, named.collect()))
+}
+
+/// Whether a finding only says that an object's class or parent, which exists, is not managed here.
+pub(crate) fn is_of_another_controller(store: &Store, finding: &Diagnostic) -> bool {
+    let Some(key) = finding.object.as_ref().filter(|_| NOT_MANAGED.contains(&finding.rule.code)) else {
+        return false;
+    };
+    match store.get(key) {
+        Some(Object::Gateway(gateway)) => store
+            .list(Kind::GatewayClass)
+            .any(|class| *class.key().name == *gateway.spec.gateway_class_name.as_str()),
+        Some(Object::ListenerSet(set)) => {
+            let parent = &set.spec.parent_ref;
+            let namespace = parent.namespace.as_ref().map_or(&*key.namespace, |namespace| namespace.as_str());
+            store.get(&ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str())).is_some()
+        }
+        _ => named_listeners(store, finding).is_some(),
+    }
 }

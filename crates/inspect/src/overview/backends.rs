@@ -6,8 +6,10 @@ use std::sync::Arc;
 use portcullis_api::{Diagnostic, FieldPath, Kind};
 use portcullis_controller_core::object_key;
 use portcullis_files::SourceMap;
-use portcullis_model::{ClusterKey, Endpoint, EndpointState, Model, Origin, WeightedBackend};
-use portcullis_telemetry::{EndpointsReport, ReportedBackend, ReportedEndpoint};
+use portcullis_model::{ClusterKey, Endpoint, EndpointState, Model, Origin, Reason, WeightedBackend};
+use portcullis_telemetry::{
+    EndpointFault, EndpointsReport, Outcome, ReportedBackend, ReportedEndpoint, SeriesKey,
+};
 
 use super::configuration::ServedListeners;
 use super::{BackendId, BackendSummary, EndpointHealth, EndpointSummary, Health};
@@ -22,6 +24,9 @@ const FAILURE_LIFETIME: u64 = 60;
 
 const NO_ENDPOINTS_HINT: &str = "in a cluster, check that the Service selects pods that are ready; with files, add an \
                                  EndpointSlice with a ready address, or try run --echo";
+
+/// What a proxy reports to be wrong with endpoints, by their backends.
+pub(super) type EndpointFaults = [(SeriesKey, EndpointFault)];
 
 /// How routes use a backend.
 pub(super) struct BackendUse {
@@ -143,24 +148,43 @@ fn failing(endpoints: &[EndpointSummary]) -> impl Iterator<Item = &EndpointSumma
 }
 
 /// The diagnostics of the backends that are down or degraded on a running proxy, for `check`.
-pub(crate) fn diagnostics(offline: &Offline, live: &EndpointsReport) -> Vec<Diagnostic> {
+pub(crate) fn diagnostics(
+    offline: &Offline,
+    live: &EndpointsReport,
+    faults: &EndpointFaults,
+) -> Vec<Diagnostic> {
     let model = &offline.resolver.resolved().model;
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let uses = uses(&listeners.map(|listener| (&listener.id, listener)).collect());
-    findings(&summaries(model, &uses, Some(live)), &uses, &offline.sources)
+    findings(&summaries(model, &uses, Some(live)), &uses, faults, &offline.sources)
 }
 
 /// A diagnostic for each backend that should get traffic and is not healthy.
 pub(super) fn findings(
     backends: &[BackendSummary],
     uses: &BackendUses,
+    faults: &EndpointFaults,
     sources: &SourceMap,
 ) -> Vec<Diagnostic> {
     let is_used = |backend: &&BackendSummary| uses.get(&backend.id).is_none_or(|used| !used.is_idle);
     let unhealthy = backends.iter().filter(|backend| backend.health != Health::Healthy).filter(is_used);
-    let diagnostics =
-        unhealthy.map(|backend| Diagnostic { object: object_key(&backend.id.object), ..finding(backend) });
+    let causes: HashMap<BackendId, _> = faults.iter().filter_map(cause).collect();
+    let diagnostics = unhealthy.map(|backend| {
+        let mut diagnostic = Diagnostic { object: object_key(&backend.id.object), ..finding(backend) };
+        // A refusal is what the general hint is about.
+        let cause = causes.get(&backend.id).filter(|(outcome, _)| *outcome != Reason::ConnectRefused.into());
+        let Some((outcome, error)) = cause else { return diagnostic };
+        diagnostic.message = format!("{}; the last error was: {error}", diagnostic.message);
+        diagnostic.with_hint(outcome.advice())
+    });
     diagnostics.map(|diagnostic| sources.with_position(diagnostic)).collect()
+}
+
+/// Why a backend's endpoint cannot be connected to, and the error in words.
+fn cause((key, fault): &(SeriesKey, EndpointFault)) -> Option<(BackendId, (Outcome, &str))> {
+    let EndpointFault::Unreachable { reason, cause } = fault else { return None };
+    let (object, port) = key.backend.clone()?;
+    Some((BackendId { object, port }, (Outcome::from_code(reason)?, cause.as_ref().unwrap_or(reason))))
 }
 
 fn finding(backend: &BackendSummary) -> Diagnostic {

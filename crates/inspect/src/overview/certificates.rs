@@ -1,14 +1,15 @@
 //! The certificates that listeners serve, and their expiry.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use portcullis_model::{Certificate, Listener, Origin};
+use portcullis_controller_core::expiry::warning_period;
+use portcullis_model::{Certificate, Listener};
 
 use super::configuration::ServedListeners;
 use super::{CertificateSummary, Health};
-use crate::lint::{EXPIRY_WARNING_SECONDS, is_automatic};
 
 /// Each certificate once, the first to expire first.
 pub(super) fn summaries(listeners: &ServedListeners<'_>, now: Timestamp) -> Vec<CertificateSummary> {
@@ -35,17 +36,31 @@ fn summary(certificate: &Certificate, now: Timestamp) -> CertificateSummary {
         object: certificate.origin().clone(),
         names: certificate.names().iter().map(ToString::to_string).collect(),
         not_after: Timestamp::from_second(certificate.not_after()).unwrap_or(Timestamp::MAX),
-        health: health(certificate.origin(), certificate.not_after(), now),
+        health: health(certificate, now),
         listeners: Vec::new(),
     }
 }
 
-/// The health of a certificate that expires at `not_after`, in seconds since the Unix epoch. Like the lint, it has no early
-/// warning for ACME certificates, which may be short-lived.
-pub(super) fn health(certificate: &Origin, not_after: i64, now: Timestamp) -> Health {
-    match not_after.saturating_sub(now.as_second()) {
+pub(super) fn health(certificate: &Certificate, now: Timestamp) -> Health {
+    match certificate.not_after().saturating_sub(now.as_second()) {
         ..=0 => Health::Failing,
-        1..=EXPIRY_WARNING_SECONDS if !is_automatic(certificate) => Health::Degraded,
+        remaining if remaining <= warning_period(certificate) => Health::Degraded,
         _ => Health::Healthy,
     }
+}
+
+/// The time around `now` in which no certificate's health changes, in seconds since the Unix epoch.
+pub(super) fn stable_period(listeners: &ServedListeners<'_>, now: Timestamp) -> Range<i64> {
+    let mut period = i64::MIN..i64::MAX;
+    for certificate in listeners.values().flat_map(|listener| served_by(listener)) {
+        let expiry = certificate.not_after();
+        for change in [expiry.saturating_sub(warning_period(certificate)), expiry] {
+            if change <= now.as_second() {
+                period.start = period.start.max(change);
+            } else {
+                period.end = period.end.min(change);
+            }
+        }
+    }
+    period
 }

@@ -1,6 +1,7 @@
 //! The part of an overview that is kept until the configuration changes, or a certificate's health does.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -9,6 +10,7 @@ use portcullis_model::{Listener, ListenerId, Port};
 use portcullis_resolve::Source;
 
 use super::backends::{self, BackendUses};
+use super::services::{self, NeededServices};
 use super::{
     BackendId, CertificateSummary, GatewaySummary, PolicyUse, Problem, RouteSummary, certificates, gateways,
     problems, routes,
@@ -28,7 +30,10 @@ pub(super) struct Configuration {
     pub(super) backend_uses: BackendUses,
     /// By their pools.
     pub(super) required_pickers: HashMap<BackendId, BackendId>,
+    pub(super) needed_services: NeededServices,
     pub(super) certificates: Vec<CertificateSummary>,
+    /// While their health stays, in seconds since the Unix epoch.
+    stable_period: Range<i64>,
     /// What `check` reports, and what only a running engine does, such as a port that cannot be bound.
     pub(super) problems: Vec<Problem>,
     pub(super) explainer: Explainer,
@@ -47,6 +52,9 @@ impl Configuration {
         let mut warnings = lint::lint_ports(&distinct_ports, store, now.as_second(), &mut found);
         warnings.extend(lint::lint_tenants(&distinct_ports, model, store));
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
+        if engine.source != Source::Files {
+            found.retain(|finding| !offline::is_of_another_controller(store, finding));
+        }
         let mut problems = problems::of(&found);
         if engine.source == Source::Files {
             problems::mark_missing_classes(&mut problems);
@@ -58,7 +66,9 @@ impl Configuration {
             policies: super::policies::summaries(&snapshot, &policies),
             backend_uses: backends::uses(&listeners),
             required_pickers: backends::required_pickers(&listeners),
+            needed_services: services::needed(&listeners),
             certificates: certificates::summaries(&listeners, now),
+            stable_period: certificates::stable_period(&listeners, now),
             problems,
             explainer: Explainer::new(model),
             snapshot,
@@ -67,10 +77,6 @@ impl Configuration {
 
     /// Whether [`Self::new`] would give the same.
     pub(super) fn is_current(&self, snapshot: &Arc<Snapshot>, now: Timestamp) -> bool {
-        let is_unchanged = |certificate: &CertificateSummary| {
-            certificate.health
-                == certificates::health(&certificate.object, certificate.not_after.as_second(), now)
-        };
-        Arc::ptr_eq(&self.snapshot, snapshot) && self.certificates.iter().all(is_unchanged)
+        Arc::ptr_eq(&self.snapshot, snapshot) && self.stable_period.contains(&now.as_second())
     }
 }

@@ -81,9 +81,7 @@ impl ListenerContext<'_> {
             let served =
                 || self.served.get(&id).into_iter().flat_map(|served| certificates::served_by(served));
             let by_conditions = status.map_or(Health::Failing, |status| health(&status.conditions));
-            let by_certificates = served().map(|certificate| {
-                certificates::health(certificate.origin(), certificate.not_after(), self.now)
-            });
+            let by_certificates = served().map(|certificate| certificates::health(certificate, self.now));
             let policies = self.policies.on(owner).iter().filter(|scope| scope.covers(&id));
             ListenerSummary {
                 protocol: listener.protocol.as_str().to_owned(),

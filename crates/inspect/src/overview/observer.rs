@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use portcullis_controller_core::{ChangeHistory, ConfigurationChange, ProcessReader, Snapshot};
 use portcullis_telemetry::{Traffic, TrafficReader, TrafficReport, TrafficReportReader};
 
+use super::backends::EndpointFaults;
 use super::traffic::{Moment, TrafficMonitor};
 use super::{Configuration, Overview};
 use crate::Offline;
@@ -70,18 +71,22 @@ impl Observer {
         if let Some((overview, _)) = state.latest.as_ref().filter(|(_, until)| started < *until) {
             return Some(Arc::clone(overview));
         }
-        let overview = Arc::new(self.add_traffic(state.take_overview()?));
+        let faults = self.monitor().endpoints.clone();
+        let overview = Arc::new(self.add_traffic(state.take_overview(&faults)?));
         let lifetime = MIN_LIFETIME.max(started.elapsed() * LIFETIME_PER_COST);
         state.latest = Some((Arc::clone(&overview), Instant::now() + lifetime));
         Some(overview)
     }
 
-    fn add_traffic(&self, overview: Overview) -> Overview {
+    fn add_traffic(&self, mut overview: Overview) -> Overview {
         if self.reports.is_none() {
             return overview;
         }
         let monitor = self.monitor();
         let problems = monitor.problems(&overview.configuration);
+        monitor.mark_listeners(&mut overview.gateways);
+        overview.unobserved.clone_from(&monitor.unobserved);
+        overview.undecided_requests = monitor.undecided_requests();
         overview.with_traffic(problems, Some(monitor.coverage().clone()))
     }
 
@@ -91,9 +96,9 @@ impl Observer {
         let reports = self.reports.as_ref()?;
         // Locked first, so that readings are recorded in their order.
         let mut monitor = self.monitor();
-        let report = reports.read();
-        monitor.record(&report, Moment::now());
-        Some(report)
+        let report = reports.read_outcomes();
+        monitor.record(&report, Moment::now(), self.changes.read().first().map(|change| change.time));
+        Some(report.traffic)
     }
 
     fn monitor(&self) -> MutexGuard<'_, TrafficMonitor> {
@@ -124,7 +129,7 @@ impl Observer {
 }
 
 impl ObserverState {
-    fn take_overview(&mut self) -> Option<Overview> {
+    fn take_overview(&mut self, faults: &EndpointFaults) -> Option<Overview> {
         let (live, snapshot) = match &mut self.source {
             SnapshotSource::Process(process) => {
                 let snapshot = process.snapshot()?;
@@ -137,6 +142,6 @@ impl ObserverState {
             Some(kept) if kept.is_current(&snapshot, now) => Arc::clone(kept),
             _ => Arc::new(Configuration::new(snapshot, now)),
         };
-        Some(Overview::new(configuration, live, now))
+        Some(Overview::new(configuration, live, faults, now))
     }
 }

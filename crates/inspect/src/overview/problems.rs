@@ -8,9 +8,11 @@ use portcullis_model::Origin;
 
 use super::{
     BackendId, BackendShare, BackendSummary, CertificateSummary, Health, Overview, Problem, RouteSummary,
-    RuleAction, TrafficProblem, traffic,
+    RuleAction, TrafficProblem, services, traffic,
 };
-use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, is_automatic};
+use crate::lint::{
+    BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, TRAFFIC_ERRORS, is_automatic,
+};
 use crate::origin::origin;
 
 /// Resolution's warning about a Gateway without a GatewayClass of this controller.
@@ -66,6 +68,21 @@ pub(super) fn of_certificate_users(certificate: &CertificateSummary) -> Vec<Prob
     problems
 }
 
+/// Where a backend is down for no known cause, the reason of its failing requests tells more than the general hint.
+pub(super) fn refine_hints(problems: &mut [Problem], traffic: &[TrafficProblem]) {
+    let errors = traffic.iter().filter(|found| found.problem.code == TRAFFIC_ERRORS.code);
+    let advice: HashMap<&Origin, &String> =
+        errors.filter_map(|found| Some((&found.backend.as_ref()?.object, &found.advice))).collect();
+    for problem in problems
+        .iter_mut()
+        .filter(|problem| problem.code == BACKEND_DOWN.code && problem.hint == BACKEND_DOWN.hint)
+    {
+        if let Some(advice) = problem.object.as_ref().and_then(|backend| advice.get(backend)) {
+            problem.hint.clone_from(advice);
+        }
+    }
+}
+
 /// Worst first. Outages that began without an edit come before errors in the configuration, which may be many and old.
 pub(super) fn sorted(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = problems.collect();
@@ -88,6 +105,10 @@ pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> 
     let by_rules = overview.routes.iter().flat_map(|route| {
         route.rules.iter().map(move |rule| (&route.object, action_health(&rule.action, overview)))
     });
+    let by_services = overview
+        .routes
+        .iter()
+        .filter_map(|route| Some((&route.object, services::worst(&route.object, overview)?.0)));
     // An engine that does not count by route reports on the backend.
     let by_backend_traffic = overview.traffic_problems.iter().flat_map(|found| {
         let own =
@@ -97,7 +118,9 @@ pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> 
         routes.iter().map(|route| (route, Health::Degraded))
     });
     let mut unhealthy: HashMap<Origin, Health> = HashMap::new();
-    for (object, health) in by_problems.chain(by_listeners).chain(by_rules).chain(by_backend_traffic) {
+    for (object, health) in
+        by_problems.chain(by_listeners).chain(by_rules).chain(by_services).chain(by_backend_traffic)
+    {
         if health != Health::Healthy {
             unhealthy.entry(object.clone()).and_modify(|known| *known = health.max(*known)).or_insert(health);
         }
@@ -123,6 +146,11 @@ pub(super) fn backends_by_traffic(overview: &Overview) -> HashMap<BackendId, Hea
 pub(super) fn worst_rule(route: &RouteSummary, overview: &Overview) -> Option<(Health, String)> {
     let rules = route.rules.iter().map(|rule| (action_health(&rule.action, overview), rule));
     let (health, rule) = rules.min_by_key(|(health, _)| Reverse(*health))?;
+    if let Some((by_service, service)) =
+        services::worst(&route.object, overview).filter(|(worst, _)| *worst > health)
+    {
+        return Some((by_service, format!("its filters call {service}, which is not healthy")));
+    }
     let reason = match &rule.action {
         _ if health == Health::Healthy => return None,
         RuleAction::Fail { status, message } => format!("responds with {status}: {message}"),

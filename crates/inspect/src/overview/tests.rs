@@ -57,7 +57,7 @@ fn day(date: &str) -> Timestamp {
 
 fn overview(manifests: &str, live: Option<EndpointsReport>, now: Timestamp) -> Overview {
     let snapshot = Arc::new(Offline::of(manifests).0.snapshot());
-    Overview::new(Arc::new(Configuration::new(snapshot, now)), live, now)
+    Overview::new(Arc::new(Configuration::new(snapshot, now)), live, &[], now)
 }
 
 fn codes(overview: &Overview) -> Vec<&'static str> {
@@ -211,9 +211,13 @@ fn the_status_table_marks_the_users_of_a_certificate_and_hints_only_at_what_it_s
 
 #[test]
 fn a_short_lived_acme_certificate_is_healthy_until_it_expires() {
-    let (certificate, not_after) = (object("ACME", "a.test"), day("2030-03-20").as_second());
-    let health =
-        ["2030-03-19", "2030-03-21"].map(|date| certificates::health(&certificate, not_after, day(date)));
+    let issued =
+        CertificateBuilder::new(&["a.test"]).not_before(2030, 3, 14).not_after(2030, 3, 20).self_signed();
+    let (chain, key) = (&issued.certificate, &issued.key);
+    let certificate =
+        portcullis_model::Certificate::parse(object("ACME", "a.test"), chain.as_bytes(), key.as_bytes())
+            .unwrap();
+    let health = ["2030-03-19", "2030-03-21"].map(|date| certificates::health(&certificate, day(date)));
     assert_eq!(health, [Health::Healthy, Health::Failing]);
 }
 
@@ -308,11 +312,39 @@ fn a_gateway_without_its_class_is_an_outage_from_files() {
 fn a_route_fails_with_the_picker_that_its_pool_needs() {
     let route = ObjectKey::new(portcullis_api::Kind::HttpRoute, "default", "r");
     let reason = "rule 0 forwards to InferencePool/default/pool, whose endpoint picker is down";
-    for (failure_mode, expected) in
-        [("FailClose", Some((Health::Failing, reason.to_owned()))), ("FailOpen", None)]
-    {
+    let skipped = "its filters call Service/default/picker:9002, which is not healthy";
+    for (failure_mode, expected) in [
+        ("FailClose", Some((Health::Failing, reason.to_owned()))),
+        ("FailOpen", Some((Health::Degraded, skipped.to_owned()))),
+    ] {
         let manifests = sample::pool().replace("service-name: picker", "a: b");
         let (offline, _) = Offline::of(&manifests.replace("FailClose", failure_mode));
         assert_eq!(Overview::of_offline(&offline).worst_rule(&route), expected, "{failure_mode}");
+    }
+}
+
+#[test]
+fn a_short_lived_certificate_gets_its_warning_in_its_last_quarter() {
+    let certificate = CertificateBuilder::new(&["a.test"]).not_before(2030, 3, 1).not_after(2030, 3, 7);
+    let manifests = shop(HTTPS, 1) + &certificate.self_signed().secret("cert");
+    for (date, expected) in [("2030-03-01", &[][..]), ("2030-03-04", &[]), ("2030-03-06", &["PC0711"])] {
+        let overview = overview(&manifests, None, day(date));
+        assert_eq!(codes(&overview), expected, "{date}");
+        assert_eq!(overview.certificates[0].health == Health::Healthy, expected.is_empty());
+    }
+}
+
+#[test]
+fn another_installations_gateway_is_no_problem_and_a_missing_class_or_parent_is() {
+    let foreign = shop(HTTP, 1).replace("portcullis.dev/gateway-controller", "example.com/other");
+    for (manifests, expected) in [
+        (foreign.replace("gatewayClassName: portcullis", "gatewayClassName: typo"), &["PC0303"][..]),
+        (foreign.replace("[{name: web}]", "[{name: typo}]"), &["PC0404"]),
+        (foreign, &[]),
+    ] {
+        let loaded = portcullis_files::read("-".as_ref(), manifests.as_bytes());
+        let engine = |_: &_| Engine::native_fleets(portcullis_model::UpstreamScope::default());
+        let offline = Offline::from_loaded(loaded, ServingOptions::default(), engine);
+        assert_eq!(codes(&Overview::of_offline(&offline)), expected);
     }
 }

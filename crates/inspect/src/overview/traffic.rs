@@ -1,28 +1,33 @@
-//! Problems that only traffic shows: errors, refusals, long waits, and requests that match no rule.
+//! Problems that only traffic shows: one kind for each class of outcomes, and long waits.
 //!
 //! Read in this order: `thresholds`, `intervals` (what happened between two readings), `history` (the last minute of one
-//! route or backend, and its symptoms), `latency` (what is usual for it), `problems` (the words).
+//! route or backend, and its symptoms), `latency` and `rejections` (what is usual for it), `problems` and `words`, `reported`
+//! (for `status`).
 
 mod history;
 mod intervals;
 mod latency;
 mod problems;
+mod rejections;
+mod reported;
 #[cfg(test)]
 mod tests;
 mod thresholds;
+mod words;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Instant;
 
 use jiff::Timestamp;
 use portcullis_model::Origin;
-use portcullis_telemetry::{TrafficCoverage, TrafficReport};
+use portcullis_telemetry::{EndpointFault, OutcomeReport, SeriesKey, TrafficCoverage, Unobserved};
 
 use super::BackendId;
-use history::{History, Symptom};
+use history::{History, Symptom, SymptomKind};
 use intervals::{Interval, Readings};
+pub(crate) use problems::CODES;
 pub use problems::TrafficProblem;
-pub(crate) use problems::{CODES, diagnostics, fetch, json};
+pub(crate) use reported::{diagnostics, fetch, json};
 pub use thresholds::READING_INTERVAL;
 
 /// What requests are summed for.
@@ -35,6 +40,16 @@ enum Subject {
     Backend(BackendId),
     /// The requests in the filters of a Gateway's listeners, which have no route yet.
     Listeners(Origin),
+    /// The requests that went wrong without a known route, among all of a Gateway or of the process.
+    Unrouted(Option<Origin>),
+    /// The connections of a port, or its TLS handshakes for one host.
+    Port {
+        gateway: Option<Origin>,
+        port: Option<u16>,
+        host: Option<String>,
+    },
+    /// The connections or flows of a TCP, TLS or UDP route.
+    L4Route(Origin),
     /// The routes beyond the limit on series.
     Overflow,
     /// The requests that match no rule.
@@ -42,6 +57,13 @@ enum Subject {
         gateway: Option<Origin>,
         host: Option<String>,
     },
+}
+
+impl Subject {
+    /// Whether it counts connections rather than requests.
+    fn has_connections(&self) -> bool {
+        matches!(self, Subject::Port { .. } | Subject::L4Route(_))
+    }
 }
 
 /// The time of a reading. Durations come from the monotonic clock, and what people read from the system's.
@@ -63,19 +85,30 @@ pub(super) struct TrafficMonitor {
     readings: Readings,
     histories: HashMap<Subject, History>,
     coverage: TrafficCoverage,
+    pub(super) unobserved: BTreeSet<Unobserved>,
+    pub(super) endpoints: Vec<(SeriesKey, EndpointFault)>,
+    /// When each of their backends was first reported.
+    endpoints_since: HashMap<SeriesKey, Timestamp>,
 }
 
 impl TrafficMonitor {
-    pub(super) fn record(&mut self, report: &TrafficReport, now: Moment) {
-        self.coverage = report.coverage.clone();
-        let Some(Interval { period, mut counts }) = self.readings.next(report, now) else { return };
+    pub(super) fn record(&mut self, report: &OutcomeReport, now: Moment, last_change: Option<Timestamp>) {
+        self.coverage.clone_from(&report.traffic.coverage);
+        self.unobserved.clone_from(&report.unobserved);
+        self.endpoints.clone_from(&report.endpoints);
+        let since = |key| self.endpoints_since.get(key).copied().unwrap_or(now.timestamp);
+        self.endpoints_since = self.endpoints.iter().map(|(key, _)| (key.clone(), since(key))).collect();
+
+        let Some(Interval { period, mut counts }) = self.readings.next(report, now, last_change) else {
+            return;
+        };
         for subject in counts.keys() {
             if !self.histories.contains_key(subject) {
                 self.histories.insert(subject.clone(), History::default());
             }
         }
         self.histories.retain(|subject, history| {
-            history.record(period, counts.remove(subject).unwrap_or_default());
+            history.record(subject, period, counts.remove(subject).unwrap_or_default());
             history.is_worth_keeping(subject, now)
         });
     }
@@ -95,6 +128,12 @@ impl TrafficMonitor {
         }
         let mut explained = Vec::new();
         for (subject, own) in &symptoms {
+            if let Subject::Port { gateway, port, host: Some(_) } = subject {
+                for gateway in [gateway.clone(), None] {
+                    explained
+                        .push((Subject::Port { gateway, port: *port, host: None }, SymptomKind::Rejected));
+                }
+            }
             if let Subject::RouteBackend(route, backend) = subject {
                 for kind in own.iter().map(|symptom| symptom.kind) {
                     explained.push((Subject::Route(route.clone()), kind));
@@ -108,6 +147,12 @@ impl TrafficMonitor {
             }
         }
         symptoms
+    }
+
+    /// The overdue requests that cannot yet be told from long polls.
+    pub(super) fn undecided_requests(&self) -> u64 {
+        let narrowest = self.histories.iter().filter(|(subject, _)| **subject != Subject::All);
+        narrowest.map(|(_, history)| history.undecided()).max().unwrap_or_default()
     }
 
     /// The requests of a subject since a time, as far as its history goes back.

@@ -13,6 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use portcullis_http1::{Framing, HeadLimits, RequestHead, RequestParser, ResponseHead, Version};
+use portcullis_telemetry::Outcome;
 
 use self::downstream::Http1;
 use self::head::{HeadWait, Next};
@@ -22,6 +23,7 @@ use crate::batching;
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{ConnectionContext, Downstream, ExchangeOutcome, run};
+use crate::listen::proxy_protocol;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::stream::Stream;
@@ -156,6 +158,9 @@ async fn reject(connection: &Connection, http1: &mut Http1, rejection: Rejection
     let mut record = Record::new(connection.client.address, Version::Http11);
     (record.status, record.reason) = (rejection.status, rejection.reason);
     record.prepare_unparsed_log(&connection.worker, &connection.address);
+    let has_proxy_header = proxy_protocol::has_signature(http1.input.filled());
+    let outcome = if has_proxy_header { Outcome::UnexpectedProxyHeader } else { rejection.reason.into() };
+    connection.worker.count_unrouted(connection.address, outcome);
     http1.start(&RequestHead::new());
     http1.close();
     let mut response = ResponseHead::new();

@@ -47,6 +47,7 @@ use crate::limits::Limits;
 use crate::quic::HandshakePermit;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
+use crate::shared::outcomes::OutcomeSource;
 use crate::telemetry::ConnectionLog;
 use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::tls::ClientAuth;
@@ -134,7 +135,7 @@ pub(crate) async fn serve(
             run(worker, address, timer, (quic, selection, client_auth)).await;
         }
         Err(reason) => {
-            let _ = reason.inspect(|reason| worker.metrics.refused(*reason));
+            let _ = reason.inspect(|reason| worker.refuse_connection(address, *reason));
         }
     }
 }
@@ -148,10 +149,11 @@ async fn run(
     let policy = match admit(worker, &address, &selection.listener.id).await {
         Ok(policy) => policy,
         Err(reason) => {
-            worker.metrics.refused(reason);
+            worker.refuse_connection(address, reason);
             return quic.close(Code::ExcessiveLoad.into(), b"");
         }
     };
+    worker.count_outcome(OutcomeSource::Connection(address), Reason::Ok);
     let limits = &worker.shared.options.limits;
     // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
     timer.set(limits.head_timeout);

@@ -15,6 +15,7 @@ use crate::listen::ConnectionSlot;
 use crate::listen::balance::Assignment;
 use crate::overload::CountedSocket;
 use crate::reason::Reason;
+use crate::shared::outcomes::OutcomeSource;
 use crate::worker::{OpenConnection, Worker};
 
 /// Where a connection is counted for as long as it is open.
@@ -38,7 +39,7 @@ enum Phase<S> {
 
 struct TaskContext {
     worker: Rc<Worker>,
-    _counts: Counts,
+    counts: Counts,
 }
 
 /// Serves a connection to its end.
@@ -52,7 +53,7 @@ pub(crate) fn serve(
     let starting = Connection::new(worker, peer, port).start(stream, port.proxy_protocol);
     ConnectionTask {
         phase: Phase::Starting(Box::pin(starting)),
-        context: Box::new(TaskContext { worker: Rc::clone(worker), _counts: counts }),
+        context: Box::new(TaskContext { worker: Rc::clone(worker), counts }),
     }
 }
 
@@ -65,10 +66,15 @@ impl<S: Future<Output = Result<Serving, Reason>>> Future for ConnectionTask<S> {
                 Phase::Starting(starting) => ready!(starting.as_mut().poll(cx)),
                 Phase::Serving(serving) => return serving.as_mut().poll(cx),
             };
+            let TaskContext { worker, counts } = &*self.context;
+            let address = counts.slot.port().address;
             match started {
-                Ok(serving) => self.phase = Phase::Serving(serving),
+                Ok(serving) => {
+                    worker.count_outcome(OutcomeSource::Connection(address), Reason::Ok);
+                    self.phase = Phase::Serving(serving);
+                }
                 Err(reason) => {
-                    self.context.worker.metrics.refused(reason);
+                    worker.refuse_connection(address, reason);
                     return Poll::Ready(());
                 }
             }

@@ -8,7 +8,7 @@ mod hooks;
 mod host;
 mod subrequest;
 
-use portcullis_filters::{ActiveFilters, DynamicMetadata, PickedEndpoints, Stop};
+use portcullis_filters::{ActiveFilters, DynamicMetadata, PickedEndpoints, SkippedFilters, Stop};
 
 pub(super) use self::hooks::{HooksOutcome, RequestHooks};
 use super::Exchange;
@@ -22,6 +22,8 @@ use crate::error::ProxyError;
 pub(super) struct RequestFilters {
     pub(super) active: ActiveFilters,
     metadata: Option<DynamicMetadata>,
+    /// Only if a filter has failed open, or still may.
+    pub(super) skipped: Option<SkippedFilters>,
     /// Only if a filter has taken a part of the request body, or changes it while it streams.
     pub(super) request_body: Option<Box<FilteredRequestBody>>,
     /// The result of the backend's endpoint picker.

@@ -292,6 +292,7 @@ impl Attempt<'_> {
                     endpoint.abandon(true);
                     return Ok(None);
                 }
+                exchange.record.grpc_status = endpoint.grpc_status.or(exchange.record.grpc_status);
                 if outcome.switched {
                     let no_tunnel = ProxyError::internal(Stage::RelayResponse);
                     let stream = endpoint.into_tunnel().ok_or(no_tunnel)?;

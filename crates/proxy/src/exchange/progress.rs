@@ -1,12 +1,20 @@
 //! What a request notes in its account about its progress, for the figures of requests in flight.
 
-use portcullis_http1::RequestHead;
+use std::time::Duration;
+
+use portcullis_http1::{Framing, Known, RequestHead, ResponseHead};
 use portcullis_telemetry::{OpenKey, RequestSummary, SeriesKey};
 
 use super::route::{RouteMatch, host_and_listener};
 use super::{Downstream, Exchange};
 use crate::overload::{Activity, RequestDetails, RequestProgress, Wait};
 use crate::telemetry::{Record, traffic};
+
+/// A client that leaves after less silence than this has its own reasons.
+const MIN_STALL: Duration = Duration::from_secs(1);
+
+/// How the media types begin that are not used for streams. JSON and plain text are.
+const FINITE_TYPES: [&[u8]; 5] = [b"text/html", b"text/css", b"text/javascript", b"image/", b"font/"];
 
 impl<D: Downstream> Exchange<'_, D> {
     /// The proxy's own requests have no account, and so note nothing.
@@ -38,6 +46,24 @@ impl<D: Downstream> Exchange<'_, D> {
                 self.describe(progress);
             }
         });
+    }
+
+    /// Notes that the request waits for more of its response, of which it has `received` this much.
+    #[inline(never)]
+    pub(super) fn note_download(&self, received: u64) {
+        if is_finite(&self.scratch.response) {
+            self.update_progress(|progress| progress.note_download(received));
+        } else {
+            self.note_activity(Activity::Running);
+        }
+    }
+
+    /// Records whether a request that fails had been waiting for the rest of its response.
+    #[cold]
+    pub(super) fn note_stall(&mut self) {
+        let mut silent_since = None;
+        self.update_progress(|progress| silent_since = progress.silent_since());
+        self.record.has_stalled = silent_since.is_some_and(|since| since.elapsed() >= MIN_STALL);
     }
 
     /// Notes a wait during which the task cannot be asked for its details.
@@ -84,7 +110,7 @@ impl<D: Downstream> Exchange<'_, D> {
         }
         match activity {
             Activity::Waiting(wait) => self.note_wait(wait),
-            Activity::Running | Activity::Uploading => self.note_activity(activity),
+            Activity::Running | Activity::Uploading | Activity::Downloading => self.note_activity(activity),
         }
     }
 
@@ -111,4 +137,11 @@ impl<D: Downstream> Exchange<'_, D> {
 /// A logged request has a summary of its head as it was received.
 fn summary(record: &Record, head: &RequestHead) -> RequestSummary {
     record.summary.clone().unwrap_or_else(|| RequestSummary::of(head))
+}
+
+/// Whether a response is no stream, which may be silent for any time.
+fn is_finite(head: &ResponseHead) -> bool {
+    let has_finite_type = |media_type: &[u8]| FINITE_TYPES.iter().any(|start| media_type.starts_with(start));
+    matches!(head.framing(), Framing::Length(_))
+        || head.fields.known_value(Known::ContentType).is_some_and(has_finite_type)
 }

@@ -176,7 +176,13 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         {
             return Poll::Ready(self.on_request_error(client_closed));
         }
-        self.exchange.note_activity(self.activity(sending));
+        match self.activity(sending) {
+            Activity::Running if receiving == WaitingFor::Response && self.request_sent => {
+                // A filter may hold back what has been received, and send it slowly.
+                self.exchange.note_download(self.endpoint.received() + self.exchange.record.sent);
+            }
+            activity => self.exchange.note_activity(activity),
+        }
         let backlog = Backlog {
             is_stalled: sending == WaitingFor::Endpoint || receiving == WaitingFor::Client,
             replay_bytes: self.exchange.scratch.outgoing.replay_bytes(),

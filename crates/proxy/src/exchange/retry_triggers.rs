@@ -1,6 +1,7 @@
 //! Which responses and failures a retry policy covers.
 
-use portcullis_http1::{Known, ResponseHead};
+use portcullis_filters::grpc;
+use portcullis_http1::ResponseHead;
 use portcullis_model::{ResendPolicy, Retry, RetryTrigger};
 
 use crate::error::{ProxyError, Replay, Source, Stage};
@@ -12,8 +13,7 @@ const GRPC_UNAVAILABLE: u8 = 14;
 /// Whether a response is to be retried.
 pub(super) fn covers_response(policy: &Retry, response: &ResponseHead, is_idempotent: bool) -> bool {
     let status = response.status();
-    let grpc_status = response.fields.known_value(Known::GrpcStatus);
-    let grpc_status = grpc_status.and_then(|code| std::str::from_utf8(code).ok()?.parse::<u8>().ok());
+    let grpc_status = grpc::status(&response.fields);
     let triggers =
         policy.options.triggers.as_deref().unwrap_or(&[RetryTrigger::GrpcStatus(GRPC_UNAVAILABLE)]);
     policy.codes.contains(&status)

@@ -1,8 +1,10 @@
 //! Counts a request that matched no rule, by its Gateway and host.
 
+use std::net::IpAddr;
 use std::time::Instant;
 
 use portcullis_http1::RequestHead;
+use portcullis_telemetry::Outcome;
 
 use super::{ConnectionContext, route};
 
@@ -15,4 +17,8 @@ pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instan
         listener.map(|table| &table.listener().id.gateway).or_else(|| served.as_ref()?.sole_gateway());
     let is_named = || listener.is_some_and(|table| table.names_host(&host));
     ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
+    let is_address = host.is_empty() || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    if is_address && let Some(address) = ctx.address() {
+        ctx.worker.count_unrouted(*address, Outcome::BareAddress);
+    }
 }

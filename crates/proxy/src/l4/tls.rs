@@ -85,6 +85,7 @@ async fn forward(
                 &served.tls,
                 PrefixedStream::new(input.take(), stream),
                 |_| {},
+                |name, outcome| connection.count_handshake(name, outcome),
             ));
             let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
             worker.metrics.tls_handshakes.add(1);

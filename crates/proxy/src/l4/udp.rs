@@ -23,6 +23,7 @@ use tokio::task::JoinSet;
 use super::L4Listener;
 use crate::listen::OpenPort;
 use crate::reason::Reason;
+use crate::shared::outcomes::OutcomeSource;
 use crate::worker::Worker;
 use batch::{Batch, Buffer};
 use flow::Flow;
@@ -153,9 +154,10 @@ impl Flows {
         let make = || Rc::new(Flow::new(&self.worker));
         let inserted = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
         let Ok(inserted) = inserted else {
-            self.worker.metrics.refused(Reason::FlowLimit);
+            self.worker.refuse_connection(self.port.address, Reason::FlowLimit);
             return None;
         };
+        self.worker.count_outcome(OutcomeSource::Connection(self.port.address), Reason::Ok);
         if let Some(displaced) = inserted.displaced {
             displaced.end(Reason::FlowLimit);
         }

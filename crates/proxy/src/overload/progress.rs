@@ -18,6 +18,8 @@ pub(crate) enum Activity {
     Uploading,
     /// It has no response head, and its client is not the cause.
     Waiting(Wait),
+    /// Its backend owes the rest of a response that is no stream.
+    Downloading,
 }
 
 /// What a request waits for.
@@ -76,7 +78,7 @@ pub(crate) struct RequestProgress {
     /// Where it is counted, and since when it waits if it does. `None` until it first can wait, and for L4 traffic.
     counted: Option<(OpenKey, Instant)>,
     activity: Activity,
-    /// The body bytes that it had received when it last waited to send them.
+    /// The body bytes that it had received when it last waited to send them, or from its backend.
     received: u64,
     pub(crate) details: Option<Box<RequestDetails>>,
     details_state: DetailsState,
@@ -107,7 +109,7 @@ impl RequestProgress {
     }
 
     pub(super) fn is_running(&self) -> bool {
-        self.activity == Activity::Running
+        matches!(self.activity, Activity::Running | Activity::Downloading)
     }
 
     /// What it waits for, and since when.
@@ -115,6 +117,22 @@ impl RequestProgress {
         match (self.activity, &self.counted) {
             (Activity::Waiting(wait), Some((_, since))) => Some((wait, *since)),
             _ => None,
+        }
+    }
+
+    /// Since when its backend has sent nothing of a response that is no stream.
+    pub(crate) fn silent_since(&self) -> Option<Instant> {
+        self.counted.as_ref().filter(|_| self.activity == Activity::Downloading).map(|(_, since)| *since)
+    }
+
+    /// Notes that it waits for more of its response, of which it has `received` this much.
+    #[inline(never)]
+    pub(crate) fn note_download(&mut self, received: u64) {
+        let has_moved = self.activity != Activity::Downloading || self.received != received;
+        self.activity = Activity::Downloading;
+        self.received = received;
+        if has_moved && let Some((_, since)) = &mut self.counted {
+            *since = Instant::now();
         }
     }
 

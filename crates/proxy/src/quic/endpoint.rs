@@ -21,6 +21,7 @@ use crate::limits::Limits;
 use crate::listen::OpenPort;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
+use crate::shared::outcomes::OutcomeSource;
 use crate::worker::Worker;
 
 /// QUIC version 1 (RFC 9000 §15). Draft versions are not supported.
@@ -170,10 +171,11 @@ impl Acceptor {
             return;
         }
         if !worker.overload.admits_quic_client(incoming.remote_address().ip()) {
-            worker.metrics.refused(Reason::Overloaded);
+            worker.refuse_connection(self.port.address, Reason::Overloaded);
             return incoming.refuse();
         }
         let Some(slot) = self.port.admit(limits.connections_per_port) else {
+            worker.count_outcome(OutcomeSource::Connection(self.port.address), Reason::ConnectionLimit);
             worker.report_limit(ClosingLimit::ConnectionsPerPort, incoming.remote_address());
             return incoming.refuse();
         };

@@ -34,6 +34,8 @@ pub(crate) struct OpenCounts {
     /// When it began to count.
     pub(crate) taken: Instant,
     pub(crate) requests: Vec<(OpenKey, OpenRequests)>,
+    /// The responses whose backend has been silent for [`OpenRequests::OVERDUE_AFTER`].
+    pub(crate) stalled: HashMap<SeriesId, u64>,
 }
 
 /// Which waiting requests to list.
@@ -62,7 +64,11 @@ impl Surveys {
     pub(crate) fn new(workers: usize) -> Surveys {
         let mailbox = |_| SurveyMailbox {
             asked: Notify::new(),
-            counts: watch::Sender::new(OpenCounts { taken: Instant::now(), requests: Vec::new() }),
+            counts: watch::Sender::new(OpenCounts {
+                stalled: HashMap::new(),
+                taken: Instant::now(),
+                requests: Vec::new(),
+            }),
             queries: Mutex::default(),
         };
         Surveys((0..workers).map(mailbox).collect())
@@ -113,6 +119,11 @@ impl Surveys {
         all
     }
 
+    /// The stalled responses of each worker, as it last counted them.
+    pub(crate) fn stalled(&self) -> Vec<(SeriesId, u64)> {
+        self.0.iter().flat_map(|mailbox| mailbox.counts.borrow().stalled.clone()).collect()
+    }
+
     /// The list of each worker. `None` for one that has not responded in time.
     pub(crate) async fn list(&self, query: WaitingQuery) -> Vec<Option<WaitingList>> {
         let query = Arc::new(query);
@@ -158,7 +169,11 @@ mod tests {
         let surveys = Surveys::new(1);
         let requests = OpenRequests { in_flight: 2, waiting: 1, ..OpenRequests::default() };
         let requests = vec![(OpenKey::Filtering(Box::default()), requests)];
-        surveys.mailbox(0).unwrap().publish(OpenCounts { taken: Instant::now(), requests });
+        surveys.mailbox(0).unwrap().publish(OpenCounts {
+            stalled: HashMap::new(),
+            taken: Instant::now(),
+            requests,
+        });
         surveys.recount().await;
         surveys.recount_blocking();
         let [(_, read)] = surveys.counts()[..] else { panic!("one count was published") };

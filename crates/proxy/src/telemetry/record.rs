@@ -6,12 +6,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use portcullis_filters::{SkippedFilters, grpc};
 use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use portcullis_model::{Action, BindAddress, Listener, SecretParameters};
 use portcullis_routing::Entry;
 use portcullis_telemetry::{
-    ConfiguredLogs, Decisions, Fault, NginxRequest, RequestCapture, RequestEntry, RequestOutcome,
-    RequestSummary, Trace, WorkerMetrics,
+    ConfiguredLogs, Decisions, Fault, NginxRequest, Outcome, RequestCapture, RequestEntry, RequestOutcome,
+    RequestSummary, Trace, TrafficSeries, WorkerMetrics,
 };
 
 use super::nginx_metrics::NginxContext;
@@ -55,6 +56,10 @@ pub(crate) struct Record {
     pub(crate) reason: Reason,
     /// It ended with an error that calls for a 5xx status, whichever status the client got.
     pub(crate) is_server_error: bool,
+    /// It was given up while the backend owed the rest of the response.
+    pub(crate) has_stalled: bool,
+    /// From the response's head or trailers.
+    pub(crate) grpc_status: Option<u8>,
     /// Request body bytes.
     pub(crate) received: u64,
     /// Response body bytes.
@@ -119,6 +124,8 @@ impl Record {
             status: 0,
             reason: Reason::Ok,
             is_server_error: false,
+            has_stalled: false,
+            grpc_status: None,
             received: 0,
             sent: 0,
             log_context: None,
@@ -136,7 +143,12 @@ impl Record {
     }
 
     /// Counts a request, and if it has matched a rule, also by Gateway, route and backend.
-    pub(crate) fn count_routed(&self, worker: &Worker, matched: Option<(&Listener, &Entry<CompiledRule>)>) {
+    pub(crate) fn count_routed(
+        &self,
+        worker: &Worker,
+        matched: Option<(&Listener, &Entry<CompiledRule>)>,
+        skipped: Option<&SkippedFilters>,
+    ) {
         let elapsed = self.started.elapsed();
         self.count_totals(&worker.metrics, elapsed);
         if let Some((listener, entry)) = matched
@@ -144,15 +156,45 @@ impl Record {
         {
             let Record { status, received, sent, retries, decisions, .. } = *self;
             let outcome = RequestOutcome { status, elapsed, received, sent, retries, decisions };
-            let fault = match self.reason {
-                Reason::Ok => None,
-                reason => Fault::of(reason, status, self.is_server_error),
-            };
-            series.count(worker.index, &outcome, fault);
+            if self.reason == Reason::Ok && self.grpc_status.is_none() && skipped.is_none() {
+                series.count(worker.index, &outcome, None);
+            } else {
+                self.count_with_faults(series, worker.index, outcome, skipped);
+            }
+        }
+        // After a retry, the time is not that of one endpoint.
+        if let (Some(endpoint), 1) = (&self.endpoint, self.attempts) {
+            endpoint.target.health.durations.record(elapsed);
         }
         if self.nginx.is_some() {
             self.count_as_nginx(worker, elapsed);
         }
+    }
+
+    #[inline(never)]
+    fn count_with_faults(
+        &self,
+        series: &TrafficSeries,
+        worker: usize,
+        mut request: RequestOutcome,
+        skipped: Option<&SkippedFilters>,
+    ) {
+        for filter in skipped.into_iter().flat_map(|skipped| skipped.kinds().iter()) {
+            request.decisions.record_skipped(filter);
+            if let Some(fault) = Fault::of_outcome(Outcome::of_skipped(filter), self.status, false) {
+                series.count_fault(worker, fault);
+            }
+        }
+        if let Some(status) = self.grpc_status {
+            series.count_grpc_status(worker, status);
+        }
+
+        let outcome = match (self.reason, self.grpc_status.and_then(Outcome::of_grpc_status)) {
+            (Reason::Ok, Some(of_call)) => of_call,
+            (Reason::ClientClosed | Reason::Idle, _) if self.has_stalled => Outcome::BodyStalled,
+            (reason, _) => reason.into(),
+        };
+        series.count(worker, &request, Fault::of_outcome(outcome, self.status, self.is_server_error));
     }
 
     #[inline(never)]
@@ -302,6 +344,7 @@ impl Record {
     /// Records the response head.
     pub(crate) fn set_response(&mut self, head: &ResponseHead) {
         self.status = head.status();
+        self.grpc_status = grpc::status(&head.fields);
         if let Some(log_context) = &mut self.log_context {
             log_context.capture.response(head);
         }

@@ -1,35 +1,41 @@
-//! Builds the [`TrafficReport`] of this proxy.
+//! Builds the [`OutcomeReport`] of this proxy.
 
 use std::sync::Arc;
 
-use portcullis_telemetry::{MissingFigure, TrafficCoverage, TrafficReport, TrafficReportReader};
+use portcullis_telemetry::{
+    EndpointFault, MissingFigure, OutcomeReport, TrafficCoverage, TrafficReport, TrafficReportReader,
+};
 
-use super::traffic;
+use super::{outcomes, traffic};
 use crate::shared::ProxyState;
 
 /// A reader that does not keep the proxy alive.
 pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReportReader {
     let shared = Arc::downgrade(shared);
-    TrafficReportReader::new(move || {
-        let Some(shared) = shared.upgrade() else { return TrafficReport::default() };
+    TrafficReportReader::of_outcomes(move || {
+        let Some(shared) = shared.upgrade() else { return OutcomeReport::default() };
         shared.surveys.recount_blocking();
         with_hosts(&shared)
     })
 }
 
 /// The report, with the open requests as the workers last counted them.
-pub(crate) fn with_hosts(shared: &ProxyState) -> TrafficReport {
-    TrafficReport {
-        series: traffic::reading(shared).into_reports(),
+pub(crate) fn with_hosts(shared: &ProxyState) -> OutcomeReport {
+    let reading = traffic::reading(shared);
+    let mut report = outcomes::report(shared, &reading);
+    report.traffic = TrafficReport {
+        series: reading.into_reports(),
         unmatched: shared.unmatched.by_host(),
         coverage: TrafficCoverage { proxies: 1, ..TrafficCoverage::default() },
-    }
+    };
+    report
 }
 
-/// The same, with unmatched requests only by Gateway.
-pub(crate) fn without_hosts(shared: &ProxyState) -> TrafficReport {
+/// The same, with unmatched requests only by Gateway, and without the causes for which endpoints fail.
+pub(crate) fn without_hosts(shared: &ProxyState) -> OutcomeReport {
     let mut report = with_hosts(shared);
-    report.unmatched = shared.unmatched.by_gateway();
-    report.coverage.missing.insert(MissingFigure::UnmatchedHosts);
+    report.traffic.unmatched = shared.unmatched.by_gateway();
+    report.traffic.coverage.missing.insert(MissingFigure::UnmatchedHosts);
+    report.endpoints.retain(|(_, fault)| matches!(fault, EndpointFault::Slow { .. }));
     report
 }

@@ -12,6 +12,7 @@ use super::with_exporter;
 use crate::exchange::Client;
 use crate::overload::Admission;
 use crate::reason::Reason;
+use crate::shared::outcomes::OutcomeSource;
 use crate::upstream::{ActiveRequest, Cluster, LocalTarget};
 use crate::worker::Worker;
 
@@ -79,12 +80,24 @@ impl SessionRecord {
     /// Counts and logs the finished session.
     pub(crate) fn end(&self, worker: &Worker) {
         worker.metrics.session(self.protocol, self.reason, self.received, self.sent);
+        self.count_for_route(worker);
         if let Some(log) = &worker.shared.access_log {
             log.write_session(&SessionEntry { client_pod: worker.pod_label(), ..self.entry() });
         }
         if !self.listener.access_logs.is_empty() {
             with_exporter(worker, |exporter| worker.shared.logs.write_session(&self.entry(), exporter));
         }
+    }
+
+    fn count_for_route(&self, worker: &Worker) {
+        // Many servers end a connection with a reset, and a flow can only end by being idle.
+        let was_served = self.sent > 0
+            && matches!(self.reason, Reason::UpstreamReset | Reason::Idle | Reason::ClientClosed);
+        let source = OutcomeSource::Session {
+            gateway: self.listener.id.gateway.clone(),
+            route: self.route.as_ref().map(|route| route.origin.clone()),
+        };
+        worker.count_outcome(source, if was_served { Reason::Ok } else { self.reason });
     }
 
     /// Logs a failure, if the backend caused it.

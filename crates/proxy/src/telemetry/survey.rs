@@ -40,8 +40,14 @@ pub(crate) async fn answer_surveys(worker: Rc<Worker>) {
 
 async fn count(accounts: &OverloadManager, now: Instant) -> OpenCounts {
     let mut counts: HashMap<OpenKey, OpenRequests, foldhash::fast::RandomState> = HashMap::default();
+    let mut stalled = std::collections::HashMap::new();
     let add = |_: &Origin, request: &RequestProgress| {
         let Some(key) = request.key() else { return };
+        if let (OpenKey::Series(series), Some(since)) = (key, request.silent_since())
+            && now.saturating_duration_since(since) >= OpenRequests::OVERDUE_AFTER
+        {
+            *stalled.entry(*series).or_default() += 1;
+        }
         let wait = request.wait().map(|(_, since)| now.saturating_duration_since(since));
         let one = OpenRequests {
             in_flight: 1,
@@ -55,7 +61,7 @@ async fn count(accounts: &OverloadManager, now: Instant) -> OpenCounts {
         }
     };
     accounts.visit_requests(add).await;
-    OpenCounts { taken: now, requests: counts.into_iter().collect() }
+    OpenCounts { taken: now, requests: counts.into_iter().collect(), stalled }
 }
 
 async fn list(accounts: &OverloadManager, query: &WaitingQuery) -> WaitingList {

@@ -69,6 +69,7 @@ pub(crate) async fn prune_periodically(shared: &ProxyState) {
         tokio::time::sleep(PRUNE_INTERVAL).await;
         prune(shared);
         prune_unmatched(shared);
+        super::outcomes::read_and_prune(shared);
     }
 }
 

@@ -1,13 +1,12 @@
 //! The handshake: the listener by server name, then its certificate and settings.
 
-use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use portcullis_model::{Alpn, HostTls, Listener};
 use portcullis_routing::PortTable;
-use portcullis_telemetry::TlsFingerprints;
+use portcullis_telemetry::{Outcome, TlsFingerprints};
 use rustls::HandshakeKind;
 use rustls::server::{Acceptor, ClientHello, ServerConfig};
 use tokio::io::AsyncWrite;
@@ -17,6 +16,7 @@ use super::acme;
 use super::client_auth::ClientAuth;
 use super::config::TlsListener;
 use super::forwarded::CachedPrincipal;
+use super::outcome::{counted_name, outcome, reason};
 use super::sessions::TlsPort;
 use super::unknown_name::{UNRECOGNIZED_NAME_ALERT, unknown_name};
 use crate::reason::Reason;
@@ -38,12 +38,14 @@ pub(crate) struct TlsConnection {
     pub(crate) client_auth: Option<ClientAuth>,
 }
 
-/// Terminates TLS. On error the caller drops the connection. `on_unknown_name` gets an SNI that no listener has.
+/// Terminates TLS. On error the caller drops the connection. `on_unknown_name` gets an SNI that no listener has, and
+/// `on_end` the outcome of a handshake for a [`configured_name`](super::configured_name).
 pub(crate) async fn accept<R>(
     table: &PortTable<R>,
     port: &TlsPort,
     stream: Plaintext,
     on_unknown_name: impl FnOnce(&str),
+    on_end: impl FnOnce(String, Outcome),
 ) -> Result<TlsConnection, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let mut start = start.map_err(|_| Reason::TlsHandshake)?;
@@ -66,7 +68,12 @@ pub(crate) async fn accept<R>(
             return Err(reason);
         }
     };
-    let stream = start.into_stream(config).await.map_err(|error| {
+    let name = counted_name(table, &start.client_hello());
+    let handshake = start.into_stream(config).await;
+    if let Some(name) = name {
+        on_end(name, handshake.as_ref().map_or_else(outcome, |_| Reason::Ok.into()));
+    }
+    let stream = handshake.map_err(|error| {
         tracing::debug!(listener = %listener.id, cause = %error, "TLS handshake failed");
         reason(&error)
     })?;
@@ -126,14 +133,4 @@ pub(crate) fn choose<R>(
     let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?.for_name(name.as_deref()));
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
     Ok(Selection { listener, tls, config, server_name: None, host_settings: Vec::new(), fingerprints: None })
-}
-
-fn reason(error: &io::Error) -> Reason {
-    let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
-    match inner {
-        Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented) => {
-            Reason::ClientCertificate
-        }
-        _ => Reason::TlsHandshake,
-    }
 }

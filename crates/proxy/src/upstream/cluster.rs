@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock, Weak};
 
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use hashbrown::HashMap;
 use portcullis_model::{ClusterKey, EndpointAddress, Hostname, UpstreamProtocol};
 
@@ -105,8 +105,6 @@ pub(crate) struct Target {
     pub(super) requested_host: Option<EndpointAddress>,
     pub(super) zone: Option<Arc<str>>,
     address_hash: u64,
-    /// Why the last connect failed, for the log.
-    connect_error: ArcSwapOption<(Reason, String)>,
     chooses_http1: AtomicBool,
     pub(super) idle_lists: IdleLists,
     pub(super) queue: ConnectionQueue,
@@ -133,7 +131,7 @@ impl Target {
             hostname: dns_hostname(&health.address).cloned(),
             requested_host: None,
             zone: None,
-            connect_error: ArcSwapOption::empty(),
+
             chooses_http1: AtomicBool::new(false),
             idle_lists: IdleLists::default(),
             queue: ConnectionQueue::default(),
@@ -192,13 +190,18 @@ impl Target {
     }
 
     /// Stores the system or TLS error of a failed connect, which has more detail than the reason code.
-    pub(super) fn note_connect_error(&self, reason: Reason, cause: String) {
-        self.connect_error.store(Some(Arc::new((reason, cause))));
+    pub(super) fn note_connect_error(&self, reason: Reason, cause: Option<String>) {
+        self.health.connect_error.store(Some(Arc::new((reason, cause))));
     }
 
     /// The cause of the last failed connect, if it failed for this reason.
     pub(super) fn connect_error(&self, reason: Reason) -> Option<String> {
-        self.connect_error.load().as_ref().filter(|last| last.0 == reason).map(|last| last.1.clone())
+        self.health
+            .connect_error
+            .load()
+            .as_ref()
+            .filter(|last| last.0 == reason)
+            .and_then(|last| last.1.clone())
     }
 }
 

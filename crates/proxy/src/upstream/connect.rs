@@ -151,9 +151,7 @@ pub(super) async fn connect(
     policy: &AddressPolicy,
 ) -> Result<UpstreamStream, ProxyError> {
     let record_error = |error: ConnectError| {
-        if let Some(cause) = error.cause {
-            target.note_connect_error(error.reason, cause.to_string());
-        }
+        target.note_connect_error(error.reason, error.cause.map(|cause| cause.to_string()));
         failed(error.reason)
     };
     let requirement = request.requirement;

@@ -8,6 +8,7 @@
 //! [`EndpointSets`] (all backends), [`RoundRobin`] (round robin). A traffic policy adds [`outliers`] and [`checks`].
 
 mod checks;
+mod durations;
 mod outliers;
 mod round_robin;
 mod set;
@@ -22,6 +23,7 @@ use arc_swap::ArcSwapOption;
 use portcullis_model::{EndpointAddress, HealthCheck, OutlierDetection};
 
 pub(super) use self::checks::{CheckFailure, CheckOutcome};
+use self::durations::RecentDurations;
 use self::outliers::OutlierCounters;
 pub(super) use self::round_robin::RoundRobin;
 pub(crate) use self::set::EndpointSet;
@@ -34,6 +36,7 @@ use super::policy::Gauge;
 use crate::clock::millis;
 use crate::error::ProxyError;
 use crate::limits::Limits;
+use crate::reason::Reason;
 
 /// The process-wide settings of outlier detection and slow start. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +89,9 @@ pub(crate) struct Health {
     /// Its connections on all workers, if a circuit breaker counts them.
     pub(super) connections: Gauge,
     pub(super) load: ReportedLoad,
+    pub(crate) durations: RecentDurations,
+    /// Why the last attempt failed, if that was while connecting, with the error of the system or of TLS.
+    pub(super) connect_error: ArcSwapOption<(Reason, Option<String>)>,
     set: Weak<EndpointSet>,
 }
 
@@ -111,6 +117,8 @@ impl Health {
             active: Gauge::default(),
             connections: Gauge::default(),
             load: ReportedLoad::default(),
+            durations: RecentDurations::default(),
+            connect_error: ArcSwapOption::empty(),
             set: Weak::clone(set),
         }
     }
@@ -200,6 +208,9 @@ impl Health {
     /// Records a failed request or connection, if the endpoint caused it.
     pub(crate) fn note_failure(&self, error: &ProxyError) {
         if error.is_endpoint_failure() || (error.is_local_origin() && self.detection.load().is_some()) {
+            if self.connect_error.load().as_ref().is_some_and(|last| last.0 != error.reason) {
+                self.connect_error.store(None);
+            }
             self.failed();
         }
     }

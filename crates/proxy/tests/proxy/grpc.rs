@@ -146,6 +146,7 @@ fn trailers_of_a_stream_that_fails_midway_pass_unchanged() {
             trailers.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
         assert_eq!(trailers, TRAILERS);
     });
+    running.assert_metric(r#"grpc_status="ABORTED"} 1"#);
 }
 
 /// Calls try GRPCRoutes first, then HTTPRoutes; other requests see HTTPRoutes alone.

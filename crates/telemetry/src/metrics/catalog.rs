@@ -96,6 +96,13 @@ impl MetricFamily {
         MetricFamily::gauge("cluster_staleness_seconds", help, staleness.as_secs())
     }
 
+    /// The gauge of the served certificates' whole validity periods, in seconds, by their Secrets.
+    #[must_use]
+    pub fn certificate_lifetimes(lifetimes: &BTreeMap<&Origin, i64>) -> MetricFamily {
+        let help = "The whole validity period of the certificate of a served chain that expires first.";
+        MetricFamily::new("certificate_lifetime_seconds", help, by_secret(lifetimes))
+    }
+
     /// The gauge of a mesh proxy's pods.
     #[must_use]
     pub fn mesh_pods(report: &MeshReport) -> MetricFamily {
@@ -207,13 +214,14 @@ impl Catalog<'_> {
     }
 
     fn certificates(&mut self) {
-        let expiries = self.sources.certificate_expiries.iter().map(|(origin, &expiry)| {
-            series(
-                &[("namespace", &origin.namespace), ("secret", &origin.name)],
-                expiry.try_into().unwrap_or(0),
-            )
-        });
         let help = "When the first certificate of a served chain expires, in Unix time.";
-        self.add("certificate_expiry_timestamp_seconds", help, MetricValue::Gauge(expiries.collect()));
+        self.add("certificate_expiry_timestamp_seconds", help, by_secret(&self.sources.certificate_expiries));
     }
+}
+
+fn by_secret(seconds: &BTreeMap<&Origin, i64>) -> MetricValue {
+    let all = seconds.iter().map(|(origin, &value)| {
+        series(&[("namespace", &origin.namespace), ("secret", &origin.name)], value.try_into().unwrap_or(0))
+    });
+    MetricValue::Gauge(all.collect())
 }

@@ -3,6 +3,8 @@
 //! What is zero or empty is left out, and unknown fields are ignored. `version` changes only if a field changes its
 //! meaning.
 
+mod outcomes;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +17,8 @@ use super::{
     MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport, UnmatchedRequests,
     UnreadProxy,
 };
-use crate::{Durations, TrafficTotals};
+use crate::{Durations, OutcomeReport, TrafficTotals, Unobserved};
+use outcomes::OutcomesJson;
 
 const VERSION: u32 = 1;
 
@@ -35,12 +38,30 @@ impl Serialize for TrafficReport {
 
 impl<'de> Deserialize<'de> for TrafficReport {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TrafficReport, D::Error> {
-        let json = ReportJson::deserialize(deserializer)?;
+        OutcomeReport::deserialize(deserializer).map(|report| report.traffic)
+    }
+}
+
+impl Serialize for OutcomeReport {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        ReportJson { outcomes: Some(self.into()), ..ReportJson::from(&self.traffic) }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for OutcomeReport {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<OutcomeReport, D::Error> {
+        let mut json = ReportJson::deserialize(deserializer)?;
         if json.version != VERSION {
             let version = json.version;
             return Err(D::Error::custom(format!("the report has version {version}, expected {VERSION}")));
         }
-        Ok(json.into())
+        Ok(match json.outcomes.take() {
+            Some(outcomes) => outcomes.into_report(json.into()),
+            None => OutcomeReport {
+                unobserved: [Unobserved::Outcomes].into(),
+                ..TrafficReport::from(json).into()
+            },
+        })
     }
 }
 
@@ -61,6 +82,9 @@ struct ReportJson {
     series: Vec<SeriesJson>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unmatched: Vec<UnmatchedJson>,
+    /// Absent up to release 0.3.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outcomes: Option<OutcomesJson>,
 }
 
 /// Kind, namespace and name.
@@ -158,6 +182,7 @@ impl From<&TrafficReport> for ReportJson {
         });
         ReportJson {
             version: VERSION,
+            outcomes: None,
             proxies: coverage.proxies,
             unread: unread.collect(),
             missing: missing.map(|(_, name)| (*name).to_owned()).collect(),

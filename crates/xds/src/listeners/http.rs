@@ -85,7 +85,7 @@ pub(super) fn network_filters(
     };
     let mut access_log = access_log::for_listeners(listeners, LogPoint::Requests, upstreams);
     // Last, so that patches find the configured logs at their indexes.
-    access_log.extend(traffic_stats::logger(listeners));
+    access_log.extend(traffic_stats::loggers(listeners, super::local_replies::not_found_for_address()));
     let manager = HttpConnectionManager {
         codec_type: downstream.codec().into(),
         stat_prefix: "http".to_owned(),

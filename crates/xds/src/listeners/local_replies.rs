@@ -20,7 +20,7 @@ use crate::access_log::expression;
 use crate::browser_pages;
 use crate::routes::matching::header;
 use crate::routes::{header_with_operators, is_grpc_call};
-use crate::values::{exact, matcher, number, text};
+use crate::values::{exact, matcher, number, regex, text};
 
 /// A CEL condition: all addresses of a dynamic resolver's host are blocked.
 const ADDRESS_DENIED: &str = "response.code_details.endsWith('{address_denied}')";
@@ -101,6 +101,12 @@ fn mapper(conditions: [FilterSpecifier; 2], status: u32) -> ResponseMapper {
         status_code: Some(number(status)),
         ..ResponseMapper::default()
     }
+}
+
+/// The requests for an IP address that get 404.
+pub(super) fn not_found_for_address() -> AccessLogFilter {
+    let is_address = header(":authority", matcher(MatchPattern::SafeRegex(regex(r"[0-9.:]*|\[.*"))));
+    filter(both([status(Op::Eq, 404), request(is_address)]))
 }
 
 pub(super) fn both(conditions: [FilterSpecifier; 2]) -> FilterSpecifier {

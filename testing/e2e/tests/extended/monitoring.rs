@@ -69,6 +69,15 @@ const ENVOY_ALERT: &str = "PortcullisEnvoyOverloaded";
 /// And these. The cluster test `fleet_acks` checks that fleets have their series.
 const FLEET_ALERTS: [&str; 2] = ["PortcullisProxyWithoutController", "PortcullisFleetOutdated"];
 
+/// And these. The tests in `dashboard::outcomes` check that a proxy has their series.
+const OUTCOME_ALERTS: [&str; 5] = [
+    "PortcullisConnectionErrors",
+    "PortcullisEndpointSlow",
+    "PortcullisRequestsUnchecked",
+    "PortcullisResponseErrors",
+    "PortcullisResponsesStalled",
+];
+
 fn shipped(file: &str) -> Value {
     let text = fs::read_to_string(workspace::root().join("deploy/monitoring").join(file)).unwrap();
     serde_saphyr::from_str(&text).unwrap()
@@ -203,7 +212,7 @@ fn staged_faults_fire_exactly_their_alerts_and_every_dashboard_query_has_data() 
     for rule in items(&rules["groups"]).flat_map(|group| items(&group["rules"])) {
         let is_tested = rule["state"] == "firing"
             || rule["name"] == ENVOY_ALERT
-            || FLEET_ALERTS.iter().any(|name| rule["name"] == *name)
+            || FLEET_ALERTS.iter().chain(&OUTCOME_ALERTS).any(|name| rule["name"] == *name)
             || UNIT_TESTED.iter().any(|(name, _)| rule["name"] == *name);
         assert!(rule["health"] == "ok" && is_tested, "{rule}");
     }

@@ -54,4 +54,14 @@ impl ClusterSeries {
         };
         self.0.get(&name)
     }
+
+    /// The series for a filter's statistics among those of a cluster.
+    pub(super) fn of_filter(&self, label: &str, rest: &str) -> Option<SeriesKey> {
+        let mut key = self.get(label, rest.strip_suffix('_').unwrap_or(rest))?.clone();
+        // The backend is not at fault, and stands for its routes only if it has several.
+        if key.route.is_some() {
+            key.backend = None;
+        }
+        Some(key)
+    }
 }

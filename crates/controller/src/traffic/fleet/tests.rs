@@ -1,4 +1,4 @@
-use portcullis_telemetry::{SeriesKey, UnmatchedRequests};
+use portcullis_telemetry::{Outcome, OutcomeKey, SeriesKey, Stage, TrafficReport, UnmatchedRequests};
 use portcullis_testkit::model::origin;
 
 use super::*;
@@ -35,14 +35,18 @@ impl Fixture {
     fn record(&mut self, name: &str, result: Result<TrafficReport, ReadError>) {
         self.now += Duration::from_secs(1);
         self.fleet.start_due(Duration::ZERO, self.now);
-        let reading = Reading { result, response_time: Duration::ZERO, decoding_time: Duration::ZERO };
+        let reading = Reading {
+            result: result.map(Into::into),
+            response_time: Duration::ZERO,
+            decoding_time: Duration::ZERO,
+        };
         self.fleet.record(name, reading, self.now);
     }
 
     fn report(&self) -> TrafficReport {
         let (mut totals, mut coverage) = Default::default();
         self.fleet.report(&mut totals, &mut coverage, self.now);
-        TrafficReport { coverage, ..totals.into_report() }
+        totals.into_report(coverage).traffic
     }
 
     fn unread(&self) -> Vec<String> {
@@ -174,11 +178,38 @@ fn the_pause_grows_with_the_cost_of_a_reading() {
         let response_time = Duration::from_millis(response_millis);
         fleet.record(
             "a",
-            Reading { result: Ok(TrafficReport::default()), response_time, decoding_time },
+            Reading { result: Ok(OutcomeReport::default()), response_time, decoding_time },
             now,
         );
         let mut due_after =
             |millis| fleet.start_due(fleet.decoding_time(), now + Duration::from_millis(millis)).len();
         assert_eq!([due_after(pause_millis - 1), due_after(pause_millis)], [0, 1]);
     }
+}
+
+#[test]
+fn outcomes_are_summed_over_pods_for_what_the_fleet_serves() {
+    let mut fixture = Fixture::new(&["a", "b"]);
+    let key = |route| {
+        let series = SeriesKey {
+            gateway: Some(origin("Gateway", "web")),
+            route: Some(origin("HTTPRoute", route)),
+            backend: None,
+        };
+        OutcomeKey::new(Stage::Call, series)
+    };
+    let mut with_bad_host = key("shop");
+    with_bad_host.host = Some("\u{1b}[2J".to_owned());
+    // The last follows a restart.
+    for (pod, count) in [("a", 100), ("b", 100), ("a", 103), ("b", 110), ("b", 1)] {
+        let mut report = OutcomeReport::default();
+        for key in [key("shop"), key("other"), with_bad_host.clone()] {
+            report.count(key, Outcome::AuthSkipped, count);
+        }
+        let reading =
+            Reading { result: Ok(report), response_time: Duration::ZERO, decoding_time: Duration::ZERO };
+        fixture.fleet.record(pod, reading, fixture.now);
+    }
+    let sums = fixture.fleet.totals.into_report(TrafficCoverage::default()).counts;
+    assert_eq!(sums, [(key("shop"), [("auth_skipped".to_owned(), 14)].into())].into());
 }

@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use portcullis_model::Reason;
-use portcullis_telemetry::{OpenRequests, add_by_reason};
+use portcullis_telemetry::{OpenRequests, Outcome, add_by_reason};
 
-use super::intervals::{Counts, Period, Reasons, total};
+use super::intervals::{Counts, Period, Reasons, most, total};
 use super::latency::{UsualLatency, WaitEstimate};
+use super::rejections::RejectionWatch;
 use super::thresholds::{
-    ERROR_PERCENT, HALF_LIFE, MIN_AFFECTED, RECOVERY, REFUSAL_PERCENT, SLOW_PERCENT, WINDOW, reaches,
+    CONNECTION_PERCENT, ERROR_PERCENT, HALF_LIFE, LONG_POLL, MIN_AFFECTED, MIN_OVERDUE, RECOVERY,
+    REFUSAL_PERCENT, SLOW_PERCENT, WINDOW, reaches,
 };
 use super::{Moment, Subject};
 
@@ -26,17 +28,25 @@ pub(super) enum SymptomKind {
     /// They ended well, but late.
     Slow,
     Unmatched,
+    /// They passed a filter that failed open.
+    Unchecked,
+    /// Nearly all are rejected since a change.
+    Rejected,
+    /// Their responses have stopped, and they are waiting now.
+    Stalled,
 }
 
 impl SymptomKind {
     /// Those of finished requests, each with the percentage that makes it a symptom. Which requests the unmatched ones are a
     /// share of depends on the configuration.
-    const COUNTED: [(SymptomKind, u64); 5] = [
+    const COUNTED: [(SymptomKind, u64); 7] = [
         (SymptomKind::Errors, ERROR_PERCENT),
         (SymptomKind::Refusals, REFUSAL_PERCENT),
         (SymptomKind::Abandoned, SLOW_PERCENT),
         (SymptomKind::Slow, SLOW_PERCENT),
         (SymptomKind::Unmatched, 0),
+        (SymptomKind::Unchecked, 0),
+        (SymptomKind::Rejected, 0),
     ];
 }
 
@@ -58,6 +68,12 @@ pub(super) struct Symptom {
     pub(super) usual: Option<Duration>,
 }
 
+impl Symptom {
+    pub(super) fn outcome(&self) -> Option<Outcome> {
+        Outcome::from_code(self.reason.as_deref()?)
+    }
+}
+
 /// What is remembered of an interval with finished requests.
 struct Step {
     start: Timestamp,
@@ -65,6 +81,9 @@ struct Step {
     requests: u64,
     errors: Reasons,
     refusals: Reasons,
+    /// Only if they began with a change.
+    rejections: Reasons,
+    unchecked: Reasons,
     abandoned: u64,
     unmatched: u64,
     /// Their median, if that is far above the usual one.
@@ -79,7 +98,9 @@ impl Step {
             SymptomKind::Abandoned => self.abandoned,
             SymptomKind::Slow if self.slow_median.is_some() => self.requests,
             SymptomKind::Unmatched => self.unmatched,
-            SymptomKind::Slow | SymptomKind::Hanging => 0,
+            SymptomKind::Unchecked => most(&self.unchecked),
+            SymptomKind::Rejected => total(&self.rejections),
+            SymptomKind::Slow | SymptomKind::Hanging | SymptomKind::Stalled => 0,
         }
     }
 }
@@ -91,11 +112,18 @@ pub(super) struct History {
     last_request: Option<Instant>,
     latency: UsualLatency,
     waits: WaitEstimate,
+    rejections: RejectionWatch,
+    /// The time since its first request.
+    age: Duration,
+    /// The overdue requests that may be its first long polls.
+    undecided: u64,
     symptoms: Vec<Symptom>,
 }
 
 impl History {
-    pub(super) fn record(&mut self, period: Period, counts: Counts) {
+    pub(super) fn record(&mut self, subject: &Subject, period: Period, counts: Counts) {
+        self.age += period.length;
+        let stalled = counts.stalled;
         let now = period.end;
         let estimate = self.waits.next(period, &counts);
         let open = if period.has_waits { counts.open } else { estimate };
@@ -105,10 +133,18 @@ impl History {
         self.add_step(period, counts);
         self.steps.retain(|step| now.instant.saturating_duration_since(step.end) < WINDOW);
 
-        let counted = SymptomKind::COUNTED.into_iter();
+        let counted = SymptomKind::COUNTED.into_iter().map(|(kind, percent)| match (kind, subject) {
+            (SymptomKind::Errors, Subject::Port { .. }) => (kind, CONNECTION_PERCENT),
+            _ => (kind, percent),
+        });
         let mut symptoms: Vec<Symptom> =
             counted.filter_map(|(kind, percent)| self.counted(kind, percent, now)).collect();
-        symptoms.extend(self.hanging(open, now));
+        let mut hanging = self.hanging(open, now);
+        self.undecided =
+            hanging.take_if(|hanging| self.may_be_long_polls(hanging)).map_or(0, |polls| polls.affected);
+        symptoms.extend(hanging);
+        symptoms.extend(self.stalled(stalled, period));
+
         for symptom in &mut symptoms {
             if let Some(lasting) = self.symptoms.iter().find(|known| known.kind == symptom.kind) {
                 symptom.since = lasting.since;
@@ -117,7 +153,10 @@ impl History {
         self.symptoms = symptoms;
     }
 
-    fn add_step(&mut self, period: Period, counts: Counts) {
+    fn add_step(&mut self, period: Period, mut counts: Counts) {
+        if !self.rejections.next(period, &counts) {
+            counts.rejections.clear();
+        }
         let [abandoned, ..] = counts.finished.responses;
         // Timeouts are slow too, but they are a symptom already.
         let went_well = counts.unsuccessful() <= counts.requests() / 2;
@@ -128,13 +167,15 @@ impl History {
         if requests == 0 {
             return;
         }
-        let Counts { errors, refusals, unmatched, .. } = counts;
+        let Counts { errors, refusals, rejections, unchecked, unmatched, .. } = counts;
         self.steps.push_back(Step {
             start: period.start,
             end: period.end.instant,
             requests,
             errors,
             refusals,
+            rejections,
+            unchecked,
             abandoned,
             unmatched,
             slow_median,
@@ -147,7 +188,8 @@ impl History {
         let counted_from = steps.first()?.start;
         let affected = sum(steps.iter().map(|step| step.affected(kind)));
         let requests = sum(steps.iter().map(|step| step.requests));
-        if affected < MIN_AFFECTED
+        // One request without its check is already too many.
+        if (affected < MIN_AFFECTED && kind != SymptomKind::Unchecked)
             || !reaches(affected, requests, percent)
             || has_recovered(&steps, kind, now)
         {
@@ -181,6 +223,31 @@ impl History {
             reason: None,
             duration: open.longest_wait,
             usual: self.latency.median(),
+        })
+    }
+
+    /// Long polls look like a backend that hangs until the first ones end. So in a subject's first minute, waiting requests are a
+    /// symptom only if responses had been coming and have stopped.
+    fn may_be_long_polls(&self, hanging: &Symptom) -> bool {
+        let has_stopped = self.latency.median().is_some() && hanging.requests == hanging.affected;
+        self.age.max(hanging.duration) < LONG_POLL && !has_stopped
+    }
+
+    pub(super) fn undecided(&self) -> u64 {
+        self.undecided
+    }
+
+    fn stalled(&self, stalled: u64, period: Period) -> Option<Symptom> {
+        let since = period.start.checked_sub(OpenRequests::OVERDUE_AFTER).unwrap_or(period.start);
+        (stalled >= MIN_OVERDUE).then(|| Symptom {
+            kind: SymptomKind::Stalled,
+            since,
+            counted_from: period.start,
+            affected: stalled,
+            requests: self.requests_since(period.start).saturating_add(stalled),
+            reason: Some(Outcome::BodyStalled.as_str().to_owned()),
+            duration: OpenRequests::OVERDUE_AFTER,
+            usual: None,
         })
     }
 
@@ -225,7 +292,9 @@ fn main_reason(steps: &[&Step], kind: SymptomKind) -> Option<String> {
             SymptomKind::Refusals => add_by_reason(&mut reasons, &step.refusals),
             SymptomKind::Abandoned => return Some(Reason::ClientClosed.as_str().to_owned()),
             SymptomKind::Unmatched => return Some(Reason::NoRule.as_str().to_owned()),
-            SymptomKind::Hanging | SymptomKind::Slow => return None,
+            SymptomKind::Unchecked => add_by_reason(&mut reasons, &step.unchecked),
+            SymptomKind::Rejected => add_by_reason(&mut reasons, &step.rejections),
+            SymptomKind::Hanging | SymptomKind::Slow | SymptomKind::Stalled => return None,
         }
     }
     reasons.into_iter().max_by_key(|(_, count)| *count).map(|(reason, _)| reason)

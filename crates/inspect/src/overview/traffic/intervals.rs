@@ -1,13 +1,14 @@
 //! What happened between two readings, by subject.
 
 use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use portcullis_model::Reason;
 use portcullis_telemetry::{
-    MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficReport, TrafficTotals, UnmatchedRequests,
-    add_by_reason,
+    MissingFigure, OpenRequests, Outcome, OutcomeClass, OutcomeKey, OutcomeReport, SeriesKey, SeriesReport,
+    Stage, TrafficTotals, UnmatchedRequests, add_by_reason,
 };
 
 use super::thresholds::MIN_INTERVAL;
@@ -29,15 +30,24 @@ pub(super) struct Period {
     pub(super) length: Duration,
     /// Whether the engine tells which requests are waiting.
     pub(super) has_waits: bool,
+    /// When the configuration last changed.
+    pub(super) last_change: Option<Timestamp>,
 }
 
-/// The requests of a subject in one interval.
+/// The requests or connections of a subject in one interval.
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) finished: TrafficTotals,
     /// The proxy's failures, and the backends' 5xx responses. Those have the reason `ok`, as in the access log.
     pub(super) errors: Reasons,
     pub(super) refusals: Reasons,
+    /// With the 4xx responses that have no reason code, as `ok`.
+    pub(super) rejections: Reasons,
+    pub(super) unchecked: Reasons,
+    /// All that are not in `finished`, since they have no status or duration.
+    untimed: u64,
+    /// At its end.
+    pub(super) stalled: u64,
     pub(super) unmatched: u64,
     /// See [`SeriesReport::response_heads`].
     pub(super) response_heads: u64,
@@ -46,26 +56,45 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    fn between(before: &SeriesReport, now: &SeriesReport) -> Counts {
-        let finished = now.totals.since(&before.totals);
-        let errors = errors(before, now, &finished);
-        let refusals = added(&before.refusals, &now.refusals);
-        let response_heads = now.response_heads.saturating_sub(before.response_heads);
-        Counts { finished, errors, refusals, unmatched: 0, response_heads, open: now.open }
+    fn add_series(&mut self, series: &SeriesReport) {
+        self.finished.add(&series.totals);
+        add_by_reason(&mut self.errors, &series.errors_by_reason());
+        add_by_reason(&mut self.refusals, &series.refusals);
+        self.response_heads = self.response_heads.saturating_add(series.response_heads);
+        self.open.add(&series.open);
     }
 
-    fn add(&mut self, other: &Counts) {
-        self.finished.add(&other.finished);
-        add_by_reason(&mut self.errors, &other.errors);
-        add_by_reason(&mut self.refusals, &other.refusals);
-        self.unmatched = self.unmatched.saturating_add(other.unmatched);
-        self.response_heads = self.response_heads.saturating_add(other.response_heads);
-        self.open.add(&other.open);
+    /// Adds each count to those of its class. Returns how many say anything about health.
+    fn add_outcomes(&mut self, counts: &Reasons) -> u64 {
+        let mut judged = total(counts);
+        for (code, count) in counts {
+            // A proxy of a later release may have further codes, and unknown is not fine.
+            match Outcome::from_code(code).map(Outcome::class) {
+                Some(OutcomeClass::Served) => {}
+                Some(OutcomeClass::Abandoned) => judged = judged.saturating_sub(*count),
+                Some(OutcomeClass::Rejected | OutcomeClass::Unmatched) => {
+                    add(&mut self.rejections, code, *count);
+                }
+                Some(OutcomeClass::Refused) => add(&mut self.refusals, code, *count),
+                Some(OutcomeClass::Unchecked) => add(&mut self.unchecked, code, *count),
+                _ => add(&mut self.errors, code, *count),
+            }
+        }
+        judged
+    }
+
+    /// Adds the 4xx responses that no reason code accounts for.
+    fn add_other_rejections(&mut self) {
+        let [.., client_errors, server_errors] = self.finished.responses;
+        let explained = [&self.errors, &self.refusals, &self.rejections].into_iter().map(total);
+        let others = explained.fold(client_errors.saturating_add(server_errors), u64::saturating_sub);
+        add(&mut self.rejections, Reason::Ok.as_str(), others.min(client_errors));
     }
 
     /// Envoy may count a failure under another subject than its request.
     pub(super) fn requests(&self) -> u64 {
-        self.finished.requests().max(total(&self.errors)).saturating_add(self.unmatched)
+        let own = self.finished.requests().saturating_add(self.untimed);
+        own.max(total(&self.errors)).max(most(&self.unchecked)).saturating_add(self.unmatched)
     }
 
     /// Those that failed, or that got no response.
@@ -73,77 +102,123 @@ impl Counts {
         let [abandoned, ..] = self.finished.responses;
         abandoned.saturating_add(total(&self.errors))
     }
-
-    fn is_idle(&self) -> bool {
-        self.requests() == 0 && self.open.in_flight == 0
-    }
 }
 
 /// The latest reading.
 #[derive(Default)]
-pub(super) struct Readings {
-    taken_at: Option<Moment>,
-    series: HashMap<SeriesKey, SeriesReport>,
-    unmatched: HashMap<Subject, u64>,
-}
+pub(super) struct Readings(Option<(Moment, OutcomeReport)>);
 
 impl Readings {
     /// The interval that a report ends. `None` for the first, and for one that comes too soon.
-    pub(super) fn next(&mut self, report: &TrafficReport, now: Moment) -> Option<Interval> {
+    pub(super) fn next(
+        &mut self,
+        report: &OutcomeReport,
+        now: Moment,
+        last_change: Option<Timestamp>,
+    ) -> Option<Interval> {
         let since = |start: Moment| now.instant.saturating_duration_since(start.instant);
-        if self.taken_at.is_some_and(|start| since(start) < MIN_INTERVAL) {
+        if self.0.as_ref().is_some_and(|(start, _)| since(*start) < MIN_INTERVAL) {
             return None;
         }
-        let mut counts = HashMap::new();
-        self.add_series(report, &mut counts);
-        self.add_unmatched(report, &mut counts);
-        let start = self.taken_at.replace(now)?;
-        let has_waits = !report.coverage.missing.contains(&MissingFigure::Waits);
-        let period = Period { start: start.timestamp, end: now, length: since(start), has_waits };
-        Some(Interval { period, counts })
+        let (start, earlier) = self.0.replace((now, report.clone()))?;
+        let has_waits = !report.traffic.coverage.missing.contains(&MissingFigure::Waits);
+        let period =
+            Period { start: start.timestamp, end: now, length: since(start), has_waits, last_change };
+
+        let added = report.since(&earlier);
+        let mut interval = Interval { period, counts: HashMap::new() };
+        interval.add_series(&added);
+        interval.add_outcomes(&added);
+        interval.add_unmatched(&added);
+        Some(interval)
+    }
+}
+
+impl Interval {
+    fn of(&mut self, subject: Subject) -> &mut Counts {
+        self.counts.entry(subject).or_default()
     }
 
-    fn add_series(&mut self, report: &TrafficReport, counts: &mut HashMap<Subject, Counts>) {
-        let mut earlier = std::mem::take(&mut self.series);
-        for series in &report.series {
-            let before = earlier.remove(&series.key).unwrap_or_default();
-            let added = Counts::between(&before, series);
-            if !added.is_idle() {
-                for subject in subjects(&series.key) {
-                    counts.entry(subject).or_default().add(&added);
-                }
+    fn add_untimed(&mut self, subject: Subject, count: u64) {
+        let counts = self.of(subject);
+        counts.untimed = counts.untimed.saturating_add(count);
+    }
+
+    fn add_series(&mut self, added: &OutcomeReport) {
+        for series in &added.traffic.series {
+            let requests = series.totals.requests();
+            if requests == 0 && series.failures.is_empty() && series.open.in_flight == 0 {
+                continue;
             }
-            self.series.insert(series.key.clone(), series.clone());
+            for subject in subjects(&series.key) {
+                self.of(subject).add_series(series);
+            }
+            self.add_untimed(Subject::Unrouted(None), requests);
+            if series.key.gateway.is_some() {
+                self.add_untimed(Subject::Unrouted(series.key.gateway.clone()), requests);
+            }
+        }
+        for (key, stalled) in &added.stalled {
+            for subject in subjects(key) {
+                let counts = self.of(subject);
+                counts.stalled = counts.stalled.saturating_add(*stalled);
+            }
         }
     }
 
-    fn add_unmatched(&mut self, report: &TrafficReport, counts: &mut HashMap<Subject, Counts>) {
-        let earlier = std::mem::take(&mut self.unmatched);
-        for UnmatchedRequests { gateway, host, requests } in &report.unmatched {
-            let subject = Subject::Unmatched { gateway: gateway.clone(), host: host.clone() };
-            let unmatched = requests.saturating_sub(earlier.get(&subject).copied().unwrap_or_default());
-            if unmatched > 0 {
-                for subject in [Subject::All, subject.clone()] {
-                    counts.entry(subject).or_default().add(&Counts { unmatched, ..Counts::default() });
-                }
+    fn add_outcomes(&mut self, added: &OutcomeReport) {
+        for (key, counts) in &added.counts {
+            let Some(subject) = subject_of_outcomes(key) else { continue };
+            let judged = self.of(subject.clone()).add_outcomes(counts);
+            let is_in_series = key.stage == Stage::Call || matches!(subject, Subject::Route(_));
+            if !is_in_series {
+                self.add_untimed(subject, judged);
             }
-            self.unmatched.insert(subject, *requests);
+        }
+        for (subject, counts) in &mut self.counts {
+            if matches!(subject, Subject::Route(_)) {
+                counts.add_other_rejections();
+            }
+        }
+    }
+
+    /// Leaves out the requests for IP addresses, which scanners send all day.
+    fn add_unmatched(&mut self, added: &OutcomeReport) {
+        for UnmatchedRequests { gateway, host, requests } in &added.traffic.unmatched {
+            let for_addresses = match host {
+                Some(host) if is_address(host) => *requests,
+                Some(_) => 0,
+                None => {
+                    let rejections = &self.of(Subject::Unrouted(gateway.clone())).rejections;
+                    rejections.get(Outcome::BareAddress.as_str()).copied().unwrap_or_default()
+                }
+            };
+            for subject in [Subject::All, Subject::Unmatched { gateway: gateway.clone(), host: host.clone() }]
+            {
+                let counts = self.of(subject);
+                counts.unmatched = counts.unmatched.saturating_add(requests.saturating_sub(for_addresses));
+            }
         }
     }
 }
 
-fn errors(before: &SeriesReport, now: &SeriesReport, finished: &TrafficTotals) -> Reasons {
-    let mut errors = added(&before.failures, &now.failures);
-    let without_5xx = now.failures_without_5xx.saturating_sub(before.failures_without_5xx);
-    let refused = now.refusals_with_5xx.saturating_sub(before.refusals_with_5xx);
-    let of_proxy = total(&errors).saturating_sub(without_5xx).saturating_add(refused);
-    errors.insert(Reason::Ok.as_str().to_owned(), finished.errors().saturating_sub(of_proxy));
-    // The idle timeout is how a forgotten stream ends.
-    if let Some(idle) = errors.get_mut(Reason::Idle.as_str()) {
-        *idle = idle.saturating_sub(without_5xx);
-    }
-    errors.retain(|_, count| *count > 0);
-    errors
+fn is_address(host: &str) -> bool {
+    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+}
+
+/// `None` for a stage of a later release.
+fn subject_of_outcomes(key: &OutcomeKey) -> Option<Subject> {
+    let SeriesKey { gateway, route, backend } = key.series.clone();
+    Some(match (key.stage, route, backend) {
+        (Stage::Session, Some(route), _) => Subject::L4Route(route),
+        (Stage::Connection | Stage::Handshake | Stage::Session, ..) => {
+            Subject::Port { gateway, port: key.port, host: key.host.clone() }
+        }
+        (Stage::Request | Stage::Call, Some(route), _) => Subject::Route(route),
+        (Stage::Call, None, Some((object, port))) => Subject::Backend(BackendId { object, port }),
+        (Stage::Request | Stage::Call, None, _) => Subject::Unrouted(gateway),
+        _ => return None,
+    })
 }
 
 /// Those that a series counts towards.
@@ -167,13 +242,14 @@ pub(super) fn total(reasons: &Reasons) -> u64 {
     reasons.values().fold(0, |sum, count| sum.saturating_add(*count))
 }
 
-fn added(before: &Reasons, now: &Reasons) -> Reasons {
-    let mut added = Reasons::new();
-    for (reason, count) in now {
-        let increase = count.saturating_sub(before.get(reason).copied().unwrap_or_default());
-        if increase > 0 {
-            added.insert(reason.clone(), increase);
-        }
+/// The highest count. One request can have several reasons for being unchecked.
+pub(super) fn most(reasons: &Reasons) -> u64 {
+    reasons.values().copied().max().unwrap_or_default()
+}
+
+fn add(reasons: &mut Reasons, code: &str, count: u64) {
+    if count > 0 {
+        let sum = reasons.entry(code.to_owned()).or_default();
+        *sum = sum.saturating_add(count);
     }
-    added
 }

@@ -26,9 +26,12 @@ impl UsualLatency {
         self.weight *= fading;
         self.longest *= fading;
         let durations = &counts.finished.durations;
-        let Some((median, longest)) = durations.quantile(0.5).zip(durations.quantile(1.0)) else { return };
-        // The longest may have been one that timed out.
-        if counts.unsuccessful() == 0 {
+        let Some(median) = durations.quantile(0.5) else { return };
+        // The longest may have been those that timed out. The rank stays below theirs despite rounding.
+        let successful = durations.count().saturating_sub(counts.unsuccessful());
+        if successful > 0
+            && let Some(longest) = durations.quantile((successful as f64 - 0.01) / durations.count() as f64)
+        {
             self.longest = self.longest.max(longest.as_secs_f64());
         }
         if counts.unsuccessful() > counts.finished.requests() / 2 || median.is_zero() {

@@ -1,31 +1,27 @@
-//! Symptoms as problems: their words, the tap that shows their requests, and the form in which `status` gets them.
+//! Symptoms as problems, with the tap that shows their requests.
 
-use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::sync::Arc;
 
 use jiff::Timestamp;
-use portcullis_api::diagnostic::with_separators;
 use portcullis_api::{Diagnostic, FieldPath, Rule};
 use portcullis_controller_core::object_key;
 use portcullis_model::{HostPattern, Origin, Reason};
-use portcullis_telemetry::MissingFigure;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use portcullis_telemetry::{EndpointFault, Outcome};
 
 use super::history::{Symptom, SymptomKind};
 use super::thresholds::{FAILING_PERCENT, UNMATCHED_PERCENT, reaches};
-use super::{Subject, TrafficMonitor};
-use crate::RunningView;
-use crate::lint::{TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_UNMATCHED, TRAFFIC_WAITING};
-use crate::origin::parse_origin;
+use super::{Subject, TrafficMonitor, words};
+use crate::lint::{
+    CONNECTIONS_FAIL, ENDPOINT_SLOW, TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_REJECTED, TRAFFIC_UNCHECKED,
+    TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
+};
 use crate::overview::configuration::Configuration;
-use crate::overview::{BackendId, Health, Problem};
+use crate::overview::{BackendId, GatewaySummary, Health, Problem};
 use crate::render::shell_word;
 
 /// The codes of all traffic problems.
-pub(crate) const CODES: RangeInclusive<&str> = TRAFFIC_ERRORS.code..=TRAFFIC_UNMATCHED.code;
-const RULES: [&Rule; 4] = [&TRAFFIC_ERRORS, &TRAFFIC_REFUSED, &TRAFFIC_WAITING, &TRAFFIC_UNMATCHED];
+pub(crate) const CODES: RangeInclusive<&str> = TRAFFIC_ERRORS.code..=ENDPOINT_SLOW.code;
 
 /// A problem that traffic shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +34,7 @@ pub struct TrafficProblem {
     pub since: Timestamp,
     /// The backend that is at fault, if one is.
     pub backend: Option<BackendId>,
-    /// The parameters of `/tap` that select its requests.
+    /// The parameters of `/tap` that select its requests. Empty if none do.
     pub tap_filter: Vec<(&'static str, String)>,
 }
 
@@ -58,11 +54,31 @@ impl TrafficMonitor {
                 }
             }
         }
+        problems.extend(self.slow_endpoints(configuration));
         problems
     }
 
-    /// Adds the matched requests to an unmatched host's: those of the routes for its name. Scanners send addresses and
-    /// random names, so for those it is all requests.
+    /// Marks the listeners whose connections have a problem.
+    pub(in crate::overview) fn mark_listeners(&self, gateways: &mut Arc<[GatewaySummary]>) {
+        for (subject, symptoms) in self.symptoms() {
+            let Subject::Port { gateway: Some(gateway), port: Some(port), host } = subject else { continue };
+            if symptoms.is_empty() {
+                continue;
+            }
+            let gateways = Arc::make_mut(gateways).iter_mut().filter(|known| known.object == *gateway);
+            for listener in
+                gateways.flat_map(|gateway| &mut gateway.listeners).filter(|listener| listener.port == *port)
+            {
+                let names = listener.hostname.as_deref().zip(host.as_deref());
+                if names.is_none_or(|(own, host)| HostPattern::parse(own).matches(host)) {
+                    listener.health = listener.health.max(Health::Degraded);
+                }
+            }
+        }
+    }
+
+    /// Adds the matched requests to an unmatched host's: those of the routes for its name. If the host is not known, it is
+    /// all requests.
     fn with_all_requests(
         &self,
         subject: &Subject,
@@ -71,7 +87,7 @@ impl TrafficMonitor {
     ) -> Symptom {
         let Subject::Unmatched { host, .. } = subject else { return symptom.clone() };
         let since = symptom.counted_from;
-        let Some(name) = host.as_deref().filter(|host| !is_address(host)) else {
+        let Some(name) = host.as_deref() else {
             return Symptom { requests: self.requests_since(&Subject::All, since), ..symptom.clone() };
         };
         let mut requests = symptom.affected;
@@ -89,14 +105,12 @@ impl TrafficMonitor {
 
     fn problem(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> TrafficProblem {
         let since = symptom.since.strftime("%F %T UTC");
-        let message = format!("{}, since about {since}", self.description(subject, symptom));
-        let object = object(subject).and_then(object_key);
-        let diagnostic =
-            Diagnostic { object, ..Diagnostic::new(rule(symptom.kind), FieldPath::ROOT, message) };
-        let mut problem = Problem::of(&configuration.snapshot.sources.with_position(diagnostic));
+        let message =
+            format!("{}, since about {since}", words::description(subject, symptom, &self.coverage));
+        let mut problem = positioned(rule(subject, symptom.kind), object(subject), message, configuration);
         let advice = advice(symptom).map_or_else(|| problem.hint.clone(), str::to_owned);
         let tap_filter = tap_filter(subject, symptom);
-        problem.hint = if configuration.snapshot.engine.is_envoy() {
+        problem.hint = if configuration.snapshot.engine.is_envoy() || tap_filter.is_empty() {
             advice.clone()
         } else {
             format!("{advice}; `{}` shows the requests", tap_command(&tap_filter, symptom))
@@ -106,7 +120,9 @@ impl TrafficMonitor {
         if can_fail && self.is_failing(subject, symptom) {
             problem.health = Health::Failing;
         }
-        let backend = backend(subject).filter(|_| symptom.kind != SymptomKind::Refusals).cloned();
+        let backend = backend(subject)
+            .filter(|_| !matches!(symptom.kind, SymptomKind::Refusals | SymptomKind::Unchecked))
+            .cloned();
         TrafficProblem { problem, advice, since: symptom.since, backend, tap_filter }
     }
 
@@ -120,77 +136,85 @@ impl TrafficMonitor {
         reaches(symptom.affected, requests, FAILING_PERCENT)
     }
 
-    fn description(&self, subject: &Subject, symptom: &Symptom) -> String {
-        let scope = scope(subject);
-        let affected = count(symptom.affected);
-        let percent = u128::from(symptom.affected) * 100 / u128::from(symptom.requests.max(1));
-        let share = format!("{percent}% of the requests{scope} ({affected} of {})", count(symptom.requests));
-        let reason = self.reason(symptom);
-        match symptom.kind {
-            SymptomKind::Errors => format!("{share} fail{reason}"),
-            SymptomKind::Refusals => format!("{share} are refused by a limit{reason}"),
-            SymptomKind::Abandoned => format!("{share} get no response before their clients leave{reason}"),
-            SymptomKind::Unmatched => format!("{share} match no listener or rule{reason}"),
-            SymptomKind::Hanging => {
-                let longest = symptom.duration.as_secs();
-                format!("{affected} requests{scope} are waiting for a response, the oldest for {longest} s")
-            }
-            SymptomKind::Slow => {
-                let usual = duration(symptom.usual.unwrap_or_default());
-                format!("the requests{scope} take {}, and usually {usual}", duration(symptom.duration))
-            }
-        }
+    /// The slow endpoints of the backends that have had requests of late.
+    fn slow_endpoints(&self, configuration: &Configuration) -> impl Iterator<Item = TrafficProblem> {
+        self.endpoints.iter().filter_map(|(key, fault)| {
+let EndpointFault::Slow { address, own_millis, others_millis } = fault else { return None };
+let backend = key.backend.clone().map(|(object, port)| BackendId { object, port })?;
+if self.requests_since(&Subject::Backend(backend.clone()), Timestamp::MIN) == 0 {
+return None;
+}
+let message = format!("{address} of {backend} takes over {own_millis} ms, and the other endpoints mostly under {others_millis} ms");
+let problem = positioned(&ENDPOINT_SLOW, Some(&backend.object), message, configuration);
+Some(TrafficProblem {
+advice: problem.hint.clone(),
+problem,
+since: *self.endpoints_since.get(key)?,
+tap_filter: vec![("backend", backend.to_string())],
+backend: Some(backend),
+})
+})
     }
+}
 
-    fn reason(&self, symptom: &Symptom) -> String {
-        match symptom.reason.as_deref() {
-            None => String::new(),
-            Some(reason) if reason != Reason::Ok.as_str() => format!(", mostly with the reason {reason}"),
-            // The engine's own errors may be among them.
-            Some(_) if self.coverage.missing.contains(&MissingFigure::Reasons) => {
-                " with a 5xx status".to_owned()
-            }
-            Some(_) => ", mostly with a 5xx status from the backend itself".to_owned(),
-        }
-    }
+fn positioned(
+    rule: &'static Rule,
+    object: Option<&Origin>,
+    message: String,
+    configuration: &Configuration,
+) -> Problem {
+    let diagnostic =
+        Diagnostic { object: object.and_then(object_key), ..Diagnostic::new(rule, FieldPath::ROOT, message) };
+    Problem::of(&configuration.snapshot.sources.with_position(diagnostic))
 }
 
 fn is_configured(subject: &Subject, configuration: &Configuration) -> bool {
     match subject {
-        Subject::Route(route) | Subject::RouteBackend(route, _) => {
+        Subject::Route(route) | Subject::RouteBackend(route, _) | Subject::L4Route(route) => {
             configuration.routes.binary_search_by(|known| known.object.cmp(route)).is_ok()
         }
         Subject::Backend(backend) => configuration.backend_uses.contains_key(backend),
-        Subject::All | Subject::Listeners(_) | Subject::Overflow | Subject::Unmatched { .. } => true,
+        Subject::All
+        | Subject::Listeners(_)
+        | Subject::Overflow
+        | Subject::Unmatched { .. }
+        | Subject::Unrouted(_)
+        | Subject::Port { .. } => true,
     }
 }
 
-fn is_address(host: &str) -> bool {
-    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-}
-
-fn rule(kind: SymptomKind) -> &'static Rule {
+fn rule(subject: &Subject, kind: SymptomKind) -> &'static Rule {
     match kind {
+        SymptomKind::Errors | SymptomKind::Refusals if subject.has_connections() => &CONNECTIONS_FAIL,
         SymptomKind::Errors => &TRAFFIC_ERRORS,
         SymptomKind::Refusals => &TRAFFIC_REFUSED,
-        SymptomKind::Hanging | SymptomKind::Abandoned | SymptomKind::Slow => &TRAFFIC_WAITING,
+        SymptomKind::Hanging | SymptomKind::Abandoned | SymptomKind::Slow | SymptomKind::Stalled => {
+            &TRAFFIC_WAITING
+        }
+        SymptomKind::Unchecked => &TRAFFIC_UNCHECKED,
+        SymptomKind::Rejected => &TRAFFIC_REJECTED,
         SymptomKind::Unmatched => &TRAFFIC_UNMATCHED,
     }
 }
 
 /// What is more to the point than the hint of its code.
 fn advice(symptom: &Symptom) -> Option<&'static str> {
-    let is_own = symptom.reason.as_deref() == Some(Reason::Ok.as_str());
-    is_own.then_some("look at the application's log, and at what was last deployed")
+    match (symptom.kind, symptom.outcome()?) {
+        (SymptomKind::Rejected, Outcome::Reason(Reason::Ok)) => None,
+        (_, outcome) => Some(outcome.advice()),
+    }
 }
 
 fn object(subject: &Subject) -> Option<&Origin> {
     match subject {
-        Subject::Route(object) | Subject::RouteBackend(object, _) | Subject::Listeners(object) => {
-            Some(object)
-        }
+        Subject::Route(object)
+        | Subject::RouteBackend(object, _)
+        | Subject::Listeners(object)
+        | Subject::L4Route(object) => Some(object),
         Subject::Backend(backend) => Some(&backend.object),
-        Subject::Unmatched { gateway, .. } => gateway.as_ref(),
+        Subject::Unmatched { gateway, .. } | Subject::Unrouted(gateway) | Subject::Port { gateway, .. } => {
+            gateway.as_ref()
+        }
         Subject::All | Subject::Overflow => None,
     }
 }
@@ -202,20 +226,12 @@ fn backend(subject: &Subject) -> Option<&BackendId> {
     }
 }
 
-/// What follows "the requests", beyond the object of the problem.
-fn scope(subject: &Subject) -> String {
-    match subject {
-        Subject::RouteBackend(_, backend) | Subject::Backend(backend) => format!(" to {backend}"),
-        Subject::Listeners(_) => " in the filters of its listeners".to_owned(),
-        Subject::Overflow => " of the routes beyond --limit metric-series".to_owned(),
-        Subject::Unmatched { host: Some(host), .. } if is_address(host) => format!(", all for {host},"),
-        Subject::Unmatched { host: Some(host), .. } => format!(" for {host}"),
-        Subject::All | Subject::Route(_) | Subject::Unmatched { host: None, .. } => String::new(),
-    }
-}
-
+/// Empty for connections, which the tap does not show.
 fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String)> {
     let mut filter = Vec::new();
+    if subject.has_connections() {
+        return filter;
+    }
     match subject {
         Subject::Route(route) | Subject::RouteBackend(route, _) => {
             filter.push(("route", route.qualified_name().to_string()));
@@ -224,15 +240,16 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
         _ => {}
     }
     filter.extend(backend(subject).map(|backend| ("backend", backend.to_string())));
-    match (symptom.kind, &symptom.reason) {
-        (SymptomKind::Errors, Some(reason)) if reason == Reason::Ok.as_str() => {
-            filter.push(("status", "5xx".to_owned()));
+    match (symptom.kind, symptom.outcome()) {
+        (SymptomKind::Errors, Some(Outcome::Reason(Reason::Ok))) => filter.push(("status", "5xx".to_owned())),
+        (SymptomKind::Rejected, Some(Outcome::Reason(Reason::Ok))) => {
+            filter.push(("status", "4xx".to_owned()));
         }
         (SymptomKind::Unmatched, _) => {
             filter.push(("reason", [Reason::NoRule, Reason::NoListener].map(Reason::as_str).join(",")));
         }
-        (_, Some(reason)) => filter.push(("reason", reason.clone())),
-        (_, None) => {}
+        (_, Some(Outcome::Reason(reason))) => filter.push(("reason", reason.as_str().to_owned())),
+        _ => {}
     }
     filter
 }
@@ -244,78 +261,4 @@ fn tap_command(filter: &[(&'static str, String)], symptom: &Symptom) -> String {
     }
     words.extend(filter.iter().map(|(name, value)| format!("--{name} {}", shell_word(value))));
     words.join(" ")
-}
-
-fn count(number: u64) -> String {
-    with_separators(usize::try_from(number).unwrap_or(usize::MAX))
-}
-
-fn duration(time: Duration) -> String {
-    if time >= Duration::from_secs(1) {
-        format!("{:.1} s", time.as_secs_f64())
-    } else {
-        format!("{:.1} ms", time.as_secs_f64() * 1e3)
-    }
-}
-
-/// A problem in the body of [`RunningView::TRAFFIC_FORMAT`], which is a list.
-#[derive(Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ReportedProblem {
-    code: String,
-    failing: bool,
-    /// As `KIND/NAMESPACE/NAME`.
-    object: Option<String>,
-    message: String,
-    hint: String,
-    since: Timestamp,
-}
-
-pub(crate) fn json(problems: &[TrafficProblem]) -> Value {
-    let reported = problems.iter().map(|TrafficProblem { problem, since, .. }| ReportedProblem {
-        code: problem.code.to_owned(),
-        failing: problem.health == Health::Failing,
-        object: problem.object.as_ref().map(ToString::to_string),
-        message: problem.message.clone(),
-        hint: problem.hint.clone(),
-        since: *since,
-    });
-    serde_json::to_value(Vec::from_iter(reported)).unwrap_or_default()
-}
-
-/// Those of the process with this admin address. An earlier release has none, and neither has one without a dashboard.
-pub(crate) fn fetch(admin: SocketAddr) -> Vec<TrafficProblem> {
-    let body =
-        RunningView::Status.fetch(admin, &[("format", RunningView::TRAFFIC_FORMAT)]).unwrap_or_default();
-    let reported: Vec<ReportedProblem> = serde_json::from_value(body).unwrap_or_default();
-    reported.into_iter().filter_map(ReportedProblem::into_problem).collect()
-}
-
-impl ReportedProblem {
-    fn into_problem(self) -> Option<TrafficProblem> {
-        let rule = rule_with_code(&self.code)?;
-        let problem = Problem {
-            health: if self.failing { Health::Failing } else { Health::Degraded },
-            object: self.object.as_deref().and_then(parse_origin),
-            hint: self.hint,
-            ..Problem::of(&Diagnostic::new(rule, FieldPath::ROOT, self.message))
-        };
-        let advice = problem.hint.clone();
-        Some(TrafficProblem { problem, advice, since: self.since, backend: None, tap_filter: Vec::new() })
-    }
-}
-
-/// Those of the process with this admin address, for output that has no health.
-pub(crate) fn diagnostics(admin: SocketAddr) -> Vec<Diagnostic> {
-    let problems = fetch(admin).into_iter();
-    let diagnostics = problems.filter_map(|TrafficProblem { problem, .. }| {
-        let diagnostic = Diagnostic::new(rule_with_code(problem.code)?, FieldPath::ROOT, problem.message);
-        let object = problem.object.as_ref().and_then(object_key);
-        Some(Diagnostic { object, ..diagnostic.with_hint(problem.hint) })
-    });
-    diagnostics.collect()
-}
-
-fn rule_with_code(code: &str) -> Option<&'static Rule> {
-    RULES.into_iter().find(|rule| rule.code == code)
 }

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use portcullis_model::Reason;
 use portcullis_telemetry::{
-    Durations, MissingFigure, OpenRequests, SeriesKey, SeriesReport, TrafficTotals, UnmatchedRequests,
+    Durations, MissingFigure, OpenRequests, Outcome, OutcomeClass, OutcomeKey, SeriesKey, SeriesReport,
+    Stage, TrafficTotals, UnmatchedRequests,
 };
 
 use super::*;
@@ -84,8 +86,9 @@ fn in_flight(requests: u64) -> SeriesReport {
 struct Process {
     configuration: Configuration,
     monitor: TrafficMonitor,
-    report: TrafficReport,
+    report: OutcomeReport,
     now: Moment,
+    last_change: Option<Timestamp>,
 }
 
 impl Process {
@@ -95,26 +98,26 @@ impl Process {
         let offline = Offline::from_loaded(loaded, ServingOptions::default(), engine);
         let now = Moment { timestamp: Timestamp::UNIX_EPOCH, ..Moment::now() };
         let mut monitor = TrafficMonitor::default();
-        monitor.record(&TrafficReport::default(), now);
+        monitor.record(&OutcomeReport::default(), now, None);
         let configuration = Configuration::new(Arc::new(offline.snapshot()), now.timestamp);
-        Process { configuration, monitor, report: TrafficReport::default(), now }
+        Process { configuration, monitor, report: OutcomeReport::default(), now, last_change: None }
     }
 
     /// Intervals in each of which these requests go to these backends of the route. `""` is none.
     fn serve(&mut self, intervals: usize, traffic: &[(&str, SeriesReport)]) -> &mut Process {
         for _ in 0..intervals {
-            self.report.series.iter_mut().for_each(|series| series.open = OpenRequests::default());
+            self.report.traffic.series.iter_mut().for_each(|series| series.open = OpenRequests::default());
             for (backend, added) in traffic {
                 let backend = (!backend.is_empty()).then(|| (object("Service", backend), Some(80)));
                 let key = SeriesKey { gateway: None, route: Some(object("HTTPRoute", "shop")), backend };
-                match self.report.series.iter_mut().find(|series| series.key == key) {
+                match self.report.traffic.series.iter_mut().find(|series| series.key == key) {
                     Some(series) => series.add(added),
-                    None => self.report.series.push(SeriesReport { key, ..added.clone() }),
+                    None => self.report.traffic.series.push(SeriesReport { key, ..added.clone() }),
                 }
             }
             self.now.instant += READING_INTERVAL;
             self.now.timestamp += READING_INTERVAL;
-            self.monitor.record(&self.report, self.now);
+            self.monitor.record(&self.report, self.now, self.last_change);
         }
         self
     }
@@ -122,8 +125,30 @@ impl Process {
     /// Adds requests to the next interval.
     fn unmatched(&mut self, host: &str, requests: u64) -> &mut Process {
         let gateway = Some(object("Gateway", "web"));
-        self.report.unmatched.push(UnmatchedRequests { gateway, host: Some(host.to_owned()), requests });
+        self.report.traffic.unmatched.push(UnmatchedRequests {
+            gateway,
+            host: Some(host.to_owned()),
+            requests,
+        });
         self
+    }
+
+    /// Adds outcomes to the next interval. Sessions and calls are those of the route.
+    fn count(&mut self, stage: Stage, outcome: impl Into<Outcome>, count: u64) -> &mut Process {
+        let route = matches!(stage, Stage::Session | Stage::Call).then(|| object("HTTPRoute", "shop"));
+        let mut key = OutcomeKey::new(stage, SeriesKey { route, ..SeriesKey::default() });
+        key.port = Some(443);
+        self.report.count(key, outcome.into(), count);
+        self
+    }
+
+    fn change(&mut self) -> &mut Process {
+        self.last_change = Some(self.now.timestamp);
+        self
+    }
+
+    fn codes(&self) -> Vec<&'static str> {
+        self.monitor.problems(&self.configuration).iter().map(|found| found.problem.code).collect()
     }
 
     fn problems(&self) -> Vec<String> {
@@ -208,7 +233,12 @@ fn waiting_requests_are_a_problem_unless_they_are_few_or_as_long_as_usual() {
     let long_polls = || finished(2, 10, 30_000);
     assert_eq!(after(long_polls(), waiting(170, 30)), [""; 0]);
     assert_eq!(after(long_polls(), waiting(170, 70)).len(), 1);
-    assert_eq!(after(finished(5, 1, 30_000), waiting(170, 30)).len(), 1, "a timeout is not usual");
+    let mut with_timeout = ok(10);
+    with_timeout.add(&finished(5, 1, 30_000));
+    // Past the time in which a route's waiting requests may be its first long polls.
+    let mut older = Process::new();
+    older.serve(12, &[("app", ok(10))]).serve(2, &[("app", with_timeout)]);
+    assert_eq!(older.serve(3, &[("app", waiting(170, 30))]).problems().len(), 1, "a timeout is not usual");
 
     let slow = "PC0752 Degraded: the requests to app:80 take 1.9 s, and usually 9.7 ms, since 00:00:10 UTC";
     assert_eq!(after(ok(10), finished(2, 10, 2_000)), [slow]);
@@ -224,10 +254,10 @@ fn waiting_requests_are_a_problem_unless_they_are_few_or_as_long_as_usual() {
 fn without_waits_requests_in_flight_are_a_problem_only_if_they_cannot_be_streams() {
     let after = |first: &[_]| {
         let mut process = Process::new();
-        process.report.coverage.missing.insert(MissingFigure::Waits);
-        process.serve(1, first).serve(2, &[("app", in_flight(20))]).problems()
+        process.report.traffic.coverage.missing.insert(MissingFigure::Waits);
+        process.serve(1, &[("app", ok(10))]).serve(1, first).serve(2, &[("app", in_flight(20))]).problems()
     };
-    let hanging = "PC0752 Failing: 20 requests to app:80 are waiting for a response, the oldest for 10 s, since 00:00:05 UTC";
+    let hanging = "PC0752 Failing: 20 requests to app:80 are waiting for a response, the oldest for 10 s, since 00:00:10 UTC";
     assert_eq!(after(&[("app", in_flight(20))]), [hanging]);
     assert_eq!(after(&[("app", in_flight(20)), ("app", ok(1_000))]), [hanging]);
     assert_eq!(
@@ -237,14 +267,14 @@ fn without_waits_requests_in_flight_are_a_problem_only_if_they_cannot_be_streams
 }
 
 #[test]
-fn unmatched_requests_are_a_share_of_their_hosts_or_for_an_address_of_all() {
+fn unmatched_requests_are_a_share_of_their_hosts_and_those_for_addresses_are_ignored() {
     let cases = [
         ("shop.test", 500, "33% of the requests for shop.test (500 of 1,500)"),
         ("shop.test", 50, ""),
         ("gone.test", 10, "100% of the requests for gone.test (10 of 10)"),
         ("gone.test", 9, ""),
         ("[::1]", 50, ""),
-        ("192.0.2.1", 500, "33% of the requests, all for 192.0.2.1, (500 of 1,500)"),
+        ("192.0.2.1", 500, ""),
     ];
     for (host, requests, expected) in cases {
         let problems = Process::new().unmatched(host, requests).serve(1, &[("app", ok(1_000))]).problems();
@@ -268,4 +298,97 @@ fn a_problem_leads_to_the_tap_of_its_requests() {
         (found.problem.health, &found.problem.object),
         (Health::Failing, &Some(object("HTTPRoute", "shop")))
     );
+}
+
+#[test]
+fn every_outcome_raises_the_problem_of_its_class_with_its_own_advice() {
+    use OutcomeClass::{Failed, Refused, Rejected, Unchecked, Unmatched};
+    for outcome in Outcome::all() {
+        for (stage, is_changed) in
+            [(Stage::Connection, false), (Stage::Session, true), (Stage::Request, false)]
+        {
+            let mut process = Process::new();
+            process.count(stage, Reason::Ok, 10).serve(1, &[]);
+            if is_changed {
+                process.change();
+            }
+            process.count(stage, outcome, 10).serve(1, &[]);
+            let expected = match (outcome.class(), stage) {
+                (Failed, Stage::Request) => Some("PC0750"),
+                (Refused, Stage::Request) => Some("PC0751"),
+                (Failed | Refused, _) => Some("PC0755"),
+                (Unchecked, _) => Some("PC0754"),
+                (Rejected | Unmatched, _) if is_changed => Some("PC0756"),
+                _ => None,
+            };
+            let problems = process.monitor.problems(&process.configuration);
+            let found =
+                Vec::from_iter(problems.iter().map(|found| (found.problem.code, found.advice.as_str())));
+            assert_eq!(
+                found,
+                Vec::from_iter(expected.map(|code| (code, outcome.advice()))),
+                "{outcome:?} {stage:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn one_unchecked_request_is_a_problem() {
+    let problems =
+        Process::new().count(Stage::Call, Outcome::AuthSkipped, 1).serve(1, &[("app", ok(50))]).problems();
+    let expected = "PC0754 Degraded: 2% of the requests (1 of 50) pass unchecked, mostly with the reason auth_skipped, since 00:00:00 UTC";
+    assert_eq!(problems, [expected]);
+}
+
+#[test]
+fn rejections_are_a_problem_only_if_they_have_taken_the_place_of_served_requests_after_a_change() {
+    let served = [("app", ok(20))];
+    let rejected = [("app", finished(4, 1_000, 1))];
+    let both = [served[0].clone(), rejected[0].clone()];
+    let none = [""; 0];
+    let new = Process::new;
+
+    assert_eq!(new().serve(2, &served).change().serve(1, &both).serve(100, &rejected).codes(), ["PC0756"]);
+    assert_eq!(
+        new().serve(2, &served).change().serve(2, &rejected).serve(2, &served).codes(),
+        none,
+        "undone"
+    );
+    assert_eq!(new().serve(2, &served).change().serve(3, &both).codes(), none, "a scanner");
+    assert_eq!(
+        new().serve(2, &served).change().serve(20, &[]).serve(2, &rejected).codes(),
+        none,
+        "a scanner at night"
+    );
+    assert_eq!(new().change().serve(20, &served).serve(2, &rejected).codes(), none, "an old change");
+    assert_eq!(
+        new().serve(2, &served).serve(1, &rejected).change().serve(2, &rejected).codes(),
+        none,
+        "a later change"
+    );
+    assert_eq!(new().change().serve(3, &rejected).codes(), none, "it has never served");
+    assert_eq!(new().serve(2, &served).change().serve(2, &[("", rate_limited(50))]).codes(), ["PC0751"]);
+}
+
+#[test]
+fn the_first_long_polls_are_undecided_for_a_minute() {
+    let mut process = Process::new();
+    process.serve(6, &[("app", waiting(50, 30))]);
+    assert_eq!((process.codes(), process.monitor.undecided_requests()), (vec![], 50));
+    assert_eq!(process.serve(7, &[("app", waiting(50, 65))]).codes(), ["PC0752"]);
+
+    // Some of their clients always leave.
+    let polls = [("app", waiting(50, 30)), ("app", finished(2, 10, 30_000)), ("app", finished(0, 1, 9_000))];
+    assert_eq!(Process::new().serve(30, &polls).codes(), [""; 0]);
+}
+
+#[test]
+fn requests_for_addresses_are_taken_out_of_those_whose_hosts_are_not_known() {
+    for (for_addresses, expected) in [(500, &[][..]), (100, &["PC0753"])] {
+        let mut process = Process::new();
+        process.report.traffic.unmatched.push(UnmatchedRequests { gateway: None, host: None, requests: 500 });
+        process.count(Stage::Request, Outcome::BareAddress, for_addresses);
+        assert_eq!(process.serve(1, &[("app", ok(100))]).codes(), expected);
+    }
 }

@@ -15,6 +15,8 @@ pub(super) const RECOVERY: Duration = Duration::from_secs(10);
 pub(super) const MIN_AFFECTED: u64 = 10;
 /// The percentage of requests that fail.
 pub(super) const ERROR_PERCENT: u64 = 5;
+/// The percentage of connections that fail. Some clients trust no certificate that is in use.
+pub(super) const CONNECTION_PERCENT: u64 = 20;
 /// The percentage of refusals. A rate limit that works refuses some requests.
 pub(super) const REFUSAL_PERCENT: u64 = 20;
 /// The percentage of requests that are slow, or whose clients leave before a response.
@@ -24,6 +26,15 @@ pub(super) const UNMATCHED_PERCENT: u64 = 5;
 /// From this percentage on, the subject is failing rather than degraded.
 pub(super) const FAILING_PERCENT: u64 = 50;
 
+/// Nearly all clients are rejected if this percentage is,
+pub(super) const REJECTED_PERCENT: u64 = 90;
+/// and this many times fewer are served than before. A scanner only adds rejections.
+pub(super) const SERVED_DECLINE: f64 = 5.0;
+/// How long a change may take to show in the traffic.
+pub(super) const CHANGE_DELAY: Duration = Duration::from_secs(30);
+
+/// The time within which most long polls end.
+pub(super) const LONG_POLL: Duration = Duration::from_secs(65);
 /// The fewest requests that are overdue at once.
 pub(super) const MIN_OVERDUE: u64 = 3;
 /// The longest wait must be this many times the longest recent request that went well, as long polls do.

@@ -90,6 +90,7 @@ fn reject(shared: &SharedConnectionState, http2: &mut Http2<'_>, rejection: Reje
         shared.connection.fail(ConnectionError::Protocol(ErrorCode::PROTOCOL_ERROR));
     }
     record.count(&shared.worker.metrics);
+    shared.worker.count_unrouted(shared.address, record.reason.into());
     record.log(&shared.worker);
 }
 

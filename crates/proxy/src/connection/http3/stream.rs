@@ -82,6 +82,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             record.prepare_unparsed_log(worker, &shared.address);
             http3.reject(status);
             record.count(&worker.metrics);
+            worker.count_unrouted(shared.address, reason.into());
         }
         Some(Err(HeadFailure::Cancelled)) => {
             shared.resets.borrow_mut().count_cancel(opened, Instant::now());

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
+use portcullis_filters::grpc;
 use portcullis_http1::{Fields, Framing, HeadLimits, Known, KnownSet, RequestHead};
 use portcullis_http2::{Body, HeaderBlock, Stream, StreamError};
 
@@ -24,7 +25,7 @@ use crate::scratch::Scratch;
 use crate::upstream::{LocalTarget, PolicyRequest, StreamSlot, UpstreamStream, UpstreamTunnel};
 
 /// The gRPC status DEADLINE_EXCEEDED.
-const GRPC_DEADLINE_EXCEEDED: &[u8] = b"4";
+const GRPC_DEADLINE_EXCEEDED: u8 = 4;
 
 /// A stream on a shared connection. Dropping it cancels the stream, unless that has ended.
 pub(in crate::exchange) struct Http2 {
@@ -43,6 +44,8 @@ pub(in crate::exchange) struct Http2 {
     received: u64,
     /// When the request arrived.
     started: Instant,
+    /// That of the trailers.
+    pub(in crate::exchange) grpc_status: Option<u8>,
 }
 
 impl Http2 {
@@ -54,7 +57,17 @@ impl Http2 {
         started: Instant,
     ) -> Http2 {
         let limits = HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields };
-        Http2 { stream: None, slot, target, policy, limits, sent: false, received: 0, started }
+        Http2 {
+            stream: None,
+            slot,
+            target,
+            policy,
+            limits,
+            sent: false,
+            received: 0,
+            started,
+            grpc_status: None,
+        }
     }
 
     /// The stream, which has become a tunnel.
@@ -109,7 +122,7 @@ fn end_after_error(error: ProxyError, sink: &mut impl BodySink) -> Result<BodyPr
         return Err(error);
     }
     let mut trailers = Fields::new();
-    trailers.push_known(Known::GrpcStatus, GRPC_DEADLINE_EXCEEDED);
+    trailers.push_known(Known::GrpcStatus, GRPC_DEADLINE_EXCEEDED.to_string().as_bytes());
     trailers.push(b"grpc-message", error.reason.as_str().as_bytes());
     sink.finish(Some(&trailers))?;
     Ok(BodyProgress::End)
@@ -184,7 +197,9 @@ impl Endpoint for Http2 {
             Ok(body) => body,
             Err(error) => {
                 let error = self.failed(error, Stage::RelayResponse, &scratch.request);
-                return Poll::Ready(end_after_error(error, sink));
+                let end = end_after_error(error, sink)?;
+                self.grpc_status = Some(GRPC_DEADLINE_EXCEEDED);
+                return Poll::Ready(Ok(end));
             }
         };
         match body {
@@ -198,6 +213,7 @@ impl Endpoint for Http2 {
             Body::End(None) => sink.finish(None)?,
             Body::End(Some(mut trailers)) => {
                 trailers.fields_mut().remove_forbidden_trailers();
+                self.grpc_status = grpc::status(trailers.fields());
                 if let Some(policy) = &self.policy {
                     policy.on_trailers(&self.target.target, trailers.fields_mut());
                 }

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use portcullis_filters::budget::{CpuShare, FilterBudgets};
 use portcullis_filters::{
     BodyChunk, BodyFilter, BodySpool, ConnectionIdentities, ConnectionInfo, DeferredSubrequest,
-    DynamicMetadata, FilterOutcomes, Host, PickedEndpoints, PresentedCertificate, ServiceId, Stop,
-    StreamingCall, Subrequest, SubrequestSender, Subresponse, TrustedHeaders,
+    DynamicMetadata, FilterOutcomes, Host, PickedEndpoints, PresentedCertificate, ServiceId, SkippedFilters,
+    Stop, StreamingCall, Subrequest, SubrequestSender, Subresponse, TrustedHeaders,
 };
 use portcullis_http1::RequestHead;
 use portcullis_model::{Filter, FilterKind, Origin, Rule};
@@ -148,6 +148,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn outcomes(&mut self) -> Option<&mut FilterOutcomes> {
         self.exchange.record.tap.as_mut().map(|tap| &mut tap.filters)
+    }
+
+    fn skipped_filters(&mut self) -> SkippedFilters {
+        self.exchange.filters.skipped.get_or_insert_default().clone()
     }
 
     fn on_filter_result(&mut self, kind: FilterKind, stop: Option<&Stop>) {

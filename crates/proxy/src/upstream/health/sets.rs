@@ -1,13 +1,15 @@
 //! The health of all endpoints in the configuration.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use hashbrown::HashMap;
 use portcullis_model::{EndpointAddress, EndpointState, EndpointsKey};
+use portcullis_telemetry::EndpointFault;
 
 use super::set::Totals;
-use super::{EndpointSet, HealthPolicy, HealthState, seconds};
+use super::{EndpointSet, HealthPolicy, HealthState, Member, durations, seconds};
 use crate::clock::Clock;
 use crate::limits::Limits;
 
@@ -136,6 +138,19 @@ impl EndpointSets {
         backends.collect()
     }
 
+    /// For each backend, why an endpoint cannot be connected to, and which is far slower than the others.
+    pub(crate) fn faults(&self) -> Vec<(EndpointsKey, EndpointFault)> {
+        let sets: Vec<Arc<EndpointSet>> = self.sets().values().cloned().collect();
+        let mut unreachable = BTreeMap::new();
+        let mut slow = BTreeMap::new();
+        for set in sets {
+            let members = set.members();
+            unreachable.extend(members.iter().find_map(connect_fault).map(|fault| (set.key.clone(), fault)));
+            slow.extend(slow_member(&members).map(|fault| (set.key.clone(), fault)));
+        }
+        unreachable.into_iter().chain(slow).collect()
+    }
+
     fn statuses_of(&self, set: &EndpointSet) -> Vec<EndpointStatus> {
         let now = self.clock.now();
         let statuses = set.members().into_iter().map(|member| {
@@ -156,4 +171,19 @@ impl EndpointSets {
         });
         statuses.collect()
     }
+}
+
+fn connect_fault(Member { health, .. }: &Member) -> Option<EndpointFault> {
+    if !health.is_failing() && !health.is_unhealthy() {
+        return None;
+    }
+    let (reason, cause) = &*health.connect_error.load_full()?;
+    Some(EndpointFault::Unreachable { reason: reason.as_str().to_owned(), cause: cause.clone() })
+}
+
+fn slow_member(members: &[Member]) -> Option<EndpointFault> {
+    let serving = || members.iter().filter(|member| member.used && member.health.is_healthy());
+    let slow = durations::slowest(&serving().map(|member| &member.health.durations).collect::<Vec<_>>())?;
+    let address = serving().nth(slow.index)?.health.address.to_string();
+    Some(EndpointFault::Slow { address, own_millis: slow.own_millis, others_millis: slow.others_millis })
 }

@@ -3,7 +3,8 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use portcullis_http1::{Fields, Known, ResponseHead};
+use portcullis_filters::grpc;
+use portcullis_http1::{Fields, ResponseHead};
 use portcullis_model::{LoadBalancer, TrafficPolicy};
 
 use super::{ClusterPolicy, admission};
@@ -99,7 +100,7 @@ impl PolicyRequest {
 
     /// Records the response head of an attempt, whether or not it is retried.
     pub(crate) fn on_response(&self, target: &Target, response: &mut ResponseHead) {
-        let grpc_status = grpc_status(&response.fields);
+        let grpc_status = grpc::status(&response.fields);
         if let Some(detection) = &self.traffic().outlier_detection {
             target.health.record_response(detection, grpc_status.map_or(response.status(), http_status));
         }
@@ -117,7 +118,7 @@ impl PolicyRequest {
 
     /// Records the trailers of the response.
     pub(crate) fn on_trailers(&self, target: &Target, trailers: &mut Fields) {
-        if let Some(code) = grpc_status(trailers) {
+        if let Some(code) = grpc::status(trailers) {
             self.record_result(200, Some(code));
         }
         self.read_load_report(target, trailers);
@@ -165,10 +166,6 @@ impl Drop for PolicyRequest {
             state.admission.record(control, is_success, self.clock.now());
         }
     }
-}
-
-fn grpc_status(fields: &Fields) -> Option<u8> {
-    std::str::from_utf8(fields.known_value(Known::GrpcStatus)?).ok()?.parse().ok()
 }
 
 /// The HTTP status that a gRPC status counts as in outlier detection (`google.rpc.Code`). All below 500 count alike.

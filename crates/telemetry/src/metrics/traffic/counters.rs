@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use portcullis_model::{FilterKind, ProtectionKind, Reason};
 
-use super::faults::FaultCounts;
+use super::faults::SparseCounts;
 use super::{Fault, SeriesId, TrafficTotals};
 use crate::metrics::Counter;
 use crate::metrics::counters::count;
 use crate::metrics::histogram::DurationHistogram;
 use crate::metrics::sharded::Shard;
+use crate::{Outcome, OutcomeClass};
 
 /// What authentication, authorization or a rate limit decided about a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// The request went on. That includes failing open.
+    /// The request went on.
     Allowed,
     /// The request was rejected.
     Denied,
@@ -38,16 +39,10 @@ impl Decision {
 
     /// The decision of a filter that ended a request for this reason. `None` if it made none.
     fn of_ending(reason: Reason) -> Option<Decision> {
-        match reason {
-            Reason::OidcLogin | Reason::OidcLogout | Reason::ClientClosed => None,
-            Reason::AuthFailed
-            | Reason::BasicAuthOverflow
-            | Reason::CpuLimit
-            | Reason::GeoIpFailed
-            | Reason::JwksUnavailable
-            | Reason::OidcProviderFailed
-            | Reason::RateLimitFailed
-            | Reason::Internal => Some(Decision::Error),
+        match Outcome::from(reason).class() {
+            _ if matches!(reason, Reason::OidcLogin | Reason::OidcLogout | Reason::ClientClosed) => None,
+            _ if matches!(reason, Reason::BasicAuthOverflow | Reason::CpuLimit) => Some(Decision::Error),
+            OutcomeClass::Failed => Some(Decision::Error),
             _ => Some(Decision::Denied),
         }
     }
@@ -66,12 +61,25 @@ impl Decisions {
     /// Records the result of a filter's request hooks. `ending` is the reason with which it ended the request, if it did.
     #[inline]
     pub fn record(&mut self, filter: FilterKind, ending: Option<Reason>) {
-        let decision = match filter.protection() {
-            Some(ProtectionKind::Auth) => &mut self.auth,
-            Some(ProtectionKind::RateLimit) => &mut self.rate_limit,
-            Some(ProtectionKind::RequestCheck | ProtectionKind::Extension) | None => return,
-        };
-        *decision = ending.map_or(Some(Decision::Allowed), Decision::of_ending);
+        if let Some(decision) = self.of(filter) {
+            *decision = ending.map_or(Some(Decision::Allowed), Decision::of_ending);
+        }
+    }
+
+    /// Records that a filter has failed open. Nothing has then allowed the request.
+    pub fn record_skipped(&mut self, filter: FilterKind) {
+        if let Some(decision) = self.of(filter) {
+            decision.take_if(|decision| *decision == Decision::Allowed);
+        }
+    }
+
+    #[inline]
+    fn of(&mut self, filter: FilterKind) -> Option<&mut Option<Decision>> {
+        match filter.protection()? {
+            ProtectionKind::Auth => Some(&mut self.auth),
+            ProtectionKind::RateLimit => Some(&mut self.rate_limit),
+            ProtectionKind::RequestCheck | ProtectionKind::Extension => None,
+        }
     }
 }
 
@@ -104,7 +112,8 @@ pub struct TrafficCounters {
     retries: Counter,
     auth: [Counter; Decision::ALL.len()],
     rate_limit: [Counter; Decision::ALL.len()],
-    pub(super) faults: FaultCounts,
+    pub(super) faults: SparseCounts<Fault>,
+    pub(super) grpc_statuses: SparseCounts<u8>,
 }
 
 impl Shard for TrafficCounters {

@@ -3,10 +3,17 @@
 use std::collections::BTreeMap;
 
 use super::families::{gateway_label, labels, labels_of};
-use super::faults::FaultKind;
 use super::{TrafficReading, UnmatchedCounts};
-use crate::OpenRequests;
 use crate::metrics::{Labels, MetricFamily, MetricValue, series};
+use crate::{EndpointFault, OpenRequests, Outcome, OutcomeClass, OutcomeKey, OutcomeReport, Stage};
+
+/// The names of gRPC statuses, by their numbers.
+#[rustfmt::skip]
+const GRPC_STATUSES: [&str; 17] = [
+    "OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED",
+    "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE",
+    "DATA_LOSS", "UNAUTHENTICATED",
+];
 
 impl TrafficReading {
     /// The metrics by Gateway, route and backend, and how many of the `limit` series are in use.
@@ -15,15 +22,16 @@ impl TrafficReading {
         let traffic: Vec<_> = self.series.iter().map(|one| one.traffic.clone()).collect();
         let mut families = MetricFamily::of_traffic(&traffic, limit);
         families.extend(self.open_families());
+        families.push(self.grpc_calls());
         families.push(MetricFamily::new(
             "http_failures",
-            "Requests that the proxy failed with a server error or cut short, by reason.",
-            self.faults(FaultKind::Failure),
+            "Requests that failed other than by a backend's 5xx status, by reason.",
+            self.faults(OutcomeClass::Failed),
         ));
         families.push(MetricFamily::new(
             "http_refusals",
             "Requests that a limit of the proxy refused, by reason.",
-            self.faults(FaultKind::Refusal),
+            self.faults(OutcomeClass::Refused),
         ));
         families
     }
@@ -50,10 +58,24 @@ impl TrafficReading {
         ]
     }
 
-    fn faults(&self, kind: FaultKind) -> MetricValue {
+    fn grpc_calls(&self) -> MetricFamily {
+        let mut calls: BTreeMap<Labels, u64> = BTreeMap::new();
+        for one in &self.series {
+            for (status, count) in &one.grpc_statuses {
+                let name = GRPC_STATUSES.get(usize::from(*status)).copied().unwrap_or("UNKNOWN");
+                let mut labels = labels(&one.traffic.key);
+                labels.push(("grpc_status", name.into()));
+                *calls.entry(labels).or_default() += count;
+            }
+        }
+        let help = "gRPC calls by Gateway, route, backend and gRPC status.";
+        MetricFamily::new("grpc_calls", help, MetricValue::Counter(calls.into_iter().collect()))
+    }
+
+    fn faults(&self, class: OutcomeClass) -> MetricValue {
         let mut all = Vec::new();
         for one in &self.series {
-            for (reason, count) in one.by_reason(kind) {
+            for (reason, count) in one.by_reason(class) {
                 let mut labels = labels(&one.traffic.key);
                 labels.push(("reason", reason.into()));
                 all.push((labels, count));
@@ -76,4 +98,54 @@ impl UnmatchedCounts {
             MetricValue::Counter(totals.collect()),
         )
     }
+}
+
+impl OutcomeReport {
+    /// The metrics of all but its `traffic`.
+    #[must_use]
+    pub fn families(&self) -> Vec<MetricFamily> {
+        let counts = self.counts.iter().flat_map(|(key, counts)| outcome_series(key, counts));
+        let stalled = self.stalled.iter().map(|(key, count)| (labels_of(key), *count));
+        let slow = self.endpoints.iter().filter(|(_, fault)| matches!(fault, EndpointFault::Slow { .. }));
+        let slow = slow
+            .map(|(key, _)| (labels_of(key).into_iter().filter(|(name, _)| *name == "backend").collect(), 1));
+        vec![
+            MetricFamily::new(
+                "outcomes",
+                "Connections, rejected requests and failed calls, by stage, class and reason.",
+                MetricValue::Counter(counts.collect()),
+            ),
+            MetricFamily::new(
+                "http_responses_stalled",
+                "Responses that are no streams, and whose backend has sent nothing for 5 s.",
+                MetricValue::Gauge(stalled.collect()),
+            ),
+            MetricFamily::new(
+                "upstream_slow_endpoint",
+                "1 for each backend with an endpoint that is far slower than the others.",
+                MetricValue::Gauge(slow.collect()),
+            ),
+        ]
+    }
+}
+
+fn outcome_series(key: &OutcomeKey, counts: &BTreeMap<String, u64>) -> Vec<(Labels, u64)> {
+    let counts = counts.iter().filter_map(|(code, count)| Some((Outcome::from_code(code)?, *count)));
+    // Every host would have a series otherwise.
+    if key.stage == Stage::Handshake
+        && counts.clone().all(|(outcome, _)| outcome.class() != OutcomeClass::Failed)
+    {
+        return Vec::new();
+    }
+
+    let mut common = labels_of(&key.series);
+    common.retain(|(name, _)| *name != "backend");
+    common.push(("stage", key.stage.as_str().into()));
+    common.extend(key.port.map(|port| ("port", port.to_string().into())));
+    common.extend(key.host.as_deref().map(|host| ("host", host.into())));
+    let series = counts.map(|(outcome, count)| {
+        let own = [("class", outcome.class().as_str().into()), ("reason", outcome.as_str().into())];
+        ([&common[..], &own].concat(), count)
+    });
+    series.collect()
 }

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::faults::{Fault, FaultKind};
+use super::faults::Fault;
 use super::{SeriesId, Traffic, TrafficKey, TrafficRegistry};
-use crate::{OpenRequests, SeriesKey, SeriesReport};
+use crate::{OpenRequests, OutcomeClass, OutcomeKey, OutcomeReport, SeriesKey, SeriesReport, Stage};
 
 /// Where a request in flight is counted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -29,6 +29,7 @@ pub(super) struct SeriesReading {
     pub(super) traffic: Traffic,
     /// One worker's after another's.
     pub(super) faults: Vec<(Fault, u64)>,
+    pub(super) grpc_statuses: Vec<(u8, u64)>,
     pub(super) open: OpenRequests,
 }
 
@@ -55,6 +56,21 @@ impl TrafficReading {
         TrafficReading { series, filtering }
     }
 
+    /// Adds the outcomes that [`into_reports`](Self::into_reports) leaves out, by route.
+    pub fn add_outcomes(&self, report: &mut OutcomeReport) {
+        for series in &self.series {
+            for (fault, count) in &series.faults {
+                let stage = match fault.class {
+                    OutcomeClass::Rejected if series.traffic.key != TrafficKey::Overflow => Stage::Request,
+                    OutcomeClass::Unchecked => Stage::Call,
+                    _ => continue,
+                };
+                let route = SeriesKey { backend: None, ..series.traffic.key.clone().into() };
+                report.count(OutcomeKey::new(stage, route), fault.outcome, *count);
+            }
+        }
+    }
+
     /// The series of a [`TrafficReport`](crate::TrafficReport).
     #[must_use]
     pub fn into_reports(self) -> Vec<SeriesReport> {
@@ -65,11 +81,11 @@ impl TrafficReading {
 }
 
 impl SeriesReading {
-    /// The counts of one kind of fault by reason code.
-    pub(super) fn by_reason(&self, kind: FaultKind) -> BTreeMap<String, u64> {
+    /// The counts of one class of fault by reason code.
+    pub(super) fn by_reason(&self, class: OutcomeClass) -> BTreeMap<String, u64> {
         let mut sums = BTreeMap::new();
-        for (fault, count) in self.faults.iter().filter(|(fault, _)| fault.kind == kind) {
-            *sums.entry(fault.reason.as_str().to_owned()).or_default() += count;
+        for (fault, count) in self.faults.iter().filter(|(fault, _)| fault.class == class) {
+            *sums.entry(fault.outcome.as_str().to_owned()).or_default() += count;
         }
         sums
     }
@@ -81,15 +97,15 @@ impl SeriesReading {
     fn into_report(self) -> SeriesReport {
         let mut totals = self.traffic.totals.clone();
         // A report has unmatched requests in no series.
-        let unmatched = self.count(|fault| fault.kind == FaultKind::Unmatched);
+        let unmatched = self.count(|fault| fault.class == OutcomeClass::Unmatched);
         totals.responses[4] = totals.responses[4].saturating_sub(unmatched);
         SeriesReport {
             totals,
-            failures: self.by_reason(FaultKind::Failure),
-            failures_without_5xx: self.count(|fault| fault.kind == FaultKind::Failure && !fault.has_5xx),
-            refusals: self.by_reason(FaultKind::Refusal),
+            failures: self.by_reason(OutcomeClass::Failed),
+            failures_without_5xx: self.count(|fault| fault.class == OutcomeClass::Failed && !fault.has_5xx),
+            refusals: self.by_reason(OutcomeClass::Refused),
             response_heads: 0,
-            refusals_with_5xx: self.count(|fault| fault.kind == FaultKind::Refusal && fault.has_5xx),
+            refusals_with_5xx: self.count(|fault| fault.class == OutcomeClass::Refused && fault.has_5xx),
             open: self.open,
             key: self.traffic.key.into(),
         }

@@ -39,6 +39,16 @@ impl TrafficSeries {
             }
         });
     }
+
+    /// Counts a further fault of a request.
+    pub fn count_fault(&self, worker: usize, fault: Fault) {
+        self.counters.write(worker, |counters| counters.count_fault(fault));
+    }
+
+    /// Counts the status of a request that is a gRPC call.
+    pub fn count_grpc_status(&self, worker: usize, status: u8) {
+        self.counters.write(worker, |counters| counters.grpc_statuses.count(status));
+    }
 }
 
 /// All series of a proxy.
@@ -188,6 +198,11 @@ impl TrafficRegistry {
                 id: series.id,
                 traffic: Traffic { key, totals },
                 faults: series.counters.iter().flat_map(|counters| counters.faults.read()).collect(),
+                grpc_statuses: series
+                    .counters
+                    .iter()
+                    .flat_map(|counters| counters.grpc_statuses.read())
+                    .collect(),
                 open: OpenRequests::default(),
             }
         });

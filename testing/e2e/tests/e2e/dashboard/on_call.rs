@@ -1,7 +1,7 @@
 //! Faults that only traffic shows, and the changes before them.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 
 use portcullis_e2e::{Browser, DashboardSession, Engine, Engines, TestCa, echo, http, manifests, program};
 use portcullis_testkit::wait_for;
@@ -13,12 +13,16 @@ const REQUESTS: usize = 12;
 /// The head of a response whose body never comes.
 const STREAM: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
 
-/// A gateway whose route `hanging` gets no response, `failing` gets 500, and `limited` may have one request an hour. Nothing
+fn respond_or_hang(request: &echo::Request) -> String {
+    if request.target == "/hanging/before" { echo::response(200, "", "") } else { String::new() }
+}
+
+/// A gateway whose route `hanging` hangs, `failing` gets 500, and `limited` may have one request an hour. Nothing
 /// is wrong with `stream` and `cart`.
-fn faults(engine: Engine, hanging: &TcpListener) -> Option<Engines> {
+fn faults(engine: Engine) -> Option<Engines> {
     let limit = "rateLimit: {local: {rules: [{limit: {requests: 1, unit: Hour}}]}}";
     let rest = [
-        manifests::prefix("hanging", "/hanging", hanging.local_addr().unwrap().port()),
+        manifests::prefix("hanging", "/hanging", echo::spawn(respond_or_hang)),
         manifests::prefix("failing", "/failing", echo::spawn(|_| echo::response(500, "", ""))),
         manifests::prefix("stream", "/stream", echo::spawn(|_| STREAM.to_owned())),
         echo::service("app"),
@@ -37,6 +41,8 @@ fn send(engines: &Engines, engine: Engine, path: &str) {
 
 /// Requests that wait, and as many streams, for as long as the result is kept.
 fn hang(engines: &Engines, engine: Engine) -> Vec<TcpStream> {
+    // Without earlier responses they could be long polls.
+    send(engines, engine, "/hanging/before");
     let request = |path| {
         let mut client = TcpStream::connect(engines.address(engine)).unwrap();
         write!(client, "GET {path} HTTP/1.1\r\nHost: a.test\r\n\r\n").unwrap();
@@ -49,7 +55,7 @@ fn hang(engines: &Engines, engine: Engine) -> Vec<TcpStream> {
 }
 
 /// The standard output and standard error of `status --admin`.
-fn status(engines: &Engines, engine: Engine, arguments: &[&str]) -> (String, String) {
+pub(super) fn status(engines: &Engines, engine: Engine, arguments: &[&str]) -> (String, String) {
     let admin = engines.process(engine).admin.to_string();
     let output = program::output([&["status", "--admin", &admin], arguments].concat());
     (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
@@ -68,8 +74,7 @@ fn faults_of_traffic_are_on_the_first_page_and_lead_to_their_requests() {
     if Browser::ran_isolated() {
         return;
     }
-    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
-    let engines = faults(Engine::Native, &hanging).unwrap();
+    let engines = faults(Engine::Native).unwrap();
     let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
     session.open("/ui/");
     session.expect("h1", &["No problems"]);
@@ -120,8 +125,7 @@ fn an_edit_that_leaves_requests_unmatched_is_marked_and_explained() {
     if Browser::ran_isolated() {
         return;
     }
-    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
-    let engines = faults(Engine::Native, &hanging).unwrap();
+    let engines = faults(Engine::Native).unwrap();
     let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
     session.open("/ui/changes");
     session.expect(".empty", &["The configuration has not changed since this process started."]);
@@ -152,8 +156,7 @@ fn an_edit_that_leaves_requests_unmatched_is_marked_and_explained() {
 
 #[test]
 fn envoys_statistics_show_errors_refusals_waits_and_unmatched_requests() {
-    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
-    let Some(engines) = faults(Engine::Envoy, &hanging) else { return };
+    let Some(engines) = faults(Engine::Envoy) else { return };
     let mut waiting = Vec::new();
     wait_for("the problems", || {
         for path in ["/failing", "/limited", "/nothing"] {

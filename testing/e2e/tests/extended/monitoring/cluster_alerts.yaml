@@ -81,3 +81,34 @@ tests:
           - {labels: '{alertname="PortcullisProxyWithoutController", job="native"}', value: 1}
           - {labels: '{alertname="PortcullisProxyWithoutController", job="envoy"}', value: 1}
           - {labels: '{alertname="PortcullisFleetOutdated", job="behind"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'portcullis_http_requests_total{job="grpc", backend="a", class="2xx"}', values: 0+100x20}
+      - {series: 'portcullis_http_failures_total{job="grpc", backend="a", reason="grpc_unavailable"}', values: 0+6x20}
+      - {series: 'portcullis_http_requests_total{job="rare", backend="a", class="2xx"}', values: 0+100x20}
+      - {series: 'portcullis_http_failures_total{job="rare", backend="a", reason="grpc_unavailable"}', values: 0+4x20}
+      - {series: 'portcullis_http_responses_stalled{job="stalled"}', values: 3+0x20}
+      - {series: 'portcullis_upstream_slow_endpoint{job="slow"}', values: 1+0x20}
+      - {series: 'portcullis_outcomes_total{job="open", stage="call", class="unchecked"}', values: 0+1x20}
+      - {series: 'portcullis_outcomes_total{job="once", stage="call", class="unchecked"}', values: 0+0x14 1+0x5}
+      - {series: 'portcullis_outcomes_total{job="chain", stage="handshake", class="failed"}', values: 0+30x20}
+      - {series: 'portcullis_outcomes_total{job="chain", stage="handshake", class="served"}', values: 0+70x20}
+      - {series: 'portcullis_outcomes_total{job="scanner", stage="connection", class="rejected"}', values: 0+99x20}
+      - {series: 'portcullis_outcomes_total{job="scanner", stage="request", class="rejected", reason="bare_address"}', values: 0+99x20}
+      - {series: 'portcullis_http_unmatched_requests_total{job="scanner"}', values: 0+99x20}
+      - {series: 'portcullis_http_unmatched_requests_total{job="removed"}', values: 0+99x20}
+      - {series: 'portcullis_certificate_expiry_timestamp_seconds{job="fresh"}', values: 518400+0x20}
+      - {series: 'portcullis_certificate_lifetime_seconds{job="fresh"}', values: 518400+0x20}
+      - {series: 'portcullis_certificate_expiry_timestamp_seconds{job="overdue"}', values: 86400+0x20}
+      - {series: 'portcullis_certificate_lifetime_seconds{job="overdue"}', values: 518400+0x20}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="PortcullisResponseErrors", job="grpc"}', value: 1}
+          - {labels: '{alertname="PortcullisResponsesStalled", job="stalled"}', value: 1}
+          - {labels: '{alertname="PortcullisEndpointSlow", job="slow"}', value: 1}
+          - {labels: '{alertname="PortcullisRequestsUnchecked", job="open"}', value: 1}
+          - {labels: '{alertname="PortcullisConnectionErrors", job="chain"}', value: 1}
+          - {labels: '{alertname="PortcullisUnmatchedRequests", job="removed"}', value: 1}
+          - {labels: '{alertname="PortcullisCertificateExpiring", job="overdue"}', value: 1}

@@ -1,0 +1,108 @@
+//! What Envoy's statistics tell about connections, and about filters that fail open.
+
+use portcullis_model::Reason;
+use portcullis_telemetry::{Outcome, OutcomeKey, OutcomeReport, SeriesKey, Stage, Unobserved};
+use portcullis_xds::traffic_stats::{BARE_ADDRESS_REQUESTS, PREFIX, ROUTE_TAG};
+
+use super::add_count;
+use super::names::ClusterSeries;
+use super::sample::Sample;
+use crate::traffic::scope::FleetScope;
+
+const UNOBSERVED: [Unobserved; 5] = [
+    Unobserved::HandshakeCauses,
+    Unobserved::Sessions,
+    Unobserved::StalledBodies,
+    Unobserved::SlowEndpoints,
+    Unobserved::SkippedModules,
+];
+
+/// The filters that count among the statistics of the route's cluster.
+const FILTERS_OF_CLUSTERS: [(&str, Outcome); 2] =
+    [("ext_authz", Outcome::AuthSkipped), ("ratelimit", Outcome::RateLimitSkipped)];
+
+#[derive(Default)]
+pub(super) struct OutcomeStatistics {
+    report: OutcomeReport,
+    without_filter_chain: u64,
+    without_server_name: u64,
+}
+
+impl OutcomeStatistics {
+    pub(super) fn len(&self) -> usize {
+        self.report.counts.len()
+    }
+
+    pub(super) fn add(&mut self, sample: &Sample<'_>, count: u64, clusters: &ClusterSeries) {
+        if let Some(filter) = sample.name.strip_suffix("_failure_mode_allowed") {
+            return self.add_skipped(filter, sample, count, clusters);
+        }
+        let reason = match sample.name.split_once('_').unwrap_or_default() {
+            ("listener", "ssl_handshake")
+            | ("proxy", "proto_found" | "proto_versions_found" | "proto_not_found_allowed") => Reason::Ok,
+            ("listener", "ssl_connection_error") => Reason::TlsHandshake,
+            ("listener", name) if name.starts_with("ssl_fail_verify_") => Reason::ClientCertificate,
+            ("proxy", "proto_not_found_disallowed") => Reason::ProxyHeader,
+            ("listener", "no_filter_chain_match") => return add_count(&mut self.without_filter_chain, count),
+            ("tls", "inspector_sni_not_found" | "inspector_tls_not_found") => {
+                return add_count(&mut self.without_server_name, count);
+            }
+            (PREFIX, BARE_ADDRESS_REQUESTS) if sample.label(ROUTE_TAG).is_empty() => {
+                return self.add_rejected(SeriesKey::default(), Outcome::BareAddress, count);
+            }
+            _ => return,
+        };
+        let mut key = OutcomeKey::new(Stage::Connection, SeriesKey::default());
+        key.port =
+            sample.label("envoy_listener_address").rsplit_once('_').and_then(|(_, port)| port.parse().ok());
+        self.report.count(key, reason.into(), count);
+    }
+
+    pub(super) fn add_rejected(&mut self, series: SeriesKey, outcome: Outcome, count: u64) {
+        self.report.count(
+            OutcomeKey::new(Stage::Request, SeriesKey { backend: None, ..series }),
+            outcome,
+            count,
+        );
+    }
+
+    /// `filter` is the start of the statistic's name. Processors and pickers are counted together, without a route.
+    fn add_skipped(&mut self, filter: &str, sample: &Sample<'_>, count: u64, clusters: &ClusterSeries) {
+        let Some(filter) = filter.strip_prefix("cluster_") else {
+            if filter.contains("ext_proc") {
+                self.report.count(
+                    OutcomeKey::new(Stage::Call, SeriesKey::default()),
+                    Outcome::ExtProcSkipped,
+                    count,
+                );
+            }
+            return;
+        };
+        for (name, outcome) in FILTERS_OF_CLUSTERS {
+            let series = filter
+                .strip_suffix(name)
+                .and_then(|rest| clusters.of_filter(sample.label("envoy_cluster_name"), rest));
+            if let Some(series) = series {
+                self.report.count(OutcomeKey::new(Stage::Call, series), outcome, count);
+            }
+        }
+    }
+
+    /// A report without its `traffic`.
+    pub(super) fn into_report(mut self, scope: &FleetScope) -> OutcomeReport {
+        // They are among the unmatched requests, though they ask for no name.
+        self.add_rejected(
+            SeriesKey::default(),
+            Outcome::BareAddress,
+            self.without_filter_chain.min(self.without_server_name),
+        );
+
+        let mut report = OutcomeReport::default();
+        for (mut key, counts) in self.report.counts {
+            key.series.gateway = scope.only_gateway().cloned();
+            report.counts.insert(key, counts);
+        }
+        report.unobserved.extend(UNOBSERVED);
+        report
+    }
+}

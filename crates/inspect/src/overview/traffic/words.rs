@@ -1,0 +1,85 @@
+//! A symptom in words.
+
+use std::time::Duration;
+
+use portcullis_api::diagnostic::with_separators;
+use portcullis_model::Reason;
+use portcullis_telemetry::{MissingFigure, TrafficCoverage};
+
+use super::Subject;
+use super::history::{Symptom, SymptomKind};
+
+pub(super) fn description(subject: &Subject, symptom: &Symptom, coverage: &TrafficCoverage) -> String {
+    let scope = scope(subject);
+    let noun = if subject.has_connections() { "connections" } else { "requests" };
+    let affected = count(symptom.affected);
+    let percent = u128::from(symptom.affected) * 100 / u128::from(symptom.requests.max(1));
+    let share = format!("{percent}% of the {noun}{scope} ({affected} of {})", count(symptom.requests));
+    let reason = reason(symptom, coverage);
+    let seconds = symptom.duration.as_secs();
+
+    match symptom.kind {
+        SymptomKind::Errors => format!("{share} fail{reason}"),
+        SymptomKind::Refusals => format!("{share} are refused by a limit{reason}"),
+        SymptomKind::Abandoned => format!("{share} get no response before their clients leave{reason}"),
+        SymptomKind::Unmatched => format!("{share} match no listener or rule{reason}"),
+        SymptomKind::Unchecked => format!("{share} pass unchecked{reason}"),
+        SymptomKind::Rejected => format!("{share} are rejected{reason}"),
+        SymptomKind::Hanging => {
+            format!("{affected} requests{scope} are waiting for a response, the oldest for {seconds} s")
+        }
+        SymptomKind::Stalled => format!(
+            "{affected} requests{scope} have got a part of their response, and nothing for {seconds} s"
+        ),
+        SymptomKind::Slow => {
+            let usual = duration(symptom.usual.unwrap_or_default());
+            format!("the requests{scope} take {}, and usually {usual}", duration(symptom.duration))
+        }
+    }
+}
+
+fn reason(symptom: &Symptom, coverage: &TrafficCoverage) -> String {
+    let class = if symptom.kind == SymptomKind::Rejected { "4xx" } else { "5xx" };
+    match symptom.reason.as_deref() {
+        None => String::new(),
+        Some(reason) if reason != Reason::Ok.as_str() => format!(", mostly with the reason {reason}"),
+        // The engine's own responses may be among them, and so may those of a script.
+        Some(_)
+            if coverage.missing.contains(&MissingFigure::Reasons)
+                || symptom.kind == SymptomKind::Rejected =>
+        {
+            format!(" with a {class} status")
+        }
+        Some(_) => format!(", mostly with a {class} status from the backend itself"),
+    }
+}
+
+/// What follows "the requests", beyond the object of the problem.
+fn scope(subject: &Subject) -> String {
+    match subject {
+        Subject::RouteBackend(_, backend) | Subject::Backend(backend) => format!(" to {backend}"),
+        Subject::Listeners(_) => " in the filters of its listeners".to_owned(),
+        Subject::Overflow => " of the routes beyond --limit metric-series".to_owned(),
+        Subject::Unmatched { host: Some(host), .. } => format!(" for {host}"),
+        Subject::Port { port: Some(port), host: Some(host), .. } => format!(" for {host} on port {port}"),
+        Subject::Port { port: Some(port), .. } => format!(" on port {port}"),
+        Subject::All
+        | Subject::Route(_)
+        | Subject::L4Route(_)
+        | Subject::Unrouted(_)
+        | Subject::Port { .. }
+        | Subject::Unmatched { .. } => String::new(),
+    }
+}
+
+fn count(number: u64) -> String {
+    with_separators(usize::try_from(number).unwrap_or(usize::MAX))
+}
+
+fn duration(time: Duration) -> String {
+    if time >= Duration::from_secs(1) {
+        format!("{:.1} s", time.as_secs_f64())
+    } else {
+        format!("{:.1} ms", time.as_secs_f64() * 1e3)
+    }
+}

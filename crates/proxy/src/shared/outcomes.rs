@@ -1,0 +1,67 @@
+//! The outcomes that belong to no HTTP route: those of connections, handshakes, L4 routes, and requests without a rule.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use hashbrown::HashMap;
+use portcullis_model::{BindAddress, Origin};
+use portcullis_telemetry::{Outcome, OutcomeClass};
+
+/// Workers share this many tables, so that few compete for one, and memory does not grow with their number.
+const SHARDS: usize = 8;
+/// The most hosts and L4 routes of a table. The second half is only for those that have failed.
+const MAX_SOURCES: usize = 1_024;
+
+/// What outcomes are counted for.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum OutcomeSource {
+    Connection(BindAddress),
+    /// With a hostname of the configuration.
+    Handshake(BindAddress, Box<str>),
+    /// It has matched no rule.
+    Request(BindAddress),
+    Session {
+        gateway: Origin,
+        route: Option<Origin>,
+    },
+}
+
+type Counts = Vec<(Outcome, u64)>;
+type Table = HashMap<OutcomeSource, Counts, foldhash::fast::RandomState>;
+
+#[derive(Default)]
+pub(crate) struct OutcomeCounts([Mutex<Table>; SHARDS]);
+
+impl OutcomeCounts {
+    pub(crate) fn count(&self, worker: usize, source: OutcomeSource, outcome: Outcome) {
+        let Some(mut table) = self.0.get(worker % SHARDS).map(lock) else { return };
+        let limit = match source {
+            OutcomeSource::Connection(_) | OutcomeSource::Request(_) => usize::MAX,
+            _ if outcome.class() == OutcomeClass::Failed => MAX_SOURCES,
+            _ => MAX_SOURCES / 2,
+        };
+        if table.len() >= limit && !table.contains_key(&source) {
+            return;
+        }
+
+        let counts = table.entry(source).or_default();
+        match counts.iter_mut().find(|(counted, _)| *counted == outcome) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((outcome, 1)),
+        }
+    }
+
+    /// A source may occur several times.
+    pub(crate) fn read(&self) -> Vec<(OutcomeSource, Counts)> {
+        self.0.iter().flat_map(|table| lock(table).clone()).collect()
+    }
+
+    pub(crate) fn remove(&self, source: &OutcomeSource) {
+        for table in &self.0 {
+            lock(table).remove(source);
+        }
+    }
+}
+
+fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
+    table.lock().unwrap_or_else(PoisonError::into_inner)
+}

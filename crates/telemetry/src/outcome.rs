@@ -1,0 +1,174 @@
+//! Every way in which a connection, a request or a call to a service can end, and its class. Metrics, the dashboard's problems
+//! and the alerts go by the class, so a new [`Reason`] does not compile until `table` has a row for it.
+
+mod table;
+
+use portcullis_model::{FilterKind, Reason};
+
+/// What an outcome says about the health of a route or a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OutcomeClass {
+    /// It was served as configured.
+    Served,
+    /// The client left, or had nothing more to send.
+    Abandoned,
+    /// The client was denied, or sent something invalid. Scanners cause this all day.
+    Rejected,
+    /// Nothing is configured for it.
+    Unmatched,
+    /// A limit of the proxy refused it.
+    Refused,
+    /// The proxy, its configuration, a backend or a service failed it.
+    Failed,
+    /// It passed a filter whose service had failed.
+    Unchecked,
+}
+
+impl OutcomeClass {
+    /// The value of the `class` label.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Served => "served",
+            Self::Abandoned => "abandoned",
+            Self::Rejected => "rejected",
+            Self::Unmatched => "unmatched",
+            Self::Refused => "refused",
+            Self::Failed => "failed",
+            Self::Unchecked => "unchecked",
+        }
+    }
+}
+
+macro_rules! outcomes {
+    ($($(#[doc = $doc:literal])* $variant:ident = $code:literal,)*) => {
+        /// How something ended. All but the first are only counted: logs and the tap have a broader reason for them.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub enum Outcome {
+            /// As its reason code says.
+            Reason(Reason),
+            $($(#[doc = $doc])* $variant,)*
+        }
+
+        impl Outcome {
+            /// Every outcome.
+            pub fn all() -> impl Iterator<Item = Outcome> {
+                Reason::ALL.iter().copied().map(Outcome::Reason).chain([$(Outcome::$variant,)*])
+            }
+
+            /// Its code, which is stable.
+            #[must_use]
+            pub const fn as_str(self) -> &'static str {
+                match self {
+                    Outcome::Reason(reason) => reason.as_str(),
+                    $(Outcome::$variant => $code,)*
+                }
+            }
+        }
+    };
+}
+
+outcomes! {
+    /// The client ended the handshake with an alert about the listener's certificate.
+    CertificateRejected = "certificate_rejected",
+    /// A PROXY header arrived on a port that expects none.
+    UnexpectedProxyHeader = "unexpected_proxy_header",
+    /// A request for an IP address matched no rule.
+    BareAddress = "bare_address",
+    /// The client or a timeout gave up on a response that the backend had stopped sending.
+    BodyStalled = "body_stalled",
+    /// An authorization service failed open.
+    AuthSkipped = "auth_skipped",
+    /// An external processor failed open.
+    ExtProcSkipped = "ext_proc_skipped",
+    /// An endpoint picker failed open.
+    PickerSkipped = "picker_skipped",
+    /// A rate limit service failed open.
+    RateLimitSkipped = "rate_limit_skipped",
+    /// The backend ended a gRPC call with UNKNOWN.
+    GrpcUnknown = "grpc_unknown",
+    /// The same with DEADLINE_EXCEEDED.
+    GrpcDeadlineExceeded = "grpc_deadline_exceeded",
+    /// The same with UNIMPLEMENTED.
+    GrpcUnimplemented = "grpc_unimplemented",
+    /// The same with INTERNAL.
+    GrpcInternal = "grpc_internal",
+    /// The same with UNAVAILABLE.
+    GrpcUnavailable = "grpc_unavailable",
+    /// The same with DATA_LOSS.
+    GrpcDataLoss = "grpc_data_loss",
+    /// The same with UNAUTHENTICATED or PERMISSION_DENIED.
+    GrpcDenied = "grpc_denied",
+    /// Envoy responded with a 5xx status, and its flags do not say why.
+    LocalReply = "local_reply",
+    /// Envoy responded with 429 for an InferencePool. No flag says whether its picker or a model server sent it.
+    PoolOverloaded = "pool_overloaded",
+}
+
+impl From<Reason> for Outcome {
+    fn from(reason: Reason) -> Outcome {
+        Outcome::Reason(reason)
+    }
+}
+
+impl Outcome {
+    /// The outcome with this code. `None` for one of a later release.
+    #[must_use]
+    pub fn from_code(code: &str) -> Option<Outcome> {
+        Outcome::all().find(|outcome| outcome.as_str() == code)
+    }
+
+    /// That of a gRPC call. `None` for the statuses that are an application's ordinary results, such as NOT_FOUND.
+    ///
+    /// Source: OpenTelemetry's semantic conventions for gRPC list the statuses that are errors of a server.
+    #[must_use]
+    pub fn of_grpc_status(status: u8) -> Option<Outcome> {
+        match status {
+            2 | 17.. => Some(Outcome::GrpcUnknown),
+            4 => Some(Outcome::GrpcDeadlineExceeded),
+            7 | 16 => Some(Outcome::GrpcDenied),
+            12 => Some(Outcome::GrpcUnimplemented),
+            13 => Some(Outcome::GrpcInternal),
+            14 => Some(Outcome::GrpcUnavailable),
+            15 => Some(Outcome::GrpcDataLoss),
+            _ => None,
+        }
+    }
+
+    /// That of a call by a filter that has failed open.
+    #[must_use]
+    pub fn of_skipped(filter: FilterKind) -> Outcome {
+        match filter {
+            FilterKind::ExtProc => Outcome::ExtProcSkipped,
+            FilterKind::EndpointPicker => Outcome::PickerSkipped,
+            FilterKind::GlobalRateLimit => Outcome::RateLimitSkipped,
+            _ => Outcome::AuthSkipped,
+        }
+    }
+
+    /// What it says about health.
+    #[must_use]
+    pub const fn class(self) -> OutcomeClass {
+        table::row(self).class
+    }
+
+    /// What to check if it is frequent, as the hint of a diagnostic.
+    #[must_use]
+    pub const fn advice(self) -> &'static str {
+        table::row(self).advice
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_names_one_outcome() {
+        for outcome in Outcome::all() {
+            assert_eq!(Outcome::from_code(outcome.as_str()), Some(outcome));
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! A [`TrafficReport`] together with the outcomes that it has no place for, and the difference of two such reports.
+
+mod difference;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Outcome, SeriesKey, TrafficReport};
+
+/// All that proxies report about their traffic.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OutcomeReport {
+    /// The requests of routes.
+    pub traffic: TrafficReport,
+    /// Counts since the start, by the code of their [`Outcome`].
+    pub counts: BTreeMap<OutcomeKey, BTreeMap<String, u64>>,
+    /// The responses whose backend has sent nothing for [`OVERDUE_AFTER`](crate::OpenRequests::OVERDUE_AFTER), and that are no
+    /// streams.
+    pub stalled: BTreeMap<SeriesKey, u64>,
+    /// What is wrong with endpoints now, by their backend. Each has at most one of a kind.
+    pub endpoints: Vec<(SeriesKey, EndpointFault)>,
+    /// What at least one of the proxies cannot show.
+    pub unobserved: BTreeSet<Unobserved>,
+}
+
+/// What is counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Stage {
+    /// The connections of a port, until they can carry traffic.
+    Connection,
+    /// Among them, the TLS handshakes for one host.
+    Handshake,
+    /// The connections and flows of a TCP, TLS or UDP route.
+    Session,
+    /// The requests of a route that were rejected. Without a route, those that went wrong before they had one.
+    Request,
+    /// The calls of a route's filters that failed open.
+    Call,
+    /// One of a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Stage {
+    /// The value of the `stage` label.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Connection => "connection",
+            Self::Handshake => "handshake",
+            Self::Session => "session",
+            Self::Request => "request",
+            Self::Call => "call",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// What outcomes are counted for. A part is absent if the stage has none, or the engine does not tell it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct OutcomeKey {
+    /// What is counted.
+    pub stage: Stage,
+    /// The Gateway, route and backend.
+    pub series: SeriesKey,
+    /// The port that clients connect to.
+    pub port: Option<u16>,
+    /// A hostname of the configuration, which may be a wildcard.
+    pub host: Option<String>,
+}
+
+impl OutcomeKey {
+    /// A key without a port or a host.
+    #[must_use]
+    pub fn new(stage: Stage, series: SeriesKey) -> OutcomeKey {
+        OutcomeKey { stage, series, port: None, host: None }
+    }
+}
+
+/// What is wrong with an endpoint.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[non_exhaustive]
+pub enum EndpointFault {
+    /// It cannot be connected to.
+    Unreachable {
+        /// The reason code of the last attempt.
+        reason: String,
+        /// The error of the system, the resolver or TLS.
+        cause: Option<String>,
+    },
+    /// It is far slower than the backend's other endpoints.
+    Slow {
+        /// Its address.
+        address: String,
+        /// What nearly all of its recent requests took at least.
+        own_millis: u64,
+        /// What most of the others' took at most.
+        others_millis: u64,
+    },
+    /// One of a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+/// A kind of fault that a proxy cannot show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Unobserved {
+    /// All but those in [`OutcomeReport::traffic`], since it is of an earlier release.
+    Outcomes,
+    /// The hosts and the causes of failed TLS handshakes, with clients and with backends.
+    HandshakeCauses,
+    /// Failures of TCP, TLS and UDP routes.
+    Sessions,
+    /// [`OutcomeReport::stalled`].
+    StalledBodies,
+    /// [`EndpointFault::Slow`].
+    SlowEndpoints,
+    /// Wasm modules that fail open.
+    SkippedModules,
+}
+
+impl Unobserved {
+    /// In words, for a list of what is not available.
+    #[must_use]
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::Outcomes => {
+                "failed connections, gRPC errors and requests that pass unchecked, of proxies from an earlier release"
+            }
+            Self::HandshakeCauses => {
+                "failed TLS handshakes, unless they began with a change, and their causes"
+            }
+            Self::Sessions => "failures of TCP, TLS and UDP routes",
+            Self::StalledBodies => "stalled response bodies",
+            Self::SlowEndpoints => "slow endpoints",
+            Self::SkippedModules => "Wasm modules that fail open",
+        }
+    }
+}
+
+impl From<TrafficReport> for OutcomeReport {
+    fn from(traffic: TrafficReport) -> OutcomeReport {
+        OutcomeReport { traffic, ..OutcomeReport::default() }
+    }
+}
+
+impl OutcomeReport {
+    /// Adds to a count.
+    pub fn count(&mut self, key: OutcomeKey, outcome: Outcome, count: u64) {
+        let sum = self.counts.entry(key).or_default().entry(outcome.as_str().to_owned()).or_default();
+        *sum = sum.saturating_add(count);
+    }
+}
