@@ -13,8 +13,11 @@ const REQUESTS: usize = 12;
 /// The head of a response whose body never comes.
 const STREAM: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
 
+/// A path of the hanging route that responds. Without earlier responses, its requests could be long polls.
+const BEFORE_HANGING: &str = "/hanging/before";
+
 fn respond_or_hang(request: &echo::Request) -> String {
-    if request.target == "/hanging/before" { echo::response(200, "", "") } else { String::new() }
+    if request.target == BEFORE_HANGING { echo::response(200, "", "") } else { String::new() }
 }
 
 /// A gateway whose route `hanging` hangs, `failing` gets 500, and `limited` may have one request an hour. Nothing
@@ -41,8 +44,6 @@ fn send(engines: &Engines, engine: Engine, path: &str) {
 
 /// Requests that wait, and as many streams, for as long as the result is kept.
 fn hang(engines: &Engines, engine: Engine) -> Vec<TcpStream> {
-    // Without earlier responses they could be long polls.
-    send(engines, engine, "/hanging/before");
     let request = |path| {
         let mut client = TcpStream::connect(engines.address(engine)).unwrap();
         write!(client, "GET {path} HTTP/1.1\r\nHost: a.test\r\n\r\n").unwrap();
@@ -78,6 +79,7 @@ fn faults_of_traffic_are_on_the_first_page_and_lead_to_their_requests() {
     let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
     session.open("/ui/");
     session.expect("h1", &["No problems"]);
+    send(&engines, Engine::Native, BEFORE_HANGING);
     let waiting = hang(&engines, Engine::Native);
     wait_for("the problems", || {
         for path in ["/failing", "/limited"] {
@@ -154,19 +156,33 @@ fn an_edit_that_leaves_requests_unmatched_is_marked_and_explained() {
     });
 }
 
+/// Requests `paths` until Envoy has been read `count` times. Each reading changes the figures of the failing route's problem.
+fn await_readings(engines: &Engines, count: usize, paths: &[&str]) {
+    let notes = || status(engines, Engine::Envoy, &["-o", "json"]).1;
+    for _ in 0..count {
+        let before = notes();
+        wait_for("a reading", || {
+            for path in paths.iter().chain(&["/failing"]) {
+                send(engines, Engine::Envoy, path);
+            }
+            notes() != before
+        });
+    }
+}
+
 #[test]
 fn envoys_statistics_show_errors_refusals_waits_and_unmatched_requests() {
     let Some(engines) = faults(Engine::Envoy) else { return };
-    let mut waiting = Vec::new();
+    // Envoy's durations come a reading after its counts.
+    await_readings(&engines, 4, &[BEFORE_HANGING]);
+    // In a reading with responses, new requests in flight could be their streams.
+    await_readings(&engines, 2, &[]);
+    let _waiting = hang(&engines, Engine::Envoy);
     wait_for("the problems", || {
         for path in ["/failing", "/limited", "/nothing"] {
             send(&engines, Engine::Envoy, path);
         }
         let (_, notes) = status(&engines, Engine::Envoy, &["-o", "json"]);
-        // From the first problem on, Envoy is known to be read.
-        if waiting.is_empty() && !notes.is_empty() {
-            waiting = hang(&engines, Engine::Envoy);
-        }
         let mut codes: Vec<&str> =
             notes.lines().filter_map(|line| line.strip_prefix("warning[")?.get(..6)).collect();
         codes.sort_unstable();
