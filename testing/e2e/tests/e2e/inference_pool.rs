@@ -251,7 +251,7 @@ fn the_failure_mode_decides_when_the_picker_fails() {
     }
     let forged = prompt("a client's header", "/down-open", &[]).header(DESTINATION, &list(&[b]));
     engines.eventually(&forged.backend("a").no_backend_header(DESTINATION));
-    assert_eq!(picker_reasons(&engines), "picker_failed picker_timeout");
+    assert_eq!(picker_reasons(&engines), "picker_failed picker_skipped picker_timeout");
 }
 
 #[test]
