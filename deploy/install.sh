@@ -99,7 +99,7 @@ END
             *) mv "$name" share/portcullis ;;
             esac
         done
-        find share -type f
+        find bin share -type f ! -path bin/portcullis
         echo bin/portcullis
     )
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates the unit's user. Running instances keep the old binary: a restart would refuse connections, which a takeover does not.
+# Creates the unit's user, and moves a running instance to the new binary.
 set -e
 
 if [ "$1" = configure ]; then
@@ -8,5 +8,7 @@ if [ "$1" = configure ]; then
     fi
     if [ -z "${DPKG_ROOT:-}" ] && [ -d /run/systemd/system ]; then
         systemctl --system daemon-reload || true
+        # It reports its own failure. The old instance still serves then, and a half-configured package would hold up apt.
+        /usr/bin/portcullis-takeover --from-package || true
     fi
 fi

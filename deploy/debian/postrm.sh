@@ -5,3 +5,8 @@ set -e
 if [ "$1" = remove ] && [ -z "${DPKG_ROOT:-}" ] && [ -d /run/systemd/system ]; then
     systemctl --system daemon-reload || true
 fi
+
+# The postinst of 0.3.0 does no takeover. At this point of a downgrade, its binary is unpacked and our script not yet deleted.
+if [ "$1" = upgrade ] && [ -z "${DPKG_ROOT:-}" ] && [ -d /run/systemd/system ] && dpkg --compare-versions "$2" le 0.3.0; then
+    /usr/bin/portcullis-takeover --from-package || true
+fi

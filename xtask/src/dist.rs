@@ -85,6 +85,7 @@ pub(crate) fn assemble(
     process::run(command(&packed)?.arg("man").arg(directory.join("share/man/man1")))?;
     process::run(process::command("cp", &["-R"]).args(COPIED).arg(directory))?;
     copy(&process::root().join(UNIT), &directory.join("share/portcullis/portcullis@.service"))?;
+    copy(&process::root().join("deploy/systemd/takeover.sh"), &directory.join("bin/portcullis-takeover"))?;
     let readme = format!(include_str!("dist/README.md"), requests = quick_start_requests()?);
     write(&directory.join("README.md"), &readme)?;
     write(&directory.join(licences::FILE), &licences::text()?)

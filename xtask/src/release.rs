@@ -5,7 +5,7 @@
 
 mod binary;
 mod check;
-mod debian;
+pub(crate) mod debian;
 pub(crate) mod files;
 mod kubernetes;
 mod sbom;

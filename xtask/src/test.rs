@@ -26,6 +26,7 @@ mod shell;
 mod steps;
 mod subprocess;
 mod suites;
+mod systemd;
 mod workflows;
 
 use std::path::PathBuf;

@@ -121,6 +121,8 @@ pub const QEMU: Tool = Tool::new("qemu-aarch64", "qemu-user");
 pub const QEMU_SYSTEM: Tool = Tool::new("qemu-system-x86_64", "qemu-system-x86");
 /// The shell and the utilities of that machine. The package `busybox` has a program of the same name that needs libraries.
 pub const BUSYBOX: Tool = Tool::new("../share/doc/busybox-static", "busybox-static");
+/// Makes the disk of a virtual machine.
+pub const MKE2FS: Tool = Tool::new("mke2fs", "e2fsprogs");
 /// Shows a binary's headers.
 pub const READELF: Tool = Tool::new("readelf", "binutils");
 /// The public CAs, one in each file.

@@ -23,6 +23,7 @@ for architecture in x86_64 aarch64; do
     mkdir -p $top/bin $top/share/man/man1 $top/examples
     printf '#!/bin/sh\necho portcullis for %s\n' $architecture >$top/bin/portcullis
     chmod +x $top/bin/portcullis
+    cp $top/bin/portcullis $top/bin/portcullis-takeover
     touch $top/share/man/man1/portcullis.1 $top/examples/a.yaml $top/LICENSE
     tar -czf served/$top.tar.gz --mode=u=rwX,go=rX $top
 done
@@ -125,6 +126,7 @@ fn it_installs_the_archive_of_the_machines_architecture_for_all_users() {
         assert_eq!(output.status.code(), Some(0));
         let files = "\
 bin/portcullis 755
+bin/portcullis-takeover 755
 share/man/man1/portcullis.1 644
 share/portcullis/LICENSE 644
 share/portcullis/examples/a.yaml 644

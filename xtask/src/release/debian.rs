@@ -41,12 +41,12 @@ const COMPRESSED: [&str; 3] =
     ["usr/share/man", "usr/share/doc/portcullis/changelog", "usr/share/doc/portcullis/THIRD-PARTY-LICENSES"];
 
 /// The package's version for a semantic version. A tilde makes a prerelease sort before its release.
-pub(super) fn version(semantic: &str) -> String {
+pub(crate) fn version(semantic: &str) -> String {
     semantic.replace('-', "~")
 }
 
 /// Writes the package, from the directory with an archive's contents.
-pub(super) fn write(
+pub(crate) fn write(
     contents: &Path,
     architecture: Architecture,
     version: &str,

@@ -6,7 +6,7 @@ use xtask::tools;
 use super::lanes::Lane;
 use super::report::Outcome;
 use super::scope::Scope;
-use super::{applications, go, javascript, portability, python, rust, shell, suites, workflows};
+use super::{applications, go, javascript, portability, python, rust, shell, suites, systemd, workflows};
 use crate::{cluster_tasks, instructions, public_api, release, site};
 
 pub(super) const BINARY: &str = "portcullis";
@@ -49,7 +49,7 @@ pub(super) enum Part {
     EnvoySuites,
     /// The cluster tests.
     Cluster,
-    /// The manual's commands, and upgrades from the earlier releases.
+    /// The manual's commands, upgrades from the earlier releases, and the package under systemd.
     Upgrades,
     /// Instruction counts, the long end-to-end tests, real applications, cgroups v2 and the portable fallbacks.
     Extended,
@@ -315,6 +315,14 @@ pub(super) const STEPS: &[Step] = &[
             tools::need(&[tools::QEMU_SYSTEM, tools::BUSYBOX])?;
             passed(process::run(cluster_tasks::command("bench")?.arg("cgroup-v2")))
         },
+    },
+    Step {
+        name: "systemd",
+        about: "Upgrades, rollbacks, restarts and log rotation, with Debian's systemd and dpkg under qemu",
+        level: Level::All(Part::Upgrades),
+        lane: Lane::Exclusive,
+        applies: |scope| scope.affects(BINARY) || scope.has_files(&systemd::FILES),
+        run: |_| passed(systemd::run()),
     },
     Step {
         name: "portable",

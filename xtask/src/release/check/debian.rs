@@ -56,6 +56,9 @@ fn dpkg(root: &Path) -> Command {
 
 /// Also fails if `ExecStart` names a program that the package does not have.
 fn verify_unit(root: &Path) -> Result<(), Failure> {
+    // The unit also runs the shell, which only has to exist.
+    staging::copy(&root.join("usr/bin/portcullis-takeover"), &root.join("bin/sh"))?;
+
     let mut verify = Command::new("systemd-analyze");
     // Of the units that it depends on, the root has none.
     verify.args(["verify", "--recursive-errors=no", "--root"]).arg(root);
