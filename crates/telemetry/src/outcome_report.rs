@@ -124,6 +124,10 @@ pub enum Unobserved {
     SlowEndpoints,
     /// Wasm modules that fail open.
     SkippedModules,
+    /// The outcomes for which a full table had no room.
+    FurtherSources,
+    /// The hosts of failed QUIC handshakes.
+    QuicHandshakes,
 }
 
 impl Unobserved {
@@ -141,6 +145,8 @@ impl Unobserved {
             Self::StalledBodies => "stalled response bodies",
             Self::SlowEndpoints => "slow endpoints",
             Self::SkippedModules => "Wasm modules that fail open",
+            Self::FurtherSources => "failures of some hosts and routes, since too many others are counted",
+            Self::QuicHandshakes => "failed HTTP/3 handshakes by host",
         }
     }
 }

@@ -32,6 +32,9 @@ pub(super) const MAX_SERIES: usize = 10_000;
 /// The counts of connections, hosts and rejected requests in one proxy's response, and in a fleet's sums.
 pub(super) const MAX_OUTCOME_KEYS: usize = 20_000;
 
+/// The longest error of an endpoint that a proxy may report, in bytes.
+pub(super) const MAX_CAUSE_BYTES: usize = 512;
+
 /// The series of all proxies of one fleet together.
 pub(super) const MAX_FLEET_SERIES: usize = 50_000;
 /// The reason codes of a series' failures, and of its refusals.

@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use portcullis_model::Origin;
 use portcullis_telemetry::{
     EndpointFault, OpenRequests, OutcomeReport, SeriesKey, SeriesReport, TrafficCoverage, TrafficReport,
-    UnmatchedRequests, add_by_reason,
+    UnmatchedRequests, Unobserved, add_by_reason,
 };
 
-use super::limits::{MAX_HOST_BYTES, MAX_OUTCOME_KEYS, MAX_REASON_BYTES, MAX_REASONS, MAX_UNMATCHED_HOSTS};
+use super::limits::{
+    MAX_CAUSE_BYTES, MAX_HOST_BYTES, MAX_OUTCOME_KEYS, MAX_REASON_BYTES, MAX_REASONS, MAX_UNMATCHED_HOSTS,
+};
 use super::scope::{Backend, FleetScope};
 
 /// The Gateway and host of unmatched requests.
@@ -57,9 +59,7 @@ impl ProxyCounts {
         });
         report.counts.values_mut().for_each(keep_reason_codes);
         report.stalled.retain(|key, _| is_served(key));
-        report.endpoints.retain(|(key, fault)| {
-            is_served(key) && matches!(fault, EndpointFault::Slow { address, .. } if is_name(address))
-        });
+        report.endpoints.retain(|(key, fault)| is_served(key) && is_well_formed(fault));
         Self { report, responding_backends }
     }
 
@@ -86,11 +86,24 @@ fn is_name(text: &str) -> bool {
     text.len() <= MAX_HOST_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
+/// A proxy's texts are shown on the dashboard, and kept in the controller's memory.
+fn is_well_formed(fault: &EndpointFault) -> bool {
+    let is_line = |text: &str| text.len() <= MAX_CAUSE_BYTES && !text.contains(char::is_control);
+    match fault {
+        EndpointFault::Slow { address, .. } => is_name(address),
+        EndpointFault::Unreachable { reason, cause } => {
+            is_code(reason) && cause.as_deref().is_none_or(is_line)
+        }
+        _ => false,
+    }
+}
+
+fn is_code(text: &str) -> bool {
+    let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
+    text.len() <= MAX_REASON_BYTES && text.bytes().all(is_valid)
+}
+
 fn keep_reason_codes(counts: &mut BTreeMap<String, u64>) {
-    let is_code = |code: &str| {
-        let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
-        code.len() <= MAX_REASON_BYTES && code.bytes().all(is_valid)
-    };
     *counts =
         std::mem::take(counts).into_iter().filter(|(code, _)| is_code(code)).take(MAX_REASONS).collect();
 }
@@ -167,6 +180,9 @@ impl FleetTotals {
         for (key, series) in &other.series {
             series_of(&mut self.series, key.clone()).add(series);
         }
+        if other.outcomes.counts.len() >= MAX_OUTCOME_KEYS {
+            self.outcomes.unobserved.insert(Unobserved::FurtherSources);
+        }
         for (key, counts) in &other.outcomes.counts {
             add_by_reason(self.outcomes.counts.entry(key.clone()).or_default(), counts);
         }
@@ -193,8 +209,12 @@ impl FleetTotals {
 
         let mut report = self.outcomes;
         report.traffic = TrafficReport { series, unmatched: unmatched.collect(), coverage };
-        report.endpoints.sort_by(|(one, _), (other, _)| one.cmp(other));
-        report.endpoints.dedup_by(|(one, _), (other, _)| one == other);
+        // Of all proxies, one fault of each kind is kept for a backend.
+        let identity = |(key, fault): &(SeriesKey, EndpointFault)| {
+            (key.clone(), matches!(fault, EndpointFault::Slow { .. }))
+        };
+        report.endpoints.sort_by_cached_key(identity);
+        report.endpoints.dedup_by_key(|entry| identity(entry));
         report
     }
 }

@@ -107,15 +107,20 @@ pub(crate) fn is_of_another_controller(store: &Store, finding: &Diagnostic) -> b
     let Some(key) = finding.object.as_ref().filter(|_| NOT_MANAGED.contains(&finding.rule.code)) else {
         return false;
     };
+    // A class that does not exist is reported once, on its Gateway.
     match store.get(key) {
         Some(Object::Gateway(gateway)) => store
             .list(Kind::GatewayClass)
             .any(|class| *class.key().name == *gateway.spec.gateway_class_name.as_str()),
-        Some(Object::ListenerSet(set)) => {
-            let parent = &set.spec.parent_ref;
-            let namespace = parent.namespace.as_ref().map_or(&*key.namespace, |namespace| namespace.as_str());
-            store.get(&ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str())).is_some()
-        }
+        Some(Object::ListenerSet(_)) => store.get(&gateway_of(store, key)).is_some(),
         _ => named_listeners(store, finding).is_some(),
     }
+}
+
+/// The parent of a ListenerSet, or else the object itself.
+pub(crate) fn gateway_of(store: &Store, owner: &ObjectKey) -> ObjectKey {
+    let Some(Object::ListenerSet(set)) = store.get(owner) else { return owner.clone() };
+    let parent = &set.spec.parent_ref;
+    let namespace = parent.namespace.as_ref().map_or(&*owner.namespace, |namespace| namespace.as_str());
+    ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str())
 }

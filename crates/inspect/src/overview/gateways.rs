@@ -41,10 +41,7 @@ pub(super) fn summaries(
                 gateways.insert(key.clone(), GatewaySummary { object, addresses, listeners });
             }
             (Object::ListenerSet(set), Status::ListenerSet(status)) => {
-                let parent = &set.spec.parent_ref;
-                let namespace =
-                    parent.namespace.as_ref().map_or(&*key.namespace, |namespace| namespace.as_str());
-                let parent = ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str());
+                let parent = crate::offline::gateway_of(&snapshot.store, key);
                 let Some(gateway) = gateways.get_mut(&parent) else { continue };
                 let listeners =
                     context.summaries(&gateway.object, key, &set.spec.listeners, &status.listeners);

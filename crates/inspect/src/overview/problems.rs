@@ -71,13 +71,21 @@ pub(super) fn of_certificate_users(certificate: &CertificateSummary) -> Vec<Prob
 /// Where a backend is down for no known cause, the reason of its failing requests tells more than the general hint.
 pub(super) fn refine_hints(problems: &mut [Problem], traffic: &[TrafficProblem]) {
     let errors = traffic.iter().filter(|found| found.problem.code == TRAFFIC_ERRORS.code);
-    let advice: HashMap<&Origin, &String> =
-        errors.filter_map(|found| Some((&found.backend.as_ref()?.object, &found.advice))).collect();
+    // A problem names only its object, so the advice for all of that object's ports must agree.
+    let mut advice: HashMap<&Origin, Option<&String>> = HashMap::new();
+    for found in errors {
+        let Some(backend) = &found.backend else { continue };
+        let known = advice.entry(&backend.object).or_insert(Some(&found.advice));
+        if *known != Some(&found.advice) {
+            *known = None;
+        }
+    }
+
     for problem in problems
         .iter_mut()
         .filter(|problem| problem.code == BACKEND_DOWN.code && problem.hint == BACKEND_DOWN.hint)
     {
-        if let Some(advice) = problem.object.as_ref().and_then(|backend| advice.get(backend)) {
+        if let Some(advice) = problem.object.as_ref().and_then(|backend| *advice.get(backend)?) {
             problem.hint.clone_from(advice);
         }
     }

@@ -63,7 +63,8 @@ fn the_namespace_of_the_node_is_refused() {
 #[ignore = "needs root and nftables"]
 fn a_new_pods_earlier_connections_to_frontends_are_aborted() {
     let Some(node) = Node::start() else { return };
-    let (pod, _agent) = (node.pod(), node.agent("a"));
+    let pod = node.pod();
+    let _agent = node.agent("a");
     let unrouted = [WEB, WEB6, "[::ffff:10.96.0.1]:80"].map(|to| connect_directly(&node, &pod, to));
     let other = connect_directly(&node, &pod, OTHER_PORT);
     let _proxy = Proxy::serving(&node, "a", &pod, &[WEB, WEB6]);
@@ -75,7 +76,8 @@ fn a_new_pods_earlier_connections_to_frontends_are_aborted() {
 #[ignore = "needs root and nftables"]
 fn a_second_enrolment_aborts_no_connection() {
     let Some(node) = Node::start() else { return };
-    let (pod, _agent) = (node.pod(), node.agent("a"));
+    let pod = node.pod();
+    let _agent = node.agent("a");
     let mut proxy = Proxy::serving(&node, "a", &pod, &[WEB]);
     proxy.set(&[], &[WEB]);
     assert_eq!(proxy.event(&pod.uid), Event::Removed);
@@ -90,7 +92,8 @@ fn a_second_enrolment_aborts_no_connection() {
 #[ignore = "needs root and nftables"]
 fn a_pod_fails_while_its_destinations_are_replaced_before_the_redirect() {
     let Some(node) = Node::start() else { return };
-    let (pod, _agent) = (node.pod(), node.agent("a"));
+    let pod = node.pod();
+    let _agent = node.agent("a");
     pod.network.shell(
         "nft 'add table ip cni; add chain ip cni out { type nat hook output priority -100; }
          add rule ip cni out ip daddr 10.96.0.1 dnat to 10.96.0.2'",

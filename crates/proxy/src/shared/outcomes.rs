@@ -55,6 +55,11 @@ impl OutcomeCounts {
         self.0.iter().flat_map(|table| lock(table).clone()).collect()
     }
 
+    /// Whether a table has no room for another source that fails.
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.iter().any(|table| lock(table).len() >= MAX_SOURCES)
+    }
+
     pub(crate) fn remove(&self, source: &OutcomeSource) {
         for table in &self.0 {
             lock(table).remove(source);
@@ -64,4 +69,23 @@ impl OutcomeCounts {
 
 fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
     table.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::reason::Reason;
+
+    #[test]
+    fn only_failures_fill_a_table() {
+        let counts = OutcomeCounts::default();
+        for (reason, expected) in [(Reason::Ok, (512, false)), (Reason::NoEndpoint, (1_024, true))] {
+            for index in 0..2_000 {
+                let gateway =
+                    Origin { kind: "Gateway".into(), namespace: "a".into(), name: index.to_string().into() };
+                counts.count(0, OutcomeSource::Session { gateway, route: None }, reason.into());
+            }
+            assert_eq!((counts.read().len(), counts.is_full()), expected);
+        }
+    }
 }

@@ -3,9 +3,9 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-use portcullis_model::{BindAddress, Origin};
+use portcullis_model::{BindAddress, Origin, Transport};
 use portcullis_telemetry::{
-    Outcome, OutcomeClass, OutcomeKey, OutcomeReport, SeriesKey, Stage, TrafficReading,
+    Outcome, OutcomeClass, OutcomeKey, OutcomeReport, SeriesKey, Stage, TrafficReading, Unobserved,
 };
 
 use crate::reason::Reason;
@@ -45,6 +45,12 @@ impl Worker {
 pub(super) fn report(shared: &ProxyState, reading: &TrafficReading) -> OutcomeReport {
     let mut report = read_and_prune(shared);
     reading.add_outcomes(&mut report);
+    if shared.outcomes.is_full() {
+        report.unobserved.insert(Unobserved::FurtherSources);
+    }
+    if serves_http3(&shared.config()) {
+        report.unobserved.insert(Unobserved::QuicHandshakes);
+    }
 
     let keys = LazyCell::new(|| shared.traffic.keys());
     for (series, count) in shared.surveys.stalled() {
@@ -56,6 +62,13 @@ pub(super) fn report(shared: &ProxyState, reading: &TrafficReading) -> OutcomeRe
         report.endpoints.push((SeriesKey { backend, ..SeriesKey::default() }, fault));
     }
     report
+}
+
+fn serves_http3(config: &Config) -> bool {
+    let udp_ports = config.ports.iter().filter(|(address, _)| address.transport == Transport::Udp);
+    udp_ports
+        .flat_map(|(_, port)| port.table.listeners())
+        .any(|table| table.listener().protocol.tls().is_some())
 }
 
 /// The counts of what is still configured. The others are freed.

@@ -203,7 +203,7 @@ impl Interval {
 }
 
 fn is_address(host: &str) -> bool {
-    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+    host.is_empty() || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
 /// `None` for a stage of a later release.

@@ -139,21 +139,23 @@ impl TrafficMonitor {
     /// The slow endpoints of the backends that have had requests of late.
     fn slow_endpoints(&self, configuration: &Configuration) -> impl Iterator<Item = TrafficProblem> {
         self.endpoints.iter().filter_map(|(key, fault)| {
-let EndpointFault::Slow { address, own_millis, others_millis } = fault else { return None };
-let backend = key.backend.clone().map(|(object, port)| BackendId { object, port })?;
-if self.requests_since(&Subject::Backend(backend.clone()), Timestamp::MIN) == 0 {
-return None;
-}
-let message = format!("{address} of {backend} takes over {own_millis} ms, and the other endpoints mostly under {others_millis} ms");
-let problem = positioned(&ENDPOINT_SLOW, Some(&backend.object), message, configuration);
-Some(TrafficProblem {
-advice: problem.hint.clone(),
-problem,
-since: *self.endpoints_since.get(key)?,
-tap_filter: vec![("backend", backend.to_string())],
-backend: Some(backend),
-})
-})
+            let EndpointFault::Slow { address, own_millis, others_millis } = fault else { return None };
+            let backend = key.backend.clone().map(|(object, port)| BackendId { object, port })?;
+            if self.requests_since(&Subject::Backend(backend.clone()), Timestamp::MIN) == 0 {
+                return None;
+            }
+
+            let others = format!("the other endpoints mostly under {others_millis} ms");
+            let message = format!("{address} of {backend} takes over {own_millis} ms, and {others}");
+            let problem = positioned(&ENDPOINT_SLOW, Some(&backend.object), message, configuration);
+            Some(TrafficProblem {
+                advice: problem.hint.clone(),
+                problem,
+                since: *self.endpoints_since.get(key)?,
+                tap_filter: vec![("backend", backend.to_string())],
+                backend: Some(backend),
+            })
+        })
     }
 }
 

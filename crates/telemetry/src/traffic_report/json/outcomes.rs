@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::OriginJson;
-use crate::{EndpointFault, OutcomeKey, OutcomeReport, SeriesKey, Stage, TrafficReport};
+use crate::{EndpointFault, OutcomeKey, OutcomeReport, SeriesKey, Stage, TrafficReport, Unobserved};
+
+/// What a native proxy may be unable to show, by its name in JSON.
+const UNOBSERVED: [(&str, Unobserved); 2] =
+    [("furtherSources", Unobserved::FurtherSources), ("quicHandshakes", Unobserved::QuicHandshakes)];
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -16,6 +20,8 @@ pub(super) struct OutcomesJson {
     stalled: Vec<(KeyJson, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     endpoints: Vec<(KeyJson, EndpointFault)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unobserved: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -71,7 +77,9 @@ impl From<&OutcomeReport> for OutcomesJson {
             host: key.host.clone(),
             reasons: reasons.clone(),
         });
+        let unobserved = UNOBSERVED.into_iter().filter(|(_, kind)| report.unobserved.contains(kind));
         OutcomesJson {
+            unobserved: unobserved.map(|(name, _)| name.to_owned()).collect(),
             counts: counts.collect(),
             stalled: report.stalled.iter().map(|(key, count)| (key.into(), *count)).collect(),
             endpoints: report.endpoints.iter().map(|(key, fault)| (key.into(), fault.clone())).collect(),
@@ -84,7 +92,10 @@ impl OutcomesJson {
         let counts = self.counts.into_iter().map(|CountsJson { stage, series, port, host, reasons }| {
             (OutcomeKey { stage, series: series.into(), port, host }, reasons)
         });
+        let unobserved =
+            UNOBSERVED.into_iter().filter(|(name, _)| self.unobserved.iter().any(|own| own == name));
         OutcomeReport {
+            unobserved: unobserved.map(|(_, kind)| kind).collect(),
             counts: counts.collect(),
             stalled: self.stalled.into_iter().map(|(key, count)| (key.into(), count)).collect(),
             endpoints: self.endpoints.into_iter().map(|(key, fault)| (key.into(), fault)).collect(),
@@ -98,7 +109,6 @@ mod tests {
     use serde_json::{from_value, json, to_value};
 
     use super::*;
-    use crate::Unobserved;
 
     #[test]
     fn outcomes_keep_their_form() {
@@ -107,13 +117,17 @@ mod tests {
         let written = json!({"version": 1, "proxies": 1, "series": [], "outcomes": {
             "counts": [{"stage": "handshake", "series": gateway, "port": 443, "host": "a.test", "reasons": {"ok": 2}}],
             "stalled": [[backend, 3]],
+            "unobserved": ["furtherSources"],
             "endpoints": [
                 [backend, {"kind": "slow", "address": "10.0.0.1:80", "ownMillis": 256, "othersMillis": 32}],
                 [backend, {"kind": "unreachable", "reason": "resolve_failed", "cause": "no such name"}],
             ],
         }});
         let report: OutcomeReport = from_value(written.clone()).unwrap();
-        assert_eq!((to_value(&report).unwrap(), report.unobserved), (written, [].into()));
+        assert_eq!(
+            (to_value(&report).unwrap(), report.unobserved),
+            (written, [Unobserved::FurtherSources].into())
+        );
     }
 
     #[test]
