@@ -54,9 +54,19 @@ pub(crate) fn shown_pair(pair: &str, separator: &str) -> String {
 
 /// What a view shows of a URL or a request target.
 pub(crate) fn shown_url(url: &str) -> String {
-    let Some((start, query)) = url.split_once('?') else { return url.to_owned() };
+    let url = without_userinfo(url);
+    let Some((start, query)) = url.split_once('?') else { return url };
     let parameters: Vec<String> = query.split('&').map(|pair| shown_pair(pair, "=")).collect();
     format!("{start}?{}", parameters.join("&"))
+}
+
+fn without_userinfo(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
+    match authority.rfind('@').and_then(|at| rest.get(at..)) {
+        Some(from_at) => format!("{scheme}://{REDACTED}{from_at}"),
+        None => url.to_owned(),
+    }
 }
 
 /// What a view shows of a policy's field, which is in JSON.
@@ -131,5 +141,14 @@ mod tests {
         ] {
             assert_eq!(is_credential("x-origin-verify", value), expected, "{value}");
         }
+    }
+
+    #[test]
+    fn a_url_is_shown_without_its_user_and_password() {
+        assert_eq!(
+            shown_url("https://ann:a@b@a.test/x?page=1"),
+            format!("https://{REDACTED}@a.test/x?page=1")
+        );
+        assert_eq!(shown_url("https://a.test/@ann"), "https://a.test/@ann");
     }
 }

@@ -180,7 +180,10 @@ fn hostnames(route: &Object) -> BTreeSet<String> {
 
 fn is_aborted(treatment: &Treatment<'_>) -> bool {
     let mut filters = treatment.rule.into_iter().flat_map(|rule| &rule.filters);
-    filters.any(|filter| matches!(filter, Filter::Fault(fault) if fault.abort.is_some_and(|abort| abort.share.percent() >= 100.0)))
+    filters.any(|filter| {
+        let Filter::Fault(fault) = filter else { return false };
+        fault.abort.is_some_and(|abort| abort.share.percent() >= 100.0)
+    })
 }
 
 fn lacks_endpoints(

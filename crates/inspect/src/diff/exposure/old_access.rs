@@ -21,7 +21,7 @@ const MAX_ENTRANCES: usize = 64;
 /// The most protected paths of one backend that are tried on a new rule.
 const MAX_PROTECTED_REQUESTS: usize = 256;
 
-/// The most labels of a selector whose subsets are looked up.
+/// The most labels of a selector whose subsets are looked up. A larger one is compared with all that share a label.
 const MAX_LABELS: usize = 8;
 
 pub(super) struct OldAccess<'c> {
@@ -193,10 +193,14 @@ impl<'c> OldAccess<'c> {
         let with_label = selector
             .iter()
             .map(|label| self.by_label.get(&(namespace, *label)).map_or(&[][..], Vec::as_slice));
+        if selector.len() > MAX_LABELS {
+            return with_label.flatten().copied().collect();
+        }
+
         let mut indexes = with_label.min_by_key(|indexes| indexes.len()).unwrap_or_default().to_vec();
 
         let mut subsets = vec![Vec::new()];
-        for label in selector.iter().take(MAX_LABELS) {
+        for label in selector {
             let extended: Vec<_> = subsets.iter().map(|subset| [subset, &[*label][..]].concat()).collect();
             subsets.extend(extended);
         }
