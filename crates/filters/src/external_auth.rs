@@ -165,12 +165,13 @@ impl ExternalAuthFilter {
         let (allowed, options) = (&self.request_headers, self.options.as_deref());
         let built = match &self.protocol {
             AuthProtocol::Http { path_prefix, .. } => {
+                let client = host.client_address().ip();
                 let request = &*host.request();
                 let target = match options.and_then(|options| options.path_override.as_ref()) {
                     Some(target) => target.as_bytes().to_vec(),
                     None => [path_prefix.as_bytes(), &request.path_and_query()].concat(),
                 };
-                http::check_request(request, &target, allowed, body.len()).map(|head| (head, body))
+                http::check_request(request, client, &target, allowed, body.len()).map(|head| (head, body))
             }
             AuthProtocol::Grpc => grpc::check_request(host, allowed, &body, options),
         };

@@ -124,6 +124,10 @@ fn headers(fields: &Fields, allowed: &[HeaderName]) -> HashMap<String, String> {
     let mut headers = HashMap::new();
     for (name, value, _) in fields.iter() {
         let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+        // The message has fields for these, and a service might believe the client's.
+        if matches!(name.as_str(), "x-forwarded-method" | "x-forwarded-uri") {
+            continue;
+        }
         if allowed.is_empty() || allowed.iter().any(|allowed| allowed.as_str() == name) {
             let value = String::from_utf8_lossy(value);
             let join = |earlier: &mut String| *earlier = format!("{earlier},{value}");

@@ -1,5 +1,7 @@
 //! Authorization over HTTP: status 200 allows the request.
 
+use std::net::IpAddr;
+
 use portcullis_http1::{HeadError, HeadLimits, Known, KnownSet, PseudoFields, RequestHead, Version};
 use portcullis_model::{HeaderName, HeaderValue};
 
@@ -35,6 +37,7 @@ pub(super) enum ReturnedHeaders<'a> {
 /// Source: HTTPAuthConfig: Host, method, path, Content-Length and Authorization are always sent.
 pub(super) fn check_request(
     request: &RequestHead,
+    client: IpAddr,
     target: &[u8],
     allowed_headers: &[HeaderName],
     body_length: usize,
@@ -52,13 +55,39 @@ pub(super) fn check_request(
         let is_skipped = matches!(known, Some(Known::Host | Known::ContentLength | Known::Expect))
             || known.is_some_and(|known| KnownSet::NOT_FORWARDED.contains(known))
             || check.fields.get(name.as_bytes()).is_some();
-        for value in request.fields.get_all(name.as_bytes()).filter(|_| !is_skipped) {
+        if is_skipped {
+            continue;
+        }
+        if let Some(value) = described(request, name, client, allowed_headers) {
+            check.fields.push(name.as_bytes(), &value);
+            continue;
+        }
+        for value in request.fields.get_all(name.as_bytes()) {
             check.fields.push(name.as_bytes(), value);
         }
     }
     check.fields.push_known(Known::ContentLength, body_length.to_string().as_bytes());
     check.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)?;
     Ok(check)
+}
+
+/// The value of a header that describes the request. Services choose their rules by these, so no client may supply one.
+fn described(
+    request: &RequestHead,
+    name: &str,
+    client: IpAddr,
+    allowed_headers: &[HeaderName],
+) -> Option<Vec<u8>> {
+    match name {
+        // Services for Traefik believe the first entry, which the client chooses. Others may count entries from the end.
+        "x-forwarded-for" if allowed_headers.iter().any(|other| other.as_str() == "x-forwarded-uri") => {
+            Some(client.to_canonical().to_string().into_bytes())
+        }
+        "x-forwarded-host" => Some(request.authority().unwrap_or_default().to_vec()),
+        "x-forwarded-method" => Some(request.method_name().to_vec()),
+        "x-forwarded-uri" => Some(request.path_and_query().to_vec()),
+        _ => None,
+    }
 }
 
 /// Headers that decide a request's destination and length.

@@ -15,7 +15,7 @@ use crate::references::backends::ServiceCluster;
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 
 /// What ingress-nginx tells the service about the request.
-const CHECK_HEADERS: [(&str, &str); 8] = [
+const CHECK_HEADERS: [(&str, &str); 10] = [
     ("x-original-url", "$scheme://$http_host$request_uri"),
     ("x-original-uri", "$request_uri"),
     ("x-original-method", "$request_method"),
@@ -25,6 +25,9 @@ const CHECK_HEADERS: [(&str, &str); 8] = [
     ("x-forwarded-for", "$remote_addr"),
     // Services choose their rules by it, so it is the host that was routed, even with `use-forwarded-headers`.
     ("x-forwarded-host", "$http_host"),
+    // An empty value removes the client's own, which services for Traefik would believe.
+    ("x-forwarded-method", ""),
+    ("x-forwarded-uri", ""),
 ];
 
 /// The filter for one host, which the URL may name as `$host`.

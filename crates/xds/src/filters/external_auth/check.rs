@@ -24,6 +24,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The status when that service fails or times out.
 const STATUS_ON_ERROR: u16 = 503;
 
+/// Headers that are never copied to a check request: internal ones, and a client's own description of its request.
+const WITHHELD_HEADERS: [&str; 4] =
+    [LISTENER_HEADER, ORIGINAL_UPGRADE_HEADER, "x-forwarded-method", "x-forwarded-uri"];
+
 /// Headers that no service may change: the host, framing and hop-by-hop headers.
 pub(super) const IMMUTABLE_HEADERS: [&str; 10] = [
     "connection",
@@ -64,9 +68,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         }),
         allowed_headers: (allowed_headers.len() > 0)
             .then(|| ListStringMatcher { patterns: allowed_headers.collect() }),
-        disallowed_headers: Some(ListStringMatcher {
-            patterns: [LISTENER_HEADER, ORIGINAL_UPGRADE_HEADER].map(exact).into(),
-        }),
+        disallowed_headers: Some(ListStringMatcher { patterns: WITHHELD_HEADERS.map(exact).into() }),
         // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,
         decoder_header_mutation_rules: Some(mutation_rules()),

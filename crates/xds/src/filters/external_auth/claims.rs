@@ -14,6 +14,10 @@ use crate::filters::authentication::{remove_trusted_header, request_mutations};
 use crate::filters::chain::SwitchedConfig;
 use crate::routes::header_with_operators;
 
+/// The headers that describe the request to an HTTP service that lists them, each with its source.
+const DESCRIPTIONS: [(&str, &str); 3] =
+    [("x-forwarded-host", ":authority"), ("x-forwarded-method", ":method"), ("x-forwarded-uri", ":path")];
+
 /// Removes the client's values from the request.
 pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     let saved = shown_to_service(auth).flat_map(|name| {
@@ -25,11 +29,22 @@ pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     mutation(saved.chain(service_headers(auth).map(remove_trusted_header)))
 }
 
-/// The saved values that the service must see, as headers of the check request.
+/// The saved values that the service must see, and the request's description, as headers of the check request.
 pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
-    shown_to_service(auth)
-        .filter_map(|name| header_with_operators(name, &value_of(&saved_name(name))).header)
-        .collect()
+    let mut headers: Vec<_> =
+        shown_to_service(auth).map(|name| (name, value_of(&saved_name(name)))).collect();
+    // A later header replaces an earlier one.
+    let descriptions = DESCRIPTIONS.into_iter().filter(|(name, _)| is_allowed(auth, name));
+    headers.extend(descriptions.map(|(name, source)| (name, value_of(source))));
+    // Services for Traefik believe the first entry, which the client chooses. Others may count entries from the end.
+    if is_allowed(auth, "x-forwarded-for") && is_allowed(auth, "x-forwarded-uri") {
+        headers.push(("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned()));
+    }
+    headers.iter().filter_map(|(name, value)| header_with_operators(name, value).header).collect()
+}
+
+fn is_allowed(auth: &ExternalAuth, name: &str) -> bool {
+    auth.request_headers.iter().any(|allowed| allowed.as_str() == name)
 }
 
 /// Removes the saved values.
@@ -45,8 +60,7 @@ pub(super) fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str>
 
 /// Those of [`service_headers`] whose client value is sent in the check request.
 fn shown_to_service(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
-    let is_allowed = |name: &str| auth.request_headers.iter().any(|allowed| allowed.as_str() == name);
-    service_headers(auth).filter(move |name| *name == "authorization" || is_allowed(name))
+    service_headers(auth).filter(move |name| *name == "authorization" || is_allowed(auth, name))
 }
 
 fn saved_name(name: &str) -> String {

@@ -167,3 +167,38 @@ fn the_cookies_of_an_allowing_response_reach_the_client() {
         .no_response_header("x-other")
         .no_backend_header("set-cookie")]);
 }
+
+#[test]
+fn the_headers_that_describe_the_request_are_never_the_clients() {
+    let names = ["x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"];
+    let port = echo::spawn(move |check| {
+        let values = names.map(|name| check.header(name).unwrap_or_else(|| "-".to_owned()));
+        echo::response(200, &format!("x-check: {}\r\n", values.join(" ")), "")
+    });
+    let listed = ext_auth("auth", "pathOverride: /verify", &format!("headersToExtAuth: {names:?}"));
+    let rewrite = "filters: [{type: URLRewrite, urlRewrite: {hostname: b.test, path: {type: ReplaceFullPath, replaceFullPath: /b}}}]";
+    let url = format!("http://127.0.0.1:{port}/");
+    let manifests = [
+        route("a", rewrite) + &policy("SecurityPolicy", "HTTPRoute", "a", &listed),
+        secured_route("unlisted", &ext_auth("auth", "", "")),
+        manifests::service("auth", port),
+    ];
+    let ingress = manifests::ingress_class(&[])
+        + &manifests::ingress(
+            "app",
+            &[("auth-url", &url), ("auth-response-headers", "x-check")],
+            &["Prefix a.test/ app"],
+        );
+    let forged = |target| {
+        names.iter().fold(Case::new(target, "DELETE", target), |case, name| case.header(name, "forged"))
+    };
+
+    let Some(engines) = Engines::start(&manifests.concat()) else { return };
+    engines.check(&[
+        forged("/a/x%20y?q=%25").backend_header("x-check", "DELETE a.test /a/x%20y?q=%25"),
+        forged("/public/../a").backend_header("x-check", "DELETE a.test /a"),
+        forged("/unlisted").backend_header("x-check", "- - -"),
+    ]);
+    let Some(engines) = Engines::start(&ingress) else { return };
+    engines.check(&[forged("/").backend_header("x-check", "- a.test -")]);
+}
