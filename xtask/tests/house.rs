@@ -41,7 +41,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("portcullis-downloads", &["portcullis-dns", "portcullis-io", "portcullis-store", "portcullis-model"]),
-    ("portcullis-acme", &["portcullis-io", "portcullis-downloads", "portcullis-store", "portcullis-model"]),
+    (
+        "portcullis-acme",
+        &["portcullis-io", "portcullis-dns", "portcullis-downloads", "portcullis-store", "portcullis-model"],
+    ),
     ("portcullis-routing", &["portcullis-model"]),
     // `routing` only so that a tap parses hosts as the router does.
     (

@@ -29,8 +29,35 @@ pub(crate) enum AcmeError {
     Generate(#[from] rcgen::Error),
     #[error("the certificate cannot be used: {0}")]
     Unusable(#[from] CertificateError),
+    #[error(transparent)]
+    Dns(#[from] DnsError),
     #[error("{0}")]
     Unexpected(&'static str),
+}
+
+/// Why the record of a DNS-01 challenge was not published or removed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DnsError {
+    #[error("{0} cannot be the name of a record or key")]
+    InvalidName(String),
+    #[error("cannot look up {name}: {cause}")]
+    Lookup { name: String, cause: io::Error },
+    #[error("the CNAME records of {0} form a loop or too long a chain")]
+    CnameChain(String),
+    #[error("the resolvers know no zone with nameservers for {0}: check acmeDNSResolvers")]
+    NoZone(String),
+    #[error(
+        "{server} still lacks the TXT record of {name}: if it has a private copy of the zone, set acmeDNSResolvers"
+    )]
+    NotPropagated { name: String, server: String },
+    #[error("the DNS update at {server} failed: {cause}")]
+    Update { server: String, cause: io::Error },
+    #[error("Cloudflare: {0}")]
+    Cloudflare(String),
+    #[error("acmeDNSProvider is program, so `run` needs --acme-dns-program")]
+    NoProgram,
+    #[error("{} failed: {cause}", path.display())]
+    Program { path: PathBuf, cause: io::Error },
 }
 
 impl AcmeError {

@@ -6,11 +6,12 @@
 //!
 //! Read in this order: [`CertificateManager`] (which certificates are kept, and their reports), `renewer` (the life of
 //! one), `schedule` (when it is renewed), `order` and `account` (the exchange with the CA), `storage` (the state
-//! directory) and `transport` (HTTP).
+//! directory), `transport` (HTTP) and `dns` (the records of DNS-01).
 #![forbid(unsafe_code)]
 
 mod account;
 mod certificate;
+mod dns;
 mod error;
 pub mod limits;
 mod manager;

@@ -52,3 +52,24 @@ pub const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The length of an error in a status, in characters. The CA writes part of it.
 pub const MAX_ERROR_CHARS: usize = 600;
+
+/// The time for one DNS query or update.
+pub(crate) const DNS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time for a record to appear on all nameservers of its zone.
+pub(crate) const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20 * 60);
+
+/// How long a nameserver that never responds is waited for. A firewall may block queries that the CA can send.
+pub(crate) const SILENT_SERVER_WAIT: Duration = Duration::from_secs(60);
+
+/// How often nameservers are asked for the record.
+pub(crate) const PROPAGATION_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The time for one run of `--acme-dns-program`.
+pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The CNAME records that are followed from a challenge's name.
+pub(crate) const MAX_CNAMES: usize = 8;
+
+/// The records of one name whose removal is retried.
+pub(crate) const MAX_LEFTOVER_RECORDS: usize = 16;

@@ -5,14 +5,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use portcullis_model::UpstreamScope;
-use portcullis_store::{AcmeKey, AcmeState, Change, HttpChallenge, KeyedChain, Report, ReportKey};
+use portcullis_store::{
+    AcmeKey, AcmeRequest, AcmeState, Change, DnsChallenge, DnsChallenges, HttpChallenge, KeyedChain, Kind,
+    ObjectKey, Report, ReportKey,
+};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 
+use crate::dns::DnsSolver;
 use crate::error::AcmeError;
 use crate::limits::MAX_CONCURRENT_ORDERS;
-use crate::renewer::Renewer;
+use crate::renewer::{Renewer, Solver};
 use crate::transport::Transport;
 
 /// The automatic certificates of one process. Dropping it cancels their orders and releases their locks.
@@ -20,20 +24,56 @@ pub struct CertificateManager {
     state_dir: Option<PathBuf>,
     scope: UpstreamScope,
     wanted: Arc<BTreeSet<AcmeKey>>,
-    entries: BTreeMap<AcmeKey, Entry>,
+    dns_challenges: DnsChallenges,
+    dns_program: Option<PathBuf>,
+    entries: BTreeMap<EntryKey, Entry>,
     orders: Arc<Semaphore>,
-    sender: UnboundedSender<(AcmeKey, Progress)>,
-    progress: UnboundedReceiver<(AcmeKey, Progress)>,
+    sender: UnboundedSender<(EntryKey, Progress)>,
+    progress: UnboundedReceiver<(EntryKey, Progress)>,
     /// The task that waits until the changes last returned have been applied. Dropping this resumes it.
     awaits_apply: Option<oneshot::Sender<()>>,
 }
 
+/// All that a certificate is ordered with.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct EntryKey {
+    request: AcmeKey,
+    dns: Option<DnsChallenge>,
+}
+
+impl EntryKey {
+    /// No Gateway takes part in DNS-01, so those that share a wildcard share its orders.
+    fn new(request: &AcmeKey, dns: Option<&DnsChallenge>) -> EntryKey {
+        let mut request = AcmeRequest::clone(request);
+        if dns.is_some() {
+            request.gateway = ObjectKey::new(Kind::Gateway, "", "");
+        }
+        EntryKey { request: Arc::new(request), dns: dns.cloned() }
+    }
+}
+
 #[derive(Default)]
 struct Entry {
+    /// Those that its state is reported for.
+    requests: BTreeSet<AcmeKey>,
+    dns_solver: Option<Arc<DnsSolver>>,
     state: AcmeState,
     http_challenge: Option<HttpChallenge>,
     /// Aborts the task when dropped.
     task: JoinSet<()>,
+}
+
+impl Entry {
+    fn report(&self, request: &AcmeKey) -> Change {
+        Change::Report(Report::Acme(Arc::clone(request), self.state.clone()))
+    }
+
+    /// Ends its task. The records of a cancelled order are removed in the background.
+    fn cancel(self) {
+        if let Some(solver) = self.dns_solver {
+            tokio::spawn(async move { solver.clean_up().await });
+        }
+    }
 }
 
 /// What the engine must serve for the CA to validate a hostname.
@@ -51,21 +91,21 @@ enum Progress {
 
 /// A task's channel to the manager. Sending fails only if the manager is gone, which aborts the task.
 pub(crate) struct Reporter {
-    key: AcmeKey,
-    sender: UnboundedSender<(AcmeKey, Progress)>,
+    key: EntryKey,
+    sender: UnboundedSender<(EntryKey, Progress)>,
 }
 
 impl Reporter {
     /// Has the engine serve a challenge, and waits until it has been given the model.
     pub(crate) async fn publish(&self, response: ChallengeResponse) {
         let (sender, applied) = oneshot::channel();
-        let _ = self.sender.send((Arc::clone(&self.key), Progress::Challenge(response, sender)));
+        let _ = self.sender.send((self.key.clone(), Progress::Challenge(response, sender)));
         let _ = applied.await;
     }
 
     /// Reports the certificate to serve after an order, and why that failed.
     pub(crate) fn report(&self, certificate: Option<KeyedChain>, error: Option<Arc<str>>) {
-        let _ = self.sender.send((Arc::clone(&self.key), Progress::Ended { certificate, error }));
+        let _ = self.sender.send((self.key.clone(), Progress::Ended { certificate, error }));
     }
 }
 
@@ -79,6 +119,8 @@ impl CertificateManager {
             state_dir,
             scope,
             wanted: Arc::default(),
+            dns_challenges: DnsChallenges::new(),
+            dns_program: None,
             entries: BTreeMap::new(),
             orders: Arc::new(Semaphore::new(MAX_CONCURRENT_ORDERS)),
             sender,
@@ -87,27 +129,51 @@ impl CertificateManager {
         }
     }
 
+    /// Names the program that publishes DNS records, for the certificates that are started later.
+    pub fn set_dns_program(&mut self, program: Option<PathBuf>) {
+        self.dns_program = program;
+    }
+
     /// Starts the certificates that are new in `wanted`, on the current runtime, and stops those that it lacks.
     ///
     /// Stored certificates are among the returned changes, so neither a restart nor an edit interrupts handshakes.
     pub fn sync(&mut self, wanted: Arc<BTreeSet<AcmeKey>>) -> Vec<Change> {
-        if Arc::ptr_eq(&wanted, &self.wanted) {
+        self.sync_with_dns(wanted, DnsChallenges::new())
+    }
+
+    /// As [`Self::sync`], where some of the certificates are validated by DNS-01.
+    pub fn sync_with_dns(
+        &mut self,
+        wanted: Arc<BTreeSet<AcmeKey>>,
+        dns_challenges: DnsChallenges,
+    ) -> Vec<Change> {
+        if Arc::ptr_eq(&wanted, &self.wanted) && dns_challenges == self.dns_challenges {
             return Vec::new();
         }
-        let dropped = self.entries.extract_if(.., |key, _| !wanted.contains(key));
+        let mut grouped: BTreeMap<EntryKey, BTreeSet<AcmeKey>> = BTreeMap::new();
+        for request in &*wanted {
+            let key = EntryKey::new(request, dns_challenges.get(request));
+            grouped.entry(key).or_default().insert(Arc::clone(request));
+        }
+
+        for (_, entry) in self.entries.extract_if(.., |key, _| !grouped.contains_key(key)) {
+            entry.cancel();
+        }
+        let dropped = self.wanted.difference(&wanted).cloned();
         let mut changes: Vec<Change> =
-            dropped.map(|(key, _)| Change::Retract(ReportKey::Acme(key))).collect();
+            dropped.map(|request| Change::Retract(ReportKey::Acme(request))).collect();
         if !changes.is_empty() {
             changes.push(self.http_challenges());
         }
-        for key in &*wanted {
-            if !self.entries.contains_key(key) {
-                let entry = self.start(key);
-                changes.push(Change::Report(Report::Acme(Arc::clone(key), entry.state.clone())));
-                self.entries.insert(Arc::clone(key), entry);
-            }
+
+        for (key, requests) in grouped {
+            let mut entry = self.entries.remove(&key).unwrap_or_else(|| self.start(&key));
+            changes.extend(requests.difference(&entry.requests).map(|request| entry.report(request)));
+            entry.requests = requests;
+            self.entries.insert(key, entry);
         }
         self.wanted = wanted;
+        self.dns_challenges = dns_challenges;
         changes
     }
 
@@ -135,28 +201,36 @@ impl CertificateManager {
                 entry.http_challenge = None;
             }
         }
-        vec![Change::Report(Report::Acme(key, entry.state.clone())), self.http_challenges()]
+        let mut changes: Vec<Change> = entry.requests.iter().map(|request| entry.report(request)).collect();
+        changes.push(self.http_challenges());
+        changes
     }
 
     /// Cancels the orders in progress and releases their locks, for a process that is about to exit. Nothing is ordered
     /// afterwards.
     pub fn stop(&mut self) {
         self.state_dir = None;
-        self.entries.clear();
+        std::mem::take(&mut self.entries).into_values().for_each(Entry::cancel);
     }
 
-    fn start(&self, key: &AcmeKey) -> Entry {
+    fn start(&self, key: &EntryKey) -> Entry {
+        let EntryKey { request, dns } = key;
         let mut entry = Entry::default();
         let Some(state_dir) = &self.state_dir else {
             entry.state.error = Some(AcmeError::NoStateDirectory.to_line());
             return entry;
         };
-        let transport = Transport::new(Arc::clone(key), self.scope.clone());
-        let reporter = Reporter { key: Arc::clone(key), sender: self.sender.clone() };
-        let renewer = Renewer::new(Arc::clone(key), state_dir, transport, reporter);
+        let transport = Transport::new(Arc::clone(request), self.scope.clone());
+        let reporter = Reporter { key: key.clone(), sender: self.sender.clone() };
+        let renewer = Renewer::new(Arc::clone(request), state_dir, transport, reporter);
         entry.state.certificate = renewer.certificate();
-        match key.challenge {
-            Some(challenge) => entry.task.spawn(renewer.run(challenge, Arc::clone(&self.orders))),
+
+        if let Some(dns) = dns {
+            let solver = DnsSolver::new(&request.hostname, dns.clone(), self.dns_program.clone(), state_dir);
+            entry.dns_solver = Some(Arc::new(solver));
+        }
+        match entry.dns_solver.clone().map(Solver::Dns).or(request.challenge.map(Solver::Listener)) {
+            Some(solver) => entry.task.spawn(renewer.run(solver, Arc::clone(&self.orders))),
             None => entry.task.spawn(renewer.run_without_orders()),
         };
         entry
@@ -174,7 +248,7 @@ pub(crate) mod tests {
     use std::path::Path;
     use std::time::Duration;
 
-    use portcullis_store::{AcmeChallenge, AcmeRequest, Kind, ObjectKey, ServerTrust};
+    use portcullis_store::{AcmeChallenge, ServerTrust};
     use tokio::time::Instant;
 
     use super::*;
@@ -202,7 +276,7 @@ pub(crate) mod tests {
 
     /// A reporter to which no manager listens.
     pub(crate) fn reporter() -> Reporter {
-        Reporter { key: Arc::new(request()), sender: unbounded_channel().0 }
+        Reporter { key: EntryKey::new(&Arc::new(request()), None), sender: unbounded_channel().0 }
     }
 
     /// A state directory of format version 1, with the account and certificate of [`request`].

@@ -11,11 +11,19 @@ use rcgen::{CertificateSigningRequest, KeyPair};
 use tokio::time::Instant;
 
 use crate::certificate::{self, IssuedCertificate};
+use crate::dns::DnsSession;
 use crate::error::AcmeError;
 use crate::limits::{CHALLENGE_DELAY, POLL_TIMEOUT, VALIDATED_ORDER_LIFETIME};
 use crate::manager::{ChallengeResponse, Reporter};
 
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(POLL_TIMEOUT);
+
+/// What responds to the challenge of an order.
+#[derive(Clone, Copy)]
+pub(crate) enum Challenge<'a> {
+    Listener(AcmeChallenge),
+    Dns(&'a DnsSession<'a>),
+}
 
 /// An order whose hostname is validated. Once it is finalized, its certificate counts against the CA's rate limits, even if
 /// it never arrives. So after a failure it is continued, not replaced.
@@ -48,7 +56,7 @@ impl ValidatedOrder {
 pub(crate) async fn place(
     unfinished: &mut Option<ValidatedOrder>,
     account: &Account,
-    (request, challenge): (&AcmeRequest, AcmeChallenge),
+    (request, challenge): (&AcmeRequest, Challenge<'_>),
     replaces: Option<CertificateIdentifier<'static>>,
     reporter: &Reporter,
 ) -> Result<IssuedCertificate, AcmeError> {
@@ -69,7 +77,7 @@ pub(crate) async fn place(
 /// Proves control of the hostname, and generates the certificate's key.
 async fn validate(
     mut order: Order,
-    (request, challenge): (&AcmeRequest, AcmeChallenge),
+    (request, challenge): (&AcmeRequest, Challenge<'_>),
     reporter: &Reporter,
 ) -> Result<ValidatedOrder, AcmeError> {
     respond_to_challenges(&mut order, (request, challenge), reporter).await?;
@@ -106,7 +114,7 @@ async fn create(
 /// Serves the challenge of each pending authorization, and asks the CA to validate it.
 async fn respond_to_challenges(
     order: &mut Order,
-    (request, challenge): (&AcmeRequest, AcmeChallenge),
+    (request, challenge): (&AcmeRequest, Challenge<'_>),
     reporter: &Reporter,
 ) -> Result<(), AcmeError> {
     let mut authorizations = order.authorizations();
@@ -117,12 +125,18 @@ async fn respond_to_challenges(
             continue;
         }
         let offered = authorization.challenge(match challenge {
-            AcmeChallenge::Http01 => ChallengeType::Http01,
-            AcmeChallenge::TlsAlpn01 => ChallengeType::TlsAlpn01,
+            Challenge::Listener(AcmeChallenge::Http01) => ChallengeType::Http01,
+            Challenge::Listener(AcmeChallenge::TlsAlpn01) => ChallengeType::TlsAlpn01,
+            Challenge::Dns(_) => ChallengeType::Dns01,
         });
         let mut offered =
             offered.ok_or(AcmeError::Unexpected("the CA does not offer the challenge in acmeChallenge"))?;
-        reporter.publish(response(&offered, (request, challenge))?).await;
+        match challenge {
+            Challenge::Listener(challenge) => {
+                reporter.publish(response(&offered, (request, challenge))?).await;
+            }
+            Challenge::Dns(session) => session.publish(offered.key_authorization().dns_value()).await?,
+        }
         tokio::time::sleep(CHALLENGE_DELAY).await;
         offered.set_ready().await?;
     }

@@ -14,17 +14,32 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 
 use crate::certificate::IssuedCertificate;
+use crate::dns::DnsSolver;
 use crate::error::AcmeError;
 use crate::limits::{
     FIRST_RETRY_DELAY, MAX_RETRY_AFTER, MAX_RETRY_DELAY, MAX_SLEEP, MIN_RENEWAL_INFO_INTERVAL,
     RENEWAL_INFO_RETRY_DELAY, RETRY_FACTOR,
 };
 use crate::manager::Reporter;
-use crate::order::ValidatedOrder;
+use crate::order::{Challenge, ValidatedOrder};
 use crate::schedule::{after, max_retry_delay, timestamp, until};
 use crate::storage::{LockedFile, StateFile};
 use crate::transport::Transport;
 use crate::{account, order};
+
+/// What responds to the challenges for a certificate.
+pub(crate) enum Solver {
+    Listener(AcmeChallenge),
+    Dns(Arc<DnsSolver>),
+}
+
+impl Solver {
+    async fn clean_up(&self) {
+        if let Solver::Dns(solver) = self {
+            solver.clean_up().await;
+        }
+    }
+}
 
 /// Obtains and renews the certificate of one request.
 pub(crate) struct Renewer {
@@ -94,7 +109,7 @@ impl Renewer {
     }
 
     /// Runs until it is dropped. `orders` limits the orders in progress.
-    pub(crate) async fn run(mut self, challenge: AcmeChallenge, orders: Arc<Semaphore>) {
+    pub(crate) async fn run(mut self, solver: Solver, orders: Arc<Semaphore>) {
         let backoff = ExponentialBuilder::new()
             .with_min_delay(FIRST_RETRY_DELAY)
             .with_factor(RETRY_FACTOR)
@@ -103,11 +118,13 @@ impl Renewer {
             .without_max_times();
         let mut delays = backoff.build();
         loop {
+            // After a crash, or a removal that failed.
+            solver.clean_up().await;
             if let Some(wait) = self.time_until_due().await {
                 self.pause(wait.min(MAX_SLEEP)).await;
                 continue;
             }
-            let result = self.renew(challenge, &orders).await;
+            let result = self.renew(&solver, &orders).await;
             let retry_after = self.transport.take_retry_after();
             let error = result.as_ref().err().map(AcmeError::to_line);
             self.reporter.report(self.certificate(), error.clone());
@@ -125,6 +142,7 @@ impl Renewer {
             if let Some(error) = error {
                 self.log_failure(&error, pause);
             }
+            solver.clean_up().await;
             self.pause(pause).await;
         }
     }
@@ -228,7 +246,7 @@ impl Renewer {
     }
 
     /// Gets a newer certificate, from another process or else from the CA. Returns the time to pause.
-    async fn renew(&mut self, challenge: AcmeChallenge, orders: &Semaphore) -> Result<Duration, AcmeError> {
+    async fn renew(&mut self, solver: &Solver, orders: &Semaphore) -> Result<Duration, AcmeError> {
         let file = Arc::clone(&self.certificate_file);
         let locked = file.lock().await?;
         if self.adopt_stored() {
@@ -236,7 +254,7 @@ impl Renewer {
             return Ok(Duration::ZERO);
         }
         let _permit = orders.acquire().await;
-        let issued = self.order(challenge).await?;
+        let issued = self.order(solver).await?;
         let (hostname, validity) = (&self.request.hostname, issued.validity);
         tracing::info!(%hostname, expires = %validity.not_after, "obtained a certificate");
         // It is served even if it cannot be stored, since another order would not help.
@@ -245,11 +263,19 @@ impl Renewer {
         Ok(validity.reorder_delay())
     }
 
-    async fn order(&mut self, challenge: AcmeChallenge) -> Result<IssuedCertificate, AcmeError> {
+    async fn order(&mut self, solver: &Solver) -> Result<IssuedCertificate, AcmeError> {
         let request = &*self.request;
         tracing::info!(hostname = %request.hostname, directory = %request.directory, "ordering a certificate");
         let account = account::for_order(&self.account_file, &self.transport, request).await?;
         let replaces = self.current.as_ref().and_then(|current| current.issued.identifier.clone());
+        let session;
+        let challenge = match solver {
+            Solver::Listener(challenge) => Challenge::Listener(*challenge),
+            Solver::Dns(solver) => {
+                session = solver.session().await?;
+                Challenge::Dns(&session)
+            }
+        };
         let result =
             order::place(&mut self.unfinished, &account, (request, challenge), replaces, &self.reporter)
                 .await;

@@ -3,6 +3,7 @@
 //! ```text
 //! acme/v1/ISSUER/account.json                            the account's URL and key
 //! acme/v1/ISSUER/certificates/HOSTNAME/certificate.pem   the key, then the chain
+//! acme/v1/_dns/DOMAIN/records.json                       the TXT records that may still exist
 //! ```
 //!
 //! Only the owner can read them. A file is replaced whole, so readers need no lock, and a certificate never appears without
@@ -40,8 +41,14 @@ impl StateFile {
 
     /// A request's certificate.
     pub(crate) fn certificate(state_dir: &Path, request: &AcmeRequest) -> StateFile {
-        let directory = issuer_directory(state_dir, request).join("certificates").join(&*request.hostname);
+        let name = request.hostname.replace('*', "_");
+        let directory = issuer_directory(state_dir, request).join("certificates").join(name);
         StateFile { directory, name: "certificate.pem" }
+    }
+
+    /// The challenge records of a domain and its wildcard, whichever CA has asked for them.
+    pub(crate) fn dns_records(state_dir: &Path, domain: &str) -> StateFile {
+        StateFile { directory: state_dir.join("acme/v1/_dns").join(domain), name: "records.json" }
     }
 
     pub(crate) fn path(&self) -> PathBuf {

@@ -178,7 +178,9 @@ impl Reconciler {
             let mut follow_up = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
             if follow_up.is_empty() {
                 follow_up = self.sync_downloads(startup_deadline).await;
-                follow_up.extend(self.certificates.sync(self.resolver.acme_requests()));
+                let dns_challenges = self.resolver.dns_challenges(&self.store);
+                follow_up
+                    .extend(self.certificates.sync_with_dns(self.resolver.acme_requests(), dns_challenges));
             }
             // Before these changes, the model may close rules that the next one serves.
             if follow_up.is_empty() && std::mem::take(&mut is_unpublished) {
@@ -218,6 +220,11 @@ impl Reconciler {
         } else {
             self.history.skip(keys, &self.store);
         }
+    }
+
+    /// Names the program that publishes the records of DNS-01 challenges.
+    pub(crate) fn set_dns_program(&mut self, program: Option<PathBuf>) {
+        self.certificates.set_dns_program(program);
     }
 
     /// Cancels the ACME orders in progress, and starts no more.

@@ -2,6 +2,7 @@
 
 mod envoy;
 mod files;
+mod trusted_proxies;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -30,6 +31,7 @@ use crate::systemd;
 use crate::takeover::{self, Predecessor, TakeoverListener};
 use crate::{FatalError, GlobalRateLimits, ProcessOverrides};
 use files::Files;
+use trusted_proxies::PeerAddressWarning;
 
 /// A gateway on one machine, configured from files.
 #[derive(Debug)]
@@ -64,6 +66,7 @@ pub struct Manifests {
     watcher: Watcher,
     /// The objects without routes, which are many and do not affect process settings.
     store: Store,
+    dns_program: Option<PathBuf>,
 }
 
 impl Manifests {
@@ -78,7 +81,13 @@ impl Manifests {
         store.apply(
             loaded.objects.iter().filter(|object| !object.kind().has_rules()).cloned().map(Change::Put),
         );
-        Ok(Self { loaded, watcher, store })
+        Ok(Self { loaded, watcher, store, dns_program: None })
+    }
+
+    /// Names the program that their listeners mean by `acmeDNSProvider: program`.
+    #[must_use]
+    pub fn with_dns_program(self, dns_program: Option<PathBuf>) -> Self {
+        Self { dns_program, ..self }
     }
 
     /// The parse and admission diagnostics.
@@ -108,15 +117,17 @@ impl Standalone {
         on_startup: impl FnOnce(&Startup) -> Result<(), FatalError>,
     ) -> Result<(), FatalError> {
         let settings = manifests.native_settings();
-        let Manifests { loaded, watcher, store } = manifests;
+        let Manifests { loaded, watcher, store, dns_program } = manifests;
         drop(store);
         options.workers = self.overrides.workers(settings.as_deref()).unwrap_or(options.workers);
         let mut files = Files::new(watcher, &loaded.diagnostics);
         let mut signals = Signals::listen()?;
         let (predecessor, inherited) = self.inherit().await?;
+        let mut peer_warning = PeerAddressWarning::new(&options);
         let (proxy, mut reports) = native::start(options, inherited)?;
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
-        let mut reconciler = self.reconciler(Engine::native_from_files(), data_plane, loaded).await?;
+        let mut reconciler =
+            self.reconciler(Engine::native_from_files(), data_plane, loaded, dns_program).await?;
         proxy.report_controller_metrics(reconciler.metrics().reader());
         let reader = native_reader(reconciler.snapshot_reader(), &proxy);
         proxy.serve_ui(PageHandler::new(self.dashboard, reader));
@@ -124,6 +135,7 @@ impl Standalone {
         let takeover_listener = self.complete_takeover(predecessor, &proxy).await?;
         let mut wait_for_takeover = pin!(wait_for_takeover(takeover_listener.as_ref(), &proxy));
         let drain = loop {
+            peer_warning.update(&reconciler.model());
             tokio::select! {
                 action = signals.next() => match action {
                     SignalAction::Shutdown => {
@@ -151,6 +163,7 @@ impl Standalone {
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
         mut loaded: LoadResult,
+        dns_program: Option<PathBuf>,
     ) -> Result<Reconciler, FatalError> {
         let engine = Engine {
             applies_patches: self.applies_patches,
@@ -170,6 +183,7 @@ impl Standalone {
             oidc_key,
             self.state_dir.clone(),
         );
+        reconciler.set_dns_program(dns_program);
         reconciler.set_admission(loaded.diagnostics);
         let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
         reconciler.apply(std::iter::once(addresses).chain(objects).collect()).await?;

@@ -47,7 +47,7 @@ struct CertificateId {
     gateway: String,
     hostname: Arc<str>,
     directory: Arc<str>,
-    /// `None` if nothing can be ordered.
+    /// `None` for DNS-01, and if nothing can be ordered.
     challenge: Option<String>,
 }
 

@@ -1,6 +1,8 @@
 //! Automatic certificates (ACME, RFC 8555): what resolution asks the controller for, and what it reports back.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
@@ -15,7 +17,7 @@ pub type AcmeKey = Arc<AcmeRequest>;
 pub struct AcmeRequest {
     /// The Gateway whose listeners respond to the challenge.
     pub gateway: ObjectKey,
-    /// The certificate's only DNS name. Never a wildcard.
+    /// The certificate's only DNS name. A wildcard needs a [`DnsChallenge`].
     pub hostname: Arc<str>,
     /// The `https` URL of the CA's directory.
     pub directory: Arc<str>,
@@ -25,7 +27,7 @@ pub struct AcmeRequest {
     pub email: Option<Arc<str>>,
     /// The account at the CA that a new ACME account is bound to.
     pub external_account: Option<ExternalAccount>,
-    /// `None` if no listener could respond to it. A stored certificate is then used, but none is ordered.
+    /// `None` if no listener responds to it. A stored certificate is then used, and one is ordered only with a [`DnsChallenge`].
     pub challenge: Option<AcmeChallenge>,
 }
 
@@ -59,6 +61,56 @@ pub enum AcmeChallenge {
     Http01,
     /// A certificate in a TLS handshake (RFC 8737).
     TlsAlpn01,
+}
+
+/// The requests that are validated by DNS-01.
+pub type DnsChallenges = BTreeMap<AcmeKey, DnsChallenge>;
+
+/// How the TXT record of a DNS-01 challenge is published (RFC 8555 §8.4).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct DnsChallenge {
+    /// What changes the zone.
+    pub provider: DnsProvider,
+    /// The servers that are asked for the zone and its nameservers. Empty for those of the system.
+    pub resolvers: Vec<SocketAddr>,
+}
+
+impl DnsChallenge {
+    /// A challenge with these fields.
+    #[must_use]
+    pub fn new(provider: DnsProvider, resolvers: Vec<SocketAddr>) -> DnsChallenge {
+        DnsChallenge { provider, resolvers }
+    }
+}
+
+/// A way to change a zone, with its credentials. Debug output omits them.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum DnsProvider {
+    /// Cloudflare's API, with this token.
+    Cloudflare(String),
+    /// Dynamic updates (RFC 2136), signed with TSIG (RFC 8945).
+    Rfc2136 {
+        /// The name or IP address of the primary server.
+        host: String,
+        /// Its TCP port.
+        port: u16,
+        /// The name of the key.
+        key_name: String,
+        /// Such as `hmac-sha256`.
+        algorithm: String,
+        /// The key, decoded.
+        key: Vec<u8>,
+    },
+    /// The program that the command line names, with the entries of a Secret.
+    Program(BTreeMap<String, String>),
+}
+
+impl fmt::Debug for DnsProvider {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DnsProvider").finish_non_exhaustive()
+    }
 }
 
 /// The state of an automatic certificate. The default means that the first order is in progress.

@@ -22,7 +22,10 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use acme::{AcmeChallenge, AcmeKey, AcmeRequest, AcmeState, ExternalAccount, HttpChallenge, KeyedChain};
+pub use acme::{
+    AcmeChallenge, AcmeKey, AcmeRequest, AcmeState, DnsChallenge, DnsChallenges, DnsProvider,
+    ExternalAccount, HttpChallenge, KeyedChain,
+};
 pub use bucket::{Bucket, By};
 pub use change::{Change, ChangeSet};
 pub use deprecated::*;

@@ -90,7 +90,7 @@ async fn fail_and_retry(fault: Fault, pause: Duration) -> (usize, usize, bool) {
     let builder = Account::builder_with_http(Box::new(MockCa(Arc::clone(&ca))));
     let (account, _) = builder.create(&new, "https://ca.test/directory".into(), None).await.unwrap();
     let (request, reporter, mut unfinished) = (request(), reporter(), None);
-    let wanted = (&request, AcmeChallenge::Http01);
+    let wanted = (&request, Challenge::Listener(AcmeChallenge::Http01));
 
     assert!(place(&mut unfinished, &account, wanted, None, &reporter).await.is_err(), "{fault:?}");
     if let Some(order) = &unfinished {

@@ -39,7 +39,7 @@ impl Standalone {
         on_startup: impl FnOnce(&Startup) -> Result<(), FatalError>,
     ) -> Result<(), FatalError> {
         xds_settings.system_authorities = system_ca::file().unwrap_or(xds_settings.system_authorities);
-        let Manifests { loaded, watcher, store } = manifests;
+        let Manifests { loaded, watcher, store, dns_program } = manifests;
         let mut files = Files::new(watcher, &loaded.diagnostics);
         let mut signals = Signals::listen()?;
         let engine = bootstrap::engine();
@@ -50,7 +50,7 @@ impl Standalone {
         let admin_ports = admin.iter().chain(&dashboard_address).map(SocketAddr::port).collect();
         let (local_envoy, mut reports_rx) = LocalEnvoy::new(xds_settings, admin_ports);
         let data_plane = Arc::clone(&local_envoy) as Arc<dyn DataPlane>;
-        let mut reconciler = self.reconciler(engine, data_plane, loaded).await?;
+        let mut reconciler = self.reconciler(engine, data_plane, loaded, dns_program).await?;
 
         let workers = self.overrides.workers(settings.as_deref());
         let start = StartOptions {

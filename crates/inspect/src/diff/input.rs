@@ -368,6 +368,10 @@ impl Configuration {
         self.offline.resolver.acme_requests()
     }
 
+    pub(super) fn dns_challenges(&self) -> portcullis_store::DnsChallenges {
+        self.offline.resolver.dns_challenges(&self.offline.store)
+    }
+
     /// Those that apply to a Gateway.
     pub(super) fn host_owners(&self, gateway: &Origin) -> Option<Arc<HostOwners>> {
         let key = object_key(gateway).filter(|key| key.kind == Kind::Gateway)?;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use portcullis_model::{ListenerProtocol, Model};
-use portcullis_store::AcmeRequest;
+use portcullis_model::{HostPattern, ListenerProtocol, Model};
+use portcullis_store::{AcmeRequest, DnsChallenges};
 
 use super::entries::Entry;
 use super::{Both, ChangeKind, Configuration, Difference, Statement};
@@ -32,7 +32,8 @@ pub(super) fn difference(entry: &Entry, configurations: Both<&Configuration>) ->
     });
     let old: Vec<Statement> = statements.old.difference(&statements.new).cloned().collect();
     let mut new: Vec<Statement> = statements.new.difference(&statements.old).cloned().collect();
-    if orders.old.iter().any(|old| orders.new.iter().any(|new| is_ordered_otherwise(old, new))) {
+    let dns = configurations.map_with_side(|_, it| it.dns_challenges());
+    if orders.old.iter().any(|old| orders.new.iter().any(|new| is_ordered_otherwise(old, new, &dns))) {
         let value = "the account, the challenge or the trusted CAs of an ACME order".to_owned();
         new.push(Statement { aspect: "changed", value });
     }
@@ -57,7 +58,7 @@ fn acme_requests(configuration: &Configuration, model: &Model) -> Vec<AcmeReques
         model.ports.values().flat_map(|port| &port.listeners).any(|listener| {
             listener.protocol != ListenerProtocol::Http
                 && listener.id.gateway == origin(&request.gateway)
-                && listener.hostname.to_string() == *request.hostname
+                && HostPattern::parse(&request.hostname).meet(&listener.hostname).is_some()
         })
     };
     let all = configuration.acme_requests();
@@ -65,7 +66,8 @@ fn acme_requests(configuration: &Configuration, model: &Model) -> Vec<AcmeReques
 }
 
 /// Whether the same certificate is ordered from the same CA, but in another way.
-fn is_ordered_otherwise(old: &AcmeRequest, new: &AcmeRequest) -> bool {
+fn is_ordered_otherwise(old: &AcmeRequest, new: &AcmeRequest, dns: &Both<DnsChallenges>) -> bool {
     let with_new_gateway = AcmeRequest { gateway: new.gateway.clone(), ..old.clone() };
-    old.hostname == new.hostname && old.directory == new.directory && with_new_gateway != *new
+    let differs = with_new_gateway != *new || dns.old.get(old) != dns.new.get(new);
+    old.hostname == new.hostname && old.directory == new.directory && differs
 }

@@ -46,6 +46,10 @@ pub(crate) struct Run {
     /// replicas (default: $STATE_DIRECTORY, $XDG_STATE_HOME/portcullis or ~/.local/state/portcullis)
     #[arg(long, value_name = "DIRECTORY")]
     state_dir: Option<PathBuf>,
+    /// The program that changes DNS records for sites with `--acme-dns program`; it gets the arguments
+    /// `present|cleanup NAME VALUE`
+    #[arg(long, value_name = "PROGRAM")]
+    acme_dns_program: Option<PathBuf>,
     /// Serve with a local Envoy that Portcullis starts and configures: the path of its binary (1.40 or later)
     #[arg(long, value_name = "PROGRAM", conflicts_with = "takeover")]
     envoy: Option<PathBuf>,
@@ -71,6 +75,7 @@ impl Run {
             None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
         };
         let manifests = progress::show_load(|| Manifests::watch(&self.paths.all()))?;
+        let manifests = manifests.with_dns_program(self.acme_dns_program.clone());
         if manifests.diagnostics().iter().any(Diagnostic::is_error) {
             return Ok(reject(manifests.diagnostics()));
         }

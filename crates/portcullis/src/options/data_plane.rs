@@ -37,8 +37,9 @@ pub(crate) struct DataPlaneOptions {
     /// Host names under which the dashboard and the tap are served besides localhost (comma-separated)
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = values::host_name)]
     admin_allow_host: Vec<String>,
-    /// CIDRs of trusted proxies in front (comma-separated): their X-Forwarded-* and x-request-id headers are
-    /// trusted, and PROXY protocol headers are accepted only from them
+    /// CIDRs of proxies in front (comma-separated): backends get their X-Forwarded-* and x-request-id headers, and PROXY
+    /// protocol headers are accepted only from them. Allow lists, rate limits and logs still use the peer's address: see
+    /// `portcullis site trusted-proxies`
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = values::network)]
     trusted_proxies: Vec<IpNet>,
     /// Listener ports that expect a PROXY protocol header (comma-separated)

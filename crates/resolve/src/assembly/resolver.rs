@@ -14,7 +14,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use portcullis_api::{Diagnostic, ObjectKey, Severity};
 use portcullis_model::{EndpointsKey, Model};
-use portcullis_store::{AcmeKey, Bucket, Change, ChangeSet, DownloadKey, ReportKey, Store};
+use portcullis_store::{AcmeKey, Bucket, Change, ChangeSet, DnsChallenges, DownloadKey, ReportKey, Store};
 
 use crate::assembly::route_overlaps::RouteOverlaps;
 use crate::assembly::served_listeners::AllBoundPorts;
@@ -168,6 +168,15 @@ impl Resolver {
     #[must_use]
     pub fn acme_requests(&self) -> Arc<BTreeSet<AcmeKey>> {
         self.memo.acme_requests()
+    }
+
+    /// How those of the [requests](Self::acme_requests) are validated that use DNS-01.
+    #[must_use]
+    pub fn dns_challenges(&self, store: &Store) -> DnsChallenges {
+        crate::attachment::acme::dns_challenges(
+            &View::new(store, &self.engine, &self.memo),
+            &self.acme_requests(),
+        )
     }
 
     /// Whether a policy has errors, and all of them are downloads whose first attempt has not ended.

@@ -4,14 +4,17 @@
 //! controller obtains what [`Resolver::acme_requests`](crate::Resolver::acme_requests) lists. Its reports become ordinary
 //! parts of the model: certificates here, and routes in [`http_challenges`].
 
+mod credentials;
 pub(crate) mod http_challenges;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Certificate, HostPattern, Origin};
-use portcullis_store::{AcmeChallenge, AcmeRequest, AcmeState, ExternalAccount, KeyedChain, ServerTrust};
+use portcullis_store::{
+    AcmeChallenge, AcmeKey, AcmeRequest, AcmeState, DnsChallenge, DnsChallenges, KeyedChain, ServerTrust,
+};
 
 use crate::attachment::gateways::{is_eligible, parent_of};
 use crate::attachment::listener_acceptance::{Decision, Decisions};
@@ -23,7 +26,7 @@ use crate::base::causes::{
 use crate::base::engine::Source;
 use crate::base::finding::Finding;
 use crate::base::protocol::Protocol;
-use crate::base::tls_options::AcmeOptions;
+use crate::base::tls_options::{AcmeOptions, Validation};
 use crate::base::view::View;
 use crate::references::ca_bundles::CaBundleOf;
 
@@ -59,8 +62,8 @@ pub(crate) fn outcome(
     };
     let Some(gateway) = parent_of(view, owner) else { return AcmeOutcome::default() };
     let path = listener.path.fields("tls.options");
-    let (request, reference_error) = match request(view, (owner, gateway), listener, options) {
-        Ok((request, reference_error)) => (Arc::new(request), reference_error),
+    let Order { request, dns, reference_error } = match order(view, (owner, gateway), listener, options) {
+        Ok(order) => order,
         Err((cause, message)) => return AcmeOutcome::without_certificate(Finding::new(cause, path, message)),
     };
     let reference_finding = reference_error.map(|why| Finding::new(&ACME_LISTENER_UNFIT, path.clone(), why));
@@ -79,7 +82,7 @@ pub(crate) fn outcome(
     };
     if reference_finding.is_some() {
         outcome.finding = reference_finding;
-    } else if request.challenge.is_none() {
+    } else if request.challenge.is_none() && dns.is_none() {
         let message =
             format!("no HTTP listener can respond to the http-01 challenge for {}", request.hostname);
         outcome.finding = Some(Finding::new(&ACME_LACKS_HTTP_LISTENER, path, message));
@@ -87,26 +90,74 @@ pub(crate) fn outcome(
     outcome
 }
 
-/// What to order for a listener, and why its CA bundle or external account cannot be used; or why it can have no certificate at all.
-///
-/// Without those, the request has no challenge: a stored certificate stays in service, and no CA is contacted.
-fn request(
+/// How those of `requests` are validated that use DNS-01. Of several listeners with one request, the first decides.
+pub(crate) fn dns_challenges(view: &View<'_>, requests: &BTreeSet<AcmeKey>) -> DnsChallenges {
+    let candidates = requests.iter().filter(|request| request.challenge.is_none());
+    let gateways: BTreeSet<&ObjectKey> = candidates.map(|request| &request.gateway).collect();
+
+    let mut challenges = DnsChallenges::new();
+    for gateway in gateways {
+        for owner in [gateway.clone()].into_iter().chain(view.attached(Kind::ListenerSet, gateway)) {
+            let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
+            let decisions = view.get(&Decisions { owner: owner.clone() });
+            for (listener, decision) in listeners.iter().zip(decisions.iter()) {
+                let Some(options) = listener.tls.as_ref().and_then(|tls| tls.acme.as_ref()) else { continue };
+                if *decision == Decision::Accepted
+                    && let Ok(Order { request, dns: Some(dns), .. }) =
+                        order(view, (&owner, gateway.clone()), listener, options)
+                {
+                    challenges.entry(request).or_insert(dns);
+                }
+            }
+        }
+    }
+    challenges
+}
+
+/// What to order for a listener.
+struct Order {
+    request: AcmeKey,
+    dns: Option<DnsChallenge>,
+    /// Why its CA bundle or a Secret cannot be used. It has no challenge then: a stored certificate stays in service, and no CA
+    /// is contacted.
+    reference_error: Option<String>,
+}
+
+/// Fails if the listener can have no certificate at all.
+fn order(
     view: &View<'_>,
     (owner, gateway): (&ObjectKey, ObjectKey),
     listener: &DeclaredListener,
     options: &AcmeOptions,
-) -> Result<(AcmeRequest, Option<String>), (&'static Cause, String)> {
+) -> Result<Order, (&'static Cause, String)> {
     if view.engine().source != Source::Files {
         return Err((&ACME_IN_CLUSTER, "acmeDirectory has no effect in a cluster: use cert-manager".into()));
     }
     let hostname = orderable_hostname(listener, options).map_err(|why| (&ACME_LISTENER_UNFIT, why.into()))?;
     let trust = trust(view, owner, options).map_err(|why| format!("acmeCABundle: {why}"));
-    let account =
-        options.external_account.as_ref().map(|name| external_account(view, owner, name)).transpose();
+    let account = options
+        .external_account
+        .as_ref()
+        .map(|name| credentials::external_account(view, owner, name))
+        .transpose();
     let account = account.map_err(|why| format!("acmeExternalAccount: {why}"));
-    let reference_error = trust.as_ref().err().or(account.as_ref().err()).cloned();
-    let can_respond = options.challenge == AcmeChallenge::TlsAlpn01
-        || [owner, &gateway].into_iter().any(|owner| has_http_listener(view, owner, hostname));
+    let mut reference_error = trust.as_ref().err().or(account.as_ref().err()).cloned();
+
+    let mut challenge = None;
+    let mut dns = None;
+    match &options.validation {
+        _ if reference_error.is_some() => {}
+        Validation::Listener(wanted) => {
+            let can_respond = *wanted == AcmeChallenge::TlsAlpn01
+                || [owner, &gateway].into_iter().any(|owner| has_http_listener(view, owner, &hostname));
+            challenge = can_respond.then_some(*wanted);
+        }
+        Validation::Dns(options) => match credentials::dns_provider(view, owner, options) {
+            Ok(provider) => dns = Some(DnsChallenge::new(provider, options.resolvers.clone())),
+            Err(why) => reference_error = Some(format!("acmeDNSSecret: {why}")),
+        },
+    }
+
     let request = AcmeRequest {
         gateway,
         hostname: hostname.into(),
@@ -114,9 +165,9 @@ fn request(
         trust: trust.unwrap_or(ServerTrust::Given(Vec::new())),
         email: options.email.clone(),
         external_account: account.unwrap_or_default(),
-        challenge: (can_respond && reference_error.is_none()).then_some(options.challenge),
+        challenge,
     };
-    Ok((request, reference_error))
+    Ok(Order { request: Arc::new(request), dns, reference_error })
 }
 
 /// The CAs that verify the directory's server, or why the bundle cannot be used.
@@ -127,42 +178,35 @@ fn trust(view: &View<'_>, owner: &ObjectKey, options: &AcmeOptions) -> Result<Se
     Ok(ServerTrust::Given(bundle.certificates().map(|der| der.to_vec()).collect()))
 }
 
-/// The credentials in a Secret. CAs give the key in base64url.
-fn external_account(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> Result<ExternalAccount, String> {
-    let key = ObjectKey::new(Kind::Secret, Arc::clone(&owner.namespace), Arc::clone(name));
-    let Some(Object::Secret(secret)) = view.object(&key) else { return Err(format!("{key} does not exist")) };
-    let text = |entry: &str| {
-        let value = secret.data.iter().find(|(other, _)| ***other == *entry).map(|(_, value)| value.expose());
-        let text =
-            value.and_then(|value| str::from_utf8(value).ok()).map(str::trim).filter(|text| !text.is_empty());
-        text.ok_or_else(|| format!("{key} has no value under the key {entry}"))
-    };
-    let hmac_key = BASE64_URL_SAFE_NO_PAD
-        .decode(text("hmac-key")?.trim_end_matches('=').replace('+', "-").replace('/', "_"));
-    let hmac_key = hmac_key.map_err(|_| format!("the hmac-key of {key} is not base64url"))?;
-    Ok(ExternalAccount { key_id: text("key-id")?.into(), hmac_key: hmac_key.into() })
-}
-
 /// The name to order a certificate for, or what is wrong with the listener.
-fn orderable_hostname<'l>(
-    listener: &'l DeclaredListener,
-    options: &AcmeOptions,
-) -> Result<&'l str, &'static str> {
+fn orderable_hostname(listener: &DeclaredListener, options: &AcmeOptions) -> Result<String, &'static str> {
     if listener.tls.as_ref().is_some_and(|tls| !tls.certificates.is_empty()) {
         return Err("acmeDirectory and certificateRefs exclude each other: only certificateRefs is used");
     }
-    if options.challenge == AcmeChallenge::TlsAlpn01 && listener.protocol == Some(Protocol::Tls) {
+    if options.validation == Validation::Listener(AcmeChallenge::TlsAlpn01)
+        && listener.protocol == Some(Protocol::Tls)
+    {
         return Err("tls-alpn-01 needs an HTTPS listener: use http-01");
     }
-    match &listener.hostname {
-        HostPattern::Exact(name) if name.as_str().parse::<std::net::IpAddr>().is_ok() => {
-            Err("an ACME certificate needs a DNS name as the listener's hostname, not an IP address")
+
+    let own = listener.hostname.to_string();
+    if own.parse::<std::net::IpAddr>().is_ok() {
+        return Err("an ACME certificate needs a DNS name as the listener's hostname, not an IP address");
+    }
+    match (&listener.hostname, &options.validation) {
+        (HostPattern::Any, _) => Err("an ACME certificate needs the listener's hostname"),
+        (HostPattern::Suffix(_), Validation::Listener(_)) => {
+            Err("a wildcard hostname needs the dns-01 challenge")
         }
-        HostPattern::Exact(name) => Ok(name.as_str()),
-        HostPattern::Suffix(_) => {
-            Err("a wildcard hostname needs the dns-01 challenge, which is not supported")
+        (HostPattern::Exact(_), Validation::Listener(_)) => Ok(own),
+        (_, Validation::Dns(dns)) => {
+            let Some(wildcard) = &dns.wildcard else { return Ok(own) };
+            // A certificate's wildcard stands for one label (RFC 9525 §6.3).
+            let covering = own.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+            covering
+                .filter(|name| name.eq_ignore_ascii_case(wildcard))
+                .ok_or("acmeWildcard must be the listener's hostname with * as its first label")
         }
-        HostPattern::Any => Err("an ACME certificate needs the listener's hostname"),
     }
 }
 

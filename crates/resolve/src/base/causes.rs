@@ -572,7 +572,7 @@ causes! {
     // Automatic certificates.
     ACME_LISTENER_UNFIT = "PC0620" Error "InvalidCertificateRef",
         "the listener asks for an ACME certificate, but its settings do not allow one",
-        "give the listener a hostname without a wildcard and no certificateRefs, and check its acme options";
+        "give the listener a hostname and no certificateRefs, and check its acme options; a wildcard needs dns-01";
     ACME_IN_CLUSTER = "PC0621" Error "InvalidCertificateRef",
         "ACME certificates are only obtained for configuration from files",
         "in a cluster, let cert-manager write the certificate to a Secret, and name that in certificateRefs";

@@ -18,7 +18,7 @@ use crate::base::engine::Capabilities;
 use crate::base::protocol::Protocol;
 use names::{OptionValue, version};
 
-pub(crate) use acme::AcmeOptions;
+pub(crate) use acme::{AcmeOptions, DNS_PORT, DnsOptions, ProviderKind, Validation};
 
 /// The option prefixes that we recognise. They are equivalent.
 const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];

@@ -158,11 +158,56 @@ given:
 expect:
   Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue ~ is not one email address"}}}
 ---
-name: dns-01 is not a known challenge
+name: dns-01 needs a provider
 given:
   - Gateway: gw
     listeners:
       - {name: web, port: 80, protocol: HTTP}
       - {name: tls, port: 443, protocol: HTTPS, hostname: "a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeChallenge: dns-01}}}
 expect:
-  Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue ~ is not one of http-01, tls-alpn-01"}}}
+  Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue ~ dns-01 needs acmeDNSProvider"}}}
+---
+name: an unknown challenge is rejected
+given:
+  - Gateway: gw
+    listeners:
+      - {name: web, port: 80, protocol: HTTP}
+      - {name: tls, port: 443, protocol: HTTPS, hostname: "b.a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeChallenge: dns}}}
+expect:
+  Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue ~ is not one of http-01, tls-alpn-01, dns-01"}}}
+---
+name: a wildcard certificate needs dns-01
+given:
+  - Gateway: gw
+    listeners:
+      - {name: web, port: 80, protocol: HTTP}
+      - {name: tls, port: 443, protocol: HTTPS, hostname: "b.a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeWildcard: "*.a.test"}}}
+expect:
+  Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue ~ needs acmeChallenge: dns-01"}}}
+---
+name: a manifest cannot name a program
+given:
+  - Gateway: gw
+    listeners:
+      - {name: web, port: 80, protocol: HTTP}
+      - {name: tls, port: 443, protocol: HTTPS, hostname: "b.a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeChallenge: dns-01, portcullis.dev/acmeDNSProvider: /bin/true}}}
+expect:
+  Gateway/gw: {listeners: {tls: {Accepted: "False/UnsupportedValue ~ is not one of cloudflare, rfc2136, program"}}}
+---
+name: a wildcard covers one label
+given:
+  - Gateway: gw
+    listeners:
+      - {name: web, port: 80, protocol: HTTP}
+      - {name: tls, port: 443, protocol: HTTPS, hostname: "b.a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeChallenge: dns-01, portcullis.dev/acmeDNSProvider: program, portcullis.dev/acmeWildcard: "*.test"}}}
+expect:
+  Gateway/gw: {listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ acmeWildcard must be"}}}
+---
+name: a provider needs its Secret
+given:
+  - Gateway: gw
+    listeners:
+      - {name: web, port: 80, protocol: HTTP}
+      - {name: tls, port: 443, protocol: HTTPS, hostname: "b.a.test", tls: {mode: Terminate, options: {portcullis.dev/acmeDirectory: "https://ca.test/", portcullis.dev/acmeChallenge: dns-01, portcullis.dev/acmeDNSProvider: cloudflare, portcullis.dev/acmeDNSSecret: dns}}}
+expect:
+  Gateway/gw: {listeners: {tls: {ResolvedRefs: "False/InvalidCertificateRef ~ acmeDNSSecret: Secret/default/dns does not exist"}}}

@@ -1,15 +1,24 @@
 //! The options with which a listener asks for an automatic certificate.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portcullis_store::AcmeChallenge;
 use url::Url;
 
-use super::names::{ACME_CA_BUNDLE, ACME_CHALLENGE, ACME_DIRECTORY, ACME_EMAIL, ACME_EXTERNAL_ACCOUNT};
+use super::names::{
+    ACME_CA_BUNDLE, ACME_CHALLENGE, ACME_DIRECTORY, ACME_DNS_PROVIDER, ACME_DNS_RESOLVERS, ACME_DNS_SECRET,
+    ACME_EMAIL, ACME_EXTERNAL_ACCOUNT, ACME_WILDCARD,
+};
 use super::{KnownOptions, Parser};
 
 /// The longest directory URL, in bytes. It becomes a file name.
 const MAX_DIRECTORY_BYTES: usize = 255;
+
+pub(crate) const DNS_PORT: u16 = 53;
+
+/// The options that only DNS-01 uses.
+const DNS_OPTIONS: [&str; 4] = [ACME_DNS_PROVIDER, ACME_DNS_SECRET, ACME_DNS_RESOLVERS, ACME_WILDCARD];
 
 /// Where and how a listener's certificate is ordered.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,30 +26,86 @@ pub(crate) struct AcmeOptions {
     /// The normalized URL of the CA's directory.
     pub(crate) directory: Arc<str>,
     pub(crate) email: Option<Arc<str>>,
-    pub(crate) challenge: AcmeChallenge,
+    pub(crate) validation: Validation,
     /// The name of a ConfigMap with the CAs that the directory's server is verified by.
     pub(crate) ca_bundle: Option<Arc<str>>,
     /// The name of a Secret with the credentials for External Account Binding.
     pub(crate) external_account: Option<Arc<str>>,
 }
 
+/// What responds to the CA's challenge.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Validation {
+    Listener(AcmeChallenge),
+    Dns(Box<DnsOptions>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct DnsOptions {
+    pub(crate) provider: ProviderKind,
+    /// The name of a Secret with the provider's credentials.
+    pub(crate) secret: Option<Arc<str>>,
+    pub(crate) resolvers: Vec<SocketAddr>,
+    /// The certificate's name, in place of the listener's hostname.
+    pub(crate) wildcard: Option<Arc<str>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ProviderKind {
+    Cloudflare,
+    Rfc2136,
+    Program,
+}
+
 impl Parser<'_> {
     /// `None` without a valid directory, which is what turns ACME on.
     pub(super) fn acme(&mut self, known_options: &KnownOptions<'_>) -> Option<AcmeOptions> {
         if !known_options.contains_key(ACME_DIRECTORY) {
-            for option in [ACME_EMAIL, ACME_CHALLENGE, ACME_CA_BUNDLE, ACME_EXTERNAL_ACCOUNT] {
-                if let Some((key, _)) = known_options.get(option) {
-                    self.error(key, format!("needs {ACME_DIRECTORY}, the URL of the CA"));
-                }
-            }
+            let options = [[ACME_EMAIL, ACME_CHALLENGE, ACME_CA_BUNDLE, ACME_EXTERNAL_ACCOUNT], DNS_OPTIONS];
+            self.reject(
+                known_options,
+                options.as_flattened(),
+                &format!("needs {ACME_DIRECTORY}, the URL of the CA"),
+            );
             return None;
         }
         let directory = self.value(known_options, ACME_DIRECTORY, directory);
         let email = self.value(known_options, ACME_EMAIL, email);
-        let challenge = self.value(known_options, ACME_CHALLENGE, challenge).unwrap_or(AcmeChallenge::Http01);
-        let name = |option| known_options.get(option).map(|(_, name)| name.trim().into());
-        let (ca_bundle, external_account) = (name(ACME_CA_BUNDLE), name(ACME_EXTERNAL_ACCOUNT));
-        Some(AcmeOptions { directory: directory?, email, challenge, ca_bundle, external_account })
+        let validation = self.validation(known_options)?;
+        Some(AcmeOptions {
+            directory: directory?,
+            email,
+            validation,
+            ca_bundle: text(known_options, ACME_CA_BUNDLE),
+            external_account: text(known_options, ACME_EXTERNAL_ACCOUNT),
+        })
+    }
+
+    fn validation(&mut self, known_options: &KnownOptions<'_>) -> Option<Validation> {
+        let is_dns =
+            text(known_options, ACME_CHALLENGE).is_some_and(|name| name.eq_ignore_ascii_case("dns-01"));
+        if !is_dns {
+            self.reject(known_options, &DNS_OPTIONS, &format!("needs {ACME_CHALLENGE}: dns-01"));
+            let challenge = self.value(known_options, ACME_CHALLENGE, challenge);
+            return Some(Validation::Listener(challenge.unwrap_or(AcmeChallenge::Http01)));
+        }
+
+        if !known_options.contains_key(ACME_DNS_PROVIDER) {
+            self.reject(known_options, &[ACME_CHALLENGE], &format!("dns-01 needs {ACME_DNS_PROVIDER}"));
+        }
+        Some(Validation::Dns(Box::new(DnsOptions {
+            provider: self.value(known_options, ACME_DNS_PROVIDER, provider)?,
+            secret: text(known_options, ACME_DNS_SECRET),
+            resolvers: self.value(known_options, ACME_DNS_RESOLVERS, resolvers).unwrap_or_default(),
+            wildcard: text(known_options, ACME_WILDCARD),
+        })))
+    }
+
+    /// Reports an error for each of these options that is set.
+    fn reject(&mut self, known_options: &KnownOptions<'_>, options: &[&str], why: &str) {
+        for (key, _) in options.iter().filter_map(|option| known_options.get(*option)) {
+            self.error(key, why.to_owned());
+        }
     }
 
     /// An option's parsed value. `None` if it is absent or invalid.
@@ -84,6 +149,27 @@ fn challenge(text: &str) -> Result<AcmeChallenge, String> {
     match text.to_ascii_lowercase().as_str() {
         "http-01" => Ok(AcmeChallenge::Http01),
         "tls-alpn-01" => Ok(AcmeChallenge::TlsAlpn01),
-        _ => Err(format!("{text:?} is not one of http-01, tls-alpn-01")),
+        _ => Err(format!("{text:?} is not one of http-01, tls-alpn-01, dns-01")),
     }
+}
+
+fn provider(text: &str) -> Result<ProviderKind, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "cloudflare" => Ok(ProviderKind::Cloudflare),
+        "rfc2136" => Ok(ProviderKind::Rfc2136),
+        "program" => Ok(ProviderKind::Program),
+        _ => Err(format!("{text:?} is not one of cloudflare, rfc2136, program")),
+    }
+}
+
+fn resolvers(text: &str) -> Result<Vec<SocketAddr>, String> {
+    let address = |item: &str| {
+        let parsed = item.parse().or_else(|_| item.parse().map(|ip| SocketAddr::new(ip, DNS_PORT)));
+        parsed.map_err(|_| format!("{item:?} is not an IP address with an optional port"))
+    };
+    text.split(',').map(str::trim).map(address).collect()
+}
+
+fn text(known_options: &KnownOptions<'_>, option: &str) -> Option<Arc<str>> {
+    known_options.get(option).map(|(_, value)| value.trim().into())
 }

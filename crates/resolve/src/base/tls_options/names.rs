@@ -13,9 +13,13 @@ pub(super) const ACME_EMAIL: &str = "acmeEmail";
 pub(super) const ACME_CHALLENGE: &str = "acmeChallenge";
 pub(super) const ACME_CA_BUNDLE: &str = "acmeCABundle";
 pub(super) const ACME_EXTERNAL_ACCOUNT: &str = "acmeExternalAccount";
+pub(super) const ACME_DNS_PROVIDER: &str = "acmeDNSProvider";
+pub(super) const ACME_DNS_SECRET: &str = "acmeDNSSecret";
+pub(super) const ACME_DNS_RESOLVERS: &str = "acmeDNSResolvers";
+pub(super) const ACME_WILDCARD: &str = "acmeWildcard";
 
 /// Every option, without prefix.
-pub(super) const OPTIONS: [&str; 11] = [
+pub(super) const OPTIONS: [&str; 15] = [
     ALPN,
     CIPHERS,
     CURVES,
@@ -27,6 +31,10 @@ pub(super) const OPTIONS: [&str; 11] = [
     ACME_CHALLENGE,
     ACME_CA_BUNDLE,
     ACME_EXTERNAL_ACCOUNT,
+    ACME_DNS_PROVIDER,
+    ACME_DNS_SECRET,
+    ACME_DNS_RESOLVERS,
+    ACME_WILDCARD,
 ];
 
 /// The options that apply to backend connections.

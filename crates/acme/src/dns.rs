@@ -1,0 +1,165 @@
+//! The TXT records of DNS-01 challenges (RFC 8555 §8.4).
+//!
+//! A record is written to the state directory before it is created, so that a later process removes it after a crash. Only
+//! records with a value of ours are removed.
+//!
+//! Read in this order: `zone` (where a record belongs, and when it is visible), the providers `rfc2136`, `cloudflare` and
+//! `program`, and `exchange` (DNS messages).
+
+mod cloudflare;
+mod exchange;
+mod program;
+mod rfc2136;
+mod zone;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use portcullis_store::{DnsChallenge, DnsProvider};
+use serde::{Deserialize, Serialize};
+
+use crate::error::{AcmeError, DnsError};
+use crate::limits::MAX_LEFTOVER_RECORDS;
+use crate::storage::{LockedFile, StateFile};
+use cloudflare::Cloudflare;
+use zone::Resolvers;
+
+/// In seconds. Cloudflare allows no less.
+const RECORD_TTL: u32 = 60;
+
+/// A challenge's record, as it is stored. The names are in lower case, with a trailing dot.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+struct TxtRecord {
+    zone: String,
+    name: String,
+    value: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RecordAction {
+    Add,
+    Remove,
+}
+
+/// Publishes and removes the records for one certificate.
+pub(crate) struct DnsSolver {
+    /// The certificate's name, without a wildcard's label.
+    domain: String,
+    challenge: DnsChallenge,
+    program: Option<PathBuf>,
+    records_file: StateFile,
+}
+
+/// The exclusive right to change a domain's records. A domain and its wildcard share their name, and some providers keep only
+/// one value for it.
+pub(crate) struct DnsSession<'s> {
+    solver: &'s DnsSolver,
+    locked: LockedFile<'s>,
+}
+
+impl DnsSolver {
+    pub(crate) fn new(
+        hostname: &str,
+        challenge: DnsChallenge,
+        program: Option<PathBuf>,
+        state_dir: &Path,
+    ) -> DnsSolver {
+        let domain = hostname.trim_start_matches("*.").to_owned();
+        let records_file = StateFile::dns_records(state_dir, &domain);
+        DnsSolver { domain, challenge, program, records_file }
+    }
+
+    pub(crate) async fn session(&self) -> Result<DnsSession<'_>, AcmeError> {
+        Ok(DnsSession { solver: self, locked: self.records_file.lock().await? })
+    }
+
+    /// Removes the records of the orders that have ended. A failure is logged, and left for the next call.
+    pub(crate) async fn clean_up(&self) {
+        if self.stored().is_ok_and(|records| records.is_empty()) {
+            return;
+        }
+        let removal = async { self.session().await?.remove_leftovers().await };
+        if let Err(error) = removal.await {
+            tracing::warn!(domain = %self.domain, error = %error.to_line(), "cannot remove the challenge's TXT records");
+        }
+    }
+
+    fn stored(&self) -> Result<Vec<TxtRecord>, AcmeError> {
+        let Some(text) = self.records_file.read()? else { return Ok(Vec::new()) };
+        serde_json::from_str(&text)
+            .map_err(io::Error::other)
+            .map_err(AcmeError::storage(self.records_file.path()))
+    }
+
+    async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), AcmeError> {
+        match &self.challenge.provider {
+            DnsProvider::Cloudflare(token) => Cloudflare::new(token).apply(action, record).await?,
+            DnsProvider::Rfc2136 { host, port, key_name, algorithm, key } => {
+                let signer = rfc2136::signer(key_name, algorithm, key)?;
+                rfc2136::apply(host, *port, &signer, action, record).await?;
+            }
+            DnsProvider::Program(entries) => {
+                let path = self.program.as_deref().ok_or(DnsError::NoProgram)?;
+                program::apply(path, entries, action, record).await?;
+            }
+            _ => return Err(AcmeError::Unexpected("the DNS provider is not supported")),
+        }
+        Ok(())
+    }
+}
+
+impl DnsSession<'_> {
+    /// Creates the record, and waits until the nameservers of its zone have it.
+    pub(crate) async fn publish(&self, value: String) -> Result<(), AcmeError> {
+        let resolvers = Resolvers::new(&self.solver.challenge.resolvers);
+        let name = resolvers.record_name(&self.solver.domain).await?;
+        let zone = resolvers.zone_of(&name).await?;
+        let record = TxtRecord { zone: zone.name.to_ascii(), name: name.to_ascii(), value };
+
+        // A CA repeats the value of a challenge that is still pending.
+        let mut records = self.remove_leftovers().await?;
+        records.retain(|earlier| *earlier != record);
+        records.insert(0, record.clone());
+        records.truncate(MAX_LEFTOVER_RECORDS);
+        self.store(&records)?;
+
+        self.solver.apply(RecordAction::Add, &record).await?;
+        tracing::info!(name = %record.name, "created the challenge's TXT record; waiting for the nameservers");
+        Ok(zone.wait_for(&name, &record.value).await?)
+    }
+
+    /// Returns those that could not be removed.
+    async fn remove_leftovers(&self) -> Result<Vec<TxtRecord>, AcmeError> {
+        let mut remaining = Vec::new();
+        for record in self.solver.stored()? {
+            if let Err(error) = self.solver.apply(RecordAction::Remove, &record).await {
+                tracing::warn!(name = %record.name, error = %error.to_line(), "cannot remove the challenge's TXT record");
+                remaining.push(record);
+            }
+        }
+        self.store(&remaining)?;
+        Ok(remaining)
+    }
+
+    fn store(&self, records: &[TxtRecord]) -> Result<(), AcmeError> {
+        let text = serde_json::to_string(records).map_err(io::Error::other);
+        self.locked.write(&text.map_err(AcmeError::storage(self.solver.records_file.path()))?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::manager::tests::golden_state;
+
+    pub(super) fn record() -> TxtRecord {
+        TxtRecord { zone: "app.test.".into(), name: "_acme-challenge.app.test.".into(), value: "ours".into() }
+    }
+
+    #[test]
+    fn the_stored_records_of_format_version_1_are_read() {
+        let challenge = DnsChallenge::new(DnsProvider::Program([].into()), Vec::new());
+        let solver = DnsSolver::new("*.app.test", challenge, None, &golden_state());
+        assert_eq!(solver.stored().unwrap(), [record()]);
+    }
+}

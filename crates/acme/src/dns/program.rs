@@ -1,0 +1,70 @@
+//! Runs `PROGRAM present|cleanup NAME VALUE`, as lego's provider `exec` does.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
+use std::process::Stdio;
+
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use super::{RecordAction, TxtRecord};
+use crate::error::DnsError;
+use crate::limits::PROGRAM_TIMEOUT;
+
+/// Without it, a Secret could set `LD_PRELOAD` or `BASH_ENV`, and so run any code.
+const VARIABLE_PREFIX: &str = "ACME_DNS_";
+/// How much of the end of its standard error is read.
+const MAX_ERROR_BYTES: u64 = 64 * 1024;
+
+pub(super) async fn apply(
+    path: &Path,
+    entries: &BTreeMap<String, String>,
+    action: RecordAction,
+    record: &TxtRecord,
+) -> Result<(), DnsError> {
+    let verb = match action {
+        RecordAction::Add => "present",
+        RecordAction::Remove => "cleanup",
+    };
+    let mut command = Command::new(path);
+    command.args([verb, &record.name, &record.value]);
+    for (key, value) in entries {
+        command.env(format!("{VARIABLE_PREFIX}{}", key.to_ascii_uppercase().replace(['-', '.'], "_")), value);
+    }
+    command.env(format!("{VARIABLE_PREFIX}ZONE"), &record.zone);
+    run(command, entries).await.map_err(|cause| DnsError::Program { path: path.to_owned(), cause })
+}
+
+/// The error has the last line of the program's standard error, without the Secret's values.
+async fn run(mut command: Command, entries: &BTreeMap<String, String>) -> io::Result<()> {
+    // A pipe would stay open for as long as any child of the program runs.
+    let mut errors = tempfile::tempfile()?;
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone()?).kill_on_drop(true);
+    let status = timeout(PROGRAM_TIMEOUT, command.status()).await??;
+    if status.success() {
+        return Ok(());
+    }
+
+    let mut bytes = Vec::new();
+    errors.seek(SeekFrom::Start(errors.metadata()?.len().saturating_sub(MAX_ERROR_BYTES)))?;
+    errors.take(MAX_ERROR_BYTES).read_to_end(&mut bytes)?;
+    let mut text = String::from_utf8_lossy(&bytes).into_owned();
+    for value in entries.values() {
+        text = text.replace(value, "redacted");
+    }
+    Err(io::Error::other(format!("{status}: {}", text.trim_end().lines().last().unwrap_or("no message"))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failure_is_quoted_without_the_credentials() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "echo first >&2; echo hunter2 is wrong >&2; exit 3"]);
+        let error = run(command, &[("token".to_owned(), "hunter2".to_owned())].into()).await.unwrap_err();
+        assert_eq!(error.to_string(), "exit status: 3: redacted is wrong");
+    }
+}

@@ -1,0 +1,69 @@
+//! Dynamic updates (RFC 2136), signed with TSIG (RFC 8945).
+
+use std::io;
+
+use hickory_proto::op::{Message, ResponseCode, update_message};
+use hickory_proto::rr::rdata::TXT;
+use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
+use hickory_proto::rr::{RData, Record, RecordSet, TSigner};
+use jiff::Timestamp;
+
+use super::exchange::{over_tcp, parse_name};
+use super::{RECORD_TTL, RecordAction, TxtRecord};
+use crate::error::DnsError;
+
+/// How far the server's clock may differ, in seconds (RFC 8945 §10).
+const FUDGE: u16 = 300;
+
+pub(super) fn signer(key_name: &str, algorithm: &str, key: &[u8]) -> Result<TSigner, DnsError> {
+    let known = TsigAlgorithm::from_name(parse_name(algorithm)?);
+    TSigner::new(key.to_vec(), known, parse_name(key_name)?, FUDGE)
+        .map_err(|_| DnsError::InvalidName(algorithm.to_owned()))
+}
+
+pub(super) async fn apply(
+    host: &str,
+    port: u16,
+    signer: &TSigner,
+    action: RecordAction,
+    record: &TxtRecord,
+) -> Result<(), DnsError> {
+    let name = parse_name(&record.name)?;
+    let zone = parse_name(&record.zone)?;
+    // The library would panic on it.
+    if !zone.zone_of(&name) {
+        return Err(DnsError::InvalidName(record.name.clone()));
+    }
+
+    let data = RData::TXT(TXT::new(vec![record.value.clone()]));
+    let records = RecordSet::from(Record::from_rdata(name, RECORD_TTL, data));
+    let update = match action {
+        RecordAction::Add => update_message::append(records, zone, false, false),
+        RecordAction::Remove => update_message::delete_by_rdata(records, zone, false),
+    };
+    send(host, port, signer, update)
+        .await
+        .map_err(|cause| DnsError::Update { server: host.to_owned(), cause })
+}
+
+async fn send(host: &str, port: u16, signer: &TSigner, mut update: Message) -> io::Result<()> {
+    let addresses = portcullis_dns::lookup_host(host, port).await?;
+    let now = Timestamp::now().as_second().unsigned_abs();
+    let verifier = update.finalize(signer, now).map_err(io::Error::other)?;
+    let response = over_tcp(&addresses, &update).await?;
+
+    // A server cannot sign its rejection of an unknown key, so the code is read first.
+    match Message::from_vec(&response).map_err(io::Error::other)?.metadata.response_code {
+        ResponseCode::NoError => {}
+        code @ (ResponseCode::NotAuth | ResponseCode::Refused) => {
+            let advice =
+                "check the key's name, secret and algorithm, that it may update the zone, and the clock";
+            return Err(io::Error::other(format!("{code}; {advice}")));
+        }
+        code => return Err(io::Error::other(code.to_string())),
+    }
+    if let Some(mut verifier) = verifier {
+        verifier.verify(&response).map_err(io::Error::other)?;
+    }
+    Ok(())
+}

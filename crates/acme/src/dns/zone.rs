@@ -1,0 +1,150 @@
+//! Finds the name and the zone of a challenge's record, and waits until the zone's nameservers have it.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use hickory_proto::rr::{Name, RData, RecordType};
+use tokio::time::{Instant, sleep};
+
+use super::exchange::{parse_name, query};
+use crate::error::DnsError;
+use crate::limits::{MAX_CNAMES, PROPAGATION_INTERVAL, PROPAGATION_TIMEOUT, SILENT_SERVER_WAIT};
+
+const DNS_PORT: u16 = 53;
+
+/// Recursive resolvers, in the order in which they are asked.
+pub(super) struct Resolvers(Vec<SocketAddr>);
+
+pub(super) struct Zone {
+    pub(super) name: Name,
+    nameservers: Vec<Nameserver>,
+}
+
+struct Nameserver {
+    name: Name,
+    addresses: Vec<SocketAddr>,
+}
+
+impl Resolvers {
+    /// Those of the system, unless any are `given`.
+    pub(super) fn new(given: &[SocketAddr]) -> Resolvers {
+        if given.is_empty() {
+            return Resolvers(portcullis_dns::Settings::system().value.nameservers);
+        }
+        Resolvers(given.to_vec())
+    }
+
+    /// Where the CA looks for a domain's record, after any CNAME delegation.
+    pub(super) async fn record_name(&self, domain: &str) -> Result<Name, DnsError> {
+        let start = format!("_acme-challenge.{domain}.");
+        let mut name = parse_name(&start)?;
+        for _ in 0..=MAX_CNAMES {
+            let Some(target) = self.delegation(&name).await? else { return Ok(name) };
+            // It becomes an argument of a program, and a part of a URL.
+            let text = target.to_lowercase().to_ascii();
+            if text.starts_with('-')
+                || !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+            {
+                return Err(DnsError::InvalidName(text));
+            }
+            name = target.to_lowercase();
+        }
+        Err(DnsError::CnameChain(start))
+    }
+
+    /// A name's own CNAME. One that a sibling has too comes from a wildcard, which a new record overrides (RFC 4592 §2.2).
+    async fn delegation(&self, name: &Name) -> Result<Option<Name>, DnsError> {
+        let Some(target) = self.targets(name, RecordType::CNAME).await?.pop() else { return Ok(None) };
+        let sibling = parse_name(&format!("_no-such-name.{}", name.base_name().to_ascii()))?;
+        let is_of_wildcard = self.targets(&sibling, RecordType::CNAME).await?.contains(&target);
+        Ok((!is_of_wildcard).then_some(target))
+    }
+
+    /// The closest zone that contains a name.
+    pub(super) async fn zone_of(&self, name: &Name) -> Result<Zone, DnsError> {
+        let mut candidate = name.clone();
+        while candidate.num_labels() > 0 {
+            // Asking for a CNAME first keeps resolvers from following one to a name that fails.
+            if self.targets(&candidate, RecordType::CNAME).await?.is_empty() {
+                let mut nameservers = Vec::new();
+                for server in self.targets(&candidate, RecordType::NS).await? {
+                    nameservers.push(Nameserver { addresses: self.addresses(&server).await, name: server });
+                }
+                if !nameservers.is_empty() {
+                    return Ok(Zone { name: candidate, nameservers });
+                }
+            }
+            candidate = candidate.base_name();
+        }
+        Err(DnsError::NoZone(name.to_ascii()))
+    }
+
+    /// What a name's own CNAME or NS records point to.
+    async fn targets(&self, name: &Name, kind: RecordType) -> Result<Vec<Name>, DnsError> {
+        let answer = query(&self.0, name, kind)
+            .await
+            .map_err(|cause| DnsError::Lookup { name: name.to_ascii(), cause })?;
+        let own = answer.into_iter().filter(|record| record.name == *name && record.record_type() == kind);
+        let targets = own.filter_map(|record| match record.data {
+            RData::CNAME(target) => Some(target.0),
+            RData::NS(target) => Some(target.0),
+            _ => None,
+        });
+        Ok(targets.collect())
+    }
+
+    /// Without any, a nameserver counts as one that does not respond.
+    async fn addresses(&self, server: &Name) -> Vec<SocketAddr> {
+        let mut addresses = Vec::new();
+        for kind in [RecordType::A, RecordType::AAAA] {
+            let answer = query(&self.0, server, kind).await.unwrap_or_default();
+            addresses.extend(
+                answer.iter().filter_map(|record| record.data.ip_addr()).map(|ip| self.with_port(ip)),
+            );
+        }
+        addresses
+    }
+
+    /// A nameserver that is also a resolver has that one's port.
+    fn with_port(&self, ip: IpAddr) -> SocketAddr {
+        self.0.iter().copied().find(|resolver| resolver.ip() == ip).unwrap_or(SocketAddr::new(ip, DNS_PORT))
+    }
+}
+
+impl Zone {
+    /// The CA may ask any nameserver, and limits failed validations.
+    pub(super) async fn wait_for(&self, name: &Name, value: &str) -> Result<(), DnsError> {
+        let start = Instant::now();
+        for server in &self.nameservers {
+            let mut has_responded = false;
+            loop {
+                match server.has(name, value).await {
+                    Ok(true) => break,
+                    Ok(false) => has_responded = true,
+                    Err(error) if !has_responded && start.elapsed() >= SILENT_SERVER_WAIT => {
+                        tracing::warn!(server = %server.name, %error, "cannot check that a nameserver has the TXT record");
+                        break;
+                    }
+                    Err(_) => {}
+                }
+                if start.elapsed() >= PROPAGATION_TIMEOUT {
+                    return Err(DnsError::NotPropagated {
+                        name: name.to_ascii(),
+                        server: server.name.to_ascii(),
+                    });
+                }
+                sleep(PROPAGATION_INTERVAL).await;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Nameserver {
+    async fn has(&self, name: &Name, value: &str) -> io::Result<bool> {
+        let answer = query(&self.addresses, name, RecordType::TXT).await?;
+        Ok(answer.iter().any(
+            |record| matches!(&record.data, RData::TXT(text) if text.txt_data.concat() == value.as_bytes()),
+        ))
+    }
+}

@@ -1,0 +1,54 @@
+//! Warns of access rules that see a trusted proxy's address, where the user expects the client's.
+
+use portcullis_model::{ClientIpSource, Filter, Listener, Model};
+use portcullis_proxy::ProxyOptions;
+
+pub(super) struct PeerAddressWarning {
+    has_trusted_proxies: bool,
+    proxy_protocol_ports: Vec<u16>,
+    is_logged: bool,
+}
+
+impl PeerAddressWarning {
+    pub(super) fn new(options: &ProxyOptions) -> PeerAddressWarning {
+        PeerAddressWarning {
+            has_trusted_proxies: !options.trusted_proxies.is_empty(),
+            proxy_protocol_ports: options.proxy_protocol_ports.clone(),
+            is_logged: false,
+        }
+    }
+
+    /// Logs it whenever it begins to apply.
+    pub(super) fn update(&mut self, model: &Model) {
+        if !self.has_trusted_proxies {
+            return;
+        }
+        let mut listeners = model.ports.values().flat_map(|port| &port.listeners);
+        let affected =
+            listeners.find(|listener| self.takes_peer_for_client(listener) && has_address_rules(listener));
+        if let Some(listener) = affected.filter(|_| !self.is_logged) {
+            tracing::warn!(
+                "--trusted-proxies does not change the client's address, so the allow lists of {} see the proxy's; \
+                 use `portcullis site trusted-proxies`, or a ClientTrafficPolicy with clientIPDetection",
+                listener.id.gateway
+            );
+        }
+        self.is_logged = affected.is_some();
+    }
+
+    fn takes_peer_for_client(&self, listener: &Listener) -> bool {
+        listener.client.client_ip.source == ClientIpSource::Peer
+            && listener.client.socket.proxy_protocol.is_none()
+            && !self.proxy_protocol_ports.contains(&listener.port)
+    }
+}
+
+fn has_address_rules(listener: &Listener) -> bool {
+    let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
+    rules.flat_map(|rule| &rule.filters).any(|filter| match filter {
+        Filter::Authorization(access) | Filter::AddressFilter(access) => {
+            access.rules.iter().any(|rule| rule.client_networks.is_some())
+        }
+        _ => false,
+    })
+}

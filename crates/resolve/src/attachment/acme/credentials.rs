@@ -1,0 +1,102 @@
+//! The Secrets that ACME options name. No error quotes their values.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_store::{DnsProvider, ExternalAccount};
+
+use crate::base::tls_options::{DNS_PORT, DnsOptions, ProviderKind};
+use crate::base::view::View;
+
+const DEFAULT_TSIG_ALGORITHM: &str = "hmac-sha256";
+const TSIG_ALGORITHMS: [&str; 3] = [DEFAULT_TSIG_ALGORITHM, "hmac-sha384", "hmac-sha512"];
+
+/// The entries of a Secret that are text, without the white space around them.
+struct SecretEntries {
+    key: ObjectKey,
+    entries: BTreeMap<String, String>,
+}
+
+impl SecretEntries {
+    fn read(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> Result<SecretEntries, String> {
+        let key = ObjectKey::new(Kind::Secret, Arc::clone(&owner.namespace), Arc::clone(name));
+        let Some(Object::Secret(secret)) = view.object(&key) else {
+            return Err(format!("{key} does not exist"));
+        };
+        let entries = secret.data.iter().filter_map(|(name, value)| {
+            let text = str::from_utf8(value.expose()).ok()?.trim();
+            (!text.is_empty()).then(|| (name.to_string(), text.to_owned()))
+        });
+        Ok(SecretEntries { entries: entries.collect(), key })
+    }
+
+    fn text(&self, entry: &str) -> Result<&str, String> {
+        let text = self.entries.get(entry).map(String::as_str);
+        text.ok_or_else(|| format!("{} has no value under the key {entry}", self.key))
+    }
+
+    /// It reads both alphabets of base64. The error names the one that is `usual`.
+    fn decoded(&self, entry: &str, usual: &str) -> Result<Vec<u8>, String> {
+        let text = self.text(entry)?.trim_end_matches('=').replace('+', "-").replace('/', "_");
+        BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_| self.invalid(entry, usual))
+    }
+
+    fn invalid(&self, entry: &str, expected: &str) -> String {
+        format!("the {entry} of {} is not {expected}", self.key)
+    }
+}
+
+pub(super) fn external_account(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    name: &Arc<str>,
+) -> Result<ExternalAccount, String> {
+    let secret = SecretEntries::read(view, owner, name)?;
+    let hmac_key = secret.decoded("hmac-key", "base64url")?;
+    Ok(ExternalAccount { key_id: secret.text("key-id")?.into(), hmac_key: hmac_key.into() })
+}
+
+pub(super) fn dns_provider(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    options: &DnsOptions,
+) -> Result<DnsProvider, String> {
+    let secret = options.secret.as_ref().map(|name| SecretEntries::read(view, owner, name)).transpose()?;
+    match (options.provider, secret) {
+        (ProviderKind::Program, secret) => {
+            Ok(DnsProvider::Program(secret.map(|it| it.entries).unwrap_or_default()))
+        }
+        (_, None) => Err("it must name a Secret with the provider's credentials".to_owned()),
+        (ProviderKind::Cloudflare, Some(secret)) => {
+            Ok(DnsProvider::Cloudflare(secret.text("api-token")?.to_owned()))
+        }
+        (ProviderKind::Rfc2136, Some(secret)) => rfc2136(&secret),
+    }
+}
+
+fn rfc2136(secret: &SecretEntries) -> Result<DnsProvider, String> {
+    let (host, port) =
+        host_and_port(secret.text("server")?).ok_or_else(|| secret.invalid("server", "HOST or HOST:PORT"))?;
+    let algorithm =
+        secret.text("algorithm").unwrap_or(DEFAULT_TSIG_ALGORITHM).trim_end_matches('.').to_ascii_lowercase();
+    if !TSIG_ALGORITHMS.contains(&algorithm.as_str()) {
+        return Err(secret.invalid("algorithm", &format!("one of {}", TSIG_ALGORITHMS.join(", "))));
+    }
+    Ok(DnsProvider::Rfc2136 {
+        host: host.to_owned(),
+        port,
+        key_name: secret.text("key-name")?.to_owned(),
+        algorithm,
+        key: secret.decoded("key", "base64")?,
+    })
+}
+
+fn host_and_port(text: &str) -> Option<(&str, u16)> {
+    match text.rsplit_once(':').filter(|_| text.parse::<IpAddr>().is_err()) {
+        Some((host, port)) => Some((host.trim_matches(['[', ']']), port.parse().ok()?)),
+        None => Some((text, DNS_PORT)),
+    }
+}
