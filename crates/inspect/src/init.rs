@@ -5,10 +5,12 @@
 //! `next_steps` (what is printed). `secrets` is for `portcullis secret`.
 
 mod addresses;
+pub(crate) mod backend_manifests;
 pub(crate) mod folder;
 pub(crate) mod local_ca;
 pub(crate) mod manifests;
 mod next_steps;
+pub(crate) mod ownership;
 pub(crate) mod pem_files;
 mod placement;
 mod secrets;
@@ -18,7 +20,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use portcullis_controller_core::FatalError;
 
-pub use addresses::{BackendAddress, SiteHost};
+pub use addresses::{BackendAddress, BackendTls, SiteHost};
 use folder::NewFile;
 use local_ca::LocalCa;
 pub use next_steps::NextSteps;
@@ -104,7 +106,7 @@ impl Site {
     pub fn write_to<'a>(&'a self, destination: &Destination) -> Result<NextSteps<'a>, FatalError> {
         let (place, steps) = self.place_and_generate(destination)?;
         let warnings = place.check(steps.files(), destination.objects())?;
-        folder::write(&place.directory, steps.files())?;
+        folder::write(&place.directory, steps.files(), &destination.ownership)?;
         Ok(steps.with_warnings(warnings))
     }
 
@@ -169,7 +171,7 @@ impl Site {
                 self.http_port
             )));
         }
-        match self.backend.local_port().filter(|port| [self.http_port, self.https_port].contains(port)) {
+        match self.backend.local_ports().find(|port| [self.http_port, self.https_port].contains(port)) {
             Some(port) => {
                 Err(FatalError::usage(format!("the application and the gateway would both use port {port}"))
                     .hint("move the application, or choose other ports with --http-port and --https-port"))
@@ -198,8 +200,7 @@ impl Site {
                 Ok(vec![secret(leaf), ignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}"))])
             }
             (CertificateSource::LocalCa, None) => {
-                let LocalCa { ca, leaf } = LocalCa::generate(self, now)
-                    .map_err(|error| FatalError::new(format!("cannot generate a certificate: {error}")))?;
+                let LocalCa { ca, leaf } = LocalCa::generate(&self.hosts().collect::<Vec<_>>(), now)?;
                 Ok(vec![
                     secret(&leaf),
                     NewFile::public(CA_CERTIFICATE_FILE, "the local CA, for clients to trust", ca.chain),

@@ -8,6 +8,7 @@ mod health_checks;
 mod host_certificates;
 mod hostnames;
 mod namespace_budgets;
+mod open_listeners;
 mod request_buffers;
 mod route_annotations;
 mod rules;
@@ -28,6 +29,7 @@ pub(crate) use certificates::{lint as lint_certificates, listeners_without_valid
 pub(crate) use client_ip::peer_address_on_envoy;
 pub(crate) use fleets::lint as lint_fleets;
 pub(crate) use namespace_budgets::unlimited_on_envoy;
+pub(crate) use open_listeners::lint as lint_open_listeners;
 pub(crate) use portcullis_controller_core::expiry::is_automatic;
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON,
@@ -75,6 +77,7 @@ pub(crate) fn lint_ports(
     let takings = taken_requests::find(ports);
     let mut found = certificates::lint(ports, now);
     found.extend(shadowed::lint(ports, known));
+    found.extend(open_listeners::lint(ports));
     found.extend(takings.diagnostics());
     takings.remove_superseded(known, store);
     found

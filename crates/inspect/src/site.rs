@@ -5,23 +5,34 @@
 //!
 //! Read in this order:
 //! - The files: `folder`, `file`, `manifest` and `fields` (objects in memory), `yaml_edit` and `yaml_text` (their text), `commit`.
-//! - The request: `settings`, `scope` (the objects of one site), `change` (which calls the next).
-//! - The settings: `access`, `passwords` with `password_rules` and `users`, `applications` with `rules`, `traffic`, `www` with
-//!   `certificates`, `require_annotation` and `removal`.
-//! - The result: `verification` with `requirement`, and `listing`.
+//! - The request: `settings` and `edits`, `scope` (the objects of one site), `change` (which calls the next).
+//! - The settings: `access`, `logins`, `passwords` with `password_rules`, `password_header` and `users`, `applications` with
+//!   `backends` and `rules`, `headers`, `traffic`, `maintenance`, `certificate_change` with `listener_certificate` and `certificates`,
+//!   `www`, `policy_file`, `trusted_proxies`, `require_annotation` and `removal`.
+//! - The result: `verification` with `requirement`, `listing` and `output`.
 
 mod access;
 mod applications;
+mod backends;
+mod certificate_change;
 mod certificates;
 mod change;
 mod commit;
+mod edits;
 mod fields;
 mod file;
 mod folder;
+mod headers;
+mod listener_certificate;
 mod listing;
+mod logins;
+mod maintenance;
 mod manifest;
+mod output;
+mod password_header;
 mod password_rules;
 mod passwords;
+mod policy_file;
 mod removal;
 mod require_annotation;
 mod requirement;
@@ -31,27 +42,30 @@ mod settings;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod trusted_proxies;
 mod users;
 mod verification;
 mod www;
 mod yaml_edit;
 mod yaml_text;
 
-use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use portcullis_api::Diagnostic;
+use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
-use portcullis_telemetry::escape;
 
 use crate::diff::Diff;
-use crate::init::{self, CLASS_FILE, Destination, NextSteps, PasswordHash, Site, SiteHost};
+use crate::init::{
+    self, AcmeSettings, CLASS_FILE, CertificateSource, Destination, PasswordHash, Site, SiteHost,
+};
 use crate::render::Paint;
 use change::Change;
 use commit::{FileChange, GatewayOrder};
+pub use edits::{CertificateEdit, Edit, ForwardAuth, Oidc};
 use folder::Folder;
 pub use listing::list;
 use manifest::{GATEWAY, GATEWAY_CLASS};
+use output::Output;
 use removal::Usage;
 use scope::Scope;
 pub use settings::{Application, ByteSize, Passwords, RateLimit, Setting, Settings, SitePath, Timeout};
@@ -75,10 +89,7 @@ pub struct Plan<'a> {
     root: PathBuf,
     files: Vec<FileChange>,
     diff: Diff,
-    warnings: Vec<Diagnostic>,
-    notes: Vec<String>,
-    /// For a new site.
-    next_steps: Option<NextSteps<'a>>,
+    output: Output<'a>,
 }
 
 impl<'a> Plan<'a> {
@@ -87,43 +98,102 @@ impl<'a> Plan<'a> {
     /// # Errors
     /// If the folder has an invalid file or lacks the site, or the change cannot be made safely.
     pub fn new(root: &Path, request: Request<'a>) -> Result<Plan<'a>, FatalError> {
+        Plan::with_edits(root, request, &[])
+    }
+
+    /// As [`Self::new`], with further changes to the same site.
+    ///
+    /// # Errors
+    /// Those of [`Self::new`].
+    pub fn with_edits(root: &Path, request: Request<'a>, edits: &[Edit]) -> Result<Plan<'a>, FatalError> {
         let mut folder = Folder::read(root)?;
         let before = Served::of(&folder);
-        let usage = Usage::of(&folder);
+        let usage = Usage::of(&folder, edits);
         let (host, order) = match request {
             Request::Add(site, _) => (&site.host, GatewayOrder::Last),
             Request::Unset(host, _) => (host, GatewayOrder::Last),
             Request::Set(host, _) | Request::Remove(host) => (host, GatewayOrder::First),
         };
-        let next_steps =
-            if let Request::Add(site, _) = request { Some(add(&mut folder, site)?) } else { None };
+        let mut output = Output { subject: host.as_str(), ..Output::default() };
+
+        let mut certificate = edits.iter().find_map(|edit| match edit {
+            Edit::Certificate(certificate) => Some(certificate.clone()),
+            _ => None,
+        });
+        if let Request::Add(site, _) = request {
+            certificate = certificate.and_then(|edit| beyond_init(&folder, host, edit));
+            add(&mut folder, site, certificate.as_ref(), &mut output)?;
+        } else {
+            output.old_rows = listing::rows(&Scope::find(&mut folder, host)?);
+        }
+
+        // `www` copies the certificate's settings, and the other edits need the applications and passwords.
         let mut change = Change::of(Scope::find(&mut folder, host)?);
+        if let Some(certificate) = certificate {
+            change.edit(&Edit::Certificate(certificate))?;
+        }
         apply(
             &mut change,
             request,
             if before.is_for_envoy { PasswordHash::Sha1 } else { PasswordHash::Bcrypt },
         )?;
-        change.update_required()?;
+        for edit in edits.iter().filter(|edit| !matches!(edit, Edit::Certificate(_))) {
+            change.edit(edit)?;
+        }
+        change.update_routes()?;
         usage.remove_unused(change.site.folder)?;
 
         let after = Served::of(change.site.folder);
-        let warnings = after.new_warnings(&before)?;
+        output.warnings = after.new_warnings(&before)?;
         let diff = Diff::between(&before.configuration, &after.configuration);
         verification::refuse_losses(change.site.folder, &diff, &change.may_weaken)?;
+        if edits.iter().any(|edit| matches!(edit, Edit::StripPrefix(_))) {
+            verification::refuse_exposure(&diff)?;
+        }
         change.verify(&after)?;
-        let mut notes = change.site.notes;
-        notes.dedup();
-        Ok(Plan {
-            root: root.to_owned(),
-            files: commit::changes(&folder, order),
-            diff,
-            warnings,
-            notes,
-            next_steps,
-        })
+
+        if !matches!(request, Request::Remove(_)) {
+            output.new_rows = listing::rows(&change.site);
+        }
+        output.notes = change.site.notes;
+        output.notes.dedup();
+        Ok(Plan { root: root.to_owned(), files: commit::changes(&folder, order), diff, output })
     }
 
-    /// Writes the files. Returns what to print: the changes for requests, and the files.
+    /// Makes all sites of a folder, later ones too, take the client's address from the `X-Forwarded-For` of peers in these
+    /// networks. Without any, the client is the peer.
+    ///
+    /// # Errors
+    /// If the folder has an invalid file, a network has every address, or a site would not get the setting.
+    pub fn with_trusted_proxies(root: &Path, networks: &[IpNet]) -> Result<Plan<'a>, FatalError> {
+        let mut folder = Folder::read(root)?;
+        let before = Served::of(&folder);
+        let rows =
+            |folder: &Folder| Vec::from_iter(trusted_proxies::of(folder).map(|it| ("trusted-proxies", it)));
+        let mut output = Output { subject: "All sites", old_rows: rows(&folder), ..Output::default() };
+
+        if !networks.is_empty() {
+            add_class(&mut folder)?;
+        }
+        trusted_proxies::set(&mut folder, networks)?;
+
+        let after = Served::of(&folder);
+        if let Some((_, gap)) = trusted_proxies::gaps(&folder, after.configuration.model()).first() {
+            return Err(FatalError::new(format!("{gap}; nothing was written"))
+                .hint("give its own ClientTrafficPolicy a clientIPDetection"));
+        }
+        // That the policy selects nothing is no mistake before the first site.
+        if folder.of_kind(GATEWAY).next().is_some() {
+            output.warnings = after.new_warnings(&before)?;
+        } else {
+            output.notes.push(format!("the folder {} has no site yet", root.display()));
+        }
+        output.new_rows = rows(&folder);
+        let diff = Diff::between(&before.configuration, &after.configuration);
+        Ok(Plan { root: root.to_owned(), files: commit::changes(&folder, GatewayOrder::First), diff, output })
+    }
+
+    /// Writes the files. Returns what to print: the settings that change, and the files.
     ///
     /// # Errors
     /// If a file cannot be written, or has changed since it was read. All files are as before then.
@@ -131,40 +201,15 @@ impl<'a> Plan<'a> {
         if !self.files.is_empty() {
             commit::write(&self.root, &self.files)?;
         }
-        let mut text = self.text(paint, ["Created", "Changed", "Deleted"]);
-        text.extend(self.next_steps.as_ref().map(|steps| steps.commands(paint)));
-        Ok(text)
+        let mut warnings: Vec<String> = self.diff.exposures().map(verification::exposure).collect();
+        let written = self.files.iter().filter(|file| file.new.is_some());
+        warnings.extend(init::ownership::unreadable(&self.root, written.map(|file| file.path.clone())));
+        Ok(self.output.summary(&self.files, &warnings, paint))
     }
 
-    /// What [`Self::write`] would print, without writing.
+    /// What would change for requests, and in which files.
     pub fn preview(&self, paint: Paint) -> String {
-        self.text(paint, ["Would create", "Would change", "Would delete"])
-    }
-
-    fn text(&self, paint: Paint, [created, changed, deleted]: [&str; 3]) -> String {
-        let mut text = self.diff.text(paint);
-        for warning in &self.warnings {
-            let label = paint.warning(format!("warning[{}]", warning.rule.code));
-            let _ = writeln!(text, "{label}: {}", escape::line(&warning.message));
-        }
-        for note in &self.notes {
-            let _ = writeln!(text, "{}: {}", paint.info("note"), escape::line(note));
-        }
-        if !text.is_empty() {
-            text.push('\n');
-        }
-        for file in &self.files {
-            let verb = match (&file.old, &file.new) {
-                (None, _) => created,
-                (_, None) => deleted,
-                _ => changed,
-            };
-            let _ = writeln!(text, "{verb} {}", escape::line(&file.path.to_string_lossy()));
-        }
-        if self.files.is_empty() {
-            text.push_str("Nothing to change.\n");
-        }
-        text
+        self.diff.text(paint) + &self.output.preview(&self.files, paint)
     }
 }
 
@@ -183,14 +228,38 @@ fn apply(
     }
 }
 
-/// Adds the files that `init` generates for a further site, and the class if the folder is new.
-fn add<'a>(folder: &mut Folder, site: &'a Site) -> Result<NextSteps<'a>, FatalError> {
-    let destination = Destination::within(&folder.root, folder.load().objects);
+/// The certificate of a new site, unless `init` generates it.
+fn beyond_init(folder: &Folder, host: &SiteHost, mut edit: CertificateEdit) -> Option<CertificateEdit> {
+    edit.is_wildcard |=
+        edit.source.is_none() && certificate_change::shared_for(folder, "default", host).is_some();
+    (edit.is_wildcard || edit.dns_provider.is_some() || edit.dns_resolvers.is_some()).then_some(edit)
+}
+
+/// Adds the class if the folder is new.
+fn add_class(folder: &mut Folder) -> Result<(), FatalError> {
     if folder.manifests().all(|it| it.id.kind != GATEWAY && it.id.kind != GATEWAY_CLASS) {
         init::folder::require_empty(&folder.root, &[], "name a new or empty directory with --dir")?;
         folder.append(&folder.root.join(CLASS_FILE), &init::manifests::class())?;
     }
+    Ok(())
+}
+
+/// Adds the files that `init` generates for a further site. With `certificate`, those have none yet.
+fn add(
+    folder: &mut Folder,
+    site: &Site,
+    certificate: Option<&CertificateEdit>,
+    output: &mut Output<'_>,
+) -> Result<(), FatalError> {
+    let destination = Destination::within(&folder.root, folder.load().objects);
+    add_class(folder)?;
     removal::separate_class(folder)?;
+
+    let mut site = site.clone();
+    if certificate.is_some() {
+        let directory = Some(init::manifests::LETS_ENCRYPT.to_owned());
+        site.certificate = CertificateSource::Acme(AcmeSettings { directory, ..AcmeSettings::default() });
+    }
     let generated = site.generate(&destination)?;
     init::folder::require_empty(generated.directory(), generated.files(), "remove that directory first")?;
     for new in generated.files() {
@@ -198,5 +267,11 @@ fn add<'a>(folder: &mut Folder, site: &'a Site) -> Result<NextSteps<'a>, FatalEr
         file.is_private = new.is_private();
         file.replace(&new.text);
     }
-    Ok(generated)
+
+    if let (None, CertificateSource::Acme(acme)) = (certificate, &site.certificate) {
+        output.next_steps.push(generated.acme_requirements(acme));
+    }
+    output.next_steps.extend(generated.brief());
+    output.new_directory = Some(generated.directory().to_owned());
+    Ok(())
 }

@@ -79,7 +79,7 @@ rules! {
     CORE_OBJECT = "PC0218" Error: "an object that an API server would reject",
         "kubectl apply would fail on it too; until it is corrected, references to the object do not resolve";
     /// Endpoints that a cluster would reject.
-    LOOPBACK_ENDPOINT = "PC0219" Info: "a loopback address among endpoints",
+    LOOPBACK_ENDPOINT = "PC0219" Info: "a loopback address or a name with an underscore among endpoints",
         "nothing to do here: the address is used; a cluster would reject the EndpointSlice";
     /// At least one of several fields is required.
     REQUIRED_TOGETHER = "PC0251" Error: "one of several fields is required",

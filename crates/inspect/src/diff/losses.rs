@@ -2,7 +2,7 @@
 
 use portcullis_model::Origin;
 
-use super::Diff;
+use super::{Diff, Group};
 
 /// A protection that a sample no longer has, or only in a weaker form.
 pub(crate) struct Loss<'d> {
@@ -25,5 +25,13 @@ impl Diff {
                 })
             })
         })
+    }
+
+    /// A URL for each new way to a backend that gets round its protections.
+    pub(crate) fn exposures(&self) -> impl Iterator<Item = &str> {
+        let changes = self.changes.iter().filter(|change| {
+            change.group != Group::LostProtection && change.difference.is_in(Group::ExposedBackend)
+        });
+        changes.filter_map(|change| Some(change.requests.first()?.sample.url.as_str()))
     }
 }

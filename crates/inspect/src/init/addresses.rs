@@ -2,12 +2,18 @@
 
 use std::fmt;
 use std::net::IpAddr;
+use std::path::Path;
 use std::str::FromStr;
 
 use portcullis_api::hostname::PreciseHostname;
+use portcullis_controller_core::FatalError;
+
+use super::pem_files::read_ca_bundle;
 
 /// Top-level domains for which no public CA issues (RFC 6761, RFC 6762, RFC 8375, and ICANN's `internal`).
 const PRIVATE_DOMAINS: [&str; 7] = ["localhost", "test", "example", "invalid", "local", "arpa", "internal"];
+
+const EXPECTED_ADDRESS: &str = "expected HOST:PORT such as localhost:3000, or a port, without a path";
 
 /// One exact DNS name, in lower case and without a trailing dot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +25,7 @@ impl SiteHost {
     }
 
     /// Whether a public CA could issue a certificate for it.
-    pub(super) fn is_public(&self) -> bool {
+    pub(crate) fn is_public(&self) -> bool {
         self.0.rsplit_once('.').is_some_and(|(_, last)| !PRIVATE_DOMAINS.contains(&last))
     }
 
@@ -61,12 +67,42 @@ fn dns_name(text: &str) -> Option<String> {
     (PreciseHostname::new(name.as_str()).is_ok() && labels_fit && !is_numeric).then_some(name)
 }
 
-/// Where an application serves plaintext HTTP: `PORT`, `HOST:PORT`, `http://HOST[:PORT]` or `unix:PATH`.
+/// Where an application listens: `PORT`, `HOST:PORT`, `SCHEME://HOST[:PORT]` or `unix:PATH`, or several of one kind with commas
+/// between them. The scheme is `http`, `https` or `h2c`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackendAddress {
-    pub(super) host: BackendHost,
-    /// 0 for a Unix socket.
-    pub(super) port: u16,
+    /// Each with its port, which is 0 for a Unix socket. Never empty.
+    pub(super) endpoints: Vec<(BackendHost, u16)>,
+    pub(super) protocol: BackendProtocol,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum BackendProtocol {
+    Http,
+    H2c,
+    Https(BackendTls),
+}
+
+/// How the certificate of an `https` backend is verified. By default, with the system's CAs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BackendTls {
+    /// The name that it must have. The default is that in the address, or else the request's host.
+    pub server_name: Option<SiteHost>,
+    /// Whether any certificate is accepted.
+    pub skips_verification: bool,
+    /// In PEM.
+    pub(super) cas: Option<String>,
+}
+
+impl BackendTls {
+    /// Trusts only the certificates in a PEM file.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or has none.
+    pub fn trusting(file: &Path) -> Result<BackendTls, FatalError> {
+        Ok(BackendTls { cas: Some(read_ca_bundle(file)?), ..BackendTls::default() })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,18 +114,89 @@ pub(super) enum BackendHost {
 }
 
 impl BackendAddress {
-    pub(crate) fn is_socket(&self) -> bool {
-        matches!(self.host, BackendHost::Unix(_))
+    /// The endpoints of all these addresses.
+    ///
+    /// # Errors
+    /// If there is none, or they are of different kinds.
+    pub fn joined(addresses: &[BackendAddress]) -> Result<BackendAddress, &'static str> {
+        let mut joined = addresses.first().ok_or(EXPECTED_ADDRESS)?.clone();
+        if addresses
+            .iter()
+            .any(|other| other.protocol != joined.protocol || other.is_socket() != joined.is_socket())
+        {
+            return Err("the addresses of one application must have the same scheme");
+        }
+        for endpoint in addresses.iter().flat_map(|other| &other.endpoints) {
+            if !joined.endpoints.contains(endpoint) {
+                joined.endpoints.push(endpoint.clone());
+            }
+        }
+        Ok(joined)
     }
 
-    /// Its port, if it is known to be on this machine.
-    pub(crate) fn local_port(&self) -> Option<u16> {
-        let is_local = match &self.host {
+    /// Its TLS settings, if it has the scheme `https`.
+    pub fn tls_mut(&mut self) -> Option<&mut BackendTls> {
+        match &mut self.protocol {
+            BackendProtocol::Https(tls) => Some(tls),
+            BackendProtocol::Http | BackendProtocol::H2c => None,
+        }
+    }
+
+    pub(super) fn is_socket(&self) -> bool {
+        matches!(self.endpoints.first(), Some((BackendHost::Unix(_), _)))
+    }
+
+    /// Whether routes refer to a Backend for it, and not to a Service.
+    pub(crate) fn needs_backend_object(&self) -> bool {
+        self.is_socket() || matches!(self.protocol, BackendProtocol::Https(_))
+    }
+
+    /// Those of its ports that are known to be on this machine.
+    pub(crate) fn local_ports(&self) -> impl Iterator<Item = u16> {
+        let local = self.endpoints.iter().filter(|(host, _)| match host {
             BackendHost::Ip(ip) => ip.is_loopback(),
             BackendHost::Name(name) => name == "localhost",
             BackendHost::Unix(_) => false,
+        });
+        local.map(|(_, port)| *port)
+    }
+
+    /// The name that all its endpoints have, if a certificate can have it.
+    pub(super) fn common_name(&self) -> Option<&str> {
+        let (first @ BackendHost::Name(name), _) = self.endpoints.first()? else { return None };
+        (!name.contains('_') && self.endpoints.iter().all(|(host, _)| host == first)).then_some(name)
+    }
+
+    fn of_socket(path: &str) -> Result<BackendAddress, &'static str> {
+        let path = path.strip_prefix("//").filter(|rest| rest.starts_with('/')).unwrap_or(path);
+        if !path.starts_with('/') {
+            return Err("expected an absolute path, as in unix:/run/app.sock");
+        }
+        Ok(BackendAddress {
+            endpoints: vec![(BackendHost::Unix(path.to_owned()), 0)],
+            protocol: BackendProtocol::Http,
+        })
+    }
+
+    fn of_host(text: &str) -> Result<BackendAddress, &'static str> {
+        let url = text.split_once("://");
+        let (protocol, default_port) = match url {
+            None | Some(("http", _)) => (BackendProtocol::Http, "80"),
+            Some(("h2c", _)) => (BackendProtocol::H2c, "80"),
+            Some(("https", _)) => (BackendProtocol::Https(BackendTls::default()), "443"),
+            Some(_) => return Err("expected the scheme http, https or h2c"),
         };
-        is_local.then_some(self.port)
+        let authority = url.map_or(text, |(_, rest)| rest.strip_suffix('/').unwrap_or(rest));
+        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
+            Some(parts) => parts,
+            None if url.is_some() => (authority, default_port),
+            None => ("", authority),
+        };
+        let port = port.parse().ok().filter(|port| *port > 0).ok_or(EXPECTED_ADDRESS)?;
+        Ok(BackendAddress {
+            endpoints: vec![(BackendHost::parse(host).ok_or(EXPECTED_ADDRESS)?, port)],
+            protocol,
+        })
     }
 }
 
@@ -97,29 +204,13 @@ impl FromStr for BackendAddress {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const EXPECTED: &str = "expected HOST:PORT such as localhost:3000, or a port, without a path";
-        if text.starts_with("https://") {
-            return Err(
-                "expected a plaintext HTTP address; for TLS to it, add a BackendTLSPolicy afterwards",
-            );
-        }
-        if let Some(path) = text.strip_prefix("unix:").filter(|rest| rest.parse::<u16>().is_err()) {
-            let path = path.strip_prefix("//").filter(|rest| rest.starts_with('/')).unwrap_or(path);
-            let socket = Self { host: BackendHost::Unix(path.to_owned()), port: 0 };
-            return path
-                .starts_with('/')
-                .then_some(socket)
-                .ok_or("expected an absolute path, as in unix:/run/app.sock");
-        }
-        let url = text.strip_prefix("http://").map(|rest| rest.strip_suffix('/').unwrap_or(rest));
-        let authority = url.unwrap_or(text);
-        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-            Some(parts) => parts,
-            None if url.is_some() => (authority, "80"),
-            None => ("", authority),
-        };
-        let port = port.parse().ok().filter(|port| *port > 0).ok_or(EXPECTED)?;
-        Ok(Self { host: BackendHost::parse(host).ok_or(EXPECTED)?, port })
+        let each: Result<Vec<_>, _> =
+            match text.strip_prefix("unix:").filter(|rest| rest.parse::<u16>().is_err()) {
+                // A path may have a comma.
+                Some(paths) => paths.split(",unix:").map(BackendAddress::of_socket).collect(),
+                None => text.split(',').map(str::trim).map(BackendAddress::of_host).collect(),
+            };
+        BackendAddress::joined(&each?)
     }
 }
 
@@ -133,7 +224,9 @@ impl BackendHost {
             // Servers print `0.0.0.0:3000` as their address, which means every address of this machine.
             Some(ip) => Some(Self::Ip(portcullis_controller_core::reachable(ip))),
             None if text.is_empty() => Some(Self::Name("localhost".to_owned())),
-            None => dns_name(text).map(Self::Name),
+            // The name of a container may have underscores.
+            None => dns_name(&text.replace('_', "a"))
+                .map(|_| Self::Name(text.trim_end_matches('.').to_ascii_lowercase())),
         }
     }
 }
@@ -165,17 +258,25 @@ mod tests {
             ("http://App.internal", name("app.internal"), 80),
             ("0.0.0.0:8000", ip("127.0.0.1"), 8000),
             ("unix:/run/a.sock", BackendHost::Unix("/run/a.sock".to_owned()), 0),
+            ("My_app:80", name("my_app"), 80),
+            ("unix:/a,b", BackendHost::Unix("/a,b".to_owned()), 0),
             ("[::1]:1", ip("::1"), 1),
             ("http://[::1]", ip("::1"), 80),
         ] {
-            assert_eq!(text.parse(), Ok(BackendAddress { host, port }), "{text}");
+            assert_eq!(
+                text.parse(),
+                Ok(BackendAddress { endpoints: vec![(host, port)], protocol: BackendProtocol::Http }),
+                "{text}"
+            );
         }
         for wrong in [
             "",
             "localhost",
             "a:0",
             "a:65536",
-            "https://a:1",
+            "ftp://a:1",
+            "https://a:1,b:1",
+            "1,",
             "a:1/b",
             "::1",
             "1.2.3.456:1",

@@ -10,7 +10,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_files::describe_io_error;
 use tempfile::NamedTempFile;
 
-const PRIVATE_MODE: u32 = 0o600;
+use super::ownership::{FolderOwnership, PRIVATE_MODE};
 
 /// A file to write.
 pub(crate) struct NewFile {
@@ -38,10 +38,14 @@ impl NewFile {
 }
 
 /// Writes the files to a directory that is new, or has only hidden entries such as `.git`.
-pub(super) fn write(directory: &Path, files: &[NewFile]) -> Result<(), FatalError> {
+pub(super) fn write(
+    directory: &Path,
+    files: &[NewFile],
+    ownership: &FolderOwnership,
+) -> Result<(), FatalError> {
     require_empty(directory, files, "name a new or empty directory: portcullis init DIRECTORY --host ...")?;
     let mut created = CreatedPaths::default();
-    created.write(directory, files).map_err(|error| {
+    created.write(directory, files, ownership).map_err(|error| {
         created.remove();
         failure(directory, &error)
     })
@@ -88,14 +92,15 @@ struct CreatedPaths {
 
 impl CreatedPaths {
     /// No file gets its name before all are complete.
-    fn write(&mut self, directory: &Path, files: &[NewFile]) -> io::Result<()> {
+    fn write(&mut self, directory: &Path, files: &[NewFile], ownership: &FolderOwnership) -> io::Result<()> {
         let ancestors: Vec<&Path> =
             directory.ancestors().filter(|path| !path.as_os_str().is_empty()).collect();
         for path in ancestors.into_iter().rev().filter(|path| !path.exists()) {
-            fs::create_dir(path)?;
+            ownership.create_directory(path)?;
             self.directories.push(path.to_owned());
         }
-        let staged = files.iter().map(|file| stage(directory, file)).collect::<io::Result<Vec<_>>>()?;
+        let staged =
+            files.iter().map(|file| stage(directory, file, ownership)).collect::<io::Result<Vec<_>>>()?;
         // From the last, so that a running gateway finds each object's references.
         for (temporary, file) in staged.into_iter().zip(files).rev() {
             let path = directory.join(file.name);
@@ -117,9 +122,12 @@ impl CreatedPaths {
 }
 
 /// Writes a file under a hidden name, which `run` does not read. It is removed when dropped.
-fn stage(directory: &Path, file: &NewFile) -> io::Result<NamedTempFile> {
+fn stage(directory: &Path, file: &NewFile, ownership: &FolderOwnership) -> io::Result<NamedTempFile> {
     let permissions = Permissions::from_mode(file.mode);
     let mut temporary = tempfile::Builder::new().permissions(permissions).tempfile_in(directory)?;
+    if let Some(ownership) = ownership.for_new_file(file.name.as_ref(), file.is_private()) {
+        ownership.apply(temporary.as_file())?;
+    }
     temporary.as_file_mut().write_all(file.text.as_bytes())?;
     temporary.as_file().sync_all()?;
     Ok(temporary)
@@ -133,7 +141,7 @@ mod tests {
     fn a_visible_obstacle_is_named_before_a_hidden_one() {
         let root = tempfile::tempdir().unwrap();
         let files = [".gitignore", "a.yaml"].map(|name| NewFile::public(name, "", String::new()));
-        write(root.path(), &files).unwrap();
+        write(root.path(), &files, &FolderOwnership::default()).unwrap();
         assert_eq!(first_obstacle(root.path(), &files).unwrap(), Some(root.path().join("a.yaml")));
     }
 
@@ -142,7 +150,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let files = ["a.yaml", "b.yaml", "a.yaml"].map(|name| NewFile::public(name, "", String::new()));
         let directory = root.path().join("new/deeper");
-        let error = write(&directory, &files).unwrap_err();
+        let error = write(&directory, &files, &FolderOwnership::default()).unwrap_err();
         assert_eq!(error.to_string(), format!("cannot write to {}: file exists", directory.display()));
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
     }

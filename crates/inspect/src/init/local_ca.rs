@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use portcullis_controller_core::FatalError;
 use rcgen::{
     BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType, date_time_ymd,
@@ -23,18 +24,23 @@ const CA_DAYS: u32 = 3650;
 const LEAF_DAYS: u32 = 730;
 
 /// A new CA, and the one certificate that it has issued.
-pub(super) struct LocalCa {
-    pub(super) ca: PemIdentity,
-    pub(super) leaf: PemIdentity,
+pub(crate) struct LocalCa {
+    pub(crate) ca: PemIdentity,
+    pub(crate) leaf: PemIdentity,
 }
 
 impl LocalCa {
-    pub(super) fn generate(site: &Site, now: Timestamp) -> Result<Self, rcgen::Error> {
-        let (ca_params, ca_key) = (ca_params(site, now), KeyPair::generate()?);
+    pub(crate) fn generate(hosts: &[&SiteHost], now: Timestamp) -> Result<Self, FatalError> {
+        Self::sign(hosts, now)
+            .map_err(|error| FatalError::new(format!("cannot generate a certificate: {error}")))
+    }
+
+    fn sign(hosts: &[&SiteHost], now: Timestamp) -> Result<Self, rcgen::Error> {
+        let ca_params = ca_params(hosts, now);
+        let ca_key = KeyPair::generate()?;
         let ca = PemIdentity { chain: ca_params.self_signed(&ca_key)?.pem(), key: ca_key.serialize_pem() };
         let key = KeyPair::generate()?;
-        let hosts: Vec<&SiteHost> = site.hosts().collect();
-        let leaf = leaf_params(&hosts, now)?.signed_by(&key, &Issuer::new(ca_params, ca_key))?;
+        let leaf = leaf_params(hosts, now)?.signed_by(&key, &Issuer::new(ca_params, ca_key))?;
         Ok(Self { ca, leaf: PemIdentity { chain: leaf.pem(), key: key.serialize_pem() } })
     }
 
@@ -78,14 +84,14 @@ fn is_within(host: &str, domain: &str) -> bool {
     host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
-fn ca_params(site: &Site, now: Timestamp) -> CertificateParams {
+fn ca_params(hosts: &[&SiteHost], now: Timestamp) -> CertificateParams {
     // Trust stores tell CAs apart by their subjects.
     let mut params = params(&format!("{NAME} {now:.3}"), now, CA_DAYS);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     // Users add this CA to their trust store, so a stolen key must be useless for other sites (RFC 5280 §4.2.1.10).
     params.name_constraints = Some(NameConstraints {
-        permitted_subtrees: site.hosts().map(|host| GeneralSubtree::DnsName(host.to_string())).collect(),
+        permitted_subtrees: hosts.iter().map(|host| GeneralSubtree::DnsName(host.to_string())).collect(),
         excluded_subtrees: [CidrSubnet::V4([0; 4], [0; 4]), CidrSubnet::V6([0; 16], [0; 16])]
             .map(GeneralSubtree::IpAddress)
             .into(),

@@ -1,7 +1,6 @@
 //! The text of the manifests. They are written for people to read and edit, so they are templates with comments.
 
 use std::fmt::Write;
-use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use portcullis_api::http_route::ERROR_PAGES_ANNOTATION;
@@ -9,18 +8,21 @@ use portcullis_resolve::NATIVE_CONTROLLER;
 use portcullis_telemetry::escape;
 use serde_json::Value;
 
-use super::addresses::{BackendAddress, BackendHost};
+use super::backend_manifests::backend;
 use super::pem_files::PemIdentity;
 use super::placement::Placement;
 use super::{AcmeSettings, CertificateSource, SECRET_FILE, Site};
 
-const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
+pub(crate) const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 /// The start of a site's `gateway.yaml`. Up to release 0.2, only this marked a folder as one that `init` wrote.
 pub(crate) const HEADER: &str = "# Where clients connect.";
 /// The start of `class.yaml`, which marks such a folder even when its first site is gone.
 pub(super) const CLASS_HEADER: &str = "# What all sites of this folder share.";
 pub(crate) const CLASS_COMMENT: &str = "# What all sites of this folder share. Without it, none is served.";
 pub(crate) const TRAFFIC_COMMENT: &str = "How the site's requests are handled. A Gateway takes one BackendTrafficPolicy, so add further settings here.";
+pub(crate) const ACME_COMMENT: &str =
+    "        # Obtains and renews the certificate by ACME, and accepts the CA's terms of service.\n";
+pub(crate) const ACME_CA_COMMENT: &str = "The CAs that verify the ACME server's own certificate.";
 /// How long an application may take to begin its response: nginx's `proxy_read_timeout`.
 const RESPONSE_TIMEOUT: &str = "60s";
 const CLASS_NAME: &str = "portcullis";
@@ -160,9 +162,7 @@ fn parents(site: &Site, place: &Placement, scheme: &str) -> String {
 }
 
 fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
-    let mut text =
-        "        # Obtains and renews the certificate by ACME, and accepts the CA's terms of service.\n"
-            .to_owned();
+    let mut text = ACME_COMMENT.to_owned();
     text.push_str("        options:\n");
     let bundle = place.name("acme-ca", ACME_CA);
     for (name, value) in [
@@ -180,10 +180,10 @@ fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
 
 /// The application's route and its backend.
 pub(super) fn app(site: &Site, place: &Placement) -> String {
-    let backend = backend(&place.name("app", ""), &site.backend);
+    let backend = backend(&place.name("app", ""), &site.backend).join("---\n");
     let name = quoted_if_needed(&place.name("app", ""));
     let parents = parents(site, place, "https");
-    let reference = if site.backend.is_socket() {
+    let reference = if site.backend.needs_backend_object() {
         "group: gateway.envoyproxy.io\n          kind: Backend"
     } else {
         "port: 80"
@@ -209,66 +209,6 @@ spec:
           {reference}
 ---
 {backend}"
-    )
-}
-
-/// The objects that stand for an application.
-pub(crate) fn backend(name: &str, address: &BackendAddress) -> String {
-    let name = quoted_if_needed(name);
-    match &address.host {
-        BackendHost::Ip(ip @ IpAddr::V4(_)) => service(&name, "IPv4", &ip.to_string(), address.port),
-        BackendHost::Ip(ip @ IpAddr::V6(_)) => service(&name, "IPv6", &ip.to_string(), address.port),
-        BackendHost::Name(host) => service(&name, "FQDN", host, address.port),
-        BackendHost::Unix(path) => unix_backend(&name, path),
-    }
-}
-
-fn unix_backend(name: &str, path: &str) -> String {
-    format!(
-        "\
-# Where the application listens. The user who runs the gateway must be able to write to the socket.
-apiVersion: gateway.envoyproxy.io/v1alpha1
-kind: Backend
-metadata:
-  name: {name}
-spec:
-  endpoints:
-    - unix:
-        path: {}
-",
-        quoted(path)
-    )
-}
-
-fn service(name: &str, address_type: &str, address: &str, port: u16) -> String {
-    let address = quoted(address);
-    format!(
-        "\
-# The name and port by which routes refer to the application.
-apiVersion: v1
-kind: Service
-metadata:
-  name: {name}
-spec:
-  ports:
-    - name: http
-      port: 80
----
-# Where the application listens. Requests are balanced over all endpoints.
-apiVersion: discovery.k8s.io/v1
-kind: EndpointSlice
-metadata:
-  name: {name}
-  labels:
-    kubernetes.io/service-name: {name}
-addressType: {address_type}
-endpoints:
-  - addresses:
-      - {address}
-ports:
-  - name: http
-    port: {port}
-"
     )
 }
 
@@ -316,11 +256,15 @@ pub(crate) fn secret_of<'d>(
 
 /// The ConfigMap with the CAs of a private ACME server.
 pub(super) fn acme_ca(pem: &str, place: &Placement) -> String {
-    let name = place.name("acme-ca", ACME_CA);
+    ca_bundle(&place.name("acme-ca", ACME_CA), ACME_CA_COMMENT, pem)
+}
+
+/// A ConfigMap with CA certificates.
+pub(crate) fn ca_bundle(name: &str, comment: &str, pem: &str) -> String {
     let indented = pem.lines().collect::<Vec<_>>().join("\n    ");
     format!(
         "\
-# The CAs that verify the ACME server's own certificate.
+# {comment}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -333,7 +277,7 @@ data:
 }
 
 /// A double-quoted scalar, so that a value such as `no` or `a #b` stays the same string.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     escape::json(&Value::from(text).to_string()).into_owned()
 }
 

@@ -9,6 +9,7 @@ use portcullis_api::Diagnostic;
 use portcullis_telemetry::escape;
 
 use super::folder::NewFile;
+use super::ownership;
 use super::placement::Placement;
 use super::{AcmeSettings, CA_CERTIFICATE_FILE, CertificateSource, DEFAULT_FOLDER, Site};
 use crate::render::{Paint, shell_word};
@@ -77,12 +78,11 @@ impl<'a> NextSteps<'a> {
             let label = paint.warning(format!("warning[{}]", warning.rule.code));
             let _ = writeln!(text, "{label}: {}", escape::line(&warning.message));
         }
-        text + &self.commands(paint)
-    }
-
-    /// The part of the text that follows the files.
-    pub(crate) fn commands(&self, paint: Paint) -> String {
-        let mut text = String::new();
+        if let Some(warning) =
+            ownership::unreadable(&self.root, self.files.iter().map(|file| self.directory.join(file.name)))
+        {
+            let _ = writeln!(text, "{}: {}", paint.warning("warning"), escape::line(&warning));
+        }
         for (explanation, commands) in self.steps() {
             let _ = writeln!(text, "\n{explanation}");
             for command in commands {
@@ -105,21 +105,8 @@ impl<'a> NextSteps<'a> {
                 Vec::new(),
             ));
         }
-        let (run, offset) = (format!("portcullis run {}", path_word(&self.root)), self.port_offset());
-        steps.push(match offset {
-            0 if self.may_bind => ("Start the gateway:".to_owned(), vec![run]),
-            0 => (
-                "Allow ports below 1024, and start the gateway:".to_owned(),
-                vec![GRANT_PORTS.to_owned(), run],
-            ),
-            _ => (
-                format!(
-                    "Start the gateway. Ports below 1024 need privileges, so this adds {offset} to each port:"
-                ),
-                vec![format!("{run} --port-offset {offset}")],
-            ),
-        });
-        steps.push(("Then try it:".to_owned(), vec![self.curl(self.site.https_port + offset)]));
+        steps.push(self.start());
+        steps.push(("Then try it:".to_owned(), vec![self.curl(self.site.https_port + self.port_offset())]));
         if let Some(ca) = self.local_ca().filter(|_| self.known_ca.is_none()) {
             let explanation = format!(
                 "To trust the CA, which can only sign for {} and any subdomain, import {CA_CERTIFICATE_FILE} in your\n\
@@ -130,6 +117,38 @@ impl<'a> NextSteps<'a> {
         }
         steps.push(self.further_settings());
         steps
+    }
+
+    /// The same in a line for each step.
+    pub(crate) fn brief(&self) -> Vec<String> {
+        let (_, start) = self.start();
+        let mut lines = vec![
+            format!("Unless a gateway runs on this folder, start one: {}", start.join(" && ")),
+            format!("Try it: {}", self.curl(self.site.https_port + self.port_offset())),
+        ];
+        if let Some(ca) = self.local_ca().filter(|_| self.known_ca.is_none()) {
+            lines.push(format!(
+                "Browsers must trust the new local CA: import {ca} in their certificate settings."
+            ));
+        }
+        lines
+    }
+
+    fn start(&self) -> (String, Vec<String>) {
+        let run = format!("portcullis run {}", path_word(&self.root));
+        match self.port_offset() {
+            0 if self.may_bind => ("Start the gateway:".to_owned(), vec![run]),
+            0 => (
+                "Allow ports below 1024, and start the gateway:".to_owned(),
+                vec![GRANT_PORTS.to_owned(), run],
+            ),
+            offset => (
+                format!(
+                    "Start the gateway. Ports below 1024 need privileges, so this adds {offset} to each port:"
+                ),
+                vec![format!("{run} --port-offset {offset}")],
+            ),
+        }
     }
 
     fn further_settings(&self) -> (String, Vec<String>) {
@@ -145,13 +164,14 @@ impl<'a> NextSteps<'a> {
         if self.may_bind || matches!(certificate, CertificateSource::Acme(_)) {
             return 0;
         }
-        let is_usable = |port: Option<u16>| port.is_some() && port != backend.local_port();
+        let is_usable =
+            |port: Option<u16>| port.is_some_and(|port| backend.local_ports().all(|own| own != port));
         let fits =
             |offset: &u16| [http_port, https_port].iter().all(|port| is_usable(port.checked_add(*offset)));
         PORT_OFFSETS.into_iter().find(fits).unwrap_or(0)
     }
 
-    fn acme_requirements(&self, acme: &AcmeSettings) -> String {
+    pub(crate) fn acme_requirements(&self, acme: &AcmeSettings) -> String {
         let (standard, own) = match acme.challenge.as_deref() {
             Some("tls-alpn-01") => (443, self.site.https_port),
             _ => (80, self.site.http_port),

@@ -45,7 +45,7 @@ impl PemFiles {
     }
 
     /// Like [`Self::read`], if the certificate is for all `hosts` and has not expired.
-    pub(super) fn read_for<'h>(
+    pub(crate) fn read_for<'h>(
         &self,
         mut hosts: impl Iterator<Item = &'h SiteHost>,
         now: Timestamp,
@@ -93,7 +93,7 @@ impl PemFiles {
 }
 
 /// The CA certificates in a file.
-pub(super) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
+pub(crate) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
     let bundle = CaBundle::parse(unnamed(), &read(path)?);
     let bundle = bundle.map_err(|error| FatalError::new(format!("{}: {error}", path.display())))?;
     Ok(encode_certificates(bundle.certificates()))

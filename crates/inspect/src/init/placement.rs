@@ -12,6 +12,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_resolve::Engine;
 
 use super::folder::NewFile;
+use super::ownership::FolderOwnership;
 use super::{CLASS_FILE, GATEWAY_FILE, Site, manifests, site_command};
 use crate::check::Report;
 use crate::offline::{Offline, ServingOptions};
@@ -36,15 +37,20 @@ pub struct Destination {
     directory: PathBuf,
     /// The folder with those sites, and their objects.
     existing: Option<(PathBuf, Vec<Object>)>,
+    pub(super) ownership: FolderOwnership,
 }
 
 impl Destination {
     /// Loads the sites in a directory, or in its parent if `init` wrote that. The directory need not exist.
     pub fn read(directory: &Path) -> Destination {
+        let mut ownership = FolderOwnership::default();
         let with_sites = |folder: &Path| {
-            let objects = portcullis_files::load(&[folder.to_owned()]).objects;
-            let has_gateway = gateways(&objects).next().is_some();
-            (has_gateway || has_class_file(folder)).then(|| (folder.to_owned(), objects))
+            let loaded = portcullis_files::load(&[folder.to_owned()]);
+            let has_sites = gateways(&loaded.objects).next().is_some() || has_class_file(folder);
+            if has_sites || folder == directory {
+                ownership = FolderOwnership::of(folder, &loaded);
+            }
+            has_sites.then(|| (folder.to_owned(), loaded.objects))
         };
         let parent = directory
             .parent()
@@ -53,12 +59,17 @@ impl Destination {
             has_class_file(folder) || starts_with(&folder.join(GATEWAY_FILE), manifests::HEADER)
         };
         let mut folders = parent.filter(is_ours).into_iter().chain(directory.is_dir().then_some(directory));
-        Destination { directory: directory.to_owned(), existing: folders.find_map(with_sites) }
+        let existing = folders.find_map(with_sites);
+        Destination { directory: directory.to_owned(), existing, ownership }
     }
 
     /// For a directory of its own in the folder with these objects, even if it is the first site.
     pub(crate) fn within(root: &Path, objects: Vec<Object>) -> Destination {
-        Destination { directory: root.to_owned(), existing: Some((root.to_owned(), objects)) }
+        Destination {
+            directory: root.to_owned(),
+            existing: Some((root.to_owned(), objects)),
+            ownership: FolderOwnership::default(),
+        }
     }
 
     /// The HTTP and HTTPS ports of its sites, for a further one to share.

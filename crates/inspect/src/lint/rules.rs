@@ -84,6 +84,8 @@ rules! {
         "refer to the Service, with a ReferenceGrant; the Gateway's annotation portcullis.dev/address-namespaces forbids such addresses";
     WILDCARD_HOST_TAKEN = "PC0744" Warning: "a namespace takes a host from another namespace's wildcard",
         "list the wildcard among the Gateway's host owners to prevent that, or the host if it is intended";
+    OPEN_BESIDE_ALLOW_LIST = "PC0745" Warning: "a TCP, TLS or UDP listener is open to everyone, beside a listener with an allow list",
+        "add the listener to the allow list's targetRefs; if it is meant to be open, give it a Gateway of its own";
     FLEET_SETTING_INVALID = "PC0760" Error: "a setting cannot be applied to a fleet's objects, or would cost a listener its traffic",
         "until it is corrected, the fleet is neither created nor updated; the reference on fleet objects lists its containers and ports";
     FLEET_SETTING_DANGLING = "PC0761" Warning: "a setting names a port or a volume that a fleet's objects lack, or leaves a listener without its port",

@@ -14,7 +14,7 @@ pub(super) const MERGE_TYPE: &str = "/spec/mergeType";
 /// The name of the rule that `site` writes, and may change.
 const ALLOW_RULE: &str = "site-allow-list";
 /// The fields of the policy that `site` writes.
-const OWN_FIELDS: [&str; 2] = ["authorization", "basicAuth"];
+const OWN_FIELDS: [&str; 4] = ["authorization", "basicAuth", "extAuth", "oidc"];
 
 pub(super) fn authorization(networks: &[IpNet]) -> Value {
     let networks: Vec<String> = networks.iter().map(|network| network.trunc().to_string()).collect();

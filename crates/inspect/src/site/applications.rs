@@ -4,15 +4,16 @@ use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
 use super::fields::Fields;
-use super::folder::Folder;
-use super::manifest::{Manifest, ObjectId, RULES};
+use super::folder::free_name;
+use super::manifest::{ENVOY_GATEWAY_API, Manifest, RULES};
 use super::passwords::keeping_paths_protected;
-use super::rules::{BACKENDS, only_prefix};
+use super::rules::{BACKENDS, FILTERS, HeaderFilter, only_prefix};
 use super::scope::Scope;
 use super::settings::{Application, SitePath};
-use crate::init::{BackendAddress, manifests};
+use super::{backends, headers};
+use crate::init::BackendAddress;
 
-const BACKEND_KINDS: [&str; 3] = ["Service", "EndpointSlice", "Backend"];
+pub(super) const ROUTE_FILTER: &str = "HTTPRouteFilter";
 
 /// The route with a rule for just this prefix, and that rule's index.
 pub(super) fn find_rule(site: &Scope<'_>, path: &SitePath) -> Option<(Manifest, usize)> {
@@ -26,8 +27,9 @@ pub(super) fn set(
     site: &mut Scope<'_>,
     Application { path, address }: &Application,
 ) -> Result<(), FatalError> {
-    let port = address.local_port();
-    if let Some(port) = port.filter(|port| site.listeners().iter().any(|it| *it.at("/port") == *port)) {
+    if let Some(port) =
+        address.local_ports().find(|port| site.listeners().iter().any(|it| *it.at("/port") == *port))
+    {
         return Err(FatalError::usage(format!("the application and the gateway would both use port {port}")));
     }
     keeping_paths_protected(site, |site, _| match find_rule(site, path) {
@@ -41,9 +43,12 @@ fn add_rule(site: &mut Scope<'_>, path: &SitePath, address: &BackendAddress) -> 
     let Some(route) = main.or_else(|| site.serving_routes().into_iter().find(Manifest::forwards)) else {
         return Err(site.gateway().obstacle("has no route to an application").hint("add one first"));
     };
-    let backend = add_backend(site.folder, &route, path, address)?;
+    let name = backends::free_name(site.folder, &format!("{}{path}", route.id.name));
+    let backend = backends::write(site.folder, &route, &name, address)?;
     let matched = json!({"path": {"type": "PathPrefix", "value": path.to_string()}});
-    site.update(&route.id, |route| route.push(RULES, json!({"matches": [matched], "backendRefs": [backend]})))
+    let mut rule = json!({"matches": [matched], "backendRefs": [backend]});
+    HeaderFilter::RESPONSE.update(&mut rule, |modifier| *modifier = headers::of_site(site));
+    site.update(&route.id, |route| route.push(RULES, rule))
 }
 
 fn move_rule(
@@ -55,39 +60,28 @@ fn move_rule(
 ) -> Result<(), FatalError> {
     let pointer = format!("{RULES}/{index}{BACKENDS}");
     let old = match route.value.items(&pointer) {
-        [old] if !old.has("/filters") => addresses(site.folder, &route.id, old),
-        _ => Vec::new(),
+        [old] if !old.has(FILTERS) && !backends::addresses(site.folder, &route.id, old).is_empty() => old,
+        _ => {
+            return Err(route
+                .obstacle(format!("does not send {path} to just one backend"))
+                .hint("edit that file instead"));
+        }
     };
-    let [old] = old.as_slice() else {
-        return Err(route
-            .obstacle(format!("does not send {path} to just one address"))
-            .hint("edit that file instead"));
-    };
-    if old.parse().as_ref() == Ok(address) {
-        return Ok(());
-    }
-    let backend = add_backend(site.folder, route, path, address)?;
+
+    // The user's own routes and policies refer to the name. But a path must not take along a backend that it only borrows.
+    let usual = free_name(&format!("{}{path}", route.id.name), |_| false);
+    let kept = backends::reusable_name(site, &route.id, old)
+        .filter(|name| path.is_root() || name.starts_with(&usual));
+    let name = kept.unwrap_or_else(|| backends::free_name(site.folder, &usual));
+    let backend = backends::write(site.folder, route, &name, address)?;
     site.update(&route.id, |route| route.set(&pointer, json!([backend])))
 }
 
-/// Adds the objects for an address to the route's file, and returns the reference to them.
-fn add_backend(
-    folder: &mut Folder,
-    route: &Manifest,
-    path: &SitePath,
-    address: &BackendAddress,
-) -> Result<Value, FatalError> {
-    let name = folder.free_name(&BACKEND_KINDS, &format!("{}{path}", route.id.name));
-    let mut text = manifests::backend(&name, address);
-    if let Some(namespace) = route.value.text("/metadata/namespace") {
-        let field = format!("\nmetadata:\n  namespace: {}\n", manifests::quoted_if_needed(namespace));
-        text = text.replace("\nmetadata:\n", &field);
-    }
-    folder.append(&route.file, &text)?;
-    Ok(if address.is_socket() {
-        json!({"group": "gateway.envoyproxy.io", "kind": "Backend", "name": name})
-    } else {
-        json!({"name": name, "port": 80})
+/// Whether an application has an `https` address.
+pub(super) fn any_has_tls(site: &Scope<'_>) -> bool {
+    site.serving_routes().iter().any(|route| {
+        let mut references = route.value.items(RULES).iter().flat_map(|rule| rule.items(BACKENDS));
+        references.any(|reference| backends::verification(site.folder, &route.id, reference).is_some())
     })
 }
 
@@ -110,29 +104,51 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
     })
 }
 
-/// The EndpointSlices of a Service.
-pub(super) fn slices<'f>(folder: &'f Folder, service: &ObjectId) -> impl Iterator<Item = &'f Manifest> {
-    folder.of_kind("EndpointSlice").filter(move |slice| {
-        let name = slice.value.text("/metadata/labels/kubernetes.io~1service-name");
-        name.is_some_and(|name| slice.id.sibling("Service", name) == *service)
+/// The `spec` of the filter that removes a prefix. Unlike `ReplacePrefixMatch`, it works in the rules of a password too.
+fn stripping(path: &SitePath) -> Value {
+    let pattern = format!("(?i)^{}(/|$)", regex_syntax::escape(&path.to_string()));
+    let replacement = json!({"pattern": pattern, "substitution": "/"});
+    json!({"urlRewrite": {"path": {"type": "ReplaceRegexMatch", "replaceRegexMatch": replacement}}})
+}
+
+/// The filter with which a path's rule removes the prefix.
+pub(super) fn strip_filter(site: &Scope<'_>, path: &SitePath) -> Option<Value> {
+    let (route, index) = find_rule(site, path)?;
+    let strips = |filter: &&Value| {
+        let object = site.folder.get(&route.id.resolve(filter.at("/extensionRef"), ""));
+        object.is_some_and(|object| *object.value.at("/spec") == stripping(path))
+    };
+    route.value.items(&format!("{RULES}/{index}{FILTERS}")).iter().find(strips).cloned()
+}
+
+pub(super) fn strip_prefix(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+    let Some((route, index)) = find_rule(site, path).filter(|_| !path.is_root()) else {
+        return Err(FatalError::usage(format!("{} has no --path {path}", site.host))
+            .hint("name both, as in: --path /api=4000 --strip-prefix /api"));
+    };
+    if strip_filter(site, path).is_some() {
+        return Ok(());
+    }
+
+    let name = site.folder.free_name(&[ROUTE_FILTER], &format!("{}-strip{path}", route.id.name));
+    let mut object = route.id.sibling(ROUTE_FILTER, &name).to_object(ENVOY_GATEWAY_API);
+    object.set("/spec", stripping(path));
+    site.folder.add(&route.file, &format!("Removes {path} from the start of the path."), &object)?;
+
+    let reference = json!({"group": "gateway.envoyproxy.io", "kind": ROUTE_FILTER, "name": name});
+    let filter = json!({"type": "ExtensionRef", "extensionRef": reference});
+    keeping_paths_protected(site, |site, _| {
+        site.update(&route.id, |route| route.push(&format!("{RULES}/{index}{FILTERS}"), filter))
     })
 }
 
-/// The addresses behind a route's `backendRef`, as `--to` takes them.
-pub(super) fn addresses(folder: &Folder, route: &ObjectId, reference: &Value) -> Vec<String> {
-    let with_port = |host: &str, port: &Value| {
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+pub(super) fn keep_prefix(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+    let Some(((route, index), filter)) = find_rule(site, path).zip(strip_filter(site, path)) else {
+        site.note_absent(&format!("--strip-prefix {path}"));
+        return Ok(());
     };
-    let backend = route.resolve(reference, "Service");
-    let mut addresses = Vec::new();
-    for slice in slices(folder, &backend) {
-        let hosts = slice.value.items("/endpoints").iter().filter_map(|it| it.text("/addresses/0"));
-        addresses.extend(hosts.map(|host| with_port(host, slice.value.at("/ports/0/port"))));
-    }
-    for endpoint in folder.get(&backend).map_or(&[][..], |it| it.value.items("/spec/endpoints")) {
-        addresses.extend(endpoint.text("/unix/path").map(|path| format!("unix:{path}")));
-        addresses.extend(endpoint.text("/ip/address").map(|ip| with_port(ip, endpoint.at("/ip/port"))));
-        addresses.extend(endpoint.text("/fqdn/hostname").map(|it| with_port(it, endpoint.at("/fqdn/port"))));
-    }
-    addresses
+    let filters = format!("{RULES}/{index}{FILTERS}");
+    keeping_paths_protected(site, |site, _| {
+        site.update(&route.id, |route| route.remove_items(&filters, |it| *it == filter))
+    })
 }

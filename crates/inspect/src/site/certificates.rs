@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use portcullis_controller_core::FatalError;
@@ -16,7 +16,7 @@ use super::users::secret_text;
 use crate::init::pem_files::PemIdentity;
 use crate::init::{CA_CERTIFICATE_FILE, CA_KEY_FILE, SiteHost, local_ca, manifests};
 
-fn identity(secret: &Manifest) -> Option<PemIdentity> {
+pub(super) fn identity(secret: &Manifest) -> Option<PemIdentity> {
     Some(PemIdentity {
         chain: secret_text(&secret.value, "tls.crt")?,
         key: secret_text(&secret.value, "tls.key")?,
@@ -79,16 +79,49 @@ pub(super) fn references_for(
         )));
     };
     let name = site.folder.free_name(&[SECRET], &format!("{}-www-certificate", site.id.name));
-    let namespace = Some(site.id.namespace.as_str()).filter(|namespace| *namespace != "default");
-    let text = manifests::certificate_secret(&name, namespace, &issued);
+    let text = manifests::certificate_secret(&name, site.id.explicit_namespace(), &issued);
     let directory = site.gateway().directory().to_owned();
     site.folder.add_secret(&directory, &name, &text)?;
     Ok(json!([{"name": name}]))
 }
 
 fn issue(folder: &Folder, secret: &Manifest, host: &SiteHost) -> Option<PemIdentity> {
-    let directory = local_cas(folder).remove(&issuer_of(secret)?)?;
+    issue_from(folder, &local_cas(folder).remove(&issuer_of(secret)?)?, &[host])
+}
+
+fn issue_from(folder: &Folder, directory: &Path, hosts: &[&SiteHost]) -> Option<PemIdentity> {
     let chain = folder.text(&directory.join(CA_CERTIFICATE_FILE))?;
     let key = folder.text(&directory.join(CA_KEY_FILE))?;
-    local_ca::issue(&PemIdentity { chain, key }, &[host], Timestamp::now())
+    local_ca::issue(&PemIdentity { chain, key }, hosts, Timestamp::now())
+}
+
+/// A certificate from a local CA of the folder that may sign for these hosts, or else from a new one.
+pub(super) fn issue_locally(site: &mut Scope<'_>, hosts: &[&SiteHost]) -> Result<PemIdentity, FatalError> {
+    if let Some(issued) =
+        local_cas(site.folder).values().find_map(|directory| issue_from(site.folder, directory, hosts))
+    {
+        return Ok(issued);
+    }
+
+    let directory = site.gateway().directory().to_owned();
+    let local_ca::LocalCa { ca, leaf } = local_ca::LocalCa::generate(hosts, Timestamp::now())?;
+    for (name, text) in [(CA_CERTIFICATE_FILE, &ca.chain), (CA_KEY_FILE, &ca.key)] {
+        let file = site.folder.open(&directory.join(name))?;
+        if file.original.is_some() {
+            let message = format!(
+                "{} exists, and cannot sign for {}; nothing was written",
+                file.path.display(),
+                site.host
+            );
+            return Err(FatalError::new(message).hint("move it away to get a new CA"));
+        }
+        file.is_private = name == CA_KEY_FILE;
+        file.replace(text);
+    }
+    site.folder.ignore(&directory, &format!("/{CA_KEY_FILE}"))?;
+    site.notes.push(format!(
+        "clients must trust the new local CA in {}",
+        directory.join(CA_CERTIFICATE_FILE).display()
+    ));
+    Ok(leaf)
 }

@@ -5,15 +5,20 @@ use std::collections::BTreeSet;
 use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
 use portcullis_controller_core::FatalError;
 use portcullis_model::ProtectionCategory::{
-    self, Authentication, Authorization, BodyLimit, DenialByDefault, RateLimit,
+    self, Authentication, Authorization, BackendTls, BodyLimit, CsrfCheck, DenialByDefault, RateLimit,
 };
 
+use super::edits::Edit;
+use super::logins::{self, Login};
 use super::manifest::SECURITY_POLICY;
 use super::requirement::Requirement;
 use super::scope::Scope;
 use super::settings::{Passwords, Setting, Settings, SitePath};
 use super::verification::Served;
-use super::{access, applications, passwords, require_annotation, traffic, www};
+use super::{
+    access, applications, certificate_change, headers, maintenance, password_header, passwords, policy_file,
+    require_annotation, traffic, www,
+};
 use crate::init::{PasswordHash, htpasswd_of};
 
 pub(super) struct Change<'f> {
@@ -24,13 +29,18 @@ pub(super) struct Change<'f> {
     application_paths: Vec<SitePath>,
     /// The categories that other rules may have now.
     moved: BTreeSet<ProtectionCategory>,
+    /// Whether applications get the site's passwords.
+    forwards_password: bool,
 }
 
 impl<'f> Change<'f> {
     pub(super) fn of(site: Scope<'f>) -> Change<'f> {
+        // The scheme of an address is the user's to change, and paths move between applications.
+        let may_weaken = if applications::any_has_tls(&site) { vec![BackendTls] } else { Vec::new() };
         Change {
+            forwards_password: password_header::is_forwarded(&site),
             site,
-            may_weaken: Vec::new(),
+            may_weaken,
             requirements: Vec::new(),
             application_paths: Vec::new(),
             moved: BTreeSet::new(),
@@ -135,9 +145,83 @@ impl<'f> Change<'f> {
         }
     }
 
+    pub(super) fn edit(&mut self, edit: &Edit) -> Result<(), FatalError> {
+        let site = &mut self.site;
+        match edit {
+            Edit::Oidc(Some(oidc)) => self.set_login(Login::Oidc, |site| logins::set_oidc(site, oidc)),
+            Edit::Oidc(None) => self.unset_login(Login::Oidc),
+            Edit::ForwardAuth(Some(auth)) => {
+                self.set_login(Login::ForwardAuth, |site| logins::set_forward_auth(site, auth))
+            }
+            Edit::ForwardAuth(None) => self.unset_login(Login::ForwardAuth),
+            Edit::ForwardPassword(_) if passwords::policies(site).is_empty() => {
+                Err(FatalError::usage(format!("{} has no password", site.host))
+                    .hint("add --password and --user"))
+            }
+            Edit::ForwardPassword(is_forwarded) => {
+                self.forwards_password = *is_forwarded;
+                password_header::update(site, *is_forwarded)
+            }
+            Edit::Header(name, value) => headers::set(site, name, value),
+            Edit::NoHeader(name) => headers::unset(site, name),
+            Edit::SecurityHeaders(true) => headers::set_security(site),
+            Edit::SecurityHeaders(false) => headers::unset_security(site),
+            Edit::StripPrefix(path) => {
+                applications::strip_prefix(site, path).map(|()| self.note_moved_rules())
+            }
+            Edit::KeepPrefix(path) => applications::keep_prefix(site, path).map(|()| self.note_moved_rules()),
+            Edit::HealthCheck(path) => traffic::set_health_check(site, path.as_deref()),
+            Edit::NoHealthCheck => traffic::unset_health_check(site),
+            Edit::Maintenance(html) => maintenance::set(site, html.as_deref()),
+            Edit::NoMaintenance => maintenance::unset(site),
+            Edit::Policy(file, text) => {
+                self.moved.extend([Authentication, Authorization]);
+                policy_file::set(site, file, text)
+            }
+            Edit::NoPolicy(file, text) => {
+                self.moved.extend([Authentication, Authorization]);
+                self.may_weaken.extend([
+                    Authentication,
+                    Authorization,
+                    BodyLimit,
+                    CsrfCheck,
+                    DenialByDefault,
+                    RateLimit,
+                ]);
+                policy_file::unset(site, file, text)
+            }
+            Edit::Certificate(certificate) => certificate_change::set(site, certificate),
+            Edit::NoWildcard => certificate_change::leave_wildcard(site),
+        }
+    }
+
+    fn set_login(
+        &mut self,
+        login: Login,
+        set: impl FnOnce(&mut Scope<'_>) -> Result<(), FatalError>,
+    ) -> Result<(), FatalError> {
+        let is_new = login.current(&self.site)?.is_none();
+        set(&mut self.site)?;
+        self.moved.insert(Authentication);
+        // Since it was set, the user may have exempted a route on purpose.
+        if is_new && let Some(settings) = login.current(&self.site)? {
+            self.requirements.push(Requirement::login(login, &settings));
+        }
+        Ok(())
+    }
+
+    fn unset_login(&mut self, login: Login) -> Result<(), FatalError> {
+        if login.current(&self.site)?.is_some() {
+            self.may_weaken.push(Authentication);
+            self.moved.insert(Authentication);
+        }
+        login.unset(&mut self.site)
+    }
+
     /// Passwords and applications add and remove named rules, which an annotation may list for either of the site's protections.
     fn note_moved_rules(&mut self) {
-        if !passwords::policies(&self.site).is_empty() {
+        let has_login = Login::ALL.iter().any(|login| matches!(login.current(&self.site), Ok(Some(_))));
+        if has_login || !passwords::policies(&self.site).is_empty() {
             self.moved.insert(Authentication);
         }
         if self.site.gateway_policies(SECURITY_POLICY).iter().any(access::has_own_allow_list) {
@@ -145,8 +229,11 @@ impl<'f> Change<'f> {
         }
     }
 
-    /// Brings the routes' `portcullis.dev/require` up to date.
-    pub(super) fn update_required(&mut self) -> Result<(), FatalError> {
+    /// Brings up to date what follows from the protections: the removal of passwords, and `portcullis.dev/require`.
+    pub(super) fn update_routes(&mut self) -> Result<(), FatalError> {
+        if self.moved.contains(&Authentication) {
+            password_header::update(&mut self.site, self.forwards_password)?;
+        }
         if self.may_weaken.iter().any(|category| self.moved.contains(category)) {
             self.may_weaken.push(ProtectionCategory::Requirement);
         }

@@ -5,7 +5,7 @@
 
 use std::fs::{self, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use portcullis_controller_core::FatalError;
@@ -13,8 +13,9 @@ use tempfile::NamedTempFile;
 
 use super::file::File;
 use super::folder::Folder;
-use super::manifest::{GATEWAY, SECRET};
+use super::manifest::GATEWAY;
 use crate::init::folder::failure;
+use crate::init::ownership::{FolderOwnership, Ownership};
 
 /// When a file changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,23 +44,19 @@ pub(super) struct FileChange {
     pub(super) old: Option<Vec<u8>>,
     pub(super) new: Option<Vec<u8>>,
     is_private: bool,
-    /// For a new private file: an existing one with a Secret, whose owner it gets.
-    model: Option<PathBuf>,
+    folder_ownership: FolderOwnership,
 }
 
 /// The files that differ, in the order in which to write them.
 pub(super) fn changes(folder: &Folder, order: GatewayOrder) -> Vec<FileChange> {
     let mut files: Vec<&File> = folder.files.iter().filter(|file| file.contents() != file.original).collect();
     files.sort_by_cached_key(|file| step(file, order));
-    let has_secret =
-        |file: &&File| file.original.is_some() && file.manifests().any(|it| it.id.kind == SECRET);
-    let with_secret = folder.files.iter().find(has_secret);
     let change = |file: &File| FileChange {
         path: file.path.clone(),
         old: file.original.clone(),
         new: file.contents(),
         is_private: file.is_private,
-        model: with_secret.filter(|_| file.is_private).map(|file| file.path.clone()),
+        folder_ownership: folder.ownership,
     };
     files.into_iter().map(change).collect()
 }
@@ -138,17 +135,17 @@ impl FileChange {
         let Some(contents) = contents else { return Ok(None) };
         let target = self.target();
         let directory = target.parent().unwrap_or(Path::new("."));
-        fs::create_dir_all(directory)?;
-        let existing = fs::metadata(&target).ok();
-        let mode = if self.is_private || existing.is_some() { 0o600 } else { 0o644 };
+        if !directory.exists() {
+            self.folder_ownership.create_directory(directory)?;
+        }
+
+        let ownership =
+            Ownership::of(&target).or_else(|| self.folder_ownership.for_new_file(&target, self.is_private));
+        let mode = if self.is_private || ownership.is_some() { 0o600 } else { 0o644 };
         let mut file =
             tempfile::Builder::new().permissions(Permissions::from_mode(mode)).tempfile_in(directory)?;
-        if let Some(owner) = existing.clone().or_else(|| fs::metadata(self.model.as_ref()?).ok()) {
-            // After `sudo`, the gateway's user must still be able to read it. Others may not give files away.
-            let _ = fchown(file.as_file(), Some(owner.uid()), Some(owner.gid()));
-        }
-        if let Some(existing) = existing {
-            file.as_file().set_permissions(existing.permissions())?;
+        if let Some(ownership) = ownership {
+            ownership.apply(file.as_file())?;
         }
         file.write_all(contents)?;
         file.as_file().sync_all()?;

@@ -27,6 +27,23 @@ pub(super) trait Fields {
         self.at(pointer).as_object().into_iter().flat_map(Map::keys).map(String::as_str)
     }
 
+    /// Sets a field, or removes it for null or an empty list.
+    fn assign(&mut self, pointer: &str, value: Value) {
+        if value.is_null() || value.as_array().is_some_and(Vec::is_empty) {
+            self.unset(pointer);
+        } else {
+            self.set(pointer, value);
+        }
+    }
+
+    /// Removes items of a list, and the list if that leaves none.
+    fn remove_items(&mut self, pointer: &str, is_removed: impl Fn(&Value) -> bool) {
+        if self.items(pointer).iter().any(&is_removed) {
+            let kept = self.items(pointer).iter().filter(|item| !is_removed(item)).cloned().collect();
+            self.assign(pointer, kept);
+        }
+    }
+
     /// Appends to a list.
     fn push(&mut self, pointer: &str, item: Value) {
         let mut items = self.items(pointer).to_vec();

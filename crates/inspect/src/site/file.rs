@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use portcullis_files::decode_text;
+use portcullis_files::{decode_text, parse_documents};
+use serde_json::Value;
 
+use super::fields::Fields;
 use super::manifest::{Manifest, ObjectId};
 use super::yaml_edit::{line_ending, parse};
 
@@ -16,6 +18,8 @@ pub(super) struct File {
     /// Whether only its owner may read it, if it is new.
     pub(super) is_private: bool,
     pub(super) documents: Vec<Document>,
+    /// The objects that have no text of their own, such as the items of a List. They cannot be changed.
+    read_only: Vec<Manifest>,
     is_edited: bool,
 }
 
@@ -30,7 +34,12 @@ pub(super) struct Document {
 impl File {
     pub(super) fn existing(path: &Path, bytes: Vec<u8>) -> File {
         let documents = split(path, &decode_text(&bytes).unwrap_or_default());
-        File { path: path.to_owned(), original: Some(bytes), is_private: false, documents, is_edited: false }
+        let mut read_only = Vec::new();
+        for document in parse_documents(path, &bytes).unwrap_or_default() {
+            collect_objects(path, document.to_json(), &mut read_only);
+        }
+        read_only.retain(|object| !documents.iter().any(|document| document.defines(&object.id)));
+        File { original: Some(bytes), documents, read_only, is_edited: false, ..File::new(path) }
     }
 
     pub(super) fn new(path: &Path) -> File {
@@ -39,12 +48,13 @@ impl File {
             original: None,
             is_private: false,
             documents: Vec::new(),
+            read_only: Vec::new(),
             is_edited: true,
         }
     }
 
     pub(super) fn manifests(&self) -> impl Iterator<Item = &Manifest> {
-        self.documents.iter().filter_map(|document| document.manifest.as_ref())
+        self.documents.iter().filter_map(|document| document.manifest.as_ref()).chain(&self.read_only)
     }
 
     /// Whether writing it back would keep its encoding and format.
@@ -134,4 +144,16 @@ fn split(path: &Path, text: &str) -> Vec<Document> {
             value.filter(|value| value.get("kind").is_some()).map(|it| Manifest::new(path, it));
     }
     documents
+}
+
+/// The parser limits the depth of the recursion.
+fn collect_objects(path: &Path, value: Value, found: &mut Vec<Manifest>) {
+    let Some(kind) = value.text("/kind") else { return };
+    let Some(item_kind) = kind.strip_suffix("List") else { return found.push(Manifest::new(path, value)) };
+    for mut item in value.items("/items").iter().cloned() {
+        if !item.has("/kind") {
+            item.set("/kind", item_kind.into());
+        }
+        collect_objects(path, item, found);
+    }
 }

@@ -1,21 +1,26 @@
 //! A folder of manifests in memory. Changes to it reach the disk only by `commit`.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use portcullis_api::{FieldPath, Object};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use portcullis_api::FieldPath;
 use portcullis_controller_core::FatalError;
 use portcullis_files::{LoadResult, describe_io_error};
 use serde_json::Value;
 
+use super::fields::Fields;
 use super::file::File;
 use super::manifest::{Manifest, ObjectId};
 use super::{yaml_edit, yaml_text};
 use crate::init::OTHER_SECRETS;
+use crate::init::manifests::{quoted_if_needed, secret_of};
+use crate::init::ownership::FolderOwnership;
 use crate::render::shell_word;
 
 pub(super) const IGNORE_FILE: &str = ".gitignore";
+const OWN_DOCUMENT_HINT: &str =
+    "give it a YAML document of its own, outside any List, with LF or CRLF line endings";
 /// The longest name of a Service, less room for a number.
 const MAX_NAME_BYTES: usize = 59;
 
@@ -23,12 +28,14 @@ pub(super) struct Folder {
     pub(super) root: PathBuf,
     /// Those with objects, and the others that have been changed.
     pub(super) files: Vec<File>,
+    pub(super) ownership: FolderOwnership,
 }
 
 impl Folder {
     /// Reads the files that `run` would. The folder need not exist.
     pub(super) fn read(root: &Path) -> Result<Folder, FatalError> {
-        let mut folder = Folder { root: root.to_owned(), files: Vec::new() };
+        let mut folder =
+            Folder { root: root.to_owned(), files: Vec::new(), ownership: FolderOwnership::default() };
         if !root.is_dir() {
             return Ok(folder);
         }
@@ -38,11 +45,20 @@ impl Folder {
             return Err(FatalError::new(format!("{} has an error: {}", file.display(), error.message))
                 .hint(format!("correct it first; for details: portcullis check {}", folder.root_word())));
         }
-        let position = |object: &Object| loaded.sources.locate(&object.key(), &FieldPath::ROOT);
-        let paths: BTreeSet<_> = loaded.objects.iter().filter_map(position).map(|it| it.file).collect();
-        for path in paths {
-            folder.open(&path)?;
+
+        folder.ownership = FolderOwnership::of(root, &loaded);
+        for key in loaded.objects.iter().map(portcullis_api::Object::key) {
+            let Some(position) = loaded.sources.locate(&key, &FieldPath::ROOT) else { continue };
+            // A change that overlooked an object could undo what that protects.
+            if !folder.open(&position.file)?.manifests().any(|it| it.id.name == *key.name) {
+                return Err(FatalError::new(format!(
+                    "`site` cannot read {key} in {}",
+                    position.file.display()
+                ))
+                .hint(OWN_DOCUMENT_HINT));
+            }
         }
+        folder.files.sort_by(|one, other| one.path.cmp(&other.path));
         Ok(folder)
     }
 
@@ -93,7 +109,7 @@ impl Folder {
         if value == old.value {
             return Ok(());
         }
-        let Some(document) = self.editable(&old.file)?.document_mut(id) else { return Ok(()) };
+        let document = self.editable(&old.file)?.document_mut(id).ok_or_else(|| read_only(&old))?;
         document.text = yaml_edit::with_value(&document.text, &value).ok_or_else(|| {
             old.obstacle("cannot be edited in place").hint("write it in YAML's block style, without anchors")
         })?;
@@ -118,21 +134,59 @@ impl Folder {
         let file = self.open(&path)?;
         file.is_private = true;
         file.replace(text);
-        let has_pattern = |text: String| text.lines().any(|line| line == OTHER_SECRETS.trim_end());
-        let ignore_files = [directory, &self.root].map(|directory| self.text(&directory.join(IGNORE_FILE)));
-        if !ignore_files.into_iter().flatten().any(has_pattern) {
+        if self.ignores(&self.root, OTHER_SECRETS.trim_end()) {
+            return Ok(());
+        }
+        self.ignore(directory, OTHER_SECRETS.trim_end())
+    }
+
+    fn ignores(&self, directory: &Path, pattern: &str) -> bool {
+        self.text(&directory.join(IGNORE_FILE)).is_some_and(|text| text.lines().any(|line| line == pattern))
+    }
+
+    /// Adds a pattern to a directory's `.gitignore`.
+    pub(super) fn ignore(&mut self, directory: &Path, pattern: &str) -> Result<(), FatalError> {
+        if !self.ignores(directory, pattern) {
             let file = self.editable(&directory.join(IGNORE_FILE))?;
             let old = file.text();
             let separator = if old.is_empty() || old.ends_with('\n') { "" } else { "\n" };
-            file.replace(&format!("{old}{separator}{OTHER_SECRETS}"));
+            file.replace(&format!("{old}{separator}{pattern}\n"));
         }
         Ok(())
     }
 
+    /// Sets entries of a Secret. If it does not exist, it is added to `directory`, below a line of comment.
+    pub(super) fn put_secret(
+        &mut self,
+        id: &ObjectId,
+        directory: &Path,
+        comment: &str,
+        entries: &[(&str, &str)],
+    ) -> Result<(), FatalError> {
+        if self.get(id).is_some() {
+            return self.update_secret(id, entries);
+        }
+        let manifest = secret_of(&id.name, id.explicit_namespace(), "Opaque", entries.iter().copied());
+        self.add_secret(directory, &id.name, &format!("# {comment}\n{manifest}"))
+    }
+
+    pub(super) fn update_secret(
+        &mut self,
+        id: &ObjectId,
+        entries: &[(&str, &str)],
+    ) -> Result<(), FatalError> {
+        self.update(id, |secret| {
+            for (key, value) in entries {
+                secret.unset(&format!("/stringData/{key}"));
+                secret.set(&format!("/data/{key}"), BASE64_STANDARD.encode(value).into());
+            }
+        })
+    }
+
     /// Removes an object, and returns its text.
     pub(super) fn remove(&mut self, id: &ObjectId) -> Result<String, FatalError> {
-        let Some(path) = self.get(id).map(|manifest| manifest.file.clone()) else { return Ok(String::new()) };
-        Ok(self.editable(&path)?.remove(id).unwrap_or_default())
+        let Some(old) = self.get(id).cloned() else { return Ok(String::new()) };
+        self.editable(&old.file)?.remove(id).ok_or_else(|| read_only(&old))
     }
 
     /// The text of any file, with the changes so far.
@@ -174,4 +228,14 @@ pub(super) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String
     let base = base.trim_end_matches('-');
     let numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
     [base.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+}
+
+/// A template's text, for the namespace of `sibling`.
+pub(super) fn in_namespace_of(sibling: &ObjectId, text: &str) -> String {
+    let Some(namespace) = sibling.explicit_namespace() else { return text.to_owned() };
+    text.replace("\nmetadata:\n", &format!("\nmetadata:\n  namespace: {}\n", quoted_if_needed(namespace)))
+}
+
+fn read_only(object: &Manifest) -> FatalError {
+    object.obstacle("cannot be edited in place").hint(OWN_DOCUMENT_HINT)
 }

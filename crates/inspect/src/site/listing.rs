@@ -7,22 +7,28 @@ use std::path::Path;
 use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
 use portcullis_controller_core::FatalError;
 use portcullis_telemetry::escape;
+use serde_json::Value;
 
 use super::access::{allowed_networks, has_own_allow_list};
 use super::fields::{Fields, annotation};
 use super::folder::Folder;
+use super::listener_certificate::{DNS_PROVIDER, WILDCARD};
+use super::logins::Login;
 use super::manifest::{GATEWAY, Manifest, RULES, SECURITY_POLICY, TRAFFIC_POLICY};
 use super::requirement::Requirement;
 use super::rules::{BACKENDS, only_prefix};
 use super::scope::{Scope, hosts};
 use super::settings::ByteSize;
-use super::traffic::{COMPRESSOR, TIMEOUT, own_rate_limit};
+use super::traffic::{COMPRESSOR, HEALTH_CHECK, TIMEOUT, own_rate_limit};
 use super::verification::{Gap, Served};
-use super::{applications, password_rules, passwords, users, www};
+use super::{
+    applications, backends, certificate_change, headers, maintenance, password_rules, passwords,
+    trusted_proxies, users, www,
+};
 use crate::render::Paint;
 
 /// The name of an option, and its value.
-type Row = (&'static str, String);
+pub(super) type Row = (&'static str, String);
 
 /// Each site with a line for each setting, named as its option is.
 ///
@@ -39,19 +45,68 @@ pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
     }
     let served = Served::of(&folder);
     let mut text = String::new();
+    if let Some(networks) = trusted_proxies::of(&folder) {
+        let _ = writeln!(text, "{}  {}", paint.strong("trusted-proxies"), escape::line(&networks));
+    }
     for gateway in gateways {
         let site = Scope::of(&mut folder, gateway);
         let file = site.gateway().file.display().to_string();
         let names = hosts(site.gateway()).join(", ");
         let _ = writeln!(text, "{}  {}", paint.strong(names), paint.faint(escape::line(&file)));
-        for (option, value) in
-            [route_rows(&site), access_rows(&site), traffic_rows(&site), warning_rows(&site, &served)]
-                .concat()
-        {
+        for (option, value) in [rows(&site), warning_rows(&site, &served)].concat() {
             let _ = writeln!(text, "  {option:<12}  {}", escape::line(&value));
         }
     }
     Ok(text)
+}
+
+/// A site's settings.
+pub(super) fn rows(site: &Scope<'_>) -> Vec<Row> {
+    [route_rows(site), certificate_rows(site), access_rows(site), header_rows(site), traffic_rows(site)]
+        .concat()
+}
+
+fn certificate_rows(site: &Scope<'_>) -> Vec<Row> {
+    let Some(certificate) = certificate_change::current(site) else { return Vec::new() };
+    let mut options = certificate.acme_options();
+    let mut rows = Vec::from_iter(options.remove(DNS_PROVIDER).map(|provider| ("acme-dns", provider)));
+    if certificate.is_shared() {
+        let secret =
+            certificate.only_secret().and_then(|reference| reference.text("/name")).unwrap_or_default();
+        rows.push((
+            "wildcard",
+            options.remove(WILDCARD).unwrap_or_else(|| format!("in the Secret {secret}")),
+        ));
+    }
+    rows
+}
+
+fn header_rows(site: &Scope<'_>) -> Vec<Row> {
+    let modifier = headers::of_site(site);
+    let set = modifier.items("/set").iter().filter_map(|header| {
+        let name = header.text("/name")?;
+        Some(format!("{name}: {}", crate::credentials::shown(name, header.text("/value")?)))
+    });
+    let removed =
+        modifier.items("/remove").iter().filter_map(Value::as_str).map(|name| format!("{name} is removed"));
+    set.chain(removed).map(|text| ("header", text)).collect()
+}
+
+fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
+    let text = |pointer| settings.text(pointer).unwrap_or_default();
+    if login == Login::Oidc {
+        return ("oidc", format!("{} as {}", text("/provider/issuer"), text("/clientID")));
+    }
+    let mut value = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0")).join(",");
+    value += &settings
+        .text("/http/pathOverride")
+        .map_or_else(|| format!("{}/*", text("/http/path")), crate::credentials::shown_url);
+    let names: Vec<&str> =
+        settings.items("/http/headersToBackend").iter().filter_map(Value::as_str).collect();
+    (
+        "forward-auth",
+        if names.is_empty() { value } else { format!("{value}, which sets {}", names.join(", ")) },
+    )
 }
 
 fn route_rows(site: &Scope<'_>) -> Vec<Row> {
@@ -59,12 +114,21 @@ fn route_rows(site: &Scope<'_>) -> Vec<Row> {
     for route in site.serving_routes() {
         for rule in route.value.items(RULES) {
             let backends = rule.items(BACKENDS).iter();
-            let addresses: Vec<String> = backends
-                .flat_map(|backend| applications::addresses(site.folder, &route.id, backend))
-                .collect();
+            let mut addresses: Vec<String> =
+                backends.flat_map(|backend| backends::addresses(site.folder, &route.id, backend)).collect();
+            addresses.extend(
+                rule.items(BACKENDS)
+                    .first()
+                    .and_then(|first| backends::verification(site.folder, &route.id, first)),
+            );
             match only_prefix(rule).filter(|_| !addresses.is_empty()) {
                 Some(path) if path.is_root() => rows.push(("to", addresses.join(", "))),
-                Some(path) => rows.push(("path", format!("{path}={}", addresses.join(", ")))),
+                Some(path) => {
+                    rows.push(("path", format!("{path}={}", addresses.join(", "))));
+                    if applications::strip_filter(site, &path).is_some() {
+                        rows.push(("strip-prefix", path.to_string()));
+                    }
+                }
                 None => {}
             }
         }
@@ -86,10 +150,13 @@ fn access_rows(site: &Scope<'_>) -> Vec<Row> {
         if let Some(networks) = &networks {
             rows.insert(("allow", networks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")));
         }
+        for login in Login::ALL {
+            rows.extend(login.own(policy).map(|settings| login_row(site, login, settings)));
+        }
         let is_listed = |field: &str| match field {
             "authorization" => networks.is_some(),
             "basicAuth" => passwords::path_of(policy).is_some(),
-            _ => false,
+            _ => Login::ALL.iter().any(|login| login.field() == field && login.own(policy).is_some()),
         };
         if policy.settings().next().is_none() || !policy.settings().all(is_listed) {
             rows.insert(("see also", policy.to_string()));
@@ -109,8 +176,22 @@ fn traffic_rows(site: &Scope<'_>) -> Vec<Row> {
             limit.map(|it| ("rate-limit", format!("{}/{}", it.requests, it.unit.to_ascii_lowercase()))),
         );
         rows.extend(policy.value.text(TIMEOUT).map(|timeout| ("timeout", timeout.to_owned())));
-        let is_listed =
-            |field| matches!(field, "compressor" | "retry") || (field == "rateLimit" && limit.is_some());
+        let check = policy.value.at(HEALTH_CHECK);
+        rows.extend(
+            check.text("/http/path").or(check.text("/type")).map(|it| ("health-check", it.to_owned())),
+        );
+        let is_in_maintenance = maintenance::page_of(&policy).is_some();
+        if is_in_maintenance {
+            rows.push(("maintenance", "every request gets 503".to_owned()));
+        }
+
+        let is_listed = |field| match field {
+            "compressor" | "retry" => true,
+            "rateLimit" => limit.is_some(),
+            "healthCheck" => !check.is_null(),
+            "faultInjection" | "responseOverride" => is_in_maintenance,
+            _ => false,
+        };
         if !policy.settings().all(is_listed) {
             rows.push(("see also", policy.to_string()));
         }
@@ -130,6 +211,10 @@ fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
     }
     let passwords: BTreeMap<_, _> = passwords::policies(site).into_iter().collect();
     requirements.extend(passwords.into_iter().map(|(path, policy)| Requirement::password(path, &policy)));
+    for login in Login::ALL {
+        requirements
+            .extend(login.current(site).ok().flatten().map(|settings| Requirement::login(login, &settings)));
+    }
     let traffic_policies = site.gateway_policies(TRAFFIC_POLICY);
     requirements.extend(traffic_policies.iter().filter_map(own_rate_limit).map(Requirement::rate_limit));
     let mut warnings = password_rules::differing_copies(site, &passwords::specs(site));
@@ -138,6 +223,11 @@ fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
             warnings.push(format!("{} does not cover {url}, which {route} serves", requirement.name));
         }
     }
+    let mut gaps = trusted_proxies::gaps(site.folder, served.configuration.model()).into_iter();
+    warnings.extend(
+        gaps.find(|(listener, _)| *listener.id.gateway.name == site.id.name).map(|(_, sentence)| sentence),
+    );
+    warnings.extend(served.gateway_warnings(site));
     warnings.into_iter().map(|warning| ("warning", warning)).collect()
 }
 

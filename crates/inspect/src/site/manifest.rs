@@ -12,6 +12,7 @@ pub(super) const GATEWAY: &str = "Gateway";
 pub(super) const GATEWAY_CLASS: &str = "GatewayClass";
 pub(super) const HTTP_ROUTE: &str = "HTTPRoute";
 pub(super) const SECRET: &str = "Secret";
+pub(super) const CONFIG_MAP: &str = "ConfigMap";
 pub(super) const SECURITY_POLICY: &str = "SecurityPolicy";
 pub(super) const TRAFFIC_POLICY: &str = "BackendTrafficPolicy";
 
@@ -33,6 +34,11 @@ impl ObjectId {
     /// Another object of its namespace.
     pub(super) fn sibling(&self, kind: &str, name: &str) -> ObjectId {
         ObjectId { kind: kind.to_owned(), namespace: self.namespace.clone(), name: name.to_owned() }
+    }
+
+    /// Its namespace, unless that is the default.
+    pub(super) fn explicit_namespace(&self) -> Option<&str> {
+        Some(self.namespace.as_str()).filter(|namespace| *namespace != "default")
     }
 
     /// What a reference in this object names.

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::fields::Fields;
 use super::folder::free_name;
 use super::manifest::{Manifest, ObjectId, RULES, SECURITY_POLICY};
+use super::password_header::clear_removal;
 use super::passwords::{PasswordSpecs, path_of};
 use super::rules::{PathMatch, matches, plain_prefix};
 use super::scope::Scope;
@@ -73,8 +74,10 @@ fn with_name(rule: &Value, name: &str) -> Value {
     rule
 }
 
-fn without_name(rule: &Value) -> Value {
+/// What a rule and its copy have in common, apart from their matches.
+fn common_part(rule: &Value) -> Value {
     let mut rule = rule.clone();
+    clear_removal(&mut rule);
     rule.unset("/name");
     rule
 }
@@ -129,7 +132,7 @@ impl RuleCopy {
     fn new(route: &Manifest, original: &Value, one: &Value, path: &SitePath) -> RuleCopy {
         let mut one = one.clone();
         one.set("/path", json!({"type": "RegularExpression", "value": pattern(path)}));
-        let mut rule = without_name(original);
+        let mut rule = common_part(original);
         rule.set("/matches", json!([one]));
         let original_name = original.text("/name").map(str::to_owned);
         RuleCopy { route: route.id.clone(), path: path.clone(), original_name, rule }
@@ -190,8 +193,11 @@ fn updated_copy(
     let [old, new] =
         [before, after].map(|all| all.iter().find(|it| it.is_for(&route.id, rule)).map(|it| &it.rule));
     let name = rule.text("/name").unwrap_or_default();
-    let current = without_name(rule);
-    if old == Some(&current) || new == Some(&current) {
+    let current = common_part(rule);
+    if new == Some(&current) {
+        return Ok(Some(rule.clone()));
+    }
+    if old == Some(&current) {
         return Ok(new.map(|rule| with_name(rule, name)));
     }
     if old.is_some() && new.is_some() && old != new {
@@ -216,7 +222,7 @@ pub(super) fn differing_copies(site: &Scope<'_>, passwords: &PasswordSpecs) -> V
     let mut sentences = Vec::new();
     for route in protectable_routes(site) {
         let is_current =
-            |rule: &Value| wanted.iter().any(|it| it.route == route.id && it.rule == without_name(rule));
+            |rule: &Value| wanted.iter().any(|it| it.route == route.id && it.rule == common_part(rule));
         let found =
             route.value.items(RULES).iter().filter(|rule| copied_path(rule).is_some() && !is_current(rule));
         sentences.extend(found.map(|rule| differs(&route, rule)));

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use portcullis_controller_core::FatalError;
 use serde_json::Value;
 
-use super::applications::slices;
+use super::backends::slices;
 use super::certificates::used_cas;
+use super::edits::Edit;
 use super::fields::Fields;
 use super::folder::{Folder, IGNORE_FILE};
 use super::manifest::{GATEWAY, GATEWAY_CLASS, Manifest, ObjectId, PARENTS, SECRET, TARGETS};
+use super::policy_file;
 use crate::init::manifests::{CLASS_COMMENT, HEADER};
 use crate::init::{CA_CERTIFICATE_FILE, CA_KEY_FILE, CLASS_FILE};
 
@@ -26,8 +28,15 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    pub(super) fn of(folder: &Folder) -> Usage {
-        Usage { objects: referents(folder), cas: used_cas(folder) }
+    pub(super) fn of(folder: &Folder, edits: &[Edit]) -> Usage {
+        let mut objects = referents(folder);
+        for edit in edits {
+            if let Edit::NoPolicy(file, text) = edit {
+                let kept = policy_file::referents(file, text);
+                objects.retain(|id| !kept.iter().any(|own| own.kind == id.kind && own.name == id.name));
+            }
+        }
+        Usage { objects, cas: used_cas(folder) }
     }
 
     /// Removes what was in use and no longer is. What nothing used before is the user's, and stays.
@@ -52,12 +61,12 @@ impl Usage {
 }
 
 fn referents(folder: &Folder) -> BTreeSet<ObjectId> {
+    folder.manifests().flat_map(referents_of).collect()
+}
+
+pub(super) fn referents_of(manifest: &Manifest) -> BTreeSet<ObjectId> {
     let mut found = BTreeSet::new();
-    for manifest in folder.manifests() {
-        for field in ["spec", "items"] {
-            collect_referents(&manifest.id, field, manifest.value.at(&format!("/{field}")), &mut found);
-        }
-    }
+    collect_referents(&manifest.id, "spec", manifest.value.at("/spec"), &mut found);
     found.retain(|id| REFERENT_KINDS.contains(&id.kind.as_str()));
     found
 }
@@ -76,7 +85,11 @@ fn collect_referents(owner: &ObjectId, key: &str, value: &Value, found: &mut BTr
             found.insert(owner.sibling("ConfigMap", name));
         }
 
-        Value::String(name) if key == "secretName" || key.ends_with("/acmeExternalAccount") => {
+        Value::String(name)
+            if key == "secretName"
+                || key.ends_with("/acmeExternalAccount")
+                || key.ends_with("/acmeDNSSecret") =>
+        {
             found.insert(owner.sibling(SECRET, name));
         }
         _ => {}
@@ -86,7 +99,7 @@ fn collect_referents(owner: &ObjectId, key: &str, value: &Value, found: &mut BTr
 /// The kind of a reference that names none.
 fn default_kind(key: &str) -> &'static str {
     match key {
-        "backendRef" | "backendRefs" | "service" => "Service",
+        "backendRef" | "backendRefs" | "service" | "kubernetesService" => "Service",
         "certificateRefs"
         | "caCertificateRefs"
         | "clientCertificateRef"

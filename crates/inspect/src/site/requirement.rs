@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::access::{BASIC_AUTH, authorization};
 use super::fields::Fields;
+use super::logins::Login;
 use super::manifest::{
     ENVOY_GATEWAY_API, GATEWAY_API, HTTP_ROUTE, Manifest, PARENTS, RULES, SECURITY_POLICY, TARGETS,
     TRAFFIC_POLICY,
@@ -50,6 +51,16 @@ impl Requirement {
         }
     }
 
+    pub(super) fn login(login: Login, settings: &Value) -> Requirement {
+        Requirement {
+            name: login.words().to_owned(),
+            category: ProtectionCategory::Authentication,
+            path: SitePath::ROOT,
+            policy_kind: SECURITY_POLICY,
+            spec: json!({login.field(): settings}),
+        }
+    }
+
     pub(super) fn rate_limit(limit: RateLimit) -> Requirement {
         Requirement {
             name: "the rate limit".to_owned(),
@@ -60,7 +71,7 @@ impl Requirement {
         }
     }
 
-    /// The route, its backend and its policy. They need the site's Gateway and Secrets.
+    /// The route, its backend and its policy. They need the site's Gateway, and what the policy refers to.
     pub(super) fn manifests(&self, site: &Scope<'_>) -> String {
         let route_id = site.id.sibling(HTTP_ROUTE, REQUIREMENT);
         let mut route = route_id.to_object(GATEWAY_API);

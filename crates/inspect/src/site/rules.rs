@@ -1,11 +1,13 @@
-//! The matches of an HTTPRoute's rules.
+//! The matches and filters of an HTTPRoute's rules.
 
 use serde_json::{Value, json};
 
 use super::fields::Fields;
+use super::manifest::RULES;
 use super::settings::SitePath;
 
 pub(super) const BACKENDS: &str = "/backendRefs";
+pub(super) const FILTERS: &str = "/filters";
 
 pub(super) enum PathMatch<'m> {
     Prefix(SitePath),
@@ -46,4 +48,47 @@ pub(super) fn only_prefix(rule: &Value) -> Option<SitePath> {
         [one] => plain_prefix(one),
         _ => None,
     }
+}
+
+/// A kind of filter that changes headers. A rule has at most one of each.
+#[derive(Clone, Copy)]
+pub(super) struct HeaderFilter {
+    kind: &'static str,
+    field: &'static str,
+}
+
+impl HeaderFilter {
+    pub(super) const REQUEST: HeaderFilter =
+        HeaderFilter { kind: "RequestHeaderModifier", field: "/requestHeaderModifier" };
+    pub(super) const RESPONSE: HeaderFilter =
+        HeaderFilter { kind: "ResponseHeaderModifier", field: "/responseHeaderModifier" };
+
+    /// Its `set`, `add` and `remove` in a rule.
+    pub(super) fn of(self, rule: &Value) -> &Value {
+        rule.items(FILTERS).iter().find_map(|filter| filter.pointer(self.field)).unwrap_or(&Value::Null)
+    }
+
+    /// Changes those. The rule has the filter only while any is left.
+    pub(super) fn update(self, rule: &mut Value, change: impl FnOnce(&mut Value)) {
+        let mut modifier = self.of(rule).clone();
+        change(&mut modifier);
+        if modifier == *self.of(rule) {
+            return;
+        }
+        if modifier.keys("").next().is_none() {
+            return rule.remove_items(FILTERS, |filter| filter.has(self.field));
+        }
+        let mut filter = json!({"type": self.kind});
+        filter.set(self.field, modifier);
+        match rule.items(FILTERS).iter().position(|filter| filter.has(self.field)) {
+            Some(index) => rule.set(&format!("{FILTERS}/{index}"), filter),
+            None => rule.push(FILTERS, filter),
+        }
+    }
+}
+
+/// The rules of a route that have backends.
+pub(super) fn forwarding_mut(route: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let rules = route.pointer_mut(RULES).and_then(Value::as_array_mut).into_iter().flatten();
+    rules.filter(|rule| !rule.items(BACKENDS).is_empty())
 }

@@ -298,17 +298,23 @@ fn the_users_own_ca_is_neither_used_nor_deleted() {
 #[test]
 fn protections_are_written_before_what_they_cover_and_removed_after_it() {
     let sites = Sites::new();
-    let written = |text: String| -> Vec<String> {
-        let names = text.lines().filter_map(|line| line.split_once(' ').filter(|it| it.0.ends_with("ed")));
-        names.map(|(_, name)| name.to_owned()).filter(|name| name.ends_with(".yaml")).collect()
+    let written = |request: Request<'_>| -> Vec<String> {
+        let plan = Plan::new(sites.root(), request).unwrap();
+        plan.write(Paint::PLAIN).unwrap();
+        let names =
+            plan.files.iter().map(|file| file.path.strip_prefix(sites.root()).unwrap().display().to_string());
+        names.filter(|name| name.ends_with(".yaml")).collect()
     };
+    let host = HOST.parse().unwrap();
     let settings = Settings { applications: application("/a=4000").applications, ..password("/", "ann") };
-    assert_eq!(written(sites.set(&settings).unwrap()), ["web-users.secret.yaml", "gateway.yaml", "app.yaml"]);
+    assert_eq!(
+        written(Request::Set(&host, &settings)),
+        ["web-users.secret.yaml", "gateway.yaml", "app.yaml"]
+    );
     let both = [Setting::Password(SitePath::ROOT), Setting::Application("/a".parse().unwrap())];
-    let text = sites.run(Request::Unset(&HOST.parse().unwrap(), &both)).unwrap();
-    assert_eq!(written(text), ["app.yaml", "gateway.yaml", "web-users.secret.yaml"]);
-    let text = sites.run(Request::Add(&site("b.test", CertificateSource::LocalCa), &settings)).unwrap();
-    assert_eq!(written(text).last().unwrap(), "b.test/gateway.yaml");
+    assert_eq!(written(Request::Unset(&host, &both)), ["app.yaml", "gateway.yaml", "web-users.secret.yaml"]);
+    let names = written(Request::Add(&site("b.test", CertificateSource::LocalCa), &settings));
+    assert_eq!(names.last().unwrap(), "b.test/gateway.yaml");
 }
 
 #[test]

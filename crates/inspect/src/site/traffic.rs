@@ -1,4 +1,4 @@
-//! Compression, the rate limit and the timeout, which are in the Gateway's BackendTrafficPolicy; and the upload limit and error
+//! Compression, the rate limit, the timeout and the health check, which are in the Gateway's BackendTrafficPolicy; and the upload limit and error
 //! pages, which are annotations of its routes.
 
 use portcullis_api::http_route::KEEP_ACCEPT_ENCODING_ANNOTATION;
@@ -14,6 +14,8 @@ use crate::init::manifests::TRAFFIC_COMMENT;
 
 pub(super) const COMPRESSOR: &str = "/spec/compressor";
 pub(super) const RATE_LIMIT: &str = "/spec/rateLimit";
+pub(super) const HEALTH_CHECK: &str = "/spec/healthCheck/active";
+const PANIC_THRESHOLD: &str = "/spec/healthCheck/panicThreshold";
 const RETRY: &str = "/spec/retry";
 pub(super) const TIMEOUT: &str = "/spec/retry/perRetry/timeout";
 
@@ -71,6 +73,40 @@ pub(super) fn set_timeout(site: &mut Scope<'_>, timeout: &Timeout) -> Result<(),
     })
 }
 
+/// Without a path, the check only connects. The user's intervals and thresholds stay.
+pub(super) fn set_health_check(site: &mut Scope<'_>, path: Option<&str>) -> Result<(), FatalError> {
+    set(site, HEALTH_CHECK, |policy| {
+        let mut check = policy.at(HEALTH_CHECK).clone();
+        check.unset("/grpc");
+        if let Some(path) = path {
+            check.set("/type", "HTTP".into());
+            check.set("/http/path", path.into());
+            check.unset("/tcp");
+        } else {
+            check.set("/type", "TCP".into());
+            if !check.has("/tcp") {
+                check.set("/tcp", json!({}));
+            }
+            check.unset("/http");
+        }
+        policy.set(HEALTH_CHECK, check);
+        // By default, unhealthy endpoints get requests again once they are the majority.
+        if !policy.has(PANIC_THRESHOLD) {
+            policy.set(PANIC_THRESHOLD, 1.into());
+        }
+    })
+}
+
+pub(super) fn unset_health_check(site: &mut Scope<'_>) -> Result<(), FatalError> {
+    unset(site, HEALTH_CHECK, "health check")?;
+    for policy in site.gateway_policies(TRAFFIC_POLICY) {
+        if *policy.value.at(PANIC_THRESHOLD) == 1 {
+            access::unset_fields(site, &policy.id, &[PANIC_THRESHOLD])?;
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn unset_compression(site: &mut Scope<'_>) -> Result<(), FatalError> {
     remove_from_routes(site, KEEP_ACCEPT_ENCODING_ANNOTATION)?;
     unset(site, COMPRESSOR, "compression")
@@ -100,7 +136,11 @@ fn refuse_handwritten_limit(site: &Scope<'_>) -> Result<(), FatalError> {
 }
 
 /// Changes a field of the site's policy, and makes the policies of its routes merge with that.
-fn set(site: &mut Scope<'_>, field: &str, change: impl FnOnce(&mut Value)) -> Result<(), FatalError> {
+pub(super) fn set(
+    site: &mut Scope<'_>,
+    field: &str,
+    change: impl FnOnce(&mut Value),
+) -> Result<(), FatalError> {
     let policy = site_policy(site)?;
     site.update(&policy, change)?;
     for policy in site.route_policies(TRAFFIC_POLICY).iter().filter(|it| !it.value.has(MERGE_TYPE)) {

@@ -8,7 +8,6 @@ use super::fields::Fields;
 use super::folder::Folder;
 use super::manifest::ObjectId;
 use super::scope::Scope;
-use crate::init::manifests::secret_of;
 
 const HTPASSWD: &str = ".htpasswd";
 
@@ -35,32 +34,19 @@ pub(super) fn names(folder: &Folder, secret: &ObjectId) -> Vec<String> {
 
 /// Adds the lines of an htpasswd file, in place of those that their users have. The Secret need not exist.
 pub(super) fn add(site: &mut Scope<'_>, secret: &ObjectId, added: &str) -> Result<(), FatalError> {
-    if site.folder.get(secret).is_none() {
-        let namespace = Some(secret.namespace.as_str()).filter(|namespace| *namespace != "default");
-        let manifest = secret_of(&secret.name, namespace, "Opaque", [(HTPASSWD, added)].into_iter());
-        let text =
-            format!("# Users and their hashed passwords. Change them with `portcullis site`.\n{manifest}");
-        let directory = site.gateway().directory().to_owned();
-        return site.folder.add_secret(&directory, &secret.name, &text);
-    }
     let users: Vec<&str> = added.lines().filter_map(user_of).collect();
     let kept = without(&htpasswd(site.folder, secret), &users);
-    store(site.folder, secret, &(kept + added))
+    let directory = site.gateway().directory().to_owned();
+    let comment = "Users and their hashed passwords. Change them with `portcullis site`.";
+    site.folder.put_secret(secret, &directory, comment, &[(HTPASSWD, &(kept + added))])
 }
 
 pub(super) fn remove(folder: &mut Folder, secret: &ObjectId, user: &str) -> Result<(), FatalError> {
     let kept = without(&htpasswd(folder, secret), &[user]);
-    store(folder, secret, &kept)
+    folder.update_secret(secret, &[(HTPASSWD, &kept)])
 }
 
 fn without(htpasswd: &str, users: &[&str]) -> String {
     let kept = htpasswd.lines().filter(|line| user_of(line).is_none_or(|user| !users.contains(&user)));
     kept.flat_map(|line| [line, "\n"]).collect()
-}
-
-fn store(folder: &mut Folder, secret: &ObjectId, htpasswd: &str) -> Result<(), FatalError> {
-    folder.update(secret, |secret| {
-        secret.unset(&format!("/stringData/{HTPASSWD}"));
-        secret.set(&format!("/data/{HTPASSWD}"), BASE64_STANDARD.encode(htpasswd).into());
-    })
 }

@@ -1,6 +1,6 @@
 //! Judges a change by what would be served, whatever the manifests were meant to say.
 
-use portcullis_api::{Diagnostic, Kind, Severity};
+use portcullis_api::{Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::LoadResult;
 use portcullis_model::ProtectionCategory;
@@ -13,6 +13,7 @@ use super::requirement::Requirement;
 use super::scope::Scope;
 use super::settings::SitePath;
 use crate::diff::{Configuration, Diff};
+use crate::lint::{distinct_ports, lint_open_listeners};
 use crate::offline::Offline;
 use crate::trace::{Detail, Explainer, RequestQuery};
 
@@ -34,12 +35,21 @@ impl Served {
     pub(super) fn of(folder: &Folder) -> Served {
         let loaded = folder.load();
         let offline = Offline::of_files(loaded.clone());
+        let mut diagnostics = offline.diagnostics();
+        diagnostics.extend(lint_open_listeners(&distinct_ports(&offline.resolver.resolved().model)));
         Served {
-            diagnostics: offline.diagnostics(),
+            diagnostics,
             is_for_envoy: offline.resolver.engine().is_envoy(),
             configuration: Configuration::of_files(offline),
             loaded,
         }
+    }
+
+    /// The messages of the warnings about a site's Gateway.
+    pub(super) fn gateway_warnings(&self, site: &Scope<'_>) -> impl Iterator<Item = String> {
+        let gateway = ObjectKey::new(Kind::Gateway, site.id.namespace.as_str(), site.id.name.as_str());
+        let own = self.diagnostics.iter().filter(move |found| found.object.as_ref() == Some(&gateway));
+        own.filter(|found| found.severity() == Severity::Warning).map(|found| found.message.clone())
     }
 
     /// The warnings that `before` does not have. Such an error fails the change.
@@ -52,6 +62,7 @@ impl Served {
         if let Some(error) = found.iter().find(|found| found.is_error()) {
             let object = error.object.as_ref().map_or_else(|| "the result".to_owned(), ToString::to_string);
             let Diagnostic { path, message, .. } = error;
+            let message = message.strip_prefix(&format!("{path}: ")).unwrap_or(message);
             let failure =
                 FatalError::new(format!("{object} would be invalid: {path}: {message}; nothing was written"));
             return Err(error.hint.iter().fold(failure, FatalError::hint));
@@ -63,8 +74,10 @@ impl Served {
     /// A request that loses its protection between the requirement's configuration and the real one.
     pub(super) fn gap(&self, site: &Scope<'_>, requirement: &Requirement) -> Option<Gap> {
         let mut loaded = portcullis_files::read("-".as_ref(), requirement.manifests(site).as_bytes());
-        let is_kept =
-            |kind| matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::Secret | Kind::Namespace);
+        // ClientTrafficPolicies stay, since the trusted proxies would otherwise count as a weaker allow list.
+        let is_kept = |kind: Kind| {
+            !kind.has_rules() && !matches!(kind, Kind::SecurityPolicy | Kind::BackendTrafficPolicy)
+        };
         loaded.objects.extend(self.loaded.objects.iter().filter(|it| is_kept(it.kind())).cloned());
         let diff = Diff::between(&Configuration::of_files(Offline::of_files(loaded)), &self.configuration);
         let only_responds =
@@ -89,8 +102,7 @@ impl Served {
         let url = format!("{scheme}://{}:{}{path}", site.host, listener.at("/port"));
         let Ok(query) = RequestQuery::new("GET", &url, &[]) else { return Ok(()) };
         let explained = Explainer::new(self.configuration.model()).explain_in(&query, Detail::Outcome);
-        let reached = serde_json::to_value(&explained.backends).unwrap_or_default();
-        if reached.text("/0/object/name") == wanted {
+        if explained.backends.first().map(|backend| backend.object.name.as_str()) == wanted {
             return Ok(());
         }
         Err(FatalError::new(format!("{url} would not reach the application; nothing was written"))
@@ -112,6 +124,17 @@ pub(super) fn refuse_losses(
         .hint(explain_hint(folder, loss.url))),
         None => Ok(()),
     }
+}
+
+/// Fails if a stripped prefix would lead to a protected path of the same application.
+pub(super) fn refuse_exposure(diff: &Diff) -> Result<(), FatalError> {
+    let Some(url) = diff.exposures().next() else { return Ok(()) };
+    Err(FatalError::new(format!("{}; nothing was written", exposure(url)))
+        .hint("protect that path too, in the same command"))
+}
+
+pub(super) fn exposure(url: &str) -> String {
+    format!("{url} gets round a password or other protection that its application has at another URL")
 }
 
 fn explain_hint(folder: &Folder, url: &str) -> String {

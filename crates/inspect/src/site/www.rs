@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::certificates;
 use super::fields::Fields;
+use super::listener_certificate::{DNS_PROVIDER, ListenerCertificate};
 use super::manifest::{GATEWAY_API, HTTP_ROUTE, Manifest, PARENTS, RULES};
 use super::scope::{LISTENERS, Scope};
 use crate::init::SiteHost;
@@ -81,7 +82,10 @@ fn add_listener(site: &mut Scope<'_>, protocol: &str, name: &str, www: &SiteHost
     let Some(mut added) = listener(site, protocol, &site.host) else { return Ok(()) };
     added.set("/name", name.into());
     added.set("/hostname", www.as_str().into());
-    if added.keys("/tls/options").any(|option| option.ends_with("/acmeDirectory")) {
+    let certificate = ListenerCertificate::of(&added);
+    if certificate.acme_options().contains_key(DNS_PROVIDER) {
+        certificate.write(&mut added);
+    } else if matches!(certificate, ListenerCertificate::Acme(_)) {
         site.notes
             .push(format!("the CA must reach this machine as {www} too, so that name needs a DNS record"));
     } else if added.has("/tls/certificateRefs") {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use portcullis_controller::FatalError;
 use portcullis_inspect::init::{
     AcmeSettings, BackendAddress, CertificateSource, DEFAULT_FOLDER, Destination, PemFiles, Site, SiteHost,
@@ -39,15 +39,23 @@ pub(crate) struct Init {
 /// The options that `site add` has too.
 #[derive(Args, Debug)]
 pub(super) struct NewSiteOptions {
-    /// Where the application serves plaintext HTTP; a port alone means localhost
-    #[arg(long, value_name = "[HOST:]PORT|unix:PATH")]
-    to: BackendAddress,
+    /// Where the application listens: PORT, HOST:PORT, unix:PATH, or an http, https or h2c URL; requests are balanced over
+    /// several (comma-separated)
+    #[arg(long, value_name = "ADDRESS", required = true)]
+    to: Vec<BackendAddress>,
     /// The port that redirects to HTTPS (default: that of the folder's other sites, or 80)
     #[arg(long, value_name = "PORT", value_parser = values::port)]
     http_port: Option<u16>,
     /// The port that serves HTTPS (default: that of the folder's other sites, or 443)
     #[arg(long, value_name = "PORT", value_parser = values::port)]
     https_port: Option<u16>,
+    #[command(flatten)]
+    pub(super) certificate: CertificateOptions,
+}
+
+#[derive(Args, Debug)]
+#[command(next_help_heading = "Certificate")]
+pub(super) struct CertificateOptions {
     /// Use this certificate chain: PEM, leaf first
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
@@ -60,18 +68,19 @@ pub(super) struct NewSiteOptions {
 
 #[derive(Args, Debug)]
 #[group(conflicts_with_all = ["cert", "key"])]
+#[command(group(ArgGroup::new("acme_switch").multiple(true)))]
 struct AcmeOptions {
     /// Have `run` obtain and renew the certificate by ACME; this accepts the CA's terms of service
-    #[arg(long)]
+    #[arg(long, group = "acme_switch")]
     acme: bool,
     /// The directory URL of the ACME CA (default: that of Let's Encrypt)
-    #[arg(long, value_name = "URL", requires = "acme")]
+    #[arg(long, value_name = "URL", requires = "acme_switch")]
     acme_directory: Option<String>,
     /// The contact address of the ACME account
-    #[arg(long, value_name = "ADDRESS", requires = "acme")]
+    #[arg(long, value_name = "ADDRESS", requires = "acme_switch")]
     acme_email: Option<String>,
     /// How the CA validates the host: on port 80 or on port 443 (default: http-01)
-    #[arg(long, value_name = "TYPE", requires = "acme", value_parser = ["http-01", "tls-alpn-01"])]
+    #[arg(long, value_name = "TYPE", requires = "acme_switch", value_parser = ["http-01", "tls-alpn-01"])]
     acme_challenge: Option<String>,
     /// The PEM certificates that verify a private ACME directory (default: the system's CAs)
     #[arg(long, value_name = "FILE", requires = "acme_directory")]
@@ -83,35 +92,45 @@ impl Init {
         let (host, aliases) =
             self.host.split_first().ok_or_else(|| FatalError::usage("--host is missing"))?;
         let destination = Destination::read(&self.directory);
-        let site = self.site.to_site(host, aliases, &destination);
+        let site = self.site.to_site(host, aliases, &destination)?;
         output::print(&site.write_to(&destination)?.text(Paint::stdout()))?;
         Ok(Outcome::Clean)
     }
 }
 
 impl NewSiteOptions {
-    pub(super) fn to_site(&self, host: &SiteHost, aliases: &[SiteHost], destination: &Destination) -> Site {
+    pub(super) fn to_site(
+        &self,
+        host: &SiteHost,
+        aliases: &[SiteHost],
+        destination: &Destination,
+    ) -> Result<Site, FatalError> {
         let (http_port, https_port) = destination.ports();
-        Site {
+        Ok(Site {
             host: host.clone(),
             aliases: aliases.to_vec(),
-            backend: self.to.clone(),
+            backend: BackendAddress::joined(&self.to).map_err(FatalError::usage)?,
             http_port: self.http_port.or(http_port).unwrap_or(80),
             https_port: self.https_port.or(https_port).unwrap_or(443),
-            certificate: self.certificate(),
+            certificate: self.certificate.source().unwrap_or(CertificateSource::LocalCa),
+        })
+    }
+}
+
+impl CertificateOptions {
+    pub(super) fn source(&self) -> Option<CertificateSource> {
+        match self.cert.clone().zip(self.key.clone()) {
+            Some((certificate, key)) => Some(CertificateSource::Files(PemFiles { certificate, key })),
+            None => self.acme.acme.then(|| self.acme_source()),
         }
     }
 
-    fn certificate(&self) -> CertificateSource {
-        match self.cert.clone().zip(self.key.clone()) {
-            Some((certificate, key)) => CertificateSource::Files(PemFiles { certificate, key }),
-            None if self.acme.acme => CertificateSource::Acme(AcmeSettings {
-                directory: self.acme.acme_directory.clone(),
-                email: self.acme.acme_email.clone(),
-                challenge: self.acme.acme_challenge.clone(),
-                ca_bundle: self.acme.acme_ca_bundle.clone(),
-            }),
-            None => CertificateSource::LocalCa,
-        }
+    pub(super) fn acme_source(&self) -> CertificateSource {
+        CertificateSource::Acme(AcmeSettings {
+            directory: self.acme.acme_directory.clone(),
+            email: self.acme.acme_email.clone(),
+            challenge: self.acme.acme_challenge.clone(),
+            ca_bundle: self.acme.acme_ca_bundle.clone(),
+        })
     }
 }

@@ -1,25 +1,31 @@
 //! `portcullis site`: adds, changes and removes the sites of a folder.
 
+mod certificate;
+mod secrets;
 mod settings;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use ipnet::IpNet;
 use portcullis_controller::FatalError;
-use portcullis_inspect::init::{BackendAddress, DEFAULT_FOLDER, Destination, SiteHost};
+use portcullis_inspect::init::{self, BackendAddress, DEFAULT_FOLDER, Destination, SiteHost};
 use portcullis_inspect::render::Paint;
-use portcullis_inspect::site::{self, Application, Plan, Request, Settings, SitePath};
+use portcullis_inspect::site::{self, Application, Edit, Plan, Request, Settings, SitePath};
 
-use super::init::NewSiteOptions;
+use super::init::{CertificateOptions, NewSiteOptions};
 use crate::exit::Outcome;
+use crate::options::values;
 use crate::output;
+use certificate::SiteCertificateOptions;
+use secrets::SecretSource;
 use settings::{SetOptions, UnsetOptions};
 
-/// Add, change or remove a site: passwords, an allow list, a www redirect, limits, further applications
+/// Add, change or remove a site: certificates, passwords, single sign-on, allow lists, headers, limits, applications
 #[derive(Args, Debug)]
 #[command(
-    after_help = "It edits the manifests in a folder, keeps your own edits and comments, and prints what changes for
-requests. `portcullis run` applies the result at once.
+    after_help = "It edits the manifests in a folder, keeps your own edits and comments, and prints what changes.
+`portcullis run` applies the result at once.
 
 Examples:
   portcullis site add shop.localhost --to 3000
@@ -29,7 +35,12 @@ Examples:
   portcullis site set shop.localhost --compress --rate-limit 100/minute --timeout 30s
   portcullis site unset shop.localhost --password /admin --www
   portcullis site list
-  portcullis site remove shop.localhost"
+  portcullis site remove shop.localhost
+
+Sites behind a tunnel on this machine, with one wildcard certificate:
+  portcullis site trusted-proxies 127.0.0.1,::1
+  portcullis site add app.example.com --to 3000 --acme-dns cloudflare --wildcard
+  portcullis site add wiki.example.com --to 3001 --oidc https://id.example.com --oidc-client-id wiki"
 )]
 pub(crate) struct Site {
     #[command(subcommand)]
@@ -43,8 +54,9 @@ pub(crate) struct Site {
 enum Action {
     Add(Box<Add>),
     Set(Box<Set>),
-    Unset(Unset),
+    Unset(Box<Unset>),
     Remove(Remove),
+    TrustedProxies(TrustedProxies),
     /// Show the sites and their settings
     #[command(alias = "ls")]
     List,
@@ -55,7 +67,7 @@ struct Target {
     /// The site's DNS name
     #[arg(value_name = "HOST")]
     host: SiteHost,
-    /// Print what would change, and write nothing
+    /// Print what would change for requests, and write nothing
     #[arg(long, display_order = 101)]
     dry_run: bool,
 }
@@ -63,19 +75,25 @@ struct Target {
 /// Add a site that serves an application over HTTPS, with any settings
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Without --cert or --acme, the certificate comes from a local CA. No server is contacted.
-A new site has error pages, and a timeout of 60s.
+    after_help = "Without an option for the certificate, it is the folder's --wildcard if that covers the host, and
+otherwise comes from a local CA. No server is contacted. A new site has error pages, and a timeout
+of 60s. Secrets are asked for on a terminal. Otherwise each is a line of standard input: that for
+DNS, that for OIDC, and then the passwords.
 
 Examples:
   portcullis site add shop.localhost --to 3000
   portcullis site add wiki.localhost --to 3001 --password --user ann --upload-limit 50MB
-  portcullis site add example.com --to unix:/run/app.sock --www --acme --acme-email you@example.com"
+  portcullis site add example.com --to unix:/run/app.sock --www --acme --acme-email you@example.com
+  portcullis site add a.example.com --to app_1:80,app_2:80 --health-check /healthz --acme
+  portcullis site add b.example.com --to 3002 --acme-dns cloudflare --wildcard"
 )]
 struct Add {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
     site: NewSiteOptions,
+    #[command(flatten)]
+    certificate: SiteCertificateOptions,
     #[command(flatten)]
     settings: SetOptions,
 }
@@ -84,23 +102,29 @@ struct Add {
 #[derive(Args, Debug)]
 #[command(
     after_help = "Settings that are not named stay as they are. They combine: a password on /admin inside an allow
-list needs both. Passwords are asked for on a terminal. Otherwise they are read from standard input,
-one line for each user.
+list needs both. Secrets are asked for on a terminal. Otherwise each is a line of standard input:
+that for DNS, that for OIDC, and then the passwords.
 
 Examples:
   portcullis site set shop.localhost --password /admin --user ann --user bob
   portcullis site set shop.localhost --allow 192.168.1.0/24,127.0.0.1,::1
   portcullis site set shop.localhost --www --upload-limit 10MB
-  portcullis site set shop.localhost --path /api=4000 --rate-limit 100/minute --dry-run"
+  portcullis site set shop.localhost --path /api=4000 --rate-limit 100/minute --dry-run
+  portcullis site set shop.localhost --forward-auth 4180 --auth-header X-Auth-Request-User
+  portcullis site set shop.example.com --acme --acme-email you@example.com"
 )]
 struct Set {
     #[command(flatten)]
     target: Target,
-    /// Send requests to the application at this address instead
-    #[arg(long, value_name = "[HOST:]PORT|unix:PATH")]
-    to: Option<BackendAddress>,
+    /// Send requests here instead: PORT, HOST:PORT, unix:PATH, or an http, https or h2c URL (comma-separated)
+    #[arg(long, value_name = "ADDRESS")]
+    to: Vec<BackendAddress>,
     #[command(flatten)]
     settings: SetOptions,
+    #[command(flatten)]
+    common: CertificateOptions,
+    #[command(flatten)]
+    certificate: SiteCertificateOptions,
 }
 
 /// Remove settings of a site
@@ -128,51 +152,138 @@ struct Remove {
     target: Target,
 }
 
+/// Name the tunnel, CDN or load balancer in front, so that all sites see their clients' real addresses
+#[derive(Args, Debug)]
+#[command(
+    after_help = "Allow lists, rate limits and logs then take the client from the X-Forwarded-For of these peers, and
+ignore that of any other. It applies to later sites too. The proxy must connect by HTTPS, with the
+site's name as the server name (SNI).
+
+Example, for a tunnel on this machine:
+  portcullis site trusted-proxies 127.0.0.1,::1"
+)]
+struct TrustedProxies {
+    /// Their addresses or networks; replaces the list (comma-separated)
+    #[arg(value_name = "ADDRESS[/BITS]", value_delimiter = ',', value_parser = values::network, required_unless_present = "none")]
+    networks: Vec<IpNet>,
+    /// Remove the list, so that the client is the peer again
+    #[arg(long, conflicts_with = "networks")]
+    none: bool,
+    /// Print what would change for requests, and write nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Mode {
+    Preview,
+    Write,
+}
+
+impl Mode {
+    fn of(dry_run: bool) -> Mode {
+        if dry_run { Mode::Preview } else { Mode::Write }
+    }
+
+    fn apply(self, plan: &Plan<'_>) -> Result<String, FatalError> {
+        match self {
+            Mode::Preview => Ok(plan.preview(Paint::stdout())),
+            Mode::Write => plan.write(Paint::stdout()),
+        }
+    }
+}
+
+/// What the options of `add` or `set` ask for.
+struct Wanted {
+    new_site: Option<init::Site>,
+    settings: Settings,
+    edits: Vec<Edit>,
+}
+
 impl Site {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         output::print(&match &self.action {
-            Action::Add(add) => self.add(add)?,
-            Action::Set(set) => self.set(set)?,
-            Action::Unset(Unset { target, settings }) => {
-                self.apply(target, Request::Unset(&target.host, &settings.to_settings(&target.host)?))?
+            Action::Add(add) => self.change(&add.target, |secrets| add.read(&self.dir, secrets))?,
+            Action::Set(set) => self.change(&set.target, |secrets| set.read(secrets))?,
+            Action::Unset(unset) => {
+                let Unset { target, settings } = &**unset;
+                let named = settings.to_settings(&target.host)?;
+                let plan =
+                    Plan::with_edits(&self.dir, Request::Unset(&target.host, &named), &settings.to_edits()?)?;
+                Mode::of(target.dry_run).apply(&plan)?
             }
-            Action::Remove(Remove { target }) => self.apply(target, Request::Remove(&target.host))?,
+            Action::Remove(Remove { target }) => {
+                Mode::of(target.dry_run).apply(&Plan::new(&self.dir, Request::Remove(&target.host))?)?
+            }
+            Action::TrustedProxies(proxies) => {
+                Mode::of(proxies.dry_run).apply(&Plan::with_trusted_proxies(&self.dir, &proxies.networks)?)?
+            }
             Action::List => site::list(&self.dir, Paint::stdout())?,
         })?;
         Ok(Outcome::Clean)
     }
 
-    fn add(&self, Add { target, site, settings }: &Add) -> Result<String, FatalError> {
-        let site = site.to_site(&target.host, &[], &Destination::read(&self.dir));
-        let mut settings = settings.to_settings()?;
-        if !target.dry_run && settings.passwords.is_some() {
-            // Nobody should type a password for a command that then fails.
-            Plan::new(&self.dir, Request::Add(&site, &settings))?;
-            settings::read_passwords(&mut settings)?;
+    fn change(
+        &self,
+        target: &Target,
+        read: impl Fn(&mut SecretSource) -> Result<Wanted, FatalError>,
+    ) -> Result<String, FatalError> {
+        // Nobody should type a secret for a command that then fails.
+        let mut placeholders = SecretSource::Placeholders { is_used: false };
+        let trial = read(&mut placeholders)?;
+        let plan = trial.plan(&self.dir, &target.host)?;
+        if target.dry_run || matches!(placeholders, SecretSource::Placeholders { is_used: false }) {
+            return Mode::of(target.dry_run).apply(&plan);
         }
-        self.apply(target, Request::Add(&site, &settings))
-    }
 
-    fn set(&self, Set { target, to, settings }: &Set) -> Result<String, FatalError> {
-        let mut settings = settings.to_settings()?;
-        if let Some(address) = to.clone() {
+        let mut secrets = SecretSource::of_user()?;
+        let wanted = read(&mut secrets)?;
+        secrets.finish()?;
+        Mode::Write.apply(&wanted.plan(&self.dir, &target.host)?)
+    }
+}
+
+impl Wanted {
+    fn plan<'a>(&'a self, folder: &Path, host: &'a SiteHost) -> Result<Plan<'a>, FatalError> {
+        let request = match &self.new_site {
+            Some(site) => Request::Add(site, &self.settings),
+            None => Request::Set(host, &self.settings),
+        };
+        Plan::with_edits(folder, request, &self.edits)
+    }
+}
+
+impl Add {
+    fn read(&self, folder: &Path, secrets: &mut SecretSource) -> Result<Wanted, FatalError> {
+        let mut site = self.site.to_site(&self.target.host, &[], &Destination::read(folder))?;
+        let certificate = self.certificate.to_edit(&self.site.certificate, secrets)?;
+        let (settings, mut edits) = self.settings.read(Some(&mut site.backend), secrets)?;
+        edits.push(Edit::Certificate(certificate));
+        Ok(Wanted { new_site: Some(site), settings, edits })
+    }
+}
+
+impl Set {
+    fn read(&self, secrets: &mut SecretSource) -> Result<Wanted, FatalError> {
+        let mut to = if self.to.is_empty() {
+            None
+        } else {
+            Some(BackendAddress::joined(&self.to).map_err(FatalError::usage)?)
+        };
+        let certificate = self.certificate.to_edit(&self.common, secrets)?;
+        let (mut settings, mut edits) = self.settings.read(to.as_mut(), secrets)?;
+        if let Some(address) = to {
             settings.applications.insert(0, Application { path: SitePath::ROOT, address });
         }
-        if settings == Settings::default() {
-            return Err(FatalError::usage("no setting is named").hint(format!(
-                "for example: portcullis site set {} --compress; --help lists them",
-                target.host
-            )));
+        if certificate.source.is_some() || certificate.is_wildcard {
+            edits.push(Edit::Certificate(certificate));
         }
-        if !target.dry_run && settings.passwords.is_some() {
-            Plan::new(&self.dir, Request::Set(&target.host, &settings))?;
-            settings::read_passwords(&mut settings)?;
-        }
-        self.apply(target, Request::Set(&target.host, &settings))
-    }
 
-    fn apply(&self, target: &Target, request: Request<'_>) -> Result<String, FatalError> {
-        let plan = Plan::new(&self.dir, request)?;
-        if target.dry_run { Ok(plan.preview(Paint::stdout())) } else { plan.write(Paint::stdout()) }
+        if settings == Settings::default() && edits.is_empty() {
+            let example = format!("portcullis site set {} --compress", self.target.host);
+            return Err(FatalError::usage("no setting is named")
+                .hint(format!("for example: {example}; --help lists them")));
+        }
+        Ok(Wanted { new_site: None, settings, edits })
     }
 }

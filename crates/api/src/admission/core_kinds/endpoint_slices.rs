@@ -56,8 +56,12 @@ fn validate_address(address_type: &str, address: &str, path: FieldPath, ctx: &mu
         "IPv4" => address.parse::<Ipv4Addr>().ok().map(IpAddr::V4),
         "IPv6" => address.parse::<Ipv6Addr>().ok().map(IpAddr::V6),
         "FQDN" => {
-            if PreciseHostname::new(address.strip_suffix('.').unwrap_or(address)).is_err() {
+            let name = address.strip_suffix('.').unwrap_or(address);
+            // Docker's names may have underscores, which DNS allows and an API server does not.
+            if PreciseHostname::new(name.replace('_', "a").as_str()).is_err() {
                 reject(path, format!("{address:?} is not a DNS name"), ctx);
+            } else if name.contains('_') {
+                ctx.push(Diagnostic::new(&LOOPBACK_ENDPOINT, path, format!("{address} has an underscore")));
             }
             return;
         }

@@ -1,21 +1,21 @@
 //! The options of `portcullis site` that name settings.
 
-use std::io::{self, IsTerminal};
+use std::fs::File;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use ipnet::IpNet;
 use portcullis_controller::FatalError;
 use portcullis_files::describe_io_error;
-use portcullis_inspect::init::{PasswordHash, SiteHost};
+use portcullis_inspect::init::{BackendAddress, BackendTls, PasswordHash, SiteHost};
 use portcullis_inspect::site::{
-    Application, ByteSize, Passwords, RateLimit, Setting, Settings, SitePath, Timeout,
+    Application, ByteSize, Edit, ForwardAuth, Oidc, Passwords, RateLimit, Setting, Settings, SitePath,
+    Timeout,
 };
 
-use crate::commands::secret::{Hash, lines, prompt};
+use super::secrets::SecretSource;
+use crate::commands::secret::{Hash, lines};
 use crate::options::values;
-
-/// Stands for each password in a plan that is not written.
-const PLACEHOLDER: &str = "not asked for yet";
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Settings")]
@@ -29,15 +29,59 @@ pub(super) struct SetOptions {
     /// How passwords are hashed; `run --envoy` needs sha1 (default: bcrypt, or sha1 if the class selects Envoy)
     #[arg(long, value_name = "HASH", requires = "password")]
     hash: Option<Hash>,
-    /// Let only these addresses or networks use the whole site; replaces the list (repeatable)
+    /// Pass the Authorization header of --password on to the application
+    #[arg(long)]
+    forward_password: bool,
+    /// Single sign-on for the whole site, at the OpenID provider with this URL; asks for the client secret. If the provider
+    /// has a private CA, start the gateway with SSL_CERT_FILE
+    #[arg(long, value_name = "ISSUER", requires = "oidc_client_id")]
+    oidc: Option<String>,
+    /// The client ID for --oidc, whose redirect URI is /oauth2/callback on the site
+    #[arg(long, value_name = "ID", requires = "oidc")]
+    oidc_client_id: Option<String>,
+    /// Forward a request only if this URL responds with 200; a final /* stands for the request's path
+    #[arg(long, value_name = "URL")]
+    forward_auth: Option<ForwardAuth>,
+    /// Add to the headers of that response that the application gets, such as Remote-User; a client's own are removed (comma-separated)
+    #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "forward_auth")]
+    auth_header: Vec<String>,
+    /// Let only these addresses or networks use the whole site; replaces the list. Behind a tunnel or CDN, also run `site
+    /// trusted-proxies` (repeatable)
     #[arg(long, value_name = "ADDRESS[/BITS]", value_delimiter = ',', value_parser = values::network)]
     allow: Vec<IpNet>,
     /// Redirect from www.HOST, which gets a certificate too
     #[arg(long)]
     www: bool,
     /// Send a path and what is below it to another application, such as /api=4000 (repeatable)
-    #[arg(long, value_name = "PATH=[HOST:]PORT")]
+    #[arg(long, value_name = "PATH=ADDRESS")]
     path: Vec<Application>,
+    /// Remove this prefix for the application of its --path; without a value, that of each --path here (repeatable)
+    #[arg(long, value_name = "PATH", num_args = 0..=1)]
+    strip_prefix: Option<Vec<SitePath>>,
+    /// Use only the addresses that respond to this path with 200, or without a path, that accept connections; for each
+    /// application of the site
+    #[arg(long, value_name = "PATH", num_args = 0..=1, value_parser = check_path)]
+    #[expect(clippy::option_option, reason = "clap's form of an optional value")]
+    health_check: Option<Option<String>>,
+    /// Verify the https addresses of this command with these PEM certificates (default: the system's CAs)
+    #[arg(long, value_name = "FILE")]
+    backend_ca: Option<PathBuf>,
+    /// The name that their certificates must have (default: that in the address, or else the site's)
+    #[arg(long, value_name = "NAME")]
+    backend_sni: Option<SiteHost>,
+    /// Accept any certificate from them
+    #[arg(long, conflicts_with = "backend_ca")]
+    backend_insecure: bool,
+    /// Set a response header, such as 'X-Robots-Tag: none'; 'Server:' removes one (repeatable)
+    #[arg(long, value_name = "NAME: VALUE", value_parser = header)]
+    header: Vec<(String, String)>,
+    /// Set HSTS for a year, X-Content-Type-Options, X-Frame-Options and Referrer-Policy
+    #[arg(long)]
+    security_headers: bool,
+    /// Respond to every request with 503 and this HTML file, or a built-in page
+    #[arg(long, value_name = "FILE", num_args = 0..=1)]
+    #[expect(clippy::option_option, reason = "clap's form of an optional value")]
+    maintenance: Option<Option<PathBuf>>,
     /// Respond with 413 to a larger request body, such as 10MB
     #[arg(long, value_name = "SIZE")]
     upload_limit: Option<ByteSize>,
@@ -53,6 +97,9 @@ pub(super) struct SetOptions {
     /// Show browsers a short page for the gateway's own 429, 502, 503 and 504
     #[arg(long)]
     error_pages: bool,
+    /// Add the settings of a SecurityPolicy or BackendTrafficPolicy, such as one from the manual, whatever it targets
+    #[arg(long, value_name = "FILE")]
+    policy: Option<PathBuf>,
 }
 
 fn password_path(text: &str) -> Result<SitePath, &'static str> {
@@ -64,11 +111,106 @@ fn password_path(text: &str) -> Result<SitePath, &'static str> {
     text.parse()
 }
 
+fn check_path(text: &str) -> Result<String, &'static str> {
+    if text.starts_with('/') { Ok(text.to_owned()) } else { Err("expected a path such as /healthz") }
+}
+
+fn header(text: &str) -> Result<(String, String), &'static str> {
+    const EXPECTED: &str = "expected a header such as 'X-Robots-Tag: none', or 'Server:' to remove one";
+    let (name, value) = text.split_once(':').ok_or(EXPECTED)?;
+    let is_name =
+        !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if !is_name || value.contains(char::is_control) {
+        return Err(EXPECTED);
+    }
+    Ok((name.to_owned(), value.trim().to_owned()))
+}
+
+fn read_text(file: &Path) -> Result<String, FatalError> {
+    match File::open(file).and_then(lines) {
+        Ok(lines) => Ok(lines.join("\n") + "\n"),
+        Err(error) => {
+            Err(FatalError::new(format!("cannot read {}: {}", file.display(), describe_io_error(&error))))
+        }
+    }
+}
+
 impl SetOptions {
-    /// The passwords are placeholders, until [`read_passwords`].
-    pub(super) fn to_settings(&self) -> Result<Settings, FatalError> {
+    /// What the options ask for. `to` gets their TLS settings too.
+    pub(super) fn read(
+        &self,
+        to: Option<&mut BackendAddress>,
+        secrets: &mut SecretSource,
+    ) -> Result<(Settings, Vec<Edit>), FatalError> {
+        let mut edits = self.to_edits(secrets)?;
+        let mut settings = self.to_settings(secrets)?;
+
+        let mut forward_auth = self.forward_auth.clone();
+        let of_paths = settings.applications.iter_mut().map(|application| &mut application.address);
+        self.apply_tls(of_paths.chain(to).chain(forward_auth.as_mut().map(|auth| &mut auth.address)))?;
+        if let Some(mut auth) = forward_auth {
+            auth.identity_headers.clone_from(&self.auth_header);
+            edits.push(Edit::ForwardAuth(Some(auth)));
+        }
+        Ok((settings, edits))
+    }
+
+    fn apply_tls<'a>(
+        &self,
+        addresses: impl Iterator<Item = &'a mut BackendAddress>,
+    ) -> Result<(), FatalError> {
+        let mut wanted =
+            self.backend_ca.as_deref().map(BackendTls::trusting).transpose()?.unwrap_or_default();
+        wanted.server_name.clone_from(&self.backend_sni);
+        wanted.skips_verification = self.backend_insecure;
+
+        let mut with_tls = addresses.filter_map(BackendAddress::tls_mut).peekable();
+        if with_tls.peek().is_none() && wanted != BackendTls::default() {
+            return Err(FatalError::usage("the --backend options need an https address in the same command")
+                .hint("for example: --to https://10.0.0.5:8443 --backend-ca ca.pem"));
+        }
+        with_tls.for_each(|tls| tls.clone_from(&wanted));
+        Ok(())
+    }
+
+    fn to_edits(&self, secrets: &mut SecretSource) -> Result<Vec<Edit>, FatalError> {
+        let mut edits = Vec::new();
+        if let Some((issuer, client_id)) = self.oidc.clone().zip(self.oidc_client_id.clone()) {
+            let mut oidc = Oidc::default();
+            oidc.issuer = issuer.trim_end_matches("/.well-known/openid-configuration").into();
+            oidc.client_id = client_id;
+            oidc.client_secret = secrets.next("OIDC client secret")?;
+            edits.push(Edit::Oidc(Some(oidc)));
+        }
+        if self.forward_password {
+            edits.push(Edit::ForwardPassword(true));
+        }
+        match self.strip_prefix.as_deref() {
+            Some([]) if self.path.is_empty() => {
+                return Err(FatalError::usage("--strip-prefix needs a path, or --path"));
+            }
+            Some([]) => {
+                edits.extend(self.path.iter().map(|application| Edit::StripPrefix(application.path.clone())));
+            }
+            paths => edits.extend(paths.into_iter().flatten().cloned().map(Edit::StripPrefix)),
+        }
+        edits.extend(self.health_check.clone().map(Edit::HealthCheck));
+        if self.security_headers {
+            edits.push(Edit::SecurityHeaders(true));
+        }
+        edits.extend(self.header.iter().cloned().map(|(name, value)| Edit::Header(name, value)));
+        if let Some(file) = &self.policy {
+            edits.push(Edit::Policy(file.clone(), read_text(file)?));
+        }
+        if let Some(file) = &self.maintenance {
+            edits.push(Edit::Maintenance(file.as_deref().map(read_text).transpose()?));
+        }
+        Ok(edits)
+    }
+
+    fn to_settings(&self, secrets: &mut SecretSource) -> Result<Settings, FatalError> {
         Ok(Settings {
-            passwords: self.passwords()?,
+            passwords: self.passwords(secrets)?,
             allow_list: self.allow.clone(),
             www: self.www,
             compression: self.compress,
@@ -80,7 +222,7 @@ impl SetOptions {
         })
     }
 
-    fn passwords(&self) -> Result<Option<Passwords>, FatalError> {
+    fn passwords(&self, secrets: &mut SecretSource) -> Result<Option<Passwords>, FatalError> {
         let hash = |hash| if hash == Hash::Sha1 { PasswordHash::Sha1 } else { PasswordHash::Bcrypt };
         match (self.password.first(), self.user.first()) {
             (None, None) => Ok(None),
@@ -90,7 +232,7 @@ impl SetOptions {
             (Some(_), Some(_)) => Ok(Some(Passwords {
                 paths: self.password.clone(),
                 users: self.user.clone(),
-                passwords: vec![PLACEHOLDER.to_owned(); self.user.len()],
+                passwords: secrets.passwords(&self.user)?,
                 hash: self.hash.map(hash),
             })),
         }
@@ -102,19 +244,6 @@ fn user_without_password() -> FatalError {
         .hint("add --password /admin for a path, or --password for the whole site")
 }
 
-/// Asks for the users' passwords on a terminal, or else reads them from standard input.
-pub(super) fn read_passwords(settings: &mut Settings) -> Result<(), FatalError> {
-    let Some(Passwords { users, passwords, .. }) = &mut settings.passwords else { return Ok(()) };
-    let read = if io::stdin().is_terminal() {
-        users.iter().map(|user| prompt(&format!("Password for {user}"), true)).collect()
-    } else {
-        lines(io::stdin())
-    };
-    *passwords = read
-        .map_err(|error| FatalError::new(format!("cannot read the input: {}", describe_io_error(&error))))?;
-    Ok(())
-}
-
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Settings")]
 pub(super) struct UnsetOptions {
@@ -124,6 +253,15 @@ pub(super) struct UnsetOptions {
     /// Only this user of --password (repeatable)
     #[arg(long, value_name = "NAME")]
     user: Vec<String>,
+    /// Passing the password on to the application
+    #[arg(long)]
+    forward_password: bool,
+    /// Single sign-on
+    #[arg(long)]
+    oidc: bool,
+    /// Forward authentication, with its headers
+    #[arg(long)]
+    forward_auth: bool,
     /// The whole allow list; `site set --allow` replaces it with a shorter one
     #[arg(long)]
     allow: bool,
@@ -133,6 +271,24 @@ pub(super) struct UnsetOptions {
     /// The application of this path (repeatable)
     #[arg(long, value_name = "PATH")]
     path: Vec<SitePath>,
+    /// The removal of this prefix (repeatable)
+    #[arg(long, value_name = "PATH")]
+    strip_prefix: Vec<SitePath>,
+    /// The health check
+    #[arg(long)]
+    health_check: bool,
+    /// The change of this response header (repeatable)
+    #[arg(long, value_name = "NAME")]
+    header: Vec<String>,
+    /// The security headers; browsers remember HSTS until it expires
+    #[arg(long)]
+    security_headers: bool,
+    /// The maintenance page
+    #[arg(long)]
+    maintenance: bool,
+    /// The shared ACME wildcard; the site orders a certificate of its own
+    #[arg(long)]
+    wildcard: bool,
     /// The upload limit
     #[arg(long)]
     upload_limit: bool,
@@ -148,6 +304,9 @@ pub(super) struct UnsetOptions {
     /// The error pages
     #[arg(long)]
     error_pages: bool,
+    /// The settings of the policy in this file
+    #[arg(long, value_name = "FILE")]
+    policy: Option<PathBuf>,
 }
 
 impl UnsetOptions {
@@ -173,11 +332,36 @@ impl UnsetOptions {
             (self.error_pages, Setting::ErrorPages),
         ];
         settings.extend(flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, setting)| setting));
-        if settings.is_empty() {
+        if settings.is_empty() && self.policy.is_none() && self.to_edits()?.is_empty() {
             return Err(FatalError::usage("no setting is named").hint(format!(
                 "--help lists them; to remove the whole site: portcullis site remove {host}"
             )));
         }
         Ok(settings)
+    }
+
+    pub(super) fn to_edits(&self) -> Result<Vec<Edit>, FatalError> {
+        let flags = [
+            (self.forward_password, Edit::ForwardPassword(false)),
+            (self.oidc, Edit::Oidc(None)),
+            (self.forward_auth, Edit::ForwardAuth(None)),
+            (self.health_check, Edit::NoHealthCheck),
+            (self.security_headers, Edit::SecurityHeaders(false)),
+            (self.maintenance, Edit::NoMaintenance),
+            (self.wildcard, Edit::NoWildcard),
+        ];
+        let mut edits: Vec<Edit> =
+            flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, edit)| edit).collect();
+        edits.extend(self.strip_prefix.iter().cloned().map(Edit::KeepPrefix));
+        edits.extend(
+            self.header
+                .iter()
+                .filter_map(|text| text.split(':').next())
+                .map(|name| Edit::NoHeader(name.to_owned())),
+        );
+        if let Some(file) = &self.policy {
+            edits.push(Edit::NoPolicy(file.clone(), read_text(file)?));
+        }
+        Ok(edits)
     }
 }

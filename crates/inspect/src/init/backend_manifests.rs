@@ -1,0 +1,125 @@
+//! The text of the objects that stand for an application.
+
+use std::net::IpAddr;
+
+use super::addresses::{BackendAddress, BackendHost, BackendProtocol, BackendTls, SiteHost};
+use super::manifests::{ca_bundle, quoted, quoted_if_needed};
+
+pub(crate) const H2C: &str = "kubernetes.io/h2c";
+
+/// One document for each object. Further names have a dot, which that of no other application has.
+pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
+    let mut documents = vec![service(name, &address.protocol)];
+    let mut sockets = Vec::new();
+    for (index, (host, port)) in address.endpoints.iter().enumerate() {
+        // The endpoints of one slice would have to share their port.
+        let slice_name = if index == 0 { name.to_owned() } else { format!("{name}.{}", index + 1) };
+        let mut add_slice =
+            |address_type, host: &str| documents.push(slice(&slice_name, name, address_type, host, *port));
+        match host {
+            BackendHost::Ip(IpAddr::V4(ip)) => add_slice("IPv4", &ip.to_string()),
+            BackendHost::Ip(IpAddr::V6(ip)) => add_slice("IPv6", &ip.to_string()),
+            BackendHost::Name(host) => add_slice("FQDN", host),
+            BackendHost::Unix(path) => sockets.push(format!("    - unix:\n        path: {}\n", quoted(path))),
+        }
+    }
+
+    if address.is_socket() {
+        let comment = "Where the application listens. The user who runs the gateway must be able to write to the socket.";
+        return vec![backend_object(name, comment, &format!("  endpoints:\n{}", sockets.concat()))];
+    }
+    if let BackendProtocol::Https(tls) = &address.protocol {
+        documents.extend(tls_objects(name, tls, address.common_name()));
+    }
+    documents
+}
+
+fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<String> {
+    let mut documents = Vec::new();
+    let verification = if tls.skips_verification {
+        "insecureSkipVerify: true".to_owned()
+    } else if let Some(pem) = &tls.cas {
+        documents.push(ca_bundle(
+            &format!("{name}.ca"),
+            "The CAs that verify the application's certificate.",
+            pem,
+        ));
+        format!("caCertificateRefs: [{{group: \"\", kind: ConfigMap, name: {name}.ca}}]")
+    } else {
+        "wellKnownCACertificates: System".to_owned()
+    };
+    let server_name = tls.server_name.as_ref().map(SiteHost::as_str).or(common_name);
+    let sni = server_name.map(|name| format!("    sni: {}\n", quoted(name))).unwrap_or_default();
+
+    let service = quoted_if_needed(name);
+    let spec = format!(
+        "  type: KubernetesService
+  kubernetesService: {{name: {service}, port: 80}}
+  tls:
+    {verification}
+{sni}"
+    );
+    documents.push(backend_object(
+        name,
+        "Adds TLS to the Service. Routes must refer to this instead.",
+        &spec,
+    ));
+    documents
+}
+
+fn backend_object(name: &str, comment: &str, spec: &str) -> String {
+    let name = quoted_if_needed(name);
+    format!(
+        "\
+# {comment}
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata:
+  name: {name}
+spec:
+{spec}"
+    )
+}
+
+fn service(name: &str, protocol: &BackendProtocol) -> String {
+    let name = quoted_if_needed(name);
+    let app_protocol =
+        if *protocol == BackendProtocol::H2c { format!("      appProtocol: {H2C}\n") } else { String::new() };
+    format!(
+        "\
+# The name and port by which routes refer to the application.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {name}
+spec:
+  ports:
+    - name: http
+      port: 80
+{app_protocol}"
+    )
+}
+
+fn slice(name: &str, service: &str, address_type: &str, address: &str, port: u16) -> String {
+    let name = quoted_if_needed(name);
+    let service = quoted_if_needed(service);
+    let address = quoted(address);
+    format!(
+        "\
+# Where the application listens. Requests are balanced over all endpoints.
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata:
+  name: {name}
+  labels:
+    kubernetes.io/service-name: {service}
+addressType: {address_type}
+endpoints:
+  - addresses:
+      - {address}
+ports:
+  - name: http
+    port: {port}
+"
+    )
+}

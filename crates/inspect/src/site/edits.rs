@@ -1,0 +1,99 @@
+//! The changes to a site for which [`Settings`](super::Settings) and [`Setting`](super::Setting) have no place.
+
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use super::settings::SitePath;
+use crate::init::{BackendAddress, CertificateSource};
+
+/// One change to a site.
+#[derive(Clone)]
+#[non_exhaustive]
+pub enum Edit {
+    /// Sets or removes single sign-on.
+    Oidc(Option<Oidc>),
+    /// Sets or removes forward authentication.
+    ForwardAuth(Option<ForwardAuth>),
+    /// Whether applications get the `Authorization` header of the site's passwords.
+    ForwardPassword(bool),
+    /// Replaces a header of responses by its name and value. An empty value removes it from them.
+    Header(String, String),
+    /// Leaves a header of responses as it is.
+    NoHeader(String),
+    /// Whether responses get the usual security headers.
+    SecurityHeaders(bool),
+    /// The application of a path gets requests without that prefix.
+    StripPrefix(SitePath),
+    /// It gets the whole path.
+    KeepPrefix(SitePath),
+    /// Checks every endpoint with a request for this path, or else by connecting.
+    HealthCheck(Option<String>),
+    /// Removes that check.
+    NoHealthCheck,
+    /// Responds to every request with 503 and this HTML, or else a built-in page.
+    Maintenance(Option<String>),
+    /// Ends that.
+    NoMaintenance,
+    /// Adds the settings of the policies in a file, by its name and text, to the site's own.
+    Policy(PathBuf, String),
+    /// Removes them.
+    NoPolicy(PathBuf, String),
+    /// Changes where the certificate comes from.
+    Certificate(CertificateEdit),
+    /// Orders a certificate of the site's own, in place of the shared wildcard.
+    NoWildcard,
+}
+
+/// A client of an OpenID provider.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct Oidc {
+    /// The provider's URL.
+    pub issuer: String,
+    /// The client's ID.
+    pub client_id: String,
+    /// Its secret.
+    pub client_secret: String,
+}
+
+/// An authorization service, parsed from its URL.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ForwardAuth {
+    /// Where it listens.
+    pub address: BackendAddress,
+    /// The headers of its response that applications get, in addition to those that are listed already.
+    pub identity_headers: Vec<String>,
+    /// The path and query of a check. A final `/*` stands for those of the client's request.
+    pub(super) target: String,
+}
+
+impl FromStr for ForwardAuth {
+    type Err = &'static str;
+
+    fn from_str(url: &str) -> Result<Self, Self::Err> {
+        let authority_start = url.find("://").map_or(0, |index| index + "://".len());
+        let path_start =
+            url.match_indices('/').map(|(index, _)| index).find(|index| *index >= authority_start);
+        let (address, target) =
+            path_start.and_then(|index| url.split_at_checked(index)).unwrap_or((url, "/"));
+        let address = address.parse().map_err(|_| "expected a URL such as http://localhost:9091/verify")?;
+        Ok(ForwardAuth { address, identity_headers: Vec::new(), target: target.to_owned() })
+    }
+}
+
+/// Where a site's certificate comes from. With the default, a new site uses a shared wildcard if one covers it.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct CertificateEdit {
+    /// ACME settings that it leaves out stay as they are.
+    pub source: Option<CertificateSource>,
+    /// With ACME: the `acmeDNSProvider`, which turns on DNS-01.
+    pub dns_provider: Option<String>,
+    /// The entries of that provider's Secret.
+    pub dns_credentials: Vec<(String, String)>,
+    /// The `acmeDNSResolvers`.
+    pub dns_resolvers: Option<String>,
+    /// Whether it is a wildcard, which the sites of its domain share.
+    pub is_wildcard: bool,
+}

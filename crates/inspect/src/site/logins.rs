@@ -1,0 +1,160 @@
+//! Single sign-on and forward authentication, which are fields of the site's SecurityPolicy.
+
+use portcullis_controller_core::FatalError;
+use serde_json::{Value, json};
+
+use super::edits::{ForwardAuth, Oidc};
+use super::fields::Fields;
+use super::manifest::{Manifest, SECRET, SECURITY_POLICY};
+use super::scope::Scope;
+use super::{access, backends};
+
+/// The default, `/logout`, is a path of many applications.
+const LOGOUT_PATH: &str = "/oauth2/logout";
+
+/// What services for Traefik and Caddy read. The proxy sets those that describe the request.
+const CHECK_HEADERS: [&str; 9] = [
+    "accept",
+    "cookie",
+    "user-agent",
+    "x-requested-with",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-method",
+    "x-forwarded-proto",
+    "x-forwarded-uri",
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Login {
+    Oidc,
+    ForwardAuth,
+}
+
+impl Login {
+    pub(super) const ALL: [Login; 2] = [Login::Oidc, Login::ForwardAuth];
+
+    /// Its field in a policy's `spec`.
+    pub(super) fn field(self) -> &'static str {
+        match self {
+            Login::Oidc => "oidc",
+            Login::ForwardAuth => "extAuth",
+        }
+    }
+
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            Login::Oidc => "single sign-on",
+            Login::ForwardAuth => "forward authentication",
+        }
+    }
+
+    fn pointer(self) -> String {
+        format!("/spec/{}", self.field())
+    }
+
+    /// Its settings in a policy, if `site` has written them. The user may have added to them.
+    pub(super) fn own(self, policy: &Manifest) -> Option<&Value> {
+        let settings = policy.value.at(&self.pointer());
+        let is_own = match self {
+            Login::Oidc => settings.text("/logoutPath") == Some(LOGOUT_PATH),
+            Login::ForwardAuth => {
+                CHECK_HEADERS.iter().all(|name| settings.items("/headersToExtAuth").contains(&json!(name)))
+            }
+        };
+        is_own.then_some(settings)
+    }
+
+    /// The site's policy, if that has it. Fails if the user has written it.
+    fn policy(self, site: &Scope<'_>) -> Result<Option<Manifest>, FatalError> {
+        match site
+            .gateway_policies(SECURITY_POLICY)
+            .into_iter()
+            .find(|policy| policy.value.has(&self.pointer()))
+        {
+            Some(policy) if self.own(&policy).is_none() => Err(access::handwritten(&policy, self.words())),
+            found => Ok(found),
+        }
+    }
+
+    pub(super) fn current(self, site: &Scope<'_>) -> Result<Option<Value>, FatalError> {
+        Ok(self.policy(site)?.and_then(|policy| self.own(&policy).cloned()))
+    }
+
+    fn store(self, site: &mut Scope<'_>, settings: Value) -> Result<(), FatalError> {
+        let policy = access::site_policy(site)?;
+        site.update(&policy, |policy| policy.set(&self.pointer(), settings))?;
+        access::extend_to_routes(site, &policy, self.field())
+    }
+
+    pub(super) fn unset(self, site: &mut Scope<'_>) -> Result<(), FatalError> {
+        if let Some(policy) = self.policy(site)? {
+            return access::unset_fields(site, &policy.id, &[&self.pointer()]);
+        }
+        if let Some(policy) =
+            site.route_policies(SECURITY_POLICY).iter().find(|it| it.value.has(&self.pointer()))
+        {
+            return Err(access::handwritten(policy, self.words()));
+        }
+        site.note_absent(self.words());
+        Ok(())
+    }
+}
+
+pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalError> {
+    let mut settings = Login::Oidc.current(site)?.unwrap_or_else(|| {
+        json!({
+            "clientSecret": {"name": site.folder.free_name(&[SECRET], &format!("{}-oidc", site.id.name))},
+            "scopes": ["email", "profile"],
+            "logoutPath": LOGOUT_PATH,
+            "forwardIDToken": {"header": "x-id-token"},
+        })
+    });
+    settings.set("/provider/issuer", oidc.issuer.as_str().into());
+    settings.set("/clientID", oidc.client_id.as_str().into());
+
+    let secret = site.id.resolve(settings.at("/clientSecret"), SECRET);
+    let directory = site.gateway().directory().to_owned();
+    site.folder.put_secret(
+        &secret,
+        &directory,
+        "The client secret for single sign-on.",
+        &[("client-secret", &oidc.client_secret)],
+    )?;
+
+    let callback = format!("https://{}/oauth2/callback", site.host);
+    site.notes.push(format!("register the redirect URI {callback}, with the port if browsers use one"));
+    site.notes.push(
+        "everyone whom the provider logs in is let in; an allow list is checked after the login".to_owned(),
+    );
+    Login::Oidc.store(site, settings)
+}
+
+pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Result<(), FatalError> {
+    let current = Login::ForwardAuth.current(site)?;
+    let kept = current
+        .as_ref()
+        .and_then(|old| backends::reusable_name(site, &site.id, old.at("/http/backendRefs/0")));
+    let name =
+        kept.unwrap_or_else(|| backends::free_name(site.folder, &format!("{}-forward-auth", site.id.name)));
+    let gateway = site.gateway().clone();
+    let backend = backends::write(site.folder, &gateway, &name, &auth.address)?;
+
+    let mut settings =
+        current.unwrap_or_else(|| json!({"headersToExtAuth": CHECK_HEADERS, "statusOnError": 503}));
+    settings.set("/http/backendRefs", json!([backend]));
+    settings.unset("/http/path");
+    settings.unset("/http/pathOverride");
+    match auth.target.strip_suffix("/*") {
+        Some("") => {}
+        Some(prefix) => settings.set("/http/path", prefix.into()),
+        None => settings.set("/http/pathOverride", auth.target.as_str().into()),
+    }
+    // A header that left the list would be the client's to send.
+    for name in auth.identity_headers.iter().map(|name| Value::from(name.to_ascii_lowercase())) {
+        if !settings.items("/http/headersToBackend").contains(&name) {
+            settings.push("/http/headersToBackend", name);
+        }
+    }
+    Login::ForwardAuth.store(site, settings)
+}
