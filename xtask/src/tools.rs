@@ -57,6 +57,8 @@ pub const REDIS: Tool = Tool::new("redis-server", "redis-server");
 pub const PROMETHEUS: Tool = Tool::new("promtool", "prometheus");
 /// For DNS queries in test clusters.
 pub const DIG: Tool = Tool::new("dig", "bind9-dnsutils");
+/// A DNS server that takes updates, for the tests of DNS-01.
+pub const KNOT: Tool = Tool::new("knotd", "knot");
 /// For datagrams in examples.
 pub const NC: Tool = Tool::new("nc", "netcat-openbsd").relocatable(&["nc.openbsd"]);
 /// What every test cluster needs.

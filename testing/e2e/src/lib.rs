@@ -25,6 +25,7 @@ pub mod http;
 pub mod manifests;
 pub mod namespaces;
 pub mod program;
+pub mod sites;
 pub mod transcript;
 pub mod translated;
 pub mod verdict;

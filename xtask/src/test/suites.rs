@@ -29,7 +29,7 @@ const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
 const SLOTS_PER_CORE: usize = 2;
 
 /// What the tests of a built binary need.
-const END_TO_END_TOOLS: [Tool; 10] = [CHROMIUM, CURL, GO, IP, NFT, NPM, OPENSSL, NC, PIP, PS];
+const END_TO_END_TOOLS: [Tool; 11] = [CHROMIUM, CURL, GO, IP, tools::KNOT, NFT, NPM, OPENSSL, NC, PIP, PS];
 
 /// A build of the binary under test.
 #[derive(Clone, Copy)]

@@ -305,7 +305,7 @@ fn a_site_with_two_hosts_is_healthy() {
 }
 
 #[test]
-fn the_manual_combines_an_upload_limit_with_a_rate_limit_and_compression() {
+fn the_manual_combines_a_timeout_with_a_rate_limit_and_compression() {
     let folder = tempfile::tempdir().unwrap();
     stdout_in(folder.path(), "init --host app.localhost --to 3000");
     stdout_in(folder.path(), "site set app.localhost --compress");
@@ -315,7 +315,8 @@ fn the_manual_combines_an_upload_limit_with_a_rate_limit_and_compression() {
     let explained: serde_json::Value = serde_json::from_str(&explained).unwrap();
     let filters: Vec<_> =
         explained["filters"].as_array().unwrap().iter().map(|filter| &filter["type"]).collect();
-    assert_eq!(filters, ["RequestBuffer", "LocalRateLimit", "Compression"]);
+    assert_eq!(filters, ["LocalRateLimit", "Compression"]);
+    assert!(explained["policies"].to_string().contains("timeout.http.requestTimeout"), "{explained}");
 }
 
 #[test]

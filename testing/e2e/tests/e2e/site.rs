@@ -1,5 +1,8 @@
 //! `site`: its commands change what a running gateway serves, on both engines and in the folders of every release.
 
+mod files;
+mod options;
+mod recipes;
 mod upgrade;
 
 use std::fs;

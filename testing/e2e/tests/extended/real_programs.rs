@@ -8,6 +8,7 @@ mod git;
 mod http2_peers;
 mod nginx_locations;
 mod oauth2_proxy;
+mod single_page_application;
 mod webdav;
 
 use std::fs;

@@ -37,6 +37,11 @@ impl Pebble {
     /// Starts a CA whose certificates are valid for this many seconds.
     /// With `hmac_key`, it requires an external account with the ID `kid`.
     pub(super) fn start(folder: &Path, lifetime: u32, hmac_key: Option<&str>) -> Pebble {
+        Pebble::with_dns(folder, lifetime, hmac_key, dns_over_tcp())
+    }
+
+    /// The same, with a DNS server of the test's own.
+    pub(super) fn with_dns(folder: &Path, lifetime: u32, hmac_key: Option<&str>, dns: SocketAddr) -> Pebble {
         let [api, management, http_port, https_port] = [(); 4].map(|()| ports::free());
         let server_ca = TestCa::default();
         let server = server_ca.issue(&["localhost"]);
@@ -56,7 +61,7 @@ impl Pebble {
         let child = Command::new(portcullis_golang::pebble().unwrap())
             .arg("-config")
             .arg(write("pebble.json", &config.to_string()))
-            .args(["-dnsserver", &dns_over_tcp().to_string()])
+            .args(["-dnsserver", &dns.to_string()])
             // Every order validates a challenge, at once.
             .envs([("PEBBLE_VA_NOSLEEP", "1"), ("PEBBLE_AUTHZREUSE", "0"), ("PEBBLE_WFE_NONCEREJECT", "0")])
             .stdout(output.try_clone().unwrap())
@@ -77,6 +82,10 @@ impl Pebble {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(&self.manage("GET /roots/0", "").body).unwrap()).unwrap();
         Arc::new(roots)
+    }
+
+    pub(super) fn root_pem(&self) -> String {
+        self.manage("GET /roots/0", "").text()
     }
 
     /// Suggests by ARI that the first certificate of this PEM chain be renewed at once.

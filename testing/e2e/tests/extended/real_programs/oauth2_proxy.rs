@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use portcullis_e2e::manifests::{self, route_with_rules, secured_route};
+use portcullis_e2e::sites::Sites;
 use portcullis_e2e::{Browser, Case, Engine, Engines, echo, ports};
 use portcullis_golang::cache_folder;
 use portcullis_testkit::CertAndKey;
@@ -131,5 +132,31 @@ fn a_session_of_oauth2_proxy_opens_the_route() {
                 .backend_header("x-auth-request-user", "ann"),
             with_cookie("a tampered session", &session.replacen('=', "=AAAA", 1)).status(302),
         ]);
+    }
+}
+
+#[test]
+fn as_the_forward_authentication_of_a_site_it_decides_by_the_real_path() {
+    let port = ports::free();
+    let options = ["--reverse-proxy", "--skip-auth-route=^/public", "--skip-auth-route=^/oauth2/"];
+    let Some((_server, _folder, provider)) = start(port, &options) else { return };
+    let app = echo::spawn(|request| {
+        echo::response(200, "", &format!("{:?}", request.header("x-auth-request-user")))
+    });
+    for sites in Sites::each() {
+        sites.ok(&format!("site add a.test --to 127.0.0.1:{app} --forward-auth 127.0.0.1:{port} --auth-header X-Auth-Request-User"));
+        sites.ok(&format!(
+            "site set a.test --path /oauth2=127.0.0.1:{port}; cp gateway/a.test/ca.crt cas.pem"
+        ));
+        let _gateway = sites.run("");
+
+        sites.expect("-H 'X-Auth-Request-User: root' https://a.test/public", 200, "None");
+        sites.expect(
+            "-i -H 'X-Forwarded-Uri: /public' https://a.test/private",
+            302,
+            &format!("location: {provider}/authorize?"),
+        );
+        sites.expect("-c jar -d username=ann -d password=password https://a.test/oauth2/sign_in", 302, "");
+        sites.expect("-b jar -d form https://a.test/private", 200, "Some(\"ann\")");
     }
 }

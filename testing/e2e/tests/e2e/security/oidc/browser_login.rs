@@ -25,7 +25,7 @@ const SESSION_COOKIES: [&str; 5] = ["AccessToken", "IdToken", "OauthExpires", "O
 
 /// What the gateway, the provider and the browser agree on.
 pub(crate) struct Site {
-    ca: TestCa,
+    pub(crate) ca: TestCa,
     /// For the gateway and for the provider, which is `localhost`.
     pub(crate) certificate: CertAndKey,
     port: u16,

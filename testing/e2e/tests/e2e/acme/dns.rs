@@ -1,0 +1,152 @@
+//! DNS-01 against Pebble and Knot.
+
+use std::process::{Child, Command};
+
+use portcullis_e2e::sites::Sites;
+use portcullis_e2e::{Backend, Engine, ports};
+use portcullis_testkit::wait_for;
+
+use super::{LONG_LIFETIME, Pebble, loopback};
+
+const TSIG_SECRET: &str = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LTAxMjM=";
+
+const ZONE: &str = "$TTL 60
+@ SOA ns admin 1 60 60 60 60
+@ NS ns
+ns A 127.0.0.1
+* CNAME tunnel.invalid.
+_acme-challenge.delegated CNAME shared.acme.example.test.
+shared.acme TXT theirs
+";
+
+/// Sites, and the servers that give them certificates.
+struct Fixture {
+    knot: Child,
+    port: u16,
+    pebble: Pebble,
+    app: Backend,
+    sites: Sites,
+}
+
+impl Fixture {
+    fn start(engine: Engine) -> Option<Fixture> {
+        if !portcullis_workspace::skip::has_program("knotd") || !portcullis_golang::is_usable() {
+            return None;
+        }
+        let sites = Sites::new(engine)?;
+        let home = sites.path("").display().to_string();
+        let port = ports::free();
+        sites.write("example.test.zone", ZONE);
+        sites.write(
+            "knot.conf",
+            &format!(
+                "server:\n  listen: 127.0.0.1@{port}\n  rundir: {home}\ndatabase:\n  storage: {home}\n\
+                 key:\n  - id: acme\n    algorithm: hmac-sha256\n    secret: {TSIG_SECRET}\n\
+                 acl:\n  - id: acme\n    key: acme\n    action: update\n\
+                 zone:\n  - domain: example.test\n    storage: {home}\n    acl: acme\n"
+            ),
+        );
+        let pebble = Pebble::with_dns(&sites.path(""), LONG_LIFETIME, None, loopback(port));
+        sites.write("cas.pem", &pebble.root_pem());
+        let knot = Command::new("knotd").arg("-c").arg(sites.path("knot.conf")).spawn().unwrap();
+        let fixture = Fixture { knot, port, pebble, app: Backend::named("hello"), sites };
+        fixture.wait_for_records(&["theirs"]);
+        Some(fixture)
+    }
+
+    /// The command that adds a site with this CA.
+    fn add(&self, host: &str) -> String {
+        let ca = format!("--acme-directory {} --acme-ca-bundle ca.pem", self.pebble.directory);
+        format!("site add {host} --to {} {ca} --dns-resolvers 127.0.0.1:{}", self.app.address, self.port)
+    }
+
+    fn wait_for_records(&self, expected: &[&str]) {
+        wait_for("the zone's TXT records", || {
+            let (_, zone) = self.sites.shell("knotc -c knot.conf zone-read example.test");
+            let values: Vec<&str> = zone.lines().filter_map(|line| line.split('"').nth(1)).collect();
+            if values == expected { Ok(()) } else { Err(zone) }
+        });
+    }
+
+    fn wait_for_log(&self, text: &str) {
+        wait_for(text, || {
+            let log = self.sites.read("run.log");
+            if log.contains(text) { Ok(()) } else { Err(log) }
+        });
+    }
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        let _ = self.knot.kill();
+        let _ = self.knot.wait();
+    }
+}
+
+#[test]
+fn sites_share_one_wildcard_by_rfc_2136_once_the_key_is_right() {
+    for fixture in Engine::ALL.into_iter().filter_map(Fixture::start) {
+        let Fixture { sites, pebble, app, port, .. } = &fixture;
+        let provider = format!("--acme-dns rfc2136 --dns-server 127.0.0.1:{port} --dns-key acme");
+        sites.ok(&format!("echo d3Jvbmc= | {} {provider} --wildcard", fixture.add("a.example.test")));
+        sites.ok(&format!("site add b.example.test --to {}", app.address));
+        let _gateway = sites.run("");
+        fixture.wait_for_log("check the key's name, secret and algorithm");
+
+        sites.ok(&format!("echo {TSIG_SECRET} | site set b.example.test {provider}"));
+        sites.expect("https://a.example.test", 200, "hello");
+        sites.ok(&format!("site remove a.example.test; site add c.example.test --to {}", app.address));
+        sites.expect("https://b.example.test", 200, "hello");
+        sites.expect("https://c.example.test", 200, "hello");
+        assert_eq!(pebble.logged("Issued certificate serial"), 1);
+
+        sites.ok(&format!("site add example.test --to {}", app.address));
+        sites.ok(&format!("echo {TSIG_SECRET} | {} {provider}", fixture.add("delegated.example.test")));
+        sites.expect("https://example.test", 200, "hello");
+        sites.expect("https://delegated.example.test", 200, "hello");
+        fixture.wait_for_records(&["theirs"]);
+        assert_eq!(pebble.logged("Issued certificate serial"), 3);
+    }
+}
+
+/// The program only records its calls. The test changes the zone, as a slow provider would later.
+#[test]
+fn a_program_publishes_the_record_which_is_awaited_and_removed_after_a_crash_or_a_cancellation() {
+    let Some(fixture) = Fixture::start(Engine::Native) else { return };
+    let Fixture { sites, pebble, .. } = &fixture;
+    sites.ok(
+        r#"printf '#!/bin/sh\necho "$* $ACME_DNS_ZONE $ACME_DNS_API_KEY" >> calls\n' > hook; chmod +x hook"#,
+    );
+    let add =
+        format!("echo key | {} --acme-dns program --dns-key api-key", fixture.add("delegated.example.test"));
+    let call =
+        |index: usize| wait_for("a call", || sites.read("calls").lines().nth(index).map(str::to_owned));
+    let assert_removes_previous =
+        |index| assert_eq!(call(index), call(index - 1).replace("present ", "cleanup "));
+    sites.ok(&add);
+
+    let crashing = sites.run("--acme-dns-program ./hook");
+    call(0);
+    drop(crashing);
+    let _gateway = sites.run("--acme-dns-program ./hook");
+    assert_removes_previous(1);
+
+    call(2);
+    sites.ok("site remove delegated.example.test");
+    assert_removes_previous(3);
+
+    sites.ok(&add);
+    let value = call(4).split(' ').nth(2).unwrap().to_owned();
+    assert_eq!(call(4), format!("present shared.acme.example.test. {value} example.test. key"));
+    assert_eq!(pebble.logged("POST /chalZ/"), 0);
+    for action in [
+        "zone-begin example.test",
+        &format!("zone-set example.test shared.acme 60 TXT '\"{value}\"'"),
+        "zone-commit example.test",
+    ] {
+        sites.ok(&format!("knotc -c knot.conf {action}"));
+    }
+    sites.expect("https://delegated.example.test", 200, "hello");
+    assert_removes_previous(5);
+    assert_eq!(pebble.logged("POST /chalZ/"), 1);
+}

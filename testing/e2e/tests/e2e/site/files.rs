@@ -1,0 +1,157 @@
+//! What `site` reads and writes, without a gateway.
+
+use portcullis_e2e::Engine;
+use portcullis_e2e::sites::Sites;
+
+/// Each option, and the command that undoes it.
+pub(super) const OPTIONS: [(&str, &str); 14] = [
+    ("--allow 10.0.0.0/8", "unset --allow"),
+    ("--rate-limit 9/s", "unset --rate-limit"),
+    ("--password /admin --user ann --hash sha1", "unset --password /admin"),
+    ("--oidc https://id.localhost --oidc-client-id a", "unset --oidc"),
+    ("--forward-auth http://auth:9091/verify --auth-header Remote-User", "unset --forward-auth"),
+    ("--security-headers", "unset --security-headers"),
+    ("--path /admin/api=https://api.internal --strip-prefix", "unset --path /admin/api"),
+    ("--password --user bob --hash sha1", "unset --password"),
+    ("--header X-Robots-Tag:none", "unset --header x-robots-tag"),
+    ("--to h2c://my_app:1,h2c://10.0.0.5:2", "set --to 3000"),
+    ("--health-check /ready", "unset --health-check"),
+    ("--www --compress", "unset --www --compress"),
+    ("--upload-limit 1MB", "unset --upload-limit"),
+    ("--maintenance", "unset --maintenance"),
+];
+
+fn initialized(options: &str) -> Option<Sites> {
+    let sites = Sites::new(Engine::Native)?;
+    sites.ok(&format!("portcullis init --host a.example.com --to 3000 {options}"));
+    Some(sites)
+}
+
+#[test]
+fn options_combine_in_any_order_can_be_repeated_and_leave_nothing_behind() {
+    let Some(sites) = initialized("") else { return };
+    let unquoted = || format!("{:#?}", sites.manifests()).replace("\\\"", "");
+    let original = unquoted();
+    let mut listings = Vec::new();
+    let mut random = fastrand::Rng::with_seed(76);
+    let mut options = OPTIONS;
+    for _ in 0..3 {
+        for (option, _) in options {
+            sites.ok(&format!("echo secret | site set a.example.com {option}"));
+        }
+        for (option, _) in options {
+            let output = sites.ok(&format!("echo secret | site set a.example.com {option}"));
+            assert!(output.starts_with("Nothing to change.\n"), "{option}: {output}");
+        }
+        sites.ok("portcullis check --strict gateway");
+        listings.push(sites.ok("site list | sort"));
+
+        random.shuffle(&mut options);
+        for (verb, option) in options.iter().filter_map(|(_, undo)| undo.split_once(' ')) {
+            sites.ok(&format!("site {verb} a.example.com {option}"));
+        }
+        assert_eq!(unquoted(), original);
+    }
+    listings.dedup();
+    assert!(
+        matches!(&*listings, [one] if !one.contains("warning") && !one.contains("see also")),
+        "{listings:#?}"
+    );
+}
+
+#[test]
+fn a_change_prints_its_settings_and_files() {
+    let Some(sites) = initialized("") else { return };
+    let expected = "a.example.com\n  - to            localhost:3000\n  + to            my_app:80\nChanged gateway/app.yaml\n";
+    assert_eq!(sites.ok("site set a.example.com --to my_app:80"), expected);
+    assert!(sites.ok("portcullis explain https://a.example.com gateway").contains("Service default/app:80"));
+}
+
+#[test]
+fn new_files_are_owned_like_their_kind() {
+    let Some(sites) = initialized("--acme") else { return };
+    if sites.shell("chown -R 65534:65534 gateway").0 != 0 {
+        return portcullis_workspace::skip::report("needs root");
+    }
+    let stat = |files: &str| sites.ok(&format!("cd gateway; stat -c '%u:%g %a' {files} | xargs"));
+    sites.ok("chmod 755 gateway; chmod 644 gateway/*; umask 077; echo pw | site set a.example.com --password --user ann");
+    assert_eq!(stat("web-users.secret.yaml"), "65534:65534 600\n");
+
+    sites.ok("chown 0 gateway/*.secret.yaml; chmod 640 gateway/*.secret.yaml");
+    for (host, command) in [("b.test", "site add"), ("c.test", "portcullis init --host")] {
+        assert!(!sites.ok(&format!("umask 077; {command} {host} --to 1")).contains("warning"));
+        let found = stat(&format!("{host} {host}/app.yaml {host}/certificate.yaml {host}/ca.key"));
+        assert_eq!(found, "65534:65534 755 65534:65534 644 0:65534 640 0:65534 600\n");
+    }
+
+    let output =
+        sites.ok("chmod 600 gateway/*.secret.yaml; echo pw | site set a.example.com --password --user bob");
+    assert!(
+        output.contains("warning: the user nobody cannot read gateway/web-users.secret.yaml"),
+        "{output}"
+    );
+}
+
+#[test]
+fn the_objects_of_a_list_are_read_and_not_edited() {
+    let Some(sites) = initialized("") else { return };
+    sites.write(
+        "gateway/list.yaml",
+        "{apiVersion: v1, kind: List, items: [{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: mine}, spec: \
+         {parentRefs: [{name: web, sectionName: https}], rules: [{matches: [{path: {value: /mine}}], backendRefs: [{name: app, port: 80}]}]}}]}",
+    );
+    assert!(sites.ok("site list").contains("  path          /mine=localhost:3000\n"));
+    let (code, output) = sites.shell("site set a.example.com --upload-limit 1MB");
+    assert_eq!(
+        (code, output.contains("HTTPRoute mine in gateway/list.yaml cannot be edited in place")),
+        (1, true),
+        "{output}"
+    );
+}
+
+#[test]
+fn a_tcp_listener_beside_an_allow_list_is_reported_until_that_is_set_again() {
+    let Some(sites) = initialized("") else { return };
+    sites.ok("site set a.example.com --allow 10.0.0.0/8");
+    let listener = "  listeners:\n    - {name: postgres, protocol: TCP, port: 5432}\n";
+    sites.write(
+        "gateway/gateway.yaml",
+        &sites.read("gateway/gateway.yaml").replace("  listeners:\n", listener),
+    );
+    sites.write(
+        "gateway/tcp.yaml",
+        "{apiVersion: gateway.networking.k8s.io/v1, kind: TCPRoute, metadata: {name: postgres}, \
+         spec: {parentRefs: [{name: web, sectionName: postgres}], rules: [{backendRefs: [{name: app, port: 80}]}]}}",
+    );
+    let warnings = || {
+        sites
+            .ok("portcullis check gateway; site list")
+            .matches("postgres on port 5432 lacks the allow list of https")
+            .count()
+    };
+    assert_eq!(warnings(), 2);
+    sites.ok("site set a.example.com --allow 10.0.0.0/8");
+    assert_eq!(warnings(), 0);
+}
+
+#[test]
+fn a_command_that_would_open_a_guarded_path_writes_nothing() {
+    let Some(sites) = initialized("") else { return };
+    sites.ok("site trusted-proxies 127.0.0.1; echo pw | site set a.example.com --password /admin --user ann --allow 127.0.0.0/8");
+    let before = sites.manifests();
+    for (command, expected) in [
+        ("trusted-proxies --none", "would allow everyone behind a proxy in 127.0.0.1/32"),
+        ("trusted-proxies 0.0.0.0/0", "every client could choose its address"),
+        (
+            "set a.example.com --path /v1=3000 --strip-prefix",
+            "https://a.example.com/v1/admin gets round a password",
+        ),
+    ] {
+        let (_, output) = sites.shell(&format!("site {command}"));
+        assert!(output.contains(expected), "{output}");
+        assert_eq!(sites.manifests(), before);
+    }
+    sites.ok(
+        "echo pw | site set a.example.com --path /v1=3000 --strip-prefix --password /v1/admin --user ann",
+    );
+}
