@@ -90,7 +90,7 @@ pub use forwarding::{ForwardedHost, Forwarding, SchemeDetection, SchemePorts};
 pub use header::{HeaderName, HeaderValue};
 pub use header_mutations::{HeaderMutation, HeaderMutations, HeaderWrite, HeaderWriteAction};
 pub use hostname::{HostPattern, HostRank, Hostname};
-pub use ingress::{INGRESS_PROBE_PATH, ingress_path};
+pub use ingress::{INGRESS_PROBE_PATH, RequestHandling, ingress_path};
 pub use key_type::KeyType;
 pub use l4_route::{L4Route, L4Routes, Transport};
 pub use listener::{

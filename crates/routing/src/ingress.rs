@@ -18,7 +18,7 @@ impl<T> ListenerTable<T> {
     ) -> Option<String> {
         // One pass that rules out nearly every path, where searching a short one for a substring takes several.
         let is_plain = || request.path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
-        if !matched.is_of_ingress() || is_plain() {
+        if !matched.handling().merges_slashes || is_plain() {
             return None;
         }
         let path = ingress_path(request.path)?;
@@ -30,6 +30,6 @@ impl<T> ListenerTable<T> {
     /// Whether a request for this path gets 200 if no rule matches it: see [`INGRESS_PROBE_PATH`].
     #[must_use]
     pub fn is_probe(&self, path: &str) -> bool {
-        self.serves_ingresses() && path == INGRESS_PROBE_PATH
+        self.responds_to_probes() && path == INGRESS_PROBE_PATH
     }
 }

@@ -24,8 +24,8 @@ pub struct ListenerTable<T> {
     calls: TablesByHost<WithCatchAlls<CallTable<T>>>,
     /// How many routes have a protected rule.
     protected_routes: usize,
-    /// How many routes come from Ingresses.
-    ingress_routes: usize,
+    /// How many routes make it respond to probes.
+    routes_with_probes: usize,
 }
 
 /// The rule that matches a request.
@@ -74,14 +74,14 @@ impl<T> ListenerTable<T> {
     pub(crate) fn build(listener: &Arc<Listener>, compile: Compile<'_, T>) -> ListenerTable<T> {
         let (hosts, calls) = (TablesByHost::default(), TablesByHost::default());
         let protected_routes = count_protected(listener.routes.iter().chain(&listener.grpc_routes));
-        let ingress_routes = count_of_ingresses(&listener.routes);
+        let routes_with_probes = count_with_probes(&listener.routes);
         let mut table = ListenerTable {
             listener: Arc::clone(listener),
             settings: OnceLock::new(),
             hosts,
             calls,
             protected_routes,
-            ingress_routes,
+            routes_with_probes,
         };
         for route in &listener.routes {
             table.hosts.insert(listener.route_order, route, &entries(listener, route, compile));
@@ -112,7 +112,7 @@ impl<T> ListenerTable<T> {
         let mut hosts = self.hosts.clone();
         let Difference { gone, new } = listener.routes.since(&old.routes);
         let protected_routes = self.protected_routes + count_protected(&new) - count_protected(&gone);
-        let ingress_routes = self.ingress_routes + count_of_ingresses(&new) - count_of_ingresses(&gone);
+        let routes_with_probes = self.routes_with_probes + count_with_probes(&new) - count_with_probes(&gone);
         gone.iter().for_each(|route| hosts.remove(route));
         let order = listener.route_order;
         new.iter().for_each(|route| hosts.insert(order, route, &entries(listener, route, compile)));
@@ -127,12 +127,12 @@ impl<T> ListenerTable<T> {
             hosts,
             calls,
             protected_routes,
-            ingress_routes,
+            routes_with_probes,
         }
     }
 
-    pub(crate) fn serves_ingresses(&self) -> bool {
-        self.ingress_routes > 0
+    pub(crate) fn responds_to_probes(&self) -> bool {
+        self.routes_with_probes > 0
     }
 
     pub(crate) fn has_protected_rules(&self) -> bool {
@@ -197,8 +197,8 @@ fn count_protected<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usiz
     routes.into_iter().filter(|route| route.rules.iter().any(|rule| rule.is_protected())).count()
 }
 
-fn count_of_ingresses<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usize {
-    routes.into_iter().filter(|route| route.is_of_ingress()).count()
+fn count_with_probes<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usize {
+    routes.into_iter().filter(|route| route.handling().responds_to_probes).count()
 }
 
 /// Compiles the rules of a route for a listener.

@@ -55,7 +55,7 @@ fn would_copy_all_headers(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
 /// Whether some proxy may need another version of the rule.
 pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
     !rule.filter_kinds().is_empty()
-        || rule.is_of_ingress()
+        || rule.path_rank().is_some()
         || uses_route_filter_features(rule)
         || has_variants(rule.backends())
         || conditional_parts::has_fallback_levels(rule)
@@ -83,7 +83,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_settings(rule, proxy)
         || rule.auths().any(|auth| would_copy_all_headers(auth, proxy))
-        || (!proxy.has(Ingresses) && rule.is_of_ingress())
+        || (!proxy.has(Ingresses) && rule.path_rank().is_some())
         || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
     let lacks_labels = !proxy.has(OriginLabels) && rule.filters.iter().any(has_origin_labels);
     if missing.is_empty() && !lacks_labels && proxy.has(TrafficPolicies) && !lacks_feature {

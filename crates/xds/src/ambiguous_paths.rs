@@ -112,7 +112,7 @@ fn may_be_ambiguous() -> Predicate {
 
 /// Whether the paths of a rule's listener have to be checked.
 pub(crate) fn is_needed_for(rule: &Rule) -> bool {
-    rule.is_protected() || rule.is_of_ingress()
+    rule.is_protected() || rule.handling().merges_slashes
 }
 
 /// The filters to put after those that may change the route, in the chain of a virtual host that [needs](is_needed_for) them.
@@ -150,7 +150,7 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
     let restricted = rule.authorization().and_then(path_condition::restricted_paths);
     let restricted = restricted.map(|conditions| ("restricted".to_owned(), conditions));
     let mut fields: Vec<_> = protections.chain(restricted).chain(is_local.then(|| flag("local"))).collect();
-    if rule.is_of_ingress() {
+    if rule.handling().merges_slashes {
         let identity = format!("{}/{}", rule.id.route, rule.id.index);
         fields.push(("ingress".to_owned(), Kind::StringValue(identity)));
     }
@@ -199,7 +199,8 @@ impl CheckedListeners {
         for listener in listeners {
             let is_protected = listener.has_protected_rules();
             has_protected_rules |= is_protected;
-            filters.push((is_protected || listener.serves_ingresses()).then(|| filter_name(listener)));
+            let merges_slashes = || listener.routes.iter().any(|route| route.handling().merges_slashes);
+            filters.push((is_protected || merges_slashes()).then(|| filter_name(listener)));
         }
         CheckedListeners { gated: filters.contains(&Some(GATE_FILTER)), filters, has_protected_rules }
     }

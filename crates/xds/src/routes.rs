@@ -368,8 +368,8 @@ pub(crate) struct RuleContext<'m> {
     pub(crate) listener: &'m Listener,
     /// Whether any rule of the virtual host has routes recomputed.
     pub(crate) recomputes_routes: bool,
-    /// Whether an Ingress is attached to the listener.
-    pub(crate) serves_ingresses: bool,
+    /// Whether the listener responds to a load balancer's probes.
+    pub(crate) responds_to_probes: bool,
     pub(crate) upstreams: &'m UpstreamRecorder<'m>,
     /// The addresses that backends may have.
     pub(crate) upstream_scope: &'m UpstreamScope,

@@ -74,7 +74,8 @@ impl Protections {
         protections.is_closed |= rule.denies_every_request();
         protections.is_denial |= rule.is_denial();
         protections.forwards = matches!(rule.action, Action::Forward(_));
-        protections.has_route_body_limit = !rule.is_of_ingress() && rule.filters.iter().any(limits_body);
+        protections.has_route_body_limit =
+            !rule.handling().limits_bodies_by_default && rule.filters.iter().any(limits_body);
         protections.reach = match &rule.action {
             _ if protections.is_closed => Reach::Nothing,
             Action::Forward(forward) => reach_of(&forward.backends),

@@ -28,7 +28,7 @@ struct ListenerHosts {
     /// The `x-portcullis-listener` value of its TLS connections. Its virtual hosts respond 421 to any other.
     connection_name: String,
     /// Whether its virtual hosts have a route for probes.
-    serves_ingresses: bool,
+    responds_to_probes: bool,
     hosts: HashMap<HostPattern, CachedHost>,
 }
 
@@ -53,21 +53,21 @@ pub(super) struct CacheUpdate<'k> {
 
 impl VirtualHostCache {
     /// Starts rebuilding a listener. Its cached virtual hosts are kept if only its routes changed.
-    pub(super) fn begin_update(&mut self, listener: &Listener, serves_ingresses: bool) -> CacheUpdate<'_> {
+    pub(super) fn begin_update(&mut self, listener: &Listener, responds_to_probes: bool) -> CacheUpdate<'_> {
         let without_routes = without_routes(listener);
         let connection_name = crate::names::tls_listener(listener);
         let empty = || ListenerHosts {
             without_routes: without_routes.clone(),
             connection_name: String::new(),
-            serves_ingresses,
+            responds_to_probes,
             hosts: HashMap::new(),
         };
         let cached = self.0.entry(listener.id.clone()).or_insert_with(empty);
         let previous = std::mem::take(&mut cached.hosts);
         let is_unchanged = cached.without_routes == without_routes
             && cached.connection_name == connection_name
-            && cached.serves_ingresses == serves_ingresses;
-        cached.serves_ingresses = serves_ingresses;
+            && cached.responds_to_probes == responds_to_probes;
+        cached.responds_to_probes = responds_to_probes;
         cached.connection_name = connection_name;
         let previous = if is_unchanged { previous } else { HashMap::new() };
         cached.without_routes = without_routes;

@@ -93,8 +93,8 @@ impl Table<'_> {
         cache: &mut VirtualHostCache,
     ) -> Vec<Bytes> {
         let index = Index::new(listener);
-        let serves_ingresses = listener.serves_ingresses();
-        let mut update = cache.begin_update(listener, serves_ingresses);
+        let responds_to_probes = listener.routes.iter().any(|route| route.handling().responds_to_probes);
+        let mut update = cache.begin_update(listener, responds_to_probes);
         let host = |group: &HostGroup<'_>| {
             let pattern = *group.hostnames.first()?;
             Some(update.host(pattern, group, upstreams, |upstreams| {
@@ -109,7 +109,7 @@ impl Table<'_> {
                     tls,
                     listener,
                     recomputes_routes,
-                    serves_ingresses,
+                    responds_to_probes,
                     upstreams,
                     upstream_scope,
                 };

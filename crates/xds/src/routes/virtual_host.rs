@@ -118,7 +118,7 @@ fn routing(
         return (first.into_iter().chain([rule::catch_all(failure.status)]).collect(), None);
     }
     let mut last = Vec::new();
-    if context.serves_ingresses {
+    if context.responds_to_probes {
         last.push(rule::probe(context));
     }
     // Filters run only for requests that have a route, so those that change it need a catch-all route.
