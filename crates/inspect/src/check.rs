@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
+use portcullis_resolve::Capability;
 
 use crate::offline::{ForCluster, Offline, Rendered, ServingOptions};
 use crate::overview::{backend_diagnostics, traffic};
@@ -123,11 +124,13 @@ fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut found = offline.diagnostics();
     let mut lint = lint::lint(&offline.store, offline.resolver.resolved(), now, &mut found);
     lint.extend(lint::lint_fleets(&offline.store, &offline.resolver));
-    if offline.resolver.engine().is_envoy() {
-        lint.extend(lint::unlimited_on_envoy(&offline.store, offline.resolver.resolved()));
-        lint.extend(lint::peer_address_on_envoy(&offline.resolver.resolved().model));
-    } else {
+    if offline.resolver.engine().has(Capability::NamespaceBudgets) {
         lint.extend(lint::lint_for_native(&offline.resolver.resolved().model));
+    } else {
+        lint.extend(lint::unlimited_on_envoy(&offline.store, offline.resolver.resolved()));
+    }
+    if !offline.resolver.engine().has(Capability::DetectedClientInChecks) {
+        lint.extend(lint::peer_address_on_envoy(&offline.resolver.resolved().model));
     }
     found.extend(lint.into_iter().map(|finding| offline.sources.with_position(finding)));
     sorted(found)

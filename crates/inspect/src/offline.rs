@@ -21,7 +21,7 @@ use portcullis_controller_core::{FatalError, Snapshot, bootstrap};
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_files::{LoadResult, SourceMap};
 use portcullis_resolve::{
-    CAUSES, ENVOY_CONTROLLER, Engine, MeshOptions, RateLimitService, Resolved, Resolver,
+    CAUSES, Capability, ENVOY_CONTROLLER, Engine, MeshOptions, RateLimitService, Resolved, Resolver,
 };
 use portcullis_store::Store;
 
@@ -245,7 +245,7 @@ fn resolve(engine: Engine, options: ServingOptions, store: &mut Store) -> Resolv
     let engine = Engine { rate_limit_service, applies_patches, refuses_lua_and_wasm, mesh, ..engine };
     let mut resolver = Resolver::new(engine.assuming_bound(), store);
     let has_patches = store.list(Kind::EnvoyPatchPolicy).next().is_some();
-    if has_patches && applies_patches && resolver.engine().is_envoy() {
+    if has_patches && applies_patches && resolver.engine().has(Capability::Patches) {
         let changes = store.apply(patches::reports(&resolver.resolved().model));
         resolver.update(store, &changes);
     }

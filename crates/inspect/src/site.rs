@@ -135,7 +135,7 @@ impl<'a> Plan<'a> {
         apply(
             &mut change,
             request,
-            if before.is_for_envoy { PasswordHash::Sha1 } else { PasswordHash::Bcrypt },
+            if before.verifies_bcrypt { PasswordHash::Bcrypt } else { PasswordHash::Sha1 },
         )?;
         for edit in edits.iter().filter(|edit| !matches!(edit, Edit::Certificate(_))) {
             change.edit(edit)?;

@@ -29,8 +29,8 @@ pub use attachment::mesh::{MAX_MESH_PORTS, MESH_FEATURES, MESH_LABEL, is_enrolle
 pub use attachment::restrictions::{ParentRequirements, Restrictions};
 pub use base::causes::{CAUSES, Cause, SHADOWED_RULE};
 pub use base::engine::{
-    BootstrapValidator, Capabilities, ENVOY_CONTROLLER, Engine, FieldEffect, IgnoredField, MeshOptions,
-    NATIVE_CONTROLLER, Placement, RateLimitService, Source,
+    BootstrapValidator, Capabilities, Capability, ENVOY_CONTROLLER, Engine, FieldEffect, IgnoredField,
+    MeshOptions, NATIVE_CONTROLLER, Placement, RateLimitService, Source,
 };
 pub use base::outcome::Status;
 pub use base::pattern_budget::PATTERN_BUDGET_BYTES;

@@ -15,7 +15,6 @@ use portcullis_model::{ProtectionComparer, Protections};
 use super::renames::{Reference, is_equivalent};
 use super::treatment::Treatment;
 use super::{Both, Configuration};
-use crate::trace::Object;
 use old_access::{OldAccess, OldOutcome};
 use path_mapping::PathMapping;
 
@@ -48,8 +47,7 @@ impl<'c> Exposure<'c> {
         let is_opened = repeated_slash::is_opened(treatments);
         for (backend, path) in self.new_arrivals(treatments) {
             if is_opened || self.is_exposed(backend, path, &treatments.new) {
-                let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
-                names.push(format!("{}{port}", Object::of(backend.object)));
+                names.push(backend.to_string());
             }
         }
         names

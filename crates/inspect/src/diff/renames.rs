@@ -167,3 +167,10 @@ impl<'m> Reference<'m> {
         Some(Destination::Pods { namespace: &self.object.namespace, selector, port })
     }
 }
+
+impl fmt::Display for Reference<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", crate::trace::Object::of(self.object))?;
+        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
+    }
+}

@@ -4,6 +4,7 @@ use portcullis_api::{Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::LoadResult;
 use portcullis_model::ProtectionCategory;
+use portcullis_resolve::Capability;
 
 use super::applications::find_rule;
 use super::fields::Fields;
@@ -26,7 +27,7 @@ pub(super) struct Gap {
 /// A folder as it would be served.
 pub(super) struct Served {
     pub(super) configuration: Configuration,
-    pub(super) is_for_envoy: bool,
+    pub(super) verifies_bcrypt: bool,
     loaded: LoadResult,
     diagnostics: Vec<Diagnostic>,
 }
@@ -39,7 +40,7 @@ impl Served {
         diagnostics.extend(lint_open_listeners(&distinct_ports(&offline.resolver.resolved().model)));
         Served {
             diagnostics,
-            is_for_envoy: offline.resolver.engine().is_envoy(),
+            verifies_bcrypt: offline.resolver.engine().has(Capability::SlowPasswordHashes),
             configuration: Configuration::of_files(offline),
             loaded,
         }

@@ -37,6 +37,7 @@ use crate::attachment::mesh::mesh_fleet;
 use crate::attachment::policy_attachment::{PolicyBlock, UnappliedPolicies, blocks_on_listener};
 use crate::attachment::routes::ServedRoute;
 use crate::base::aggregate::AggregateOf;
+use crate::base::engine::Capability;
 use crate::base::memo::Query;
 use crate::base::origin::origin;
 use crate::base::protocol::Protocol;
@@ -81,7 +82,7 @@ impl ServedListener {
     }
 
     fn copies_forwarding_headers(&self, view: &View<'_>, listener: &DeclaredListener) -> bool {
-        view.engine().is_envoy()
+        !view.engine().has(Capability::ReceivedForwardingHeaders)
             && listener.accepts_ingresses
             && !view.attached(Kind::IngressClass, &self.owner).is_empty()
     }

@@ -1,6 +1,7 @@
 //! The inputs of resolution that are not objects: the engine's capabilities, and which GatewayClasses we manage.
 
 mod bootstrap;
+mod capability;
 mod field_effects;
 mod ignored_fields;
 
@@ -21,6 +22,7 @@ use crate::base::route_kinds::RouteKind;
 use ignored_fields::{IGNORED_BY_ENVOY, IGNORED_BY_NATIVE};
 
 pub use bootstrap::BootstrapValidator;
+pub use capability::Capability;
 pub(crate) use field_effects::FIELDS;
 pub use field_effects::FieldEffect;
 pub use ignored_fields::IgnoredField;
@@ -394,7 +396,7 @@ impl Engine {
         self
     }
 
-    /// Whether it is Envoy, the only engine that has all of Envoy's log operators.
+    /// Whether it is Envoy, the only engine that has all of Envoy's log operators. For what it can do, see [`Self::has`].
     #[must_use]
     pub fn is_envoy(&self) -> bool {
         self.capabilities.envoy_log_operators

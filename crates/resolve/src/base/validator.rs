@@ -267,7 +267,10 @@ impl<'a> Validator<'a> {
         let format = self.format_string(path, text)?;
         let operators = envoy_only_operators(&format);
         let reads_environment = operators.contains("ENVIRONMENT") || operators.contains("COALESCE");
-        if reads_environment && self.view.engine().is_envoy() && self.view.engine().source != Source::Files {
+        if reads_environment
+            && self.view.engine().capabilities.envoy_log_operators
+            && self.view.engine().source != Source::Files
+        {
             return self
                 .invalid(path, "in a cluster, headers and bodies may not use %ENVIRONMENT% or %COALESCE%");
         }

@@ -21,7 +21,7 @@ use crate::base::causes::{
     PATCH_FAILED, PATCH_NOT_NEEDED, PATCH_RESOURCE_NOT_FOUND, PATCHES_DISABLED, POLICY_INVALID,
     POLICY_NO_EFFECT, POLICY_NO_TARGET,
 };
-use crate::base::engine::Source;
+use crate::base::engine::{Capability, Source};
 use crate::base::finding::{Conditions, Finding, condition};
 use crate::base::memo::Query;
 use crate::base::origin::origin;
@@ -80,7 +80,7 @@ fn patch_set(view: &View<'_>, key: &ObjectKey) -> Option<XdsPatchSet> {
 fn rejection(view: &View<'_>, key: &ObjectKey, target: &Target) -> Option<Finding> {
     let spec = FieldPath::of("spec");
     let invalid = |field, message: String| Some(Finding::new(&POLICY_INVALID, spec.field(field), message));
-    if !view.engine().is_envoy() {
+    if !view.engine().has(Capability::Patches) {
         if native::is_redundant(view, key, &target.object) {
             return Some(Finding::from_cause(&PATCH_NOT_NEEDED, spec));
         }

@@ -222,8 +222,7 @@ impl<'m> Upstream<'m> {
     }
 
     fn name(&self) -> String {
-        let port = self.reference.port.map(|port| format!(":{port}")).unwrap_or_default();
-        format!("{}{port}", self.object())
+        self.reference.to_string()
     }
 
     fn words(&self) -> String {

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use portcullis_api::{Diagnostic, FieldPath, Rule};
 use portcullis_controller_core::object_key;
 use portcullis_model::{HostPattern, Origin, Reason};
+use portcullis_resolve::Capability;
 use portcullis_telemetry::{EndpointFault, Outcome};
 
 use super::history::{Symptom, SymptomKind};
@@ -110,7 +111,7 @@ impl TrafficMonitor {
         let mut problem = positioned(rule(subject, symptom.kind), object(subject), message, configuration);
         let advice = advice(symptom).map_or_else(|| problem.hint.clone(), str::to_owned);
         let tap_filter = tap_filter(subject, symptom);
-        problem.hint = if configuration.snapshot.engine.is_envoy() || tap_filter.is_empty() {
+        problem.hint = if !configuration.snapshot.engine.has(Capability::Tap) || tap_filter.is_empty() {
             advice.clone()
         } else {
             format!("{advice}; `{}` shows the requests", tap_command(&tap_filter, symptom))

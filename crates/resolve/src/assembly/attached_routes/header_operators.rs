@@ -35,7 +35,7 @@ pub(crate) fn findings(route: &ServedRoute, attachments: &[Attachment], engine: 
             Some("is sent as text, as the Gateway API defines".to_owned())
         }
         None => Some("is sent as text: an operator is unknown, or not about the request".to_owned()),
-        Some(_) if engine.is_envoy() => None,
+        Some(_) if engine.capabilities.envoy_log_operators => None,
         Some(format) => {
             envoy_only_operators(&format).first().map(|name| format!("lacks %{name}%, which only Envoy has"))
         }

@@ -19,6 +19,7 @@ use super::paths::any_key;
 use super::reader::{CAUSES, annotation_field, config_field, is_off, parse_flag};
 use crate::attachment::route_attachment::{GatewayOfClass, default_class};
 use crate::base::causes::{INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED};
+use crate::base::engine::Capability;
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::unwatched::absence;
@@ -160,7 +161,7 @@ fn metrics_class(validator: &mut Validator<'_>, class: &IngressClass) -> Option<
     if flag(class, NGINX_METRICS) != Some(true) {
         return None;
     }
-    if validator.view.engine().is_envoy() {
+    if !validator.view.engine().has(Capability::NginxMetrics) {
         validator.ignored(&annotation_field(NGINX_METRICS), "only the native engine has these metrics");
         return None;
     }
@@ -300,7 +301,7 @@ fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str, wa
     let Definition { support, note, .. } = *key.definition();
     let path = config_field(key);
     match support {
-        Support::NativeOrIgnored if validator.view.engine().is_envoy() => {
+        Support::NativeOrIgnored if !validator.view.engine().has(Capability::AllNginxSettings) => {
             validator.ignored(&path, "only the native engine supports it");
         }
         Support::Both | Support::Native | Support::NativeOrIgnored => {}

@@ -10,6 +10,7 @@ use super::backends::{default_backend, first_port};
 use super::headers;
 use super::reader::{AnnotationReader, nginx_field};
 use super::snippets::{ErrorTarget, Snippet};
+use crate::base::engine::Capability;
 
 /// The pages of the annotations. There are none without `custom-http-errors`.
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
@@ -19,7 +20,7 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
     }
     let disabled = reader.inherited(Annotation::DisableProxyInterceptErrors);
     match disabled.filter(|value| reader.flag(value) == Some(true)) {
-        Some(value) if reader.validator.view.engine().is_envoy() => {
+        Some(value) if !reader.validator.view.engine().has(Capability::LocalOnlyErrorPages) => {
             reader.validator.partly_ignored(&value.path, "with Envoy, it turns off all error pages");
             ErrorPages { pages: Vec::new(), intercepts: false }
         }

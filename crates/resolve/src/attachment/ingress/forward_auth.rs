@@ -10,6 +10,7 @@ use super::headers::{self, header_name, read_template, request_header, within_li
 use super::reader::{AnnotationReader, Setting};
 use super::snippets::{self, Snippet};
 use super::variables::is_name_character;
+use crate::base::engine::Capability;
 use crate::references::backends::ServiceCluster;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
@@ -76,7 +77,8 @@ pub(super) fn filter(
         variables: snippet.auth_variables.clone(),
         sign_in,
     };
-    if reader.validator.view.engine().is_envoy() && !has_only_envoy_variables(&auth) {
+    if !reader.validator.view.engine().has(Capability::AllNginxVariables) && !has_only_envoy_variables(&auth)
+    {
         return reader.invalid(&url, "Envoy lacks a variable in the auth- annotations");
     }
     Some(Filter::ForwardAuth(Arc::new(auth)))

@@ -17,6 +17,7 @@ use super::config::NginxConfig;
 use super::reader::config_field;
 use super::{log_format, tracing};
 use crate::attachment::listeners::DeclaredListeners;
+use crate::base::engine::Capability;
 use crate::base::memo::Query;
 use crate::base::validator::Validator;
 use crate::base::view::View;
@@ -77,11 +78,11 @@ impl GatewayDefaults {
         let mut client = ClientOptions::default();
         limit_connections(validator, config, &mut client);
         find_clients(validator, config, &mut client);
-        let is_envoy = validator.view.engine().is_envoy();
+        let has_all_variables = validator.view.engine().has(Capability::AllNginxVariables);
         let mut warn = |problem: &str| report(validator, ConfigKey::LogFormatUpstream, problem);
         let format =
             config.get(ConfigKey::LogFormatUpstream).filter(|_| !config.is_on(ConfigKey::DisableAccessLog));
-        let log = format.and_then(|text| log_format::access_log(text, is_envoy, &mut warn));
+        let log = format.and_then(|text| log_format::access_log(text, has_all_variables, &mut warn));
         let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
         GatewayDefaults {
             client: Arc::new(client),
@@ -147,7 +148,7 @@ fn find_clients(validator: &mut Validator<'_>, config: &NginxConfig, client: &mu
         client.scheme.uses_proxy_port = true;
     }
     if reads_header {
-        match client_ip_source(config, validator.view.engine().is_envoy()) {
+        match client_ip_source(config, validator.view.engine().has(Capability::TrustedCustomHeader)) {
             Ok(source) => {
                 client.client_ip.source = source;
                 client.scheme.trusts_any_peer = trusts_headers;
@@ -180,7 +181,7 @@ fn proxy_protocol_peers(validator: &mut Validator<'_>, config: &NginxConfig) -> 
     (!networks.contains(&all_of_ipv4)).then(|| networks.into())
 }
 
-fn client_ip_source(config: &NginxConfig, is_envoy: bool) -> Result<ClientIpSource, &'static str> {
+fn client_ip_source(config: &NginxConfig, has_custom_header: bool) -> Result<ClientIpSource, &'static str> {
     let networks = trusted_networks(config).ok_or("is not a list of CIDRs, so no header is trusted")?;
     let header =
         real_ip_header(config).or_else(|| HeaderName::new(config.get(ConfigKey::ForwardedForHeader)?));
@@ -189,7 +190,7 @@ fn client_ip_source(config: &NginxConfig, is_envoy: bool) -> Result<ClientIpSour
         Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
             Ok(ClientIpSource::Header { name, fail_closed: false })
         }
-        Some(name) if !is_envoy => Ok(ClientIpSource::TrustedHeader { name, networks }),
+        Some(name) if has_custom_header => Ok(ClientIpSource::TrustedHeader { name, networks }),
         Some(_) => Err(
             "cannot be combined with forwarded-for-header on Envoy, so no header is trusted: remove that key if the load balancer appends to X-Forwarded-For too, as Cloudflare does",
         ),

@@ -13,6 +13,7 @@ use super::reader::{AnnotationReader, Setting, nginx_field};
 use super::snippets::with_groups;
 use super::variables::{self, template};
 use super::{bindings, forwarding};
+use crate::base::engine::Capability;
 use crate::references::filter_builders::cors;
 use crate::references::object_data;
 
@@ -189,7 +190,8 @@ impl HeaderSettings {
         name: HeaderName,
         value: Template,
     ) -> Option<()> {
-        if reader.validator.view.engine().is_envoy() && !bindings::has_format(&value) {
+        if !reader.validator.view.engine().has(Capability::AllNginxVariables) && !bindings::has_format(&value)
+        {
             return reader.invalid(at, "Envoy lacks one of its variables");
         }
         self.request.set(name, value);

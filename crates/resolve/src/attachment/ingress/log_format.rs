@@ -49,8 +49,12 @@ const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 11] = [
 const MAX_DEPTH: usize = 8;
 
 /// The log on standard output. `warn` is told what it lacks.
-pub(super) fn access_log(text: &str, is_envoy: bool, warn: &mut impl FnMut(&str)) -> Option<AccessLog> {
-    let mut translator = Translator { is_envoy, unknown: Vec::new(), native_only: Vec::new() };
+pub(super) fn access_log(
+    text: &str,
+    has_all_variables: bool,
+    warn: &mut impl FnMut(&str),
+) -> Option<AccessLog> {
+    let mut translator = Translator { has_all_variables, unknown: Vec::new(), native_only: Vec::new() };
     let Some(format) = translator.log_format(text) else {
         warn(&format!(
             "has no effect: it is neither one line of text nor a JSON object of up to {MAX_DEPTH} levels"
@@ -75,7 +79,7 @@ pub(super) fn access_log(text: &str, is_envoy: bool, warn: &mut impl FnMut(&str)
 
 /// Replaces variables, and collects those that it cannot.
 struct Translator {
-    is_envoy: bool,
+    has_all_variables: bool,
     unknown: Vec<String>,
     native_only: Vec<String>,
 }
@@ -125,7 +129,7 @@ impl Translator {
             }
             return operator;
         };
-        if !self.is_envoy {
+        if self.has_all_variables {
             return Some(format!("%REQ({header})%"));
         }
         if of_envoy.is_none() {

@@ -8,6 +8,7 @@ use portcullis_model::{Filter, IngressProxying, Mirror, MirrorShare, ResendPolic
 use super::backends::seconds;
 use super::reader::AnnotationReader;
 use super::snippets::Snippet;
+use crate::base::engine::Capability;
 use crate::references::backends::ServiceCluster;
 
 /// The default of `proxy-read-timeout`, `proxy-send-timeout` and `client-body-timeout`.
@@ -60,7 +61,7 @@ fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool
     // Envoy cannot go on to stream a body that outgrows its buffer. It would reject one that the Ingress allows.
     let buffered_sizes = 1..=u64::from(IngressProxying::MAX_BUFFER_BYTES);
     let always_fits = location.body_limit.is_some_and(|limit| buffered_sizes.contains(&limit));
-    if always_fits || !reader.validator.view.engine().is_envoy() {
+    if always_fits || reader.validator.view.engine().has(Capability::BodySpooling) {
         return true;
     }
     if let Some(limit) = reader.inherited(Annotation::ProxyBodySize) {
@@ -95,7 +96,7 @@ fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
 pub(super) fn mirror(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let value = reader.get(Annotation::MirrorTarget)?;
     let withholds_body = reader.ingress.value_of(Annotation::MirrorRequestBody) == Some("off");
-    if withholds_body && reader.validator.view.engine().is_envoy() {
+    if withholds_body && !reader.validator.view.engine().has(Capability::MirrorWithoutBody) {
         return reader.ignored(&value, "Envoy cannot mirror a request without its body");
     }
     let url = value.text.strip_suffix("$request_uri").map(|url| url.trim_end_matches('/'));

@@ -20,7 +20,7 @@ use super::{other_controllers, snippets};
 use crate::base::causes::{
     INGRESS_CLOSED, INGRESS_SETTING_IGNORED, INGRESS_SETTING_UNKNOWN, INGRESS_TUNING_IGNORED,
 };
-use crate::base::engine::Source;
+use crate::base::engine::{Capability, Source};
 use crate::base::finding::Finding;
 use crate::base::validator::{ValidationCauses, Validator};
 use crate::base::view::View;
@@ -92,7 +92,8 @@ impl<'a> AnnotationReader<'a> {
     }
 
     fn is_supported(&self, Definition { support, .. }: &Definition) -> bool {
-        let is_ignored = *support == Support::NativeOrIgnored && self.validator.view.engine().is_envoy();
+        let is_ignored = *support == Support::NativeOrIgnored
+            && !self.validator.view.engine().has(Capability::AllNginxSettings);
         support.is_implemented() && !is_ignored
     }
 
@@ -169,7 +170,7 @@ impl<'a> AnnotationReader<'a> {
 
     /// The same for a part of a value.
     pub(super) fn require_native_for(&mut self, value: &Setting<'_>, part: &str) -> Option<()> {
-        if self.validator.view.engine().is_envoy() {
+        if !self.validator.view.engine().has(Capability::AllNginxSettings) {
             return self.invalid(value, format_args!("only the native engine supports {part}"));
         }
         Some(())
@@ -270,7 +271,7 @@ impl<'a> AnnotationReader<'a> {
             );
         }
         match support {
-            Support::NativeOrIgnored if validator.view.engine().is_envoy() => {
+            Support::NativeOrIgnored if !validator.view.engine().has(Capability::AllNginxSettings) => {
                 validator.ignored(&path, "only the native engine supports it");
             }
             Support::Both | Support::Native | Support::NativeOrIgnored => {

@@ -9,6 +9,7 @@ use super::backend_tls::host_name;
 use super::paths::capturing;
 use super::reader::{AnnotationReader, Setting};
 use super::variables::template;
+use crate::base::engine::Capability;
 
 pub(super) fn read(
     reader: &mut AnnotationReader<'_>,
@@ -65,7 +66,9 @@ fn replacement(
         )
     })?;
     let edit = edit(from, to);
-    if reader.validator.view.engine().is_envoy() && !Directive::Response(edit.clone()).is_basic_edit() {
+    if !reader.validator.view.engine().has(Capability::AllNginxVariables)
+        && !Directive::Response(edit.clone()).is_basic_edit()
+    {
         return reader.ignored(at, "only the native engine supports its regular expression or its variables");
     }
     Some(edit)

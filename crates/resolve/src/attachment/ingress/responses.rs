@@ -10,6 +10,7 @@ use super::headers::read_template;
 use super::reader::{AnnotationReader, Setting};
 use super::snippets::Snippet;
 use super::variables;
+use crate::base::engine::Capability;
 
 /// The redirect that the annotations ask for, if any.
 pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
@@ -44,7 +45,7 @@ pub(super) fn app_root(reader: &mut AnnotationReader<'_>) -> Option<Snippet> {
     if url.0.iter().any(|part| matches!(part, TemplatePart::Variable(_))) {
         return reader.ignored(&value, "one of its variables is supported only in a snippet");
     }
-    if reader.validator.view.engine().is_envoy() {
+    if !reader.validator.view.engine().has(Capability::AllNginxVariables) {
         return reader.ignored(&value, "only the native engine supports one of its variables");
     }
     Some(Snippet { directives: vec![Directive::Return(302, url)], ..Snippet::default() })

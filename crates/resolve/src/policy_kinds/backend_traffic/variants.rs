@@ -13,6 +13,7 @@ use portcullis_model::{Cluster, ClusterKey, HealthCheckLog, LoadBalancer, Probe,
 use super::settings::{Settings, SettingsOf, intern_traffic};
 use crate::attachment::policy_attachment::PolicyStack;
 use crate::base::causes::POLICY_INVALID;
+use crate::base::engine::Capability;
 use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
@@ -165,10 +166,13 @@ fn module_path(view: &View<'_>, gateway: &ObjectKey, name: &str) -> Option<Arc<s
 /// Envoy may only load the modules that the Gateway's EnvoyProxy lists. The native proxy loads none.
 pub(crate) fn module_error(view: &View<'_>, traffic: &TrafficPolicy, gateway: &ObjectKey) -> Option<Finding> {
     let LoadBalancer::DynamicModule(module) = &traffic.load_balancer else { return None };
-    (view.engine().is_envoy() && module_path(view, gateway, &module.name).is_none()).then(|| {
-        let path = FieldPath::of("spec").fields("loadBalancer.dynamicModule.name");
-        let message =
-            format!("{path}: the Gateway's EnvoyProxy has no local module {} in dynamicModules", module.name);
-        Finding::new(&POLICY_INVALID, path, message)
-    })
+    (view.engine().has(Capability::LoadBalancerModules) && module_path(view, gateway, &module.name).is_none())
+        .then(|| {
+            let path = FieldPath::of("spec").fields("loadBalancer.dynamicModule.name");
+            let message = format!(
+                "{path}: the Gateway's EnvoyProxy has no local module {} in dynamicModules",
+                module.name
+            );
+            Finding::new(&POLICY_INVALID, path, message)
+        })
 }

@@ -10,6 +10,7 @@ use portcullis_model::{
     FormatString, HeaderMutation, HeaderMutations, HeaderName, HeaderWrite, HeaderWriteAction, StringMatch,
 };
 
+use crate::base::engine::Capability;
 use crate::base::validator::Validator;
 
 /// Headers that mutations leave alone, because routing depends on them.
@@ -73,7 +74,7 @@ fn header(
 fn removed_name(validator: &mut Validator<'_>, path: &FieldPath, name: &str) -> Option<HeaderName> {
     let name = changeable(validator, path, name)?;
     let name = validator.header_name(path, name)?;
-    if name.is_hop_by_hop_or_framing() && !validator.view.engine().is_envoy() {
+    if name.is_hop_by_hop_or_framing() && !validator.view.engine().has(Capability::HopByHopRemoval) {
         validator.ignored(path, format_args!("the native proxy manages {} itself", name.as_str()));
     }
     Some(name)

@@ -17,6 +17,7 @@ use portcullis_model::{
     SessionResumption,
 };
 
+use crate::base::engine::Capability;
 use crate::base::origin::namespace_or;
 use crate::base::tls_options::of_backend::{self, RawOptions};
 use crate::base::validator::Validator;
@@ -111,7 +112,10 @@ fn client_validation(
     let names_certificates = !(checks.subject_alt_names.is_empty()
         && checks.certificate_hashes.is_empty()
         && checks.spki_hashes.is_empty());
-    if mode == ClientMode::VerifyIfGiven && names_certificates && validator.view.engine().is_envoy() {
+    if mode == ClientMode::VerifyIfGiven
+        && names_certificates
+        && !validator.view.engine().has(Capability::OptionalNamedCertificates)
+    {
         validator.ignored(
             &path.field("mode"),
             "with names or hashes, Envoy also rejects clients without a certificate",

@@ -13,6 +13,7 @@ use portcullis_model::{
     HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch, claim_keys,
 };
 
+use crate::base::engine::Capability;
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::filter_builders::authorization;
 
@@ -209,7 +210,7 @@ fn path_condition(
 fn expression(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<CelCondition> {
     let condition = cx.condition(path, text)?;
     match condition.compiled() {
-        Err(error) if !cx.view.engine().is_envoy() => {
+        Err(error) if !cx.view.engine().has(Capability::WholeCel) => {
             cx.invalid(path, format_args!("on the native engine, {error}"))
         }
         _ => Some(condition),

@@ -9,6 +9,7 @@ use portcullis_model::{BasicAuthentication, Filter, HeaderName};
 
 use self::htpasswd::Htpasswd;
 use crate::base::causes::HTPASSWD_LINE_SKIPPED;
+use crate::base::engine::Capability;
 use crate::base::origin::origin;
 use crate::base::validator::Validator;
 use crate::references::object_data;
@@ -34,7 +35,8 @@ pub(crate) fn from_file(
     username_header: Option<HeaderName>,
 ) -> Option<Filter> {
     let secret = origin(secret);
-    let Htpasswd { users, errors } = htpasswd::parse(file, validator.view.engine().is_envoy());
+    let Htpasswd { users, errors } =
+        htpasswd::parse(file, !validator.view.engine().has(Capability::SlowPasswordHashes));
     let problem = errors.first().map(|(line, error)| match errors.len() {
         1 => format!("line {line} {error}"),
         count => format!("{count} lines are unusable; line {line} {error}"),

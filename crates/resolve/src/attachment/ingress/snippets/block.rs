@@ -15,6 +15,7 @@ use crate::attachment::ingress::headers::{BackendHost, header_name, read_templat
 use crate::attachment::ingress::paths::Location;
 use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 use crate::attachment::ingress::responses::{fixed_response, is_url};
+use crate::base::engine::Capability;
 use crate::references::backends::ServiceCluster;
 
 /// Where a block stands, which decides what it may have.
@@ -229,7 +230,7 @@ impl BlockReader<'_, '_> {
             ["gzip" | "gzip_min_length" | "gzip_types", ..] if self.context != Context::Location => {
                 snippet.gzip.read(reader, at, words)?;
             }
-            ["access_log", "off"] if !reader.validator.view.engine().is_envoy() => {
+            ["access_log", "off"] if reader.validator.view.engine().has(Capability::AllNginxSettings) => {
                 snippet.skips_access_log = may_skip_access_log(reader, at);
             }
             ["client_max_body_size", text] => snippet.body_limit = Some(size(text)?),
