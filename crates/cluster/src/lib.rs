@@ -55,6 +55,7 @@ mod services;
 mod statuses;
 mod watch;
 mod watcher;
+mod write_attempts;
 mod write_tasks;
 mod writer;
 

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use kube::Client;
 use serde_json::Value;
-use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Sender;
-use tokio::time::{sleep, timeout};
 
 use super::diff::Action;
 use super::json::text;
@@ -15,25 +13,22 @@ use super::observed::path;
 use super::reconciler::Message;
 use crate::adoption::Adoption;
 use crate::applied::insert;
-use crate::contention::{Contention, WriteIntent};
+use crate::contention::WriteIntent;
 use crate::deletions::{Effect, Ground};
 use crate::requests::{self, ApiError};
+use crate::write_attempts::{FailedAttempt, WriteLimits};
 use crate::write_tasks::CancellationToken;
-use crate::writer::{FIELD_MANAGER, retry};
+use crate::writer::FIELD_MANAGER;
 
 /// The request timeout. Admission webhooks may take up to 30 s (`timeoutSeconds`).
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
-/// The longest delay before a retry.
-const MAX_BACKOFF: Duration = Duration::from_secs(60);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// State shared by all write tasks.
 #[derive(Clone)]
 pub(super) struct Executor {
     pub(super) client: Client,
-    /// Limits concurrent requests.
-    pub(super) permits: Arc<Semaphore>,
+    pub(super) limits: WriteLimits,
     pub(super) sender: Sender<Message>,
-    pub(super) contention: Contention,
 }
 
 impl Executor {
@@ -47,48 +42,33 @@ impl Executor {
         mut cancellation: CancellationToken,
     ) {
         for (action, intent) in &actions {
-            let mut delays = retry::delays();
-            let mut logged = None;
-            loop {
-                let Some(outcome) = self.attempt(action, intent, &ground, &mut cancellation).await else {
-                    return;
-                };
-                let Err(error) = outcome else { break };
-                let reason: Arc<str> = message(action, &error).into();
-                let is_new = logged.replace(error.clone()).as_ref() != Some(&error);
-                // Keeping an object leaves nothing out of date, so it is no failure of the fleet.
-                if matches!(error, ApiError::Unconfirmed(_)) {
-                    if is_new {
-                        tracing::info!(owner = &*owner, "{reason}");
-                    }
-                } else {
-                    if is_new {
-                        tracing::warn!(owner = &*owner, "cannot reconcile a fleet, retrying: {reason}");
-                    }
-                    let _ = self.sender.send(Message::Failed(Arc::clone(&owner), reason)).await;
-                }
-                cancellation.wait(sleep(delays.next().unwrap_or(MAX_BACKOFF))).await;
+            let attempt = || send(&self.client, action, &ground);
+            let report = |failed| self.report(&owner, action, failed);
+            if self.limits.retry(intent, &mut cancellation, attempt, report).await.is_none() {
+                return;
             }
         }
         let _ = self.sender.send(Message::Done(owner)).await;
     }
 
-    /// Returns `None` if the task is cancelled while it waits for its turn.
-    async fn attempt(
+    async fn report(
         &self,
+        owner: &Arc<str>,
         action: &Action,
-        intent: &WriteIntent,
-        ground: &Ground,
-        cancellation: &mut CancellationToken,
-    ) -> Option<Result<(), ApiError>> {
-        cancellation.wait(self.contention.wait(intent)).await?;
-        let _permit = cancellation.wait(self.permits.acquire()).await?.ok()?;
-        let result = timeout(REQUEST_TIMEOUT, send(&self.client, action, ground)).await;
-        let result = result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT)));
-        if result == Ok(Effect::Written) {
-            self.contention.record(intent.clone());
+        FailedAttempt { error, is_new }: FailedAttempt,
+    ) {
+        let reason = message(action, &error);
+        // Keeping an object leaves nothing out of date, so it is no failure of the fleet.
+        if matches!(error, ApiError::Unconfirmed(_)) {
+            if is_new {
+                tracing::info!(owner = &**owner, "{reason}");
+            }
+            return;
         }
-        Some(result.map(drop))
+        if is_new {
+            tracing::warn!(owner = &**owner, "cannot reconcile a fleet, retrying: {reason}");
+        }
+        let _ = self.sender.send(Message::Failed(Arc::clone(owner), reason.into())).await;
     }
 }
 

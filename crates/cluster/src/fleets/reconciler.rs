@@ -11,19 +11,19 @@ use kube::Client;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_fleet::cluster::Resource;
 use serde_json::Value;
-use tokio::sync::{Semaphore, broadcast, mpsc, watch};
+use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
 use super::diff::{Action, actions, orphaned, owned_by};
-use super::executor::Executor;
+use super::executor::{Executor, REQUEST_TIMEOUT};
 use super::observed::{FleetWatch, ObservedState, WatchTarget, start_watch};
 use super::status::fleet_status;
 use super::{DesiredFleet, DesiredFleets, DesiredState, FleetPods, FleetStatus, SecretEvent};
-use crate::contention::Contention;
 use crate::deletions::Ground;
 use crate::limits::MESSAGE_QUEUE_CAPACITY;
 use crate::message::Event;
+use crate::write_attempts::WriteLimits;
 use crate::write_tasks::WriteTasks;
 
 /// How long events are debounced, since a fleet's objects arrive one at a time.
@@ -84,8 +84,8 @@ impl Reconciler {
         status_sender: mpsc::UnboundedSender<FleetStatus>,
     ) -> Reconciler {
         let (sender, inbox) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
-        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS));
-        let executor = Executor { client, permits, sender, contention: Contention::new("fleets") };
+        let limits = WriteLimits::new("fleets", MAX_CONCURRENT_REQUESTS, REQUEST_TIMEOUT);
+        let executor = Executor { client, limits, sender };
         Reconciler {
             controller,
             leading,

@@ -1,22 +1,23 @@
 //! Sends the writes that Services and EndpointSlices need, while this controller is the leader.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
+use std::future::ready;
 use std::time::Duration;
 
 use kube::Client;
 use portcullis_api::{Object, ObjectKey};
 use portcullis_store::Store;
 use serde_json::Value;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::diff::{Action, WritePlan};
 use crate::adoption::Adoption;
-use crate::contention::Contention;
+use crate::deletions::Effect;
 use crate::requests::{self, ApiError};
+use crate::write_attempts::{FailedAttempt, WriteLimits};
 use crate::write_tasks::{CancellationToken, WriteTasks};
-use crate::writer::{FIELD_MANAGER, retry};
+use crate::writer::FIELD_MANAGER;
 
 /// The maximum number of concurrent requests.
 const MAX_CONCURRENT_REQUESTS: usize = 8;
@@ -39,8 +40,7 @@ pub(super) struct PlanExecutor {
     /// The actions whose effect the store does not reflect yet.
     sent: HashMap<ObjectKey, SentAction>,
     tasks: WriteTasks<ObjectKey>,
-    permits: Arc<Semaphore>,
-    contention: Contention,
+    limits: WriteLimits,
 }
 
 impl PlanExecutor {
@@ -51,8 +51,7 @@ impl PlanExecutor {
             desired: HashSet::new(),
             sent: HashMap::new(),
             tasks: WriteTasks::new(),
-            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)),
-            contention: Contention::new("Services"),
+            limits: WriteLimits::new("Services", MAX_CONCURRENT_REQUESTS, REQUEST_TIMEOUT),
         }
     }
 
@@ -76,12 +75,14 @@ impl PlanExecutor {
             let key = action.key().clone();
             let current = SentAction { action, observed: store.get(&key).cloned() };
             if previous.get(&key) != Some(&current) {
-                let (client, permits, leading) =
-                    (self.client.clone(), Arc::clone(&self.permits), self.leading.clone());
-                let action = current.action.clone();
-                let contention = self.contention.clone();
                 self.tasks.spawn(key.clone(), |cancellation| {
-                    execute(client, permits, contention, leading, cancellation, action)
+                    execute(
+                        self.client.clone(),
+                        self.limits.clone(),
+                        self.leading.clone(),
+                        cancellation,
+                        current.action.clone(),
+                    )
                 });
             }
             self.sent.insert(key, current);
@@ -93,48 +94,42 @@ impl PlanExecutor {
 /// Retries until the action succeeds or is cancelled, another owner has the object, or leadership is lost.
 async fn execute(
     client: Client,
-    permits: Arc<Semaphore>,
-    contention: Contention,
+    limits: WriteLimits,
     mut leading: watch::Receiver<bool>,
     mut cancellation: CancellationToken,
     action: Action,
 ) {
-    let work = async {
-        let intent = action.intent();
-        cancellation.wait(contention.wait(&intent)).await;
-        let mut delays = retry::delays();
-        let mut logged = None;
-        loop {
-            let Some(Ok(permit)) = cancellation.wait(permits.acquire()).await else { return };
-            let result = tokio::time::timeout(REQUEST_TIMEOUT, attempt(&client, &action)).await;
-            drop(permit);
-            match result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))) {
-                Ok(()) => return contention.record(intent),
-                // Another client won the race. The watch will report it, and the object is then reconciled again.
-                Err(error @ (ApiError::Conflict | ApiError::NotFound)) => {
-                    warn!(object = %action.key(), refusal = %error, "cannot write a Service");
-                    return;
-                }
-                Err(error) if logged.as_ref() == Some(&error) => {}
-                Err(error) => {
-                    if let ApiError::Unconfirmed(why) = &error {
-                        info!("{} is kept: {why}", action.key());
-                    } else {
-                        warn!(object = %action.key(), refusal = %error, "cannot write a Service, retrying");
-                    }
-                    logged = Some(error);
-                }
-            }
-            cancellation.wait(tokio::time::sleep(delays.next().unwrap_or(REQUEST_TIMEOUT))).await;
-        }
+    let intent = action.intent();
+    let report = |failed| {
+        log_failure(&action, failed);
+        ready(())
     };
     tokio::select! {
-        () = work => {}
+        _ = limits.retry(&intent, &mut cancellation, || attempt(&client, &action), report) => {}
         _ = leading.wait_for(|leading| !*leading) => {}
     }
 }
 
-async fn attempt(client: &Client, action: &Action) -> Result<(), ApiError> {
+fn log_failure(action: &Action, FailedAttempt { error, is_new }: FailedAttempt) {
+    match error {
+        _ if !is_new => {}
+        ApiError::Unconfirmed(why) => info!("{} is kept: {why}", action.key()),
+        error => warn!(object = %action.key(), refusal = %error, "cannot write a Service, retrying"),
+    }
+}
+
+async fn attempt(client: &Client, action: &Action) -> Result<Effect, ApiError> {
+    match send(client, action).await {
+        // Another client won the race. The watch will report it, and the object is then reconciled again.
+        Err(error @ (ApiError::Conflict | ApiError::NotFound)) => {
+            warn!(object = %action.key(), refusal = %error, "cannot write a Service");
+            Ok(Effect::Skipped)
+        }
+        result => result.map(|()| Effect::Written),
+    }
+}
+
+async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
     let path = requests::path(action.key(), "v1");
     let forced = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
     match action {

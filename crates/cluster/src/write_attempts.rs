@@ -1,0 +1,83 @@
+//! The attempts at one write of an object, for Services and for fleets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use crate::contention::{Contention, WriteIntent};
+use crate::deletions::Effect;
+use crate::requests::ApiError;
+use crate::write_tasks::CancellationToken;
+use crate::writer::retry;
+
+/// The longest delay before a retry.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// What the writes of one writer share.
+#[derive(Clone)]
+pub(crate) struct WriteLimits {
+    permits: Arc<Semaphore>,
+    contention: Contention,
+    request_timeout: Duration,
+}
+
+/// An attempt that will be repeated.
+pub(crate) struct FailedAttempt {
+    pub(crate) error: ApiError,
+    /// Whether the attempt before it had another error, or there was none. Only then is it logged.
+    pub(crate) is_new: bool,
+}
+
+impl WriteLimits {
+    /// `subject` says in reports what the writer writes.
+    pub(crate) fn new(
+        subject: &str,
+        max_concurrent_requests: usize,
+        request_timeout: Duration,
+    ) -> WriteLimits {
+        WriteLimits {
+            permits: Arc::new(Semaphore::new(max_concurrent_requests)),
+            contention: Contention::new(subject),
+            request_timeout,
+        }
+    }
+
+    /// Repeats `send` until it succeeds. `None` if the task is cancelled first.
+    pub(crate) async fn retry<Sent, Reported>(
+        &self,
+        intent: &WriteIntent,
+        cancellation: &mut CancellationToken,
+        send: impl Fn() -> Sent,
+        report: impl Fn(FailedAttempt) -> Reported,
+    ) -> Option<()>
+    where
+        Sent: Future<Output = Result<Effect, ApiError>>,
+        Reported: Future<Output = ()>,
+    {
+        let mut delays = retry::delays();
+        let mut previous = None;
+        loop {
+            // No wait holds a permit, so a contended or failing object delays no other.
+            cancellation.wait(self.contention.wait(intent)).await?;
+            let permit = cancellation.wait(self.permits.acquire()).await?.ok()?;
+            let result = timeout(self.request_timeout, send()).await;
+            drop(permit);
+
+            match result.unwrap_or_else(|_| Err(ApiError::timeout(self.request_timeout))) {
+                Ok(effect) => {
+                    if effect == Effect::Written {
+                        self.contention.record(intent.clone());
+                    }
+                    return Some(());
+                }
+                Err(error) => {
+                    let is_new = previous.replace(error.clone()).as_ref() != Some(&error);
+                    report(FailedAttempt { error, is_new }).await;
+                }
+            }
+            cancellation.wait(sleep(delays.next().unwrap_or(MAX_BACKOFF))).await?;
+        }
+    }
+}
