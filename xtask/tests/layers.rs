@@ -145,7 +145,8 @@ fn the_modules_in_the_layers_of_resolve_form_no_new_cycle() {
 
 #[test]
 fn the_modules_of_proxy_form_no_new_cycle() {
-    let known = ["admin control proxy", "connection l4 quic", "exchange scratch telemetry worker"];
+    // A worker pools the buffers of requests, and telemetry is exported by requests of its own.
+    let known = ["exchange scratch telemetry worker"];
     assert_eq!(Crate::named("proxy").without_tests().cycles(1), known);
 }
 

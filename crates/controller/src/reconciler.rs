@@ -149,47 +149,13 @@ impl Reconciler {
         derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
     ) -> Result<ApplyResult, FatalError> {
         let began = Instant::now();
-        let mut set = self.deferred_edits.apply(changes, &mut self.store, &self.resolver);
-        let derived = derive_changes(&self.store, &set);
-        set.merge(self.store.apply(derived));
-        if let Some(echo_backends) = &mut self.echo_backends
-            && EchoBackends::is_affected_by(&set)
-        {
-            let adjusted = echo_backends.sync(&self.store).await?;
-            set.merge(self.store.apply(adjusted));
-        }
-        if let Some(report) = self.oidc_key.load_if_needed(&self.store, &set).await {
-            set.merge(self.store.apply([report]));
-        }
-        let mut result = ApplyResult::default();
         let is_first = !self.started;
-        let mut is_unpublished = is_first;
-        let mut has_new_model = false;
-        let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
-        // Resolving can produce reports, which change the store again. Repeat until nothing changes.
-        while !set.is_empty() || is_unpublished {
-            self.snapshots.invalidate();
-            let changed = self.resolver.update(&self.store, &set);
-            result.changed_objects.extend(changed.objects);
-            let mut reports = self.resolver.last_good_parameters(&self.store, &set);
-            result.changes.merge(set);
-            is_unpublished |= changed.model;
-            has_new_model |= changed.model;
-            let mut follow_up = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
-            if follow_up.is_empty() {
-                follow_up = self.sync_downloads(startup_deadline).await;
-                let dns_challenges = self.resolver.dns_challenges(&self.store);
-                follow_up
-                    .extend(self.certificates.sync_with_dns(self.resolver.acme_requests(), dns_challenges));
-            }
-            // Before these changes, the model may close rules that the next one serves.
-            if follow_up.is_empty() && std::mem::take(&mut is_unpublished) {
-                reports.extend(self.update_data_plane());
-                reports.extend(self.data_plane.take_reports());
-            }
-            reports.extend(follow_up);
-            set = self.store.apply(reports);
-        }
+
+        let set = self.update_store(changes, derive_changes).await?;
+        let mut result = ApplyResult::default();
+        let has_new_model = self.resolve_and_publish(set, &mut result).await;
+
+        // Last, so that a state which the next round has replaced is never logged.
         self.log_changes(&result.changed_objects);
         let has_effect = has_new_model || !result.changed_objects.is_empty();
         self.record_change(&result.changes, !is_first && (has_effect || self.is_from_files()));
@@ -200,6 +166,68 @@ impl Reconciler {
             self.metrics.reconciled(began.elapsed());
         }
         Ok(result)
+    }
+
+    /// Stores the changes with all that follows from the objects alone, so that no resolution sees one without the other.
+    async fn update_store(
+        &mut self,
+        changes: Vec<Change>,
+        derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
+    ) -> Result<ChangeSet, FatalError> {
+        let mut set = self.deferred_edits.apply(changes, &mut self.store, &self.resolver);
+        let derived = derive_changes(&self.store, &set);
+        set.merge(self.store.apply(derived));
+
+        if let Some(echo_backends) = &mut self.echo_backends
+            && EchoBackends::is_affected_by(&set)
+        {
+            let adjusted = echo_backends.sync(&self.store).await?;
+            set.merge(self.store.apply(adjusted));
+        }
+        if let Some(report) = self.oidc_key.load_if_needed(&self.store, &set).await {
+            set.merge(self.store.apply([report]));
+        }
+        Ok(set)
+    }
+
+    /// Resolving can produce reports, which change the store again, so it repeats until nothing changes. Returns whether the
+    /// model has changed.
+    async fn resolve_and_publish(&mut self, mut set: ChangeSet, result: &mut ApplyResult) -> bool {
+        let mut is_unpublished = !self.started;
+        let mut has_new_model = false;
+        let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
+        while !set.is_empty() || is_unpublished {
+            self.snapshots.invalidate();
+            let changed = self.resolver.update(&self.store, &set);
+            let mut reports = self.resolver.last_good_parameters(&self.store, &set);
+            result.changed_objects.extend(changed.objects);
+            result.changes.merge(set);
+            is_unpublished |= changed.model;
+            has_new_model |= changed.model;
+
+            // Before these changes, the model may close rules that the next one serves.
+            let follow_up = self.supply_inputs(startup_deadline).await;
+            if follow_up.is_empty() && std::mem::take(&mut is_unpublished) {
+                reports.extend(self.update_data_plane());
+                reports.extend(self.data_plane.take_reports());
+            }
+            reports.extend(follow_up);
+            set = self.store.apply(reports);
+        }
+        has_new_model
+    }
+
+    /// The downloads and certificates that resolution has asked for, as far as they are at hand.
+    async fn supply_inputs(&mut self, startup_deadline: Option<Instant>) -> Vec<Change> {
+        // An edit that waits for a download is taken back first. Otherwise the downloads of its old version would be dropped.
+        let deferred = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
+        if !deferred.is_empty() {
+            return deferred;
+        }
+        let mut changes = self.sync_downloads(startup_deadline).await;
+        let dns_challenges = self.resolver.dns_challenges(&self.store);
+        changes.extend(self.certificates.sync_with_dns(self.resolver.acme_requests(), dns_challenges));
+        changes
     }
 
     fn is_from_files(&self) -> bool {

@@ -25,8 +25,8 @@ use tokio::sync::oneshot;
 
 use crate::inherited::InheritedFds;
 use crate::listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
-use crate::proxy::StartError;
 use crate::shared::{Phase, ProxyState};
+use crate::start_error::StartError;
 use crate::telemetry::{endpoints, metrics, report};
 
 /// The bound admin address.

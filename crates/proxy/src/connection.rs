@@ -12,6 +12,8 @@ mod policy;
 mod redirected;
 mod rejection;
 mod task;
+mod tcp_route;
+mod tls_route;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -29,7 +31,6 @@ pub(crate) use self::redirected::serve as serve_redirected;
 pub(crate) use self::task::{Counts, serve};
 use crate::buffers::InBuf;
 use crate::exchange::Client;
-use crate::l4;
 use crate::limits::Limits;
 use crate::listen::proxy_protocol::{self, Addresses, Header};
 use crate::listen::{OpenPort, socket_options};
@@ -95,7 +96,12 @@ impl Connection {
         }
         if let Some(listener) = served.l4.catch_all() {
             self.admit(served, served.clients.listener(&listener.listener.id)).await?;
-            return Ok(Box::pin(l4::serve(self, Stream::Plaintext(stream), input, Arc::clone(listener))));
+            return Ok(Box::pin(tcp_route::serve(
+                self,
+                Stream::Plaintext(stream),
+                input,
+                Arc::clone(listener),
+            )));
         }
         let log = ConnectionLog::start(&self.worker, served, &self.client);
         self.client.log.clone_from(&log);
@@ -107,7 +113,7 @@ impl Connection {
                     .inspect_err(on_failure)?
             {
                 log.iter().for_each(|log| log.cancel());
-                return Ok(Box::pin(l4::serve_tls(self, config, stream, input, sni_match)));
+                return Ok(Box::pin(tls_route::serve(self, config, stream, input, sni_match)));
             }
             return Box::pin(self.start_tls(served, stream, input)).await.inspect_err(on_failure);
         }
@@ -143,8 +149,8 @@ impl Connection {
         served: &ServedPort,
         stream: &mut TcpStream,
         input: &mut InBuf,
-    ) -> Result<Option<l4::SniMatch>, Reason> {
-        let (server_name, hello) = l4::read_hello(self, stream, input).await?;
+    ) -> Result<Option<tls_route::SniMatch>, Reason> {
+        let (server_name, hello) = tls_route::read_hello(self, stream, input).await?;
         let table = served.table.listener_for_sni(server_name.as_deref());
         let Some(id) = table.map(|table| &table.listener().id) else {
             // On a port with TLSRoutes, every refusal is a plain close.
@@ -162,7 +168,7 @@ impl Connection {
             }
         }
         let listener = served.l4.listener(id).map(Arc::clone);
-        Ok(listener.map(|listener| l4::SniMatch { listener, server_name }))
+        Ok(listener.map(|listener| tls_route::SniMatch { listener, server_name }))
     }
 
     /// The clients of an HTTPS site that was removed never get as far as a request, so a handshake stands for one.

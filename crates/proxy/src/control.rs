@@ -22,7 +22,6 @@ use crate::inherited::{InheritedFds, distribute};
 use crate::listen::OpenPort;
 use crate::listen::bind::{BindFailure, are_all_ports_taken, bind_datagrams, bind_set};
 use crate::mesh::{MeshPod, PodCommand};
-use crate::proxy::Report;
 use crate::quic::{
     DrainingRelays, EndpointSetup, HandoverState, Identity, Keys, PortState, PreparedPort, Sockets,
 };
@@ -33,6 +32,15 @@ use crate::telemetry::traffic;
 
 /// The initial and the maximum interval between retries of failed binds.
 const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
+
+/// The result of binding an address of the model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// The address in the model.
+    pub address: BindAddress,
+    /// The bound address, or the failure. A failed bind is retried, and reported again when its result changes.
+    pub result: Result<SocketAddr, BindFailure>,
+}
 
 /// The state that changes with the configuration.
 pub(crate) struct Control {

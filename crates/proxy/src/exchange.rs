@@ -263,28 +263,39 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     }
 
     /// Routes a request and responds to it. `matched` is left with the last rule that it was matched to.
+    ///
+    /// The phases are in one function, since each further `async fn` costs every request a nested future.
     async fn handle(&mut self, matched: &mut Option<RouteMatch>) -> Result<ExchangeOutcome, RequestError> {
+        // 1. Preparation. It comes first, so that nothing decides by a forged header or a path that is not normalized.
         if !self.filters.active.follows_redirect()
             && let Some(reply) = preparation::prepare(self.ctx, self.scratch, self.record)?
         {
             self.send_local(LocalResponse::Reply(reply)).await?;
             return Ok(ExchangeOutcome::Responded);
         }
+
+        // 2. The listener's filters. Rules may match on the headers that they set.
         // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
         if let Some(served) = self.ctx.served().filter(|served| !served.listener_filters.is_empty())
             && Box::pin(self.run_listener_hooks(served)).await?.is_break()
         {
             return Ok(ExchangeOutcome::Responded);
         }
+
+        // 3. Route matching. A costly one is repeated in its turn, so that it does not hold up the worker.
         let mut routed = route::route(self.ctx, &mut self.scratch.request, self.record, CpuLimit::Quick);
         if matches!(routed, Err(ProxyError { reason: Reason::CpuLimit, .. })) {
             routed = Box::pin(route::route_in_turn(self.ctx, &mut self.scratch.request, self.record)).await;
         }
         let matched = matched.insert(routed?);
+
+        // 4. Admission, then the rule's filters: a request that is shed must cost no check and no rate limit.
         self.enter_rule(matched)?;
         if !self.try_rule_hooks(matched) && Box::pin(self.run_rule_hooks(matched)).await?.is_break() {
             return Ok(ExchangeOutcome::Responded);
         }
+
+        // 5. The action. No filter can change the rule any more, so a long response need not keep old tables alive.
         self.ctx.release_port();
         let RouteMatch { ref entry, prefix_len, .. } = *matched;
         let CompiledRule { policy, action, .. } = entry.compiled();
@@ -296,6 +307,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 LocalResponse::direct(response, self.ctx.client, self.scratch, self.record, router)
             }
             CompiledAction::Forward(backends) => {
+                // The filters have decided by the host that was routed.
                 self.apply_forwarded_host(entry.rule());
                 if let Some(hooks) = self.hooks_before_forwarding(matched) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
@@ -304,6 +316,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 if backend.has_picker() && Box::pin(self.run_picker(backend, matched)).await?.is_break() {
                     return Ok(ExchangeOutcome::Responded);
                 }
+                // Last, so that a mirror gets no request that anything has refused.
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
                     self.start_mirrors(bound, matched).await?;
                 }

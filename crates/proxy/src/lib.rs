@@ -10,7 +10,7 @@
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
 //! module imports only from its own layer and lower ones (checked by `xtask/tests/layers.rs`):
 //!
-//! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
+//! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`, `start_error`
 //! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `spool`, `stream`, `tasks`, `timer`, `tunnel`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
@@ -47,6 +47,7 @@ mod runtime;
 mod scratch;
 mod shared;
 mod spool;
+mod start_error;
 mod stream;
 mod tables;
 mod tap;
@@ -62,6 +63,7 @@ mod worker;
 
 pub use clock::Clock;
 pub use connection::http3::{Http3Part, http3_head, http3_parts, http3_trailers};
+pub use control::Report;
 pub use deprecated::*;
 pub use inherited::InheritedFds;
 pub use l4::udp::{FlowInsertion, FlowTable, FlowsFull};
@@ -82,11 +84,12 @@ pub use portcullis_telemetry::{
     AccessLogFormat, AccessLogOptions, Destination, Durations, EndpointsReport, LogWriter, ReportedBackend,
     ReportedEndpoint, TapFilter, TapFilterError, Traffic, TrafficKey, TrafficReader, TrafficTotals, escape,
 };
-pub use proxy::{Proxy, ProxyHandle, Report, StartError};
+pub use proxy::{Proxy, ProxyHandle};
 pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
 pub use shared::ClusterSync;
 pub use spool::SpoolOptions;
+pub use start_error::StartError;
 pub use telemetry::endpoints::EndpointsReader;
 pub use tls::x509_v1::x509_v1_is_valid;
 pub use upstream::{PodSockets, orca_weight};

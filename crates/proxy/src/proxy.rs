@@ -3,25 +3,24 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use portcullis_http_server::Handler;
-use portcullis_model::{BindAddress, Locality, Model};
+use portcullis_model::{Locality, Model};
 use portcullis_telemetry::{
-    BuiltinLog, ConfiguredLogs, LogWriter, MetricFamily, OpenLogError, TrafficReader, TrafficReportReader,
+    BuiltinLog, ConfiguredLogs, LogWriter, MetricFamily, TrafficReader, TrafficReportReader,
 };
 
 use crate::admin;
-use crate::control::{Control, ControlThread};
+use crate::control::{Control, ControlThread, Report};
 use crate::inherited::InheritedFds;
-use crate::listen::bind::BindFailure;
 use crate::mesh::MeshPod;
 use crate::options::{Drain, ProxyOptions, SessionKey};
 use crate::quic::{DrainingRelays, HandoverState};
 use crate::shared::{ClusterSync, Phase, ProxyState};
+use crate::start_error::StartError;
 use crate::tap::TapEnd;
 use crate::telemetry::{report, traffic};
 
@@ -41,38 +40,6 @@ pub struct ProxyHandle {
     /// A duplicate of the admin socket, for a handover.
     admin_socket: Mutex<Option<TcpListener>>,
     control_thread: ControlThread,
-}
-
-/// The result of binding an address of the model.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
-    /// The address in the model.
-    pub address: BindAddress,
-    /// The bound address, or the failure. A failed bind is retried, and reported again when its result changes.
-    pub result: Result<SocketAddr, BindFailure>,
-}
-
-/// Why a proxy did not start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The admin address cannot be bound.
-    #[error("the admin address {0} cannot be bound: {1}")]
-    Admin(SocketAddr, io::Error),
-    /// The access log cannot be opened.
-    #[error("the access log {0} cannot be opened: {1}")]
-    AccessLog(PathBuf, io::Error),
-    /// A thread or its runtime cannot be started.
-    #[error("a thread cannot be started: {0}")]
-    Thread(#[from] io::Error),
-}
-
-impl From<OpenLogError> for StartError {
-    fn from(error: OpenLogError) -> StartError {
-        match error {
-            OpenLogError::File(path, error) => StartError::AccessLog(path, error),
-            OpenLogError::Thread(error) => StartError::Thread(error),
-        }
-    }
 }
 
 impl Proxy {

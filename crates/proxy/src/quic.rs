@@ -24,7 +24,7 @@ mod predecessors;
 mod relay;
 mod socket;
 
-pub(crate) use endpoint::{EndpointSetup, HandshakePermit, serve};
+pub(crate) use endpoint::{EndpointSetup, serve};
 pub(crate) use handover::PreparedPort;
 pub(crate) use identity::Keys;
 pub(crate) use port_state::PortState;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use portcullis_model::{BindAddress, Transport};
 use tokio::net::TcpStream;
 
+use super::tcp_route;
 use super::{Connection, ConnectionPolicy, Serving, http1};
 use crate::buffers::InBuf;
 use crate::exchange::Client;
-use crate::l4;
 use crate::stream::Stream;
 use crate::timer::ClientWait;
 use crate::worker::Worker;
@@ -33,10 +33,10 @@ pub(crate) fn serve(
     let (stream, input) = (Stream::Plaintext(stream), InBuf::new(&worker.buffers));
     let Some(frontend) = worker.connect_frontend(address) else {
         // The redirect and the configuration change at slightly different times.
-        return Box::pin(l4::pass_through(connection, stream, input));
+        return Box::pin(tcp_route::pass_through(connection, stream, input));
     };
     if let Some(listener) = worker.config().port(&address).and_then(|served| served.l4.catch_all()) {
-        return Box::pin(l4::serve(connection, stream, input, Arc::clone(listener)));
+        return Box::pin(tcp_route::serve(connection, stream, input, Arc::clone(listener)));
     }
     connection.policy = ConnectionPolicy::of_frontend(frontend);
     connection.timer.identify_client(peer.ip(), Transport::Tcp);

@@ -1,6 +1,5 @@
 //! A worker's QUIC endpoint on one port. It runs until the port is removed and its last connection has closed.
 
-use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use super::identity::Keys;
 use super::port_state::PortState;
 use super::socket::{Socket, Sockets};
 use crate::connection::http3;
+use crate::connection::http3::unvalidated::UnvalidatedHandshakes;
 use crate::limits::Limits;
 use crate::listen::OpenPort;
 use crate::reason::Reason;
@@ -36,26 +36,6 @@ pub(crate) struct EndpointSetup {
     pub(crate) sockets: Sockets,
     pub(crate) keys: Keys,
     pub(crate) port_state: PortState,
-}
-
-/// Counts handshakes with clients whose address is not validated.
-#[derive(Default)]
-struct UnvalidatedHandshakes(Cell<usize>);
-
-/// Counts one handshake with an unvalidated client until it is dropped.
-pub(crate) struct HandshakePermit(Rc<UnvalidatedHandshakes>);
-
-impl UnvalidatedHandshakes {
-    fn acquire(self: &Rc<UnvalidatedHandshakes>) -> HandshakePermit {
-        self.0.set(self.0.get() + 1);
-        HandshakePermit(Rc::clone(self))
-    }
-}
-
-impl Drop for HandshakePermit {
-    fn drop(&mut self) {
-        self.0.0.set(self.0.0.get().saturating_sub(1));
-    }
 }
 
 /// Serves a port until `closing` is set, then drains its connections. It resumes if `closing` is cleared first.
@@ -164,7 +144,7 @@ impl Acceptor {
         }
         let (worker, limits) = (&self.worker, &self.worker.shared.options.limits);
         let is_validated = incoming.remote_address_validated();
-        if !is_validated && self.unvalidated.0.get() >= limits.quic_handshakes && incoming.may_retry() {
+        if !is_validated && self.unvalidated.count() >= limits.quic_handshakes && incoming.may_retry() {
             worker.metrics.quic_retries.add(1);
             // This fails only if `may_retry` is false.
             let _ = incoming.retry();

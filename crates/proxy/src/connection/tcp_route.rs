@@ -3,17 +3,18 @@
 use std::future::{pending, poll_fn};
 use std::sync::Arc;
 
-use super::{L4Listener, select};
+use super::Connection;
 use crate::buffers::InBuf;
-use crate::connection::Connection;
+use crate::l4::select;
 use crate::reason::Reason;
 use crate::stream::Stream;
+use crate::tables::L4Listener;
 use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::tunnel::{self, End};
 use crate::upstream::UpstreamStream;
 
 /// Serves a connection of a TCP listener until it closes.
-pub(crate) async fn serve(
+pub(super) async fn serve(
     connection: Connection,
     mut stream: Stream,
     input: InBuf,
@@ -46,7 +47,7 @@ pub(crate) async fn serve(
 }
 
 /// Relays a client pod's connection to the address that it connected to. It has no listener, and so no log line.
-pub(crate) async fn pass_through(connection: Connection, mut stream: Stream, input: InBuf) {
+pub(super) async fn pass_through(connection: Connection, mut stream: Stream, input: InBuf) {
     let Connection { worker, client, timer, .. } = &connection;
     let mut endpoint = match worker.pools.dial_address(client.destination, timer).await {
         Ok(endpoint) => endpoint,

@@ -7,20 +7,20 @@ use std::sync::Arc;
 use portcullis_model::ListenerProtocol;
 use tokio::net::TcpStream;
 
-use super::client_hello::{ClientHello, ClientHelloReader};
-use super::connection::relay;
-use super::{L4Listener, select};
+use super::Connection;
+use super::tcp_route::relay;
 use crate::buffers::InBuf;
-use crate::connection::Connection;
+use crate::l4::{ClientHello, ClientHelloReader, select};
 use crate::reason::Reason;
 use crate::stream::{PrefixedStream, Stream};
+use crate::tables::L4Listener;
 use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::with_timeout;
 use crate::tls;
 use crate::view::ConfigSnapshot;
 
 /// Waits for the ClientHello and returns its server name and the reader that holds it, without consuming the input.
-pub(crate) async fn read_hello(
+pub(super) async fn read_hello(
     connection: &Connection,
     stream: &mut TcpStream,
     input: &mut InBuf,
@@ -42,14 +42,14 @@ pub(crate) async fn read_hello(
 }
 
 /// The L4 listener that a server name selected.
-pub(crate) struct SniMatch {
-    pub(crate) listener: Arc<L4Listener>,
-    pub(crate) server_name: Option<String>,
+pub(super) struct SniMatch {
+    pub(super) listener: Arc<L4Listener>,
+    pub(super) server_name: Option<String>,
 }
 
 /// Serves a TLS connection until it closes. If no route matches, it is closed without an alert, so that a scanner
 /// learns nothing.
-pub(crate) async fn serve(
+pub(super) async fn serve(
     connection: Connection,
     config: Rc<ConfigSnapshot>,
     stream: TcpStream,

@@ -1,0 +1,28 @@
+//! The QUIC handshakes in progress whose client has not proven its address.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+/// Counts handshakes with clients whose address is not validated.
+#[derive(Default)]
+pub(crate) struct UnvalidatedHandshakes(Cell<usize>);
+
+/// Counts one handshake with an unvalidated client until it is dropped.
+pub(crate) struct HandshakePermit(Rc<UnvalidatedHandshakes>);
+
+impl UnvalidatedHandshakes {
+    pub(crate) fn count(&self) -> usize {
+        self.0.get()
+    }
+
+    pub(crate) fn acquire(self: &Rc<UnvalidatedHandshakes>) -> HandshakePermit {
+        self.0.set(self.0.get() + 1);
+        HandshakePermit(Rc::clone(self))
+    }
+}
+
+impl Drop for HandshakePermit {
+    fn drop(&mut self) {
+        self.0.0.set(self.0.0.get().saturating_sub(1));
+    }
+}
