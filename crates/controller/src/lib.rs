@@ -45,3 +45,5 @@ pub use portcullis_resolve::RateLimitService;
 pub use rate_limits::GlobalRateLimits;
 pub use remote_proxy::{RemoteProxy, run_mesh_agent};
 pub use standalone::{Manifests, Standalone};
+#[doc(hidden)]
+pub use traffic::decode_envoy_statistics;

@@ -23,7 +23,7 @@ use portcullis_cluster::{FleetPod, FleetPods};
 use portcullis_controller_core::object_key;
 use portcullis_fleet::host::Admin;
 use portcullis_model::{Model, Origin, Ports};
-use portcullis_telemetry::TrafficReportReader;
+use portcullis_telemetry::{OutcomeReport, TrafficReportReader};
 use tokio::sync::watch;
 
 use crate::FleetEngine;
@@ -42,6 +42,12 @@ pub(crate) fn of_local_envoy(admin: Admin, models: watch::Receiver<Arc<Model>>) 
         let ports = Arc::new(models.borrow().ports.clone());
         BTreeMap::from([(None, FleetTargets { ports, proxies: Some(vec![envoy]) })])
     })
+}
+
+/// The report that the controller makes of an Envoy's statistics, for fuzzing.
+#[doc(hidden)]
+pub fn decode_envoy_statistics(text: &str, ports: Arc<Ports>) -> Option<OutcomeReport> {
+    envoy::report(text, &scope::FleetScope::new(ports)).ok()
 }
 
 /// What a controller knows of its fleets.

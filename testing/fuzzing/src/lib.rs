@@ -18,6 +18,7 @@ mod client_hello;
 mod credentials;
 mod dashboard;
 mod edits;
+mod envoy_statistics;
 mod flows;
 mod heads;
 #[path = "../shared/http2/differential.rs"]
@@ -33,6 +34,7 @@ mod requirements;
 mod resolve;
 mod route_tests;
 mod routing;
+mod site_edits;
 mod tap_filters;
 mod x509_v1;
 mod yaml;
@@ -50,7 +52,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 24] = [
+pub const TARGETS: [Target; 26] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
@@ -58,6 +60,7 @@ pub const TARGETS: [Target; 24] = [
     Target { name: "credentials", body: credentials::run },
     Target { name: "dashboard", body: dashboard::run },
     Target { name: "edits", body: edits::run },
+    Target { name: "envoy_statistics", body: envoy_statistics::run },
     Target { name: "flows", body: flows::run },
     Target { name: "heads", body: heads::run },
     Target { name: "http2", body: http2::check },
@@ -72,6 +75,7 @@ pub const TARGETS: [Target; 24] = [
     Target { name: "resolve", body: resolve::run },
     Target { name: "route_tests", body: route_tests::run },
     Target { name: "routing", body: routing::run },
+    Target { name: "site_edits", body: site_edits::run },
     Target { name: "tap_filters", body: tap_filters::run },
     Target { name: "x509_v1", body: x509_v1::run },
     Target { name: "yaml", body: yaml::run },
