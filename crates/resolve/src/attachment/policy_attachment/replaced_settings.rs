@@ -199,6 +199,14 @@ impl LostSettings {
                 let lost = items(wider).filter(|(_, entry)| !items(own).any(|(_, kept)| kept == *entry));
                 lost.map(|(index, _)| Loss::replaced(format!("{field}[{index}]"))).collect()
             }
+            // A service that inspects bodies is usually a WAF, for which no other authentication is a substitute.
+            (Kind::SecurityPolicy, "extAuth", own) if wider.get("bodyToExtAuth").is_some() => match own {
+                None => vec![Loss::unset(field, true)],
+                Some(own) if auth_service(own) != auth_service(wider) => {
+                    vec![Loss::replaced(field.to_owned())]
+                }
+                Some(_) => Vec::new(),
+            },
             (_, _, Some(_)) => Vec::new(),
             (Kind::SecurityPolicy, _, None) if AUTHENTICATION.contains(&field) && authenticates() => {
                 Vec::new()
@@ -209,6 +217,12 @@ impl LostSettings {
             (_, _, None) => vec![Loss::unset(field, field == "rateLimit")],
         }
     }
+}
+
+/// The reference to the backends of an `extAuth`.
+fn auth_service(ext_auth: &Value) -> Option<&Value> {
+    let service = ext_auth.get("http").or_else(|| ext_auth.get("grpc"))?;
+    service.get("backendRefs").or_else(|| service.get("backendRef"))
 }
 
 fn tls_losses(wider: &Value, own: Option<&Value>) -> Vec<Loss> {

@@ -98,13 +98,21 @@ fn a_recipe_that_is_saved_in_the_folder_changes_only_its_own_fields() {
     let before = ["/", "/admin"].map(|path| (path, settings(&sites, path)));
     for recipe in recipes() {
         sites.write("gateway/recipe.yaml", &recipe);
-        let report = sites.ok("portcullis check gateway");
+        let mut report = sites.ok("portcullis check gateway");
         let is_own = |setting: &String| fields(&recipe).iter().any(|field| setting.starts_with(field));
         let mut has_effect = false;
         for (path, old) in &before {
             let new = settings(&sites, path);
             assert_eq!(old.difference(&new).find(|lost| !is_own(lost)), None, "{path}: {recipe}");
             has_effect |= new != *old;
+        }
+        // A site's own allow list takes precedence over the Gateway's. Only being left with neither is reported.
+        if recipe.contains("kind: Gateway, name: web}") && fields(&recipe) == ["authorization"] {
+            assert!(!has_effect, "{recipe}");
+            sites.ok("mv gateway/recipe.yaml . && site unset a.localhost --allow && mv recipe.yaml gateway");
+            report = sites.ok("portcullis check gateway");
+            assert!(report.contains("warning[PC0483]"), "{report}");
+            sites.ok("rm -r gateway; cp -r original gateway");
         }
         assert!(has_effect || report.contains("warning["), "{recipe}");
     }
