@@ -1,12 +1,14 @@
 //! `cargo xtask bench edge`: each proxy at the size of production, with uneven traffic, open streams, a change each second
 //! and an endpoint that hangs.
 //!
-//! [`site`] says what is served. Each other module configures one proxy, and changes it in its cheapest way.
+//! [`site`] says what is served, and [`report`] renders the results. Each other module configures one proxy, and
+//! changes it in its cheapest way.
 
 mod envoy;
 mod haproxy;
 mod nginx;
 mod portcullis;
+pub(super) mod report;
 mod site;
 
 use std::io::{BufRead, BufReader};
@@ -14,7 +16,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use clap::{ValueEnum, value_parser};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use xtask::process::{self, Failure};
 use xtask::tools;
 
@@ -23,24 +25,14 @@ use super::case::{self, Proxy};
 use super::harness::{Core, Harness};
 use super::metric::{Metric, Sample};
 use super::provenance::Provenance;
-use super::record::{self, EDGE_BLOCK};
+use super::record;
 use super::server::{self, Server};
-use super::statistics::Summary;
-use super::table::{number, table, thousands};
 use crate::measure;
+use report::{EdgeRun, ProxyRuns};
 use site::EdgeSite;
 
 /// After this a request has failed.
 const CLIENT_TIMEOUT: &str = "2s";
-
-const METRICS: [Metric; 6] = [
-    Metric::Cpu,
-    Metric::Anonymous,
-    Metric::BackendConnections,
-    Metric::Failed,
-    Metric::P99,
-    Metric::Changes,
-];
 
 /// Options of the edge benchmark.
 #[derive(clap::Args)]
@@ -60,7 +52,7 @@ pub(crate) struct Options {
     /// The worker threads or processes of each proxy.
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..=64))]
     workers: u32,
-    /// Replace the table in docs/internals/measurements.md.
+    /// Replace testing/bench/edge.json, and its figures in the README and docs/internals/measurements.md.
     #[arg(long, conflicts_with = "proxy")]
     record: bool,
     /// Print every command and keep the configurations, to repeat a run by hand.
@@ -68,7 +60,8 @@ pub(crate) struct Options {
     keep: bool,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 enum Contender {
     Portcullis,
     Nginx,
@@ -79,6 +72,16 @@ enum Contender {
 }
 
 impl Contender {
+    /// The peer's name, or `None` for Portcullis.
+    fn peer(self) -> Option<&'static str> {
+        match self {
+            Contender::Portcullis => None,
+            Contender::Nginx | Contender::NginxUnchanged => Some(case::NGINX),
+            Contender::Haproxy => Some(case::HAPROXY),
+            Contender::Envoy => Some(case::ENVOY),
+        }
+    }
+
     fn title(self) -> Result<String, Failure> {
         let with_version =
             |name, proxy| Ok(format!("{name} {}", builds::version(&proxy)?.unwrap_or_default()));
@@ -138,13 +141,13 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
         }
     }
 
-    let mut rows = vec![row("proxy".to_owned(), |metric| metric.title().to_owned())];
-    for (contender, samples) in contenders.iter().zip(&samples) {
-        rows.push(row(contender.title()?, |metric| cell(metric, samples)));
+    let mut proxies = Vec::new();
+    for (&contender, samples) in contenders.iter().zip(samples) {
+        proxies.push(ProxyRuns { contender, title: contender.title()?, samples });
     }
-    let results = format!("{provenance}\n\n{}", table(&rows, 1));
-    println!("\n{results}");
-    if options.record { record::replace_measurement(EDGE_BLOCK, &results) } else { Ok(()) }
+    let run = EdgeRun { provenance, proxies };
+    println!("\n{}", run.render());
+    if options.record { record::replace_edge(&run) } else { Ok(()) }
 }
 
 fn run_once(
@@ -194,17 +197,4 @@ fn run_once(
 fn backend_connections(site: &EdgeSite) -> Result<f64, Failure> {
     let count = server::get(site.backend_port(), "localhost", "/").map_err(Failure::other)?;
     count.parse().map_err(Failure::other)
-}
-
-fn row(title: String, cell: impl Fn(Metric) -> String) -> Vec<String> {
-    std::iter::once(title).chain(METRICS.map(cell)).collect()
-}
-
-/// The median of the runs, and their range.
-fn cell(metric: Metric, samples: &[Sample]) -> String {
-    let values: Vec<f64> = samples.iter().filter_map(|sample| sample.get(&metric).copied()).collect();
-    let Some(summary) = Summary::of(&values) else { return String::new() };
-    let text = |value: f64| if value.fract() == 0.0 { thousands(value as i64) } else { number(value) };
-    let [median, low, high] = [summary.median, summary.low, summary.high].map(text);
-    if low == high { median } else { format!("{median} ({low} to {high})") }
 }

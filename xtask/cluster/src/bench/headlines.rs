@@ -162,8 +162,8 @@ impl Headline {
     }
 }
 
-/// A row per headline, which links to its scenario on `page`. `cell` is [`median`] or [`with_interval`].
-pub(super) fn render(headlines: &[Headline], page: &str, cell: fn(Summary) -> String) -> String {
+/// The header and a row per headline, which links to its scenario on `page`. `cell` is [`median`] or [`with_interval`].
+pub(super) fn rows(headlines: &[Headline], page: &str, cell: fn(Summary) -> String) -> Vec<Vec<String>> {
     let mut head = ["workload", "cost", "Portcullis"].map(String::from).to_vec();
     for (index, peer) in PEERS.iter().enumerate() {
         let versions: BTreeSet<&str> =
@@ -177,7 +177,7 @@ pub(super) fn render(headlines: &[Headline], page: &str, cell: fn(Summary) -> St
         row.extend(headline.ratios.iter().map(|ratio| cell(ratio.summary)));
         rows.push(row);
     }
-    table(&rows, 2)
+    rows
 }
 
 /// A row per headline, with the cost of the `cargo install` build.
@@ -246,7 +246,7 @@ mod tests {
 | ---------------------- | ---- | ---------: | -------------: | --------: | ------: | --------: | ------: |
 | [gRPC call](a.md#grpc) | CPU  |    10.0 µs |           1.25 |      0.50 |    0.50 |      0.50 |    0.50 |
 ";
-        assert_eq!(render(&headlines[2..3], "a.md", median), table);
+        assert_eq!(super::table(&rows(&headlines[2..3], "a.md", median), 2), table);
     }
 
     #[test]

@@ -4,12 +4,13 @@
 
 use xtask::process::Failure;
 
+use super::case::{OTHER_BUILD, Scenario};
 use super::headlines::{self, HeadlineRun};
 use super::metric::Metric;
 use super::outcome::{CaseOutcome, Outcome, Row, Validity};
-use super::page::{cell, heading};
-use super::peer_wins;
+use super::page::cell;
 use super::table::table;
+use super::{peer_wins, scenarios};
 
 const INTRODUCTION: &str = "# Performance
 
@@ -23,41 +24,78 @@ const NO_HEADLINES: &str = "No run of the [headline cases](benchmarks.md#the-hea
 
 const CHART: &str = "![The ratios of the table as a bar chart](performance.svg)\n";
 
-const METHOD: &str = "## Method
+const PEER_WINS: &str = "## Where a peer wins
 
-All proxies get the same requests, and their responses are checked. [Equal work](benchmarks.md#equal-work) lists what differs.
-They take turns on one core, and each ratio is the median over these
-paired runs, so it can differ from the ratio of the medians in the tables below. Intervals are 95 % confidence
-intervals, or the range of the runs where none was recorded. The machines are shared two-core VMs, so small differences are within the noise.
-
-**CPU µs** is the proxy's CPU time per request. Figures are medians, and ± is half the range of the runs. The scenarios below can be
-from different runs: each names its date, its processor and its command. With `--pgo`, that measures the
-[profile-guided build](../start/binary.md#the-fastest-build). *Unchecked* means that a peer has no baseline on that processor.
-[Benchmarks](benchmarks.md) has the details, and [results.json](../../testing/bench/results.json) every figure.
-For the control plane and the soak test, see [Other measurements](measurements.md).
-
-## Where a peer wins
-
-Portcullis's figure divided by the peer's, for each case's main figure and p99 latency, and for the memory of a busy proxy. If the interval
-includes 1, the difference may be noise. The rows come from the scenarios below, some of which measured an older build. Where one differs from
-the first table, that table has the figure of the release.
+These are the ratios above 1, among each case's main figure and p99 latency, and the memory of a busy proxy. If the interval includes 1, the
+difference may be noise. Peers also win in parts of the [edge scenario](measurements.md#edge) and of the
+[unpublished benchmarks](measurements.md#unpublished-benchmarks).
 ";
 
-pub(super) fn render(headline_run: Option<&HeadlineRun>, outcomes: &[Outcome]) -> Result<String, Failure> {
+const METHOD: &str = "## Method
+
+The proxies take turns on a shared two-core VM. Each ratio is the median over these paired runs, with its 95 % confidence interval, so it can
+differ from the ratio of the medians below. **CPU µs** is the proxy's CPU time per request, and ± is half the range of the runs.
+[Benchmarks](benchmarks.md) has the details, and [what differs between the proxies](benchmarks.md#equal-work).
+";
+
+/// `recorded` has the cases that are no headlines.
+pub(super) fn render(headline_run: Option<&HeadlineRun>, recorded: &[Outcome]) -> Result<String, Failure> {
+    let headline_outcomes = headline_run.map(|run| run.outcomes.as_slice()).unwrap_or_default();
+    let mut outcomes = Vec::new();
+    let mut sections = Vec::new();
+    for scenario in scenarios::all() {
+        let outcome = combined(&scenario, headline_outcomes.iter().chain(recorded));
+        if outcome.cases.is_empty() {
+            continue;
+        }
+        sections.push(format!("## {}\n\n{}\n", scenario.name, scenario.description));
+        if let Some(Outcome { date, machine, command, .. }) =
+            recorded.iter().find(|it| it.scenario == scenario.name)
+        {
+            sections.push(format!("Cases that are not in the first table: {date}, {machine}, `{command}`\n"));
+        }
+        sections.push(figures(&outcome) + &omissions(&outcome));
+        outcomes.push(outcome);
+    }
+
     let headlines = match headline_run {
         Some(run) => headline_section(run)?,
         None => NO_HEADLINES.to_owned(),
     };
-    let summary = [INTRODUCTION, &headlines, METHOD, &peer_wins::render(outcomes)].map(str::to_owned);
-    let scenarios =
-        outcomes.iter().flat_map(|outcome| [heading(outcome), figures(outcome) + &omissions(outcome)]);
-    Ok(summary.into_iter().chain(scenarios).collect::<Vec<_>>().join("\n"))
+    let mut parts = [INTRODUCTION, &headlines, PEER_WINS, &peer_wins::render(&outcomes), METHOD]
+        .map(str::to_owned)
+        .to_vec();
+    parts.extend(sections);
+    if let Some(run) = headline_run
+        && let Some(installed) = &run.installed
+    {
+        parts.push(format!(
+            "## The build of `cargo install`\n\n\
+             The run of the first table also measured the binary that `cargo install` builds, {installed}.\n"
+        ));
+        parts.push(headlines::render_installed(&run.headlines()?));
+    }
+    Ok(parts.join("\n"))
+}
+
+/// A scenario's cases in its own order, each from the first outcome that has it.
+fn combined<'a>(scenario: &Scenario, outcomes: impl Iterator<Item = &'a Outcome>) -> Outcome {
+    let measured: Vec<&CaseOutcome> =
+        outcomes.filter(|it| it.scenario == scenario.name).flat_map(|it| &it.cases).collect();
+    let find = |name: &str| measured.iter().copied().find(|it| it.name == name).cloned();
+    let mut cases: Vec<CaseOutcome> = scenario.cases.iter().filter_map(|case| find(&case.name)).collect();
+
+    // The build of `cargo install` has a table of its own.
+    for case in &mut cases {
+        case.rows.retain(|row| row.label != OTHER_BUILD);
+    }
+    Outcome { scenario: scenario.name.to_owned(), cases, ..Outcome::default() }
 }
 
 fn headline_section(run: &HeadlineRun) -> Result<String, Failure> {
     let rows = run.headlines()?;
-    let mut parts = vec![
-        headlines::render(&rows, "", headlines::with_interval),
+    let parts = [
+        table(&headlines::rows(&rows, "", headlines::with_interval), 2),
         format!(
             "The table is from one run with a static binary, built as for a release: {}.\n\
              [headlines.json](../../testing/bench/headlines.json) has every figure.\n",
@@ -65,13 +103,6 @@ fn headline_section(run: &HeadlineRun) -> Result<String, Failure> {
         ),
         CHART.to_owned(),
     ];
-    if let Some(installed) = &run.installed {
-        parts.push(format!(
-            "## The build of `cargo install`\n\n\
-             The same run measured the binary that `cargo install` builds, {installed}.\n"
-        ));
-        parts.push(headlines::render_installed(&rows));
-    }
     Ok(parts.join("\n"))
 }
 

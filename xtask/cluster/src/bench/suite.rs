@@ -10,7 +10,7 @@ use xtask::process::{self, Failure};
 use xtask::tools::{self, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
 
 use super::baselines::{self, Baselines, Learning};
-use super::case::{Case, OTHER_BUILD, Proxy, Scenario};
+use super::case::{Case, Proxy, Scenario};
 use super::harness::{Harness, evict_from_page_cache};
 use super::headlines::{self, HeadlineRun};
 use super::outcome::{CaseOutcome, Outcome, Validity};
@@ -50,8 +50,8 @@ pub(super) struct Suite {
     /// Write the outcomes to this file as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Replace these scenarios in testing/bench/results.json, and write the performance page. With --headlines or --all,
-    /// also replace the README's table.
+    /// Replace these scenarios in testing/bench/results.json, and write the performance page. The cases of the
+    /// README's table are replaced only with --headlines or --all.
     #[arg(long, conflicts_with_all = ["quick", "case"])]
     record: bool,
     /// Record the peers' figures as the baselines for this machine type. The machine must be idle.
@@ -152,7 +152,7 @@ impl Suite {
                 baselines.write()?;
             }
             if self.record && has_every_case(&outcome) {
-                record::replace(&without_other_build(&outcome))?;
+                record::replace(&outcome)?;
             }
             outcomes.push(outcome);
             if let Some(path) = &self.json {
@@ -285,14 +285,6 @@ fn evict_other_programs(chosen: &[Scenario]) -> Result<(), Failure> {
 /// A scenario is recorded whole, so that its table is from one run.
 fn has_every_case(outcome: &Outcome) -> bool {
     scenarios::all().iter().any(|it| it.name == outcome.scenario && it.cases.len() == outcome.cases.len())
-}
-
-fn without_other_build(outcome: &Outcome) -> Outcome {
-    let mut outcome = outcome.clone();
-    for case in &mut outcome.cases {
-        case.rows.retain(|row| row.label != OTHER_BUILD);
-    }
-    outcome
 }
 
 pub(super) fn today() -> Result<String, Failure> {

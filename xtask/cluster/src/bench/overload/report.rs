@@ -16,7 +16,7 @@ A quiet tenant sends 200 requests per second, while a [noisy one](benchmarks.md#
 #[derive(Default, Deserialize, Serialize)]
 pub(in crate::bench) struct Results {
     pub(super) date: String,
-    pub(super) machine: String,
+    pub(in crate::bench) machine: String,
     pub(super) command: String,
     pub(super) native: Vec<Outcome>,
     pub(super) envoy: Vec<Outcome>,
@@ -34,8 +34,7 @@ impl Results {
 }
 
 /// The section of the performance page.
-pub(in crate::bench) fn section(recorded: Option<&Results>) -> String {
-    let Some(results) = recorded else { return format!("{INTRODUCTION}\nNo result is recorded.\n") };
+pub(in crate::bench) fn section(results: &Results) -> String {
     let Results { date, machine, command, .. } = results;
     format!("{INTRODUCTION}\n{date}, {machine}, `{command}`\n\n{}", results.tables())
 }
@@ -83,6 +82,25 @@ fn row(outcome: &Outcome) -> Vec<String> {
         course(outcome, |usage| usage.descriptors as f64),
         if has_recovered { format!("{:.1}", outcome.recovery_seconds) } else { "–".to_owned() },
     ]
+}
+
+pub(in crate::bench) fn problem_line(outcome: &Outcome) -> String {
+    format!("{}: {}", outcome.name, outcome.problems().join("; "))
+}
+
+/// A line for each failed case, but one for all that only did not recover: in one process, each inherits what the
+/// previous ones left behind.
+pub(in crate::bench) fn problem_summary<'a>(failed: impl Iterator<Item = &'a Outcome>) -> Vec<String> {
+    let (unrecovered, others): (Vec<_>, Vec<_>) =
+        failed.partition(|it| it.problems() == it.end.excess(&it.start));
+    let mut lines: Vec<String> = others.into_iter().map(problem_line).collect();
+    if let Some(largest) =
+        unrecovered.iter().max_by(|one, other| one.end.resident.total_cmp(&other.end.resident))
+    {
+        let excess = largest.problems().join("; ");
+        lines.push(format!("overloads that did not recover: {}. At most, {excess}", unrecovered.len()));
+    }
+    lines
 }
 
 /// Every figure of a case.

@@ -6,6 +6,7 @@ use super::journal::{FailedRequest, Interval};
 use super::outages::Dependency;
 use super::probes::Probe;
 use super::run::Recording;
+use crate::bench::overload::outcome::Outcome;
 use crate::bench::overload::report;
 use crate::bench::table::{number, table, thousands};
 
@@ -15,6 +16,7 @@ const RECOVERY_SECONDS: f64 = 15.0;
 pub(super) struct Verdict<'a> {
     recording: &'a Recording,
     tallies: Vec<Tally<'a>>,
+    /// Without those of the overloads.
     problems: Vec<String>,
 }
 
@@ -35,12 +37,6 @@ impl<'a> Verdict<'a> {
         let mut problems: Vec<String> =
             tallies.iter().filter_map(|tally| tally.problem(recording.started)).collect();
         problems.extend(recording.series.iter().filter_map(|series| series.problem(recording.seconds)));
-        for outcome in &recording.overloads {
-            let overload_problems = outcome.problems();
-            if !overload_problems.is_empty() {
-                problems.push(format!("{}: {}", outcome.name, overload_problems.join("; ")));
-            }
-        }
         // An outage that the proxy never met tests nothing.
         let on_backend = tallies.iter().filter(|it| it.probe.dependency == Some(Dependency::Backend));
         let effects = [
@@ -55,7 +51,11 @@ impl<'a> Verdict<'a> {
     }
 
     pub(super) fn passes(&self) -> bool {
-        self.problems.is_empty()
+        self.problems.is_empty() && self.failed_overloads().next().is_none()
+    }
+
+    fn failed_overloads(&self) -> impl Iterator<Item = &Outcome> {
+        self.recording.overloads.iter().filter(|outcome| !outcome.problems().is_empty())
     }
 
     pub(super) fn report(&self) -> String {
@@ -74,7 +74,7 @@ impl<'a> Verdict<'a> {
             outages.windows.len(),
             outages.failed_jwks_fetches,
             outages.failed_dns_queries,
-            self.conclusion(),
+            self.conclusion(self.failed_overloads().map(report::problem_line).collect()),
         )
     }
 
@@ -91,7 +91,12 @@ impl<'a> Verdict<'a> {
         ];
         let head = totals.map(|(name, _)| name.to_owned()).to_vec();
         let counts = totals.map(|(_, count)| thousands(count as i64)).to_vec();
-        format!("{}\n{}\n{}\n", table(&[head, counts], 0), self.levels(), self.conclusion())
+        format!(
+            "{}\n{}\n{}\n",
+            table(&[head, counts], 0),
+            self.levels(),
+            self.conclusion(report::problem_summary(self.failed_overloads()))
+        )
     }
 
     /// A table of each figure in each quarter.
@@ -106,8 +111,8 @@ impl<'a> Verdict<'a> {
         table(&levels, 1)
     }
 
-    fn conclusion(&self) -> String {
-        match self.problems.as_slice() {
+    fn conclusion(&self, overload_problems: Vec<String>) -> String {
+        match [self.problems.clone(), overload_problems].concat().as_slice() {
             [] => "**Passed.**".to_owned(),
             problems => format!("**Failed.**\n\n- {}", problems.join("\n- ")),
         }
