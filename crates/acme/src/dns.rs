@@ -86,9 +86,12 @@ impl DnsSolver {
 
     fn stored(&self) -> Result<Vec<TxtRecord>, AcmeError> {
         let Some(text) = self.records_file.read()? else { return Ok(Vec::new()) };
-        serde_json::from_str(&text)
-            .map_err(io::Error::other)
-            .map_err(AcmeError::storage(self.records_file.path()))
+        // A record that stays is harmless, unlike a certificate that is not renewed.
+        Ok(serde_json::from_str(&text).unwrap_or_else(|error| {
+let path = self.records_file.path();
+            tracing::warn!(path = %path.display(), %error, "ignoring a damaged list of TXT records to remove");
+Vec::new()
+}))
     }
 
     async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), AcmeError> {
@@ -161,5 +164,16 @@ mod tests {
         let challenge = DnsChallenge::new(DnsProvider::Program([].into()), Vec::new());
         let solver = DnsSolver::new("*.app.test", challenge, None, &golden_state());
         assert_eq!(solver.stored().unwrap(), [record()]);
+    }
+
+    #[tokio::test]
+    async fn a_damaged_list_of_records_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let challenge = DnsChallenge::new(DnsProvider::Program([].into()), Vec::new());
+        let solver = DnsSolver::new("app.test", challenge, None, folder.path());
+        let session = solver.session().await.unwrap();
+        session.locked.write("[{").unwrap();
+        assert_eq!(session.remove_leftovers().await.unwrap(), []);
+        assert_eq!(solver.records_file.read().unwrap().as_deref(), Some("[]"));
     }
 }

@@ -15,7 +15,7 @@ pub const POLL_TIMEOUT: Duration = Duration::from_secs(120);
 /// asynchronously, and CAs limit failed validations.
 pub const CHALLENGE_DELAY: Duration = Duration::from_secs(2);
 
-/// The orders in progress at once.
+/// The orders in progress at once. As many again may use DNS-01.
 pub const MAX_CONCURRENT_ORDERS: usize = 8;
 
 /// The delay after the first failed order.

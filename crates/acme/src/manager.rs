@@ -28,6 +28,8 @@ pub struct CertificateManager {
     dns_program: Option<PathBuf>,
     entries: BTreeMap<EntryKey, Entry>,
     orders: Arc<Semaphore>,
+    /// Apart from the others, because each may wait many minutes for nameservers.
+    dns_orders: Arc<Semaphore>,
     sender: UnboundedSender<(EntryKey, Progress)>,
     progress: UnboundedReceiver<(EntryKey, Progress)>,
     /// The task that waits until the changes last returned have been applied. Dropping this resumes it.
@@ -123,6 +125,7 @@ impl CertificateManager {
             dns_program: None,
             entries: BTreeMap::new(),
             orders: Arc::new(Semaphore::new(MAX_CONCURRENT_ORDERS)),
+            dns_orders: Arc::new(Semaphore::new(MAX_CONCURRENT_ORDERS)),
             sender,
             progress,
             awaits_apply: None,
@@ -230,6 +233,9 @@ impl CertificateManager {
             entry.dns_solver = Some(Arc::new(solver));
         }
         match entry.dns_solver.clone().map(Solver::Dns).or(request.challenge.map(Solver::Listener)) {
+            Some(solver @ Solver::Dns(_)) => {
+                entry.task.spawn(renewer.run(solver, Arc::clone(&self.dns_orders)))
+            }
             Some(solver) => entry.task.spawn(renewer.run(solver, Arc::clone(&self.orders))),
             None => entry.task.spawn(renewer.run_without_orders()),
         };
