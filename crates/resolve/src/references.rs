@@ -2,7 +2,7 @@
 //!
 //! - What may be referred to: [`grants`], [`namespaces`], [`policy_targets`]
 //! - Secrets and other data: [`ca_bundles`], [`certificates`], [`client_validation`], [`downloads`], [`object_data`]
-//! - Backends: [`backend_addresses`], [`backend_tls`], [`backends`], [`cluster_settings`], [`sessions`]
+//! - Backends: [`backend_addresses`], [`backend_tls`], [`backends`], [`cluster_settings`], [`service_ports`], [`sessions`]
 //! - The parameters of a Gateway: [`envoy_proxy`], [`gateway_classes`], [`telemetry_policy`]
 //! - Filters: [`custom_response`], [`filter_builders`], [`gateway_api_filters`], [`http_route_filter`]
 
@@ -24,5 +24,6 @@ pub(crate) mod http_route_filter;
 pub(crate) mod namespaces;
 pub(crate) mod object_data;
 pub(crate) mod policy_targets;
+mod service_ports;
 pub(crate) mod sessions;
 pub(crate) mod telemetry_policy;

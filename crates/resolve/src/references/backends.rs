@@ -290,7 +290,7 @@ fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<Upst
     }
     let query = if backend.kind == Kind::Service {
         let service = view.service(&backend)?;
-        let port = services::find_port(&service, endpoints.port, endpoints.transport)?;
+        let port = super::service_ports::find_port(&service, endpoints.port, endpoints.transport)?;
         BackendTls { port: Some(port.name.as_deref().unwrap_or_default().into()), backend }
     } else {
         BackendTls { backend, port: None }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::UpstreamTls;
+use portcullis_model::{Transport, UpstreamTls};
 
 use super::inline::InlineTlsOf;
 use super::policy::PolicyTlsOf;
@@ -11,6 +11,7 @@ use super::xbackend::XBackendTlsOf;
 use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::references::policy_targets::{Target, effective_policy, mistargeted_policy};
+use crate::references::service_ports::{find_port, service_of, uses_transport};
 
 /// Query: the TLS settings for a backend's port, given by name. `None` if neither a policy nor the backend requires
 /// TLS, and an error if TLS is required but its settings cannot be used.
@@ -50,14 +51,10 @@ impl BackendTls {
             return None;
         }
         let backend = view.backend(&self.backend)?;
-        let reference = backend.spec.kubernetes_service.as_ref()?;
-        let key = ObjectKey::new(Kind::Service, &self.backend.namespace, reference.name.shared());
+        let (key, number) = service_of(&self.backend, &backend)?;
         let service = view.service(&key)?;
-        let mut ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
-        let port = ports.find(|port| {
-            port.port == i32::from(reference.port.get())
-                && port.protocol.as_deref().is_none_or(|name| name == "TCP")
-        })?;
+        let port = find_port(&service, number, Transport::Tcp)
+            .filter(|port| uses_transport(port.protocol.as_deref(), Transport::Tcp))?;
         Some(BackendTls { backend: key, port: Some(port.name.as_deref().unwrap_or_default().into()) })
     }
 

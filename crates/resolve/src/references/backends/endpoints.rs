@@ -16,11 +16,12 @@ use portcullis_model::{
 
 use super::hints::Distribution;
 use super::routing::{RATE_LIMIT_SERVICE, Routing};
-use super::services::{cannot_check_l4_names, find_port, uses_transport};
+use super::services::cannot_check_l4_names;
 use super::{groups, url_hosts};
 use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::references::backend_addresses::address;
+use crate::references::service_ports::{find_port, service_of, uses_transport};
 
 /// The `addressType` of an EndpointSlice with DNS names.
 const FQDN: &str = "FQDN";
@@ -188,7 +189,7 @@ fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {
 
 fn backend_endpoints(view: &View<'_>, key: &ObjectKey, endpoints: &EndpointsKey) -> Vec<Endpoint> {
     let Some(backend) = view.backend(key) else { return Vec::new() };
-    if let Some((service, port)) = super::external::service_of(key, &backend) {
+    if let Some((service, port)) = service_of(key, &backend) {
         let of_service = EndpointsKey { port, ..endpoints.clone() };
         return service_endpoints(view, &service, &of_service, Routing::of_process(view));
     }

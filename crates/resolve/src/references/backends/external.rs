@@ -13,6 +13,7 @@ use crate::base::route_kinds::RouteProtocol;
 use crate::base::view::View;
 use crate::references::backend_addresses::address;
 use crate::references::backend_tls::BackendTls;
+use crate::references::service_ports::service_of;
 
 /// The upstream protocol of a Backend, or why it cannot be used.
 pub(super) fn resolve(
@@ -71,12 +72,6 @@ pub(super) fn resolve(
         let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
         UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
     })
-}
-
-/// The Service and the port that a Backend of type `KubernetesService` stands for.
-pub(super) fn service_of(key: &ObjectKey, backend: &Backend) -> Option<(ObjectKey, u16)> {
-    let service = backend.spec.kubernetes_service.as_ref()?;
-    Some((ObjectKey::new(Kind::Service, &key.namespace, service.name.shared()), service.port.get()))
 }
 
 /// Why no route can use the Service of a Backend, if it has one.

@@ -4,9 +4,10 @@ use portcullis_api::service::lists_selected_pods;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::ClusterKey;
 
-use super::{XBackendOf, backend_key, external, groups, routing, url_hosts};
+use super::{XBackendOf, backend_key, groups, routing, url_hosts};
 use crate::base::memo::Query;
 use crate::base::view::View;
+use crate::references::service_ports::service_of;
 
 /// Whether a cluster is the host of a URL or of an ExternalName. No object has its address.
 pub(crate) fn is_url_host(cluster: &ClusterKey) -> bool {
@@ -34,7 +35,7 @@ impl Query for AddressSourceOf {
         let key = &self.backend;
         let service = match key.kind {
             Kind::Service => Some(key.clone()),
-            Kind::Backend => external::service_of(key, &*view.backend(key)?).map(|(service, _)| service),
+            Kind::Backend => service_of(key, &*view.backend(key)?).map(|(service, _)| service),
             Kind::XBackend => {
                 let resolved = view.get(&XBackendOf { key: key.clone() });
                 Option::as_ref(&resolved).filter(|backend| !backend.is_pending())?.service().cloned()

@@ -18,6 +18,7 @@ use crate::base::route_kinds::RouteProtocol;
 use crate::base::unwatched::absence;
 use crate::base::view::View;
 use crate::references::backend_tls::BackendTls;
+use crate::references::service_ports::{TCP, find_port, protocol_of, uses_transport};
 
 /// The referenced Service port and its upstream protocol, or why it cannot be used.
 pub(super) fn resolve(
@@ -139,28 +140,4 @@ pub(crate) fn cannot_check_l4_names(view: &View<'_>) -> bool {
 
 pub(super) fn is_external_name(service: &Service) -> bool {
     service.spec.as_ref().and_then(|spec| spec.type_.as_deref()) == Some("ExternalName")
-}
-
-/// The default `protocol` of a Service port.
-pub(super) const TCP: &str = "TCP";
-
-fn protocol_of(transport: Transport) -> &'static str {
-    match transport {
-        Transport::Tcp => TCP,
-        Transport::Udp => "UDP",
-    }
-}
-
-/// Whether the `protocol` of a port is this transport.
-pub(super) fn uses_transport(protocol: Option<&str>, transport: Transport) -> bool {
-    protocol.unwrap_or(TCP) == protocol_of(transport)
-}
-
-/// The port with this number. If there are several, the one that uses `transport`.
-pub(super) fn find_port(service: &Service, number: u16, transport: Transport) -> Option<&ServicePort> {
-    let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
-    let of_number = || ports.iter().filter(|port| port.port == i32::from(number));
-    of_number()
-        .find(|port| uses_transport(port.protocol.as_deref(), transport))
-        .or_else(|| of_number().next())
 }

@@ -9,12 +9,12 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::UpstreamScope;
 use portcullis_store::SERVICE_NAME;
 
-use super::services::TCP;
 use crate::base::causes::{BACKEND_ADDRESS_BLOCKED, SLICE_APP_PROTOCOL_NO_EFFECT, SLICE_PORT_UNMATCHED};
 use crate::base::engine::Source;
 use crate::base::finding::Finding;
 use crate::base::outcome::Outcome;
 use crate::base::view::View;
+use crate::references::service_ports::TCP;
 
 /// Reports endpoints at blocked addresses, and fields that have no effect.
 pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
