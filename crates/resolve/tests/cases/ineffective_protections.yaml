@@ -87,6 +87,22 @@ then:
       SecurityPolicy/own:
         messages:
           - "this policy replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization.rules[1].principal.clientCIDRs"
+  - given:
+      - SecurityPolicy: own
+        targetRefs: *r
+        basicAuth: *login
+        authorization: {rules: [*deny, {action: Allow, principal: {clientCIDRs: [192.0.2.128/25]}}]}
+    expect:
+      SecurityPolicy/own: {findings: []}
+  - given:
+      - SecurityPolicy: own
+        targetRefs: *r
+        basicAuth: *login
+        authorization: {rules: [*deny, *office, {action: Allow, principal: {clientCIDRs: [10.0.0.0/8]}}]}
+    expect:
+      SecurityPolicy/own:
+        messages:
+          - "this policy replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization.rules[1].principal.clientCIDRs"
   - given: [{SecurityPolicy: own, targetRefs: *r, mergeType: StrategicMerge, csrf: {}}]
     expect:
       SecurityPolicy/own: {findings: []}
@@ -96,6 +112,27 @@ then:
         messages:
           - "this policy replaces SecurityPolicy/default/own on its targets, where these settings are then not enforced: csrf"
           - "this policy replaces SecurityPolicy/default/wide on its targets, where these settings are then not enforced: authorization"
+---
+name: no other authentication is a substitute for a service that inspects bodies
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Secret: users, stringData: {.htpasswd: "a:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="}}
+  - {Service: waf, ports: [{port: 80}]}
+  - {Service: login, ports: [{port: 80}]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{}]}
+  - SecurityPolicy: wide
+    targetRefs: [{group: &g gateway.networking.k8s.io, kind: Gateway, name: gw}]
+    extAuth: &waf {http: {backendRefs: [{name: waf, port: 80}]}, bodyToExtAuth: {maxRequestBytes: 1024}}
+  - {SecurityPolicy: own, targetRefs: &r [{group: *g, kind: HTTPRoute, name: r}], basicAuth: {users: {name: users}}}
+expect:
+  SecurityPolicy/own: {findings: [PC0483]}
+then:
+  - given: [{SecurityPolicy: own, targetRefs: *r, extAuth: {http: {backendRefs: [{name: login, port: 80}]}}}]
+    expect:
+      SecurityPolicy/own: {findings: [PC0483]}
+  - given: [{SecurityPolicy: own, targetRefs: *r, extAuth: *waf}]
+    expect:
+      SecurityPolicy/own: {findings: []}
 ---
 name: a route's script replaces the Gateway's, even when merged, unless it is repeated
 given:

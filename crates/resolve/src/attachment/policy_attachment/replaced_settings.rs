@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use ipnet::IpNet;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use serde_json::Value;
 
@@ -237,7 +238,7 @@ fn tls_losses(wider: &Value, own: Option<&Value>) -> Vec<Loss> {
     unset.map(loss).collect()
 }
 
-/// The Deny rules that are not repeated, and a denial by default that no longer holds, or no longer limits clients by address.
+/// The Deny rules that are not repeated, and a denial by default that no longer holds, or admits further addresses.
 fn authorization_losses(wider: &Value, own: &Value) -> Vec<Loss> {
     fn rules<'v>(settings: &'v Value, action: &'v str) -> impl Iterator<Item = (usize, &'v Value)> {
         let all = settings.get("rules").into_iter().flat_map(items);
@@ -245,8 +246,19 @@ fn authorization_losses(wider: &Value, own: &Value) -> Vec<Loss> {
     }
     let denies_by_default =
         |settings: &Value| settings.get("defaultAction").is_none_or(|action| action != "Allow");
-    let admits_by_address = |settings: &Value| {
-        rules(settings, "Allow").all(|(_, rule)| rule.pointer("/principal/clientCIDRs").is_some())
+    // `None` if a rule admits clients from anywhere.
+    let admitted_networks = |settings: &Value| {
+        let mut networks: Vec<IpNet> = Vec::new();
+        for (_, rule) in rules(settings, "Allow") {
+            let listed = items(rule.pointer("/principal/clientCIDRs")?);
+            networks.extend(listed.filter_map(|(_, network)| network.as_str()?.parse::<IpNet>().ok()));
+        }
+        Some(IpNet::aggregate(&networks))
+    };
+    let admits_further_addresses = match (admitted_networks(wider), admitted_networks(own)) {
+        (None, _) => false,
+        (Some(_), None) => true,
+        (Some(wider), Some(own)) => IpNet::aggregate(&[wider.as_slice(), &own].concat()) != wider,
     };
     let is_repeated = |rule: &Value| {
         rules(own, "Deny").any(|(_, kept)| {
@@ -258,7 +270,7 @@ fn authorization_losses(wider: &Value, own: &Value) -> Vec<Loss> {
         lost.map(|(index, _)| Loss::replaced(format!("authorization.rules[{index}] (Deny)"))).collect();
     if denies_by_default(wider) && !denies_by_default(own) {
         losses.push(Loss::replaced("authorization.defaultAction (Deny)".to_owned()));
-    } else if denies_by_default(wider) && admits_by_address(wider) && !admits_by_address(own) {
+    } else if denies_by_default(wider) && admits_further_addresses {
         let allow_list = rules(wider, "Allow");
         losses.extend(
             allow_list.map(|(index, _)| {
