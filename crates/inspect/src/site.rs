@@ -9,7 +9,7 @@
 //! - The settings: `access`, `logins`, `passwords` with `password_rules`, `password_header` and `users`, `applications` with
 //!   `backends` and `rules`, `headers`, `traffic`, `maintenance`, `certificate_change` with `listener_certificate` and `certificates`,
 //!   `www`, `policy_file`, `trusted_proxies`, `require_annotation` and `removal`.
-//! - The result: `verification` with `requirement`, `listing` and `output`.
+//! - The result: `verification` with `requirement` and `path_aliases`, `listing` and `output`.
 
 mod access;
 mod applications;
@@ -32,6 +32,7 @@ mod output;
 mod password_header;
 mod password_rules;
 mod passwords;
+mod path_aliases;
 mod policy_file;
 mod removal;
 mod require_annotation;
@@ -129,6 +130,8 @@ impl<'a> Plan<'a> {
 
         // `www` copies the certificate's settings, and the other edits need the applications and passwords.
         let mut change = Change::of(Scope::find(&mut folder, host)?);
+        let old_bypasses = path_aliases::bypasses(&change.site);
+        let old_service_paths = logins::service_paths(&change.site);
         if let Some(certificate) = certificate {
             change.edit(&Edit::Certificate(certificate))?;
         }
@@ -147,12 +150,11 @@ impl<'a> Plan<'a> {
         output.warnings = after.new_warnings(&before)?;
         let diff = Diff::between(&before.configuration, &after.configuration);
         verification::refuse_losses(change.site.folder, &diff, &change.may_weaken)?;
-        if edits.iter().any(|edit| matches!(edit, Edit::StripPrefix(_))) {
-            verification::refuse_exposure(&diff)?;
-        }
         change.verify(&after)?;
 
         if !matches!(request, Request::Remove(_)) {
+            path_aliases::refuse_new(&change.site, &old_bypasses)?;
+            logins::note_lost_service_paths(&mut change.site, &old_service_paths);
             output.new_rows = listing::rows(&change.site);
         }
         output.notes = change.site.notes;

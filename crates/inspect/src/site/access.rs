@@ -51,7 +51,11 @@ pub(super) fn set_allow_list(site: &mut Scope<'_>, networks: &[IpNet]) -> Result
                 .hint("remove them, or make them a list of networks within the site's"));
         }
     }
-    let policy = site_policy(site)?;
+    let policies = site.gateway_policies(SECURITY_POLICY);
+    let policy = match policies.iter().find(|policy| has_own_allow_list(policy)) {
+        Some(own) if policies.len() > 1 => own.id.clone(),
+        _ => site_policy(site)?,
+    };
     site.update(&policy, |policy| policy.set(AUTHORIZATION, authorization(networks)))?;
     extend_to_routes(site, &policy, "authorization")
 }
@@ -70,7 +74,13 @@ pub(super) fn unset_allow_list(site: &mut Scope<'_>) -> Result<(), FatalError> {
 
 fn refuse_handwritten_rules(site: &Scope<'_>) -> Result<(), FatalError> {
     let policies = site.gateway_policies(SECURITY_POLICY);
-    match policies.iter().find(|it| it.value.has(AUTHORIZATION) && !has_own_allow_list(it)) {
+    // The site's own list, which targets listeners, already replaces the rules of the whole Gateway.
+    let has_own = policies.iter().any(has_own_allow_list);
+    let is_replaced = |policy: &Manifest| has_own && policy.targets().all(|(_, listener)| listener.is_none());
+    match policies
+        .iter()
+        .find(|it| it.value.has(AUTHORIZATION) && !has_own_allow_list(it) && !is_replaced(it))
+    {
         Some(policy) => Err(handwritten(policy, "access rules")),
         None => Ok(()),
     }

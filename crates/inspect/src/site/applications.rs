@@ -77,14 +77,6 @@ fn move_rule(
     site.update(&route.id, |route| route.set(&pointer, json!([backend])))
 }
 
-/// Whether an application has an `https` address.
-pub(super) fn any_has_tls(site: &Scope<'_>) -> bool {
-    site.serving_routes().iter().any(|route| {
-        let mut references = route.value.items(RULES).iter().flat_map(|rule| rule.items(BACKENDS));
-        references.any(|reference| backends::verification(site.folder, &route.id, reference).is_some())
-    })
-}
-
 pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if path.is_root() {
         let hint = format!("move it with --to, or remove the site: {}", site.command("remove", ""));

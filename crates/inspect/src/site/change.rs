@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
 use portcullis_controller_core::FatalError;
 use portcullis_model::ProtectionCategory::{
-    self, Authentication, Authorization, BackendTls, BodyLimit, CsrfCheck, DenialByDefault, RateLimit,
+    self, Authentication, Authorization, BackendTls, BodyLimit, DenialByDefault, RateLimit,
 };
 
 use super::edits::Edit;
@@ -35,12 +35,10 @@ pub(super) struct Change<'f> {
 
 impl<'f> Change<'f> {
     pub(super) fn of(site: Scope<'f>) -> Change<'f> {
-        // The scheme of an address is the user's to change, and paths move between applications.
-        let may_weaken = if applications::any_has_tls(&site) { vec![BackendTls] } else { Vec::new() };
         Change {
             forwards_password: password_header::is_forwarded(&site),
             site,
-            may_weaken,
+            may_weaken: Vec::new(),
             requirements: Vec::new(),
             application_paths: Vec::new(),
             moved: BTreeSet::new(),
@@ -180,15 +178,8 @@ impl<'f> Change<'f> {
             }
             Edit::NoPolicy(file, text) => {
                 self.moved.extend([Authentication, Authorization]);
-                self.may_weaken.extend([
-                    Authentication,
-                    Authorization,
-                    BodyLimit,
-                    CsrfCheck,
-                    DenialByDefault,
-                    RateLimit,
-                ]);
-                policy_file::unset(site, file, text)
+                self.may_weaken.extend(policy_file::unset(site, file, text)?);
+                Ok(())
             }
             Edit::Certificate(certificate) => certificate_change::set(site, certificate),
             Edit::NoWildcard => certificate_change::leave_wildcard(site),
@@ -220,6 +211,9 @@ impl<'f> Change<'f> {
 
     /// Passwords and applications add and remove named rules, which an annotation may list for either of the site's protections.
     fn note_moved_rules(&mut self) {
+        // Paths move between applications, as `/API` does with a password for `/api`. Their schemes are the user's choice.
+        self.may_weaken.push(BackendTls);
+
         let has_login = Login::ALL.iter().any(|login| matches!(login.current(&self.site), Ok(Some(_))));
         if has_login || !passwords::policies(&self.site).is_empty() {
             self.moved.insert(Authentication);

@@ -23,7 +23,7 @@ use super::traffic::{COMPRESSOR, HEALTH_CHECK, TIMEOUT, own_rate_limit};
 use super::verification::{Gap, Served};
 use super::{
     applications, backends, certificate_change, headers, maintenance, password_rules, passwords,
-    trusted_proxies, users, www,
+    path_aliases, trusted_proxies, users, www,
 };
 use crate::render::Paint;
 
@@ -53,7 +53,9 @@ pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
         let file = site.gateway().file.display().to_string();
         let names = hosts(site.gateway()).join(", ");
         let _ = writeln!(text, "{}  {}", paint.strong(names), paint.faint(escape::line(&file)));
-        for (option, value) in [rows(&site), warning_rows(&site, &served)].concat() {
+        let mut rows = [rows(&site), warning_rows(&site, &served)].concat();
+        rows.extend(path_aliases::bypasses(&site).into_iter().map(|bypass| ("warning", bypass)));
+        for (option, value) in rows {
             let _ = writeln!(text, "  {option:<12}  {}", escape::line(&value));
         }
     }

@@ -5,8 +5,10 @@ use serde_json::{Value, json};
 
 use super::edits::{ForwardAuth, Oidc};
 use super::fields::Fields;
-use super::manifest::{Manifest, SECRET, SECURITY_POLICY};
+use super::manifest::{Manifest, RULES, SECRET, SECURITY_POLICY};
+use super::rules::{BACKENDS, only_prefix};
 use super::scope::Scope;
+use super::settings::SitePath;
 use super::{access, backends};
 
 /// The default, `/logout`, is a path of many applications.
@@ -157,4 +159,29 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
         }
     }
     Login::ForwardAuth.store(site, settings)
+}
+
+/// The paths that are forwarded to the service of forward authentication, for its login pages.
+pub(super) fn service_paths(site: &Scope<'_>) -> Vec<SitePath> {
+    let Ok(Some(settings)) = Login::ForwardAuth.current(site) else { return Vec::new() };
+    let service = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0"));
+    let mut paths = Vec::new();
+    for route in site.serving_routes() {
+        let is_service = |backend: &Value| backends::addresses(site.folder, &route.id, backend) == service;
+        let rules = route.value.items(RULES).iter();
+        paths
+            .extend(rules.filter(|rule| rule.items(BACKENDS).iter().any(is_service)).filter_map(only_prefix));
+    }
+    paths
+}
+
+/// Such a service allows its own pages without a login, so those paths are open once they reach the application.
+pub(super) fn note_lost_service_paths(site: &mut Scope<'_>, before: &[SitePath]) {
+    if !matches!(Login::ForwardAuth.current(site), Ok(Some(_))) {
+        return;
+    }
+    let after = service_paths(site);
+    for path in before.iter().filter(|path| !after.contains(path)) {
+        site.notes.push(format!("{path} no longer goes to the authentication service; if that allows it without a login, it is now open"));
+    }
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use portcullis_controller_core::FatalError;
+use portcullis_model::ProtectionCategory;
 
 use super::fields::Fields;
 use super::file::File;
@@ -71,16 +72,35 @@ pub(super) fn set(site: &mut Scope<'_>, file: &Path, text: &str) -> Result<(), F
     Ok(())
 }
 
-pub(super) fn unset(site: &mut Scope<'_>, file: &Path, text: &str) -> Result<(), FatalError> {
+/// Returns the protections that the removed fields may have given.
+pub(super) fn unset(
+    site: &mut Scope<'_>,
+    file: &Path,
+    text: &str,
+) -> Result<Vec<ProtectionCategory>, FatalError> {
+    let mut removed = Vec::new();
     for policy in read(site, file, text)? {
         for field in policy.settings() {
-            match holder(site, &policy, field)? {
-                Some(own) => access::unset_fields(site, &own.id, &[&format!("/spec/{field}")])?,
-                None => site.note_absent(field),
-            }
+            let Some(own) = holder(site, &policy, field)? else {
+                site.note_absent(field);
+                continue;
+            };
+            access::unset_fields(site, &own.id, &[&format!("/spec/{field}")])?;
+            removed.extend_from_slice(protections_of(field));
         }
     }
-    Ok(())
+    Ok(removed)
+}
+
+fn protections_of(field: &str) -> &'static [ProtectionCategory] {
+    match field {
+        "apiKeyAuth" | "basicAuth" | "extAuth" | "jwt" | "oidc" => &[ProtectionCategory::Authentication],
+        "authorization" => &[ProtectionCategory::Authorization, ProtectionCategory::DenialByDefault],
+        "csrf" => &[ProtectionCategory::CsrfCheck],
+        "rateLimit" => &[ProtectionCategory::RateLimit],
+        "requestBuffer" => &[ProtectionCategory::BodyLimit],
+        _ => &[],
+    }
 }
 
 /// What the policies of a file refer to. The user has written those objects, so they stay when the settings go.

@@ -53,8 +53,8 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
 
 /// A proxy that is no longer trusted is the client, so an allow list that has its address would admit everyone behind it.
 fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
-    let current = of(folder).unwrap_or_default();
-    let current = current.split(", ").filter_map(|network| network.parse::<IpNet>().ok());
+    let listed = folder.get(&id()).into_iter().flat_map(|policy| policy.value.items(NETWORKS));
+    let current = listed.filter_map(|network| network.as_str()?.parse::<IpNet>().ok());
     for removed in current.filter(|network| !kept.iter().any(|other| other.contains(network))) {
         let overlaps = |allowed: &IpNet| allowed.contains(&removed) || removed.contains(allowed);
         if let Some(policy) = folder

@@ -127,13 +127,6 @@ pub(super) fn refuse_losses(
     }
 }
 
-/// Fails if a stripped prefix would lead to a protected path of the same application.
-pub(super) fn refuse_exposure(diff: &Diff) -> Result<(), FatalError> {
-    let Some(url) = diff.exposures().next() else { return Ok(()) };
-    Err(FatalError::new(format!("{}; nothing was written", exposure(url)))
-        .hint("protect that path too, in the same command"))
-}
-
 pub(super) fn exposure(url: &str) -> String {
     format!("{url} gets round a password or other protection that its application has at another URL")
 }

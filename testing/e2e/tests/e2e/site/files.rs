@@ -155,3 +155,66 @@ fn a_command_that_would_open_a_guarded_path_writes_nothing() {
         "echo pw | site set a.example.com --path /v1=3000 --strip-prefix --password /v1/admin --user ann",
     );
 }
+
+#[test]
+fn no_order_of_commands_lets_a_stripped_prefix_get_round_a_password() {
+    let stripped = "--path /v1=127.0.0.1:3000 --strip-prefix";
+    for (options, command, open_path) in [
+        (stripped, "set a.example.com --password /admin --user ann", "/v1/admin"),
+        (stripped, "set a.example.com --password /v1/admin --user ann", "/admin"),
+        (stripped, "set a.example.com --password /v1 --user ann", "/"),
+        (
+            "--path /v1=3000 --strip-prefix --password --user bob",
+            "set a.example.com --password /admin --user ann",
+            "/v1/admin",
+        ),
+        (
+            "--path /v1=3000 --strip-prefix --password --user bob",
+            "set a.example.com --password /v1 --user ann",
+            "/",
+        ),
+        (
+            "--path /v1=4000 --strip-prefix --password /admin --user ann",
+            "set a.example.com --to 4000",
+            "/v1/admin",
+        ),
+        (
+            "--path /v1=4000 --strip-prefix --password /admin --user ann",
+            "set a.example.com --path /v1=3000",
+            "/v1/admin",
+        ),
+        (
+            "--path /v1=3000 --strip-prefix --password /admin --password /v1/admin --user ann",
+            "unset a.example.com --password /admin",
+            "/admin",
+        ),
+    ] {
+        let Some(sites) = initialized("") else { return };
+        sites.ok(&format!("echo pw | site set a.example.com {options}"));
+        let before = sites.manifests();
+        let (_, output) = sites.shell(&format!("echo pw | site {command}"));
+        assert!(
+            output.contains(&format!("https://a.example.com{open_path} gets round")),
+            "{command}: {output}"
+        );
+        assert_eq!(sites.manifests(), before);
+    }
+}
+
+#[test]
+fn a_prefix_is_stripped_after_its_password_was_set() {
+    let Some(sites) = initialized("") else { return };
+    sites.ok("echo pw | site set a.example.com --path /api=4000 --password /api/admin --user ann");
+    let output = sites.ok("site set a.example.com --strip-prefix /api");
+    assert!(output.contains("+ strip-prefix  /api\n"), "{output}");
+}
+
+#[test]
+fn taking_its_pages_from_an_authentication_service_is_noted() {
+    for (options, is_noted) in [("--path /oauth2", true), ("--path /oauth2 --forward-auth", false)] {
+        let Some(sites) = initialized("") else { return };
+        sites.ok("site set a.example.com --forward-auth http://localhost:4180/ --path /oauth2=4180");
+        let output = sites.ok(&format!("site unset a.example.com {options}"));
+        assert_eq!(output.contains("/oauth2 no longer goes to"), is_noted, "{output}");
+    }
+}

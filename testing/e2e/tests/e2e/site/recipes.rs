@@ -98,21 +98,13 @@ fn a_recipe_that_is_saved_in_the_folder_changes_only_its_own_fields() {
     let before = ["/", "/admin"].map(|path| (path, settings(&sites, path)));
     for recipe in recipes() {
         sites.write("gateway/recipe.yaml", &recipe);
-        let mut report = sites.ok("portcullis check gateway");
+        let report = sites.ok("portcullis check gateway");
         let is_own = |setting: &String| fields(&recipe).iter().any(|field| setting.starts_with(field));
         let mut has_effect = false;
         for (path, old) in &before {
             let new = settings(&sites, path);
             assert_eq!(old.difference(&new).find(|lost| !is_own(lost)), None, "{path}: {recipe}");
             has_effect |= new != *old;
-        }
-        // A site's own allow list takes precedence over the Gateway's. Only being left with neither is reported.
-        if recipe.contains("kind: Gateway, name: web}") && fields(&recipe) == ["authorization"] {
-            assert!(!has_effect, "{recipe}");
-            sites.ok("mv gateway/recipe.yaml . && site unset a.localhost --allow && mv recipe.yaml gateway");
-            report = sites.ok("portcullis check gateway");
-            assert!(report.contains("warning[PC0483]"), "{report}");
-            sites.ok("rm -r gateway; cp -r original gateway");
         }
         assert!(has_effect || report.contains("warning["), "{recipe}");
     }
@@ -148,5 +140,20 @@ fn a_recipe_as_an_option_covers_every_path_and_replaces_nothing() {
             "site unset a.localhost --policy recipe.yaml; cmp gateway/objects.yaml original/objects.yaml",
         );
         assert_eq!(before, ["/", "/admin"].map(|path| (path, settings(&sites, path))), "{recipe}");
+    }
+}
+
+#[test]
+fn a_site_changes_and_removes_its_allow_list_beside_that_of_the_gateway() {
+    let Some(sites) = Sites::new(Engine::Native) else { return };
+    sites.ok("portcullis init --host a.localhost --to 3000 && site set a.localhost --allow 10.0.0.0/8");
+    sites.write("gateway/recipe.yaml", recipes().iter().find(|it| it.contains("office-only")).unwrap());
+    for (command, network) in [
+        ("set a.localhost --allow 10.1.0.0/16", "10.1.0.0/16"),
+        ("unset a.localhost --allow", "203.0.113.0/24"),
+    ] {
+        sites.ok(&format!("site {command}"));
+        let enforced = settings(&sites, "/");
+        assert!(enforced.iter().any(|setting| setting.contains(network)), "{enforced:?}");
     }
 }
