@@ -166,10 +166,11 @@ impl Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
         let mut changed_services = renames::changed_services(configurations);
+        let dns_challenges = configurations.map_with_side(|_, it| it.dns_challenges());
         for entry in entries::paired(configurations) {
             changed_services.extend(restrictions::backends_of_changed_routes(&entry, configurations));
             let matches = Matches::of(&entry.models, &changed_services);
-            if let Some(difference) = ports::difference(&entry, configurations) {
+            if let Some(difference) = ports::difference(&entry, configurations, &dns_challenges) {
                 collector.add_for_port(&entry, &matches, difference);
             }
             let of_owners = host_owners::differences(&entry, configurations);

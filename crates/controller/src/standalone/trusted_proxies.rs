@@ -1,5 +1,7 @@
 //! Warns of access rules that see a trusted proxy's address, where the user expects the client's.
 
+use std::sync::{Arc, Weak};
+
 use portcullis_model::{ClientIpSource, Filter, Listener, Model};
 use portcullis_proxy::ProxyOptions;
 
@@ -7,6 +9,7 @@ pub(super) struct PeerAddressWarning {
     has_trusted_proxies: bool,
     proxy_protocol_ports: Vec<u16>,
     is_logged: bool,
+    checked: Weak<Model>,
 }
 
 impl PeerAddressWarning {
@@ -15,14 +18,17 @@ impl PeerAddressWarning {
             has_trusted_proxies: !options.trusted_proxies.is_empty(),
             proxy_protocol_ports: options.proxy_protocol_ports.clone(),
             is_logged: false,
+            checked: Weak::new(),
         }
     }
 
     /// Logs it whenever it begins to apply.
-    pub(super) fn update(&mut self, model: &Model) {
-        if !self.has_trusted_proxies {
+    pub(super) fn update(&mut self, model: &Arc<Model>) {
+        if !self.has_trusted_proxies || self.checked.as_ptr() == Arc::as_ptr(model) {
             return;
         }
+        self.checked = Arc::downgrade(model);
+
         let mut listeners = model.ports.values().flat_map(|port| &port.listeners);
         let affected =
             listeners.find(|listener| self.takes_peer_for_client(listener) && has_address_rules(listener));

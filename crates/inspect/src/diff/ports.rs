@@ -10,7 +10,11 @@ use super::{Both, ChangeKind, Configuration, Difference, Statement};
 use crate::origin::origin;
 
 /// `None` if nothing differs, or if only one side has the port, which the samples show.
-pub(super) fn difference(entry: &Entry, configurations: Both<&Configuration>) -> Option<Difference> {
+pub(super) fn difference(
+    entry: &Entry,
+    configurations: Both<&Configuration>,
+    dns: &Both<DnsChallenges>,
+) -> Option<Difference> {
     let is_compared =
         |configuration: &Configuration| !configuration.is_for_cluster() && !configuration.is_cluster();
     // In a cluster, a Service has the addresses and something else issues certificates.
@@ -32,8 +36,7 @@ pub(super) fn difference(entry: &Entry, configurations: Both<&Configuration>) ->
     });
     let old: Vec<Statement> = statements.old.difference(&statements.new).cloned().collect();
     let mut new: Vec<Statement> = statements.new.difference(&statements.old).cloned().collect();
-    let dns = configurations.map_with_side(|_, it| it.dns_challenges());
-    if orders.old.iter().any(|old| orders.new.iter().any(|new| is_ordered_otherwise(old, new, &dns))) {
+    if orders.old.iter().any(|old| orders.new.iter().any(|new| is_ordered_otherwise(old, new, dns))) {
         let value = "the account, the challenge or the trusted CAs of an ACME order".to_owned();
         new.push(Statement { aspect: "changed", value });
     }
