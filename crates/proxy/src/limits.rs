@@ -356,7 +356,7 @@ limits! {
         "Memory per worker for Lua scripts, [shared by namespaces](#namespaces). Beyond it, a script that is not yet \
          loaded gives 503, and one that needs more memory fails. Enough for hundreds of typical scripts.";
     lua_time: Duration = portcullis_filters::budget::FilterBudgets::DEFAULT_SCRIPT_TIME, "lua-time",
-        "Time of one call of a Lua script, during which its worker serves nothing else. Beyond it the request gets 500. \
+        "Time of one call of a Lua script. Beyond it the request gets 500. \
          It is wall-clock time, so the default allows for a proxy that is short of CPU. Typical calls take under 1 ms: \
          set 10ms if namespaces that do not trust each other may write scripts.";
     upstream_h2_streams: usize = 100, "upstream-h2-streams",
@@ -398,7 +398,7 @@ limits! {
          holds about 1,500 lines.";
     metric_series: usize = 2000, "metric-series",
         "Combinations of Gateway, route and backend that have metrics of their own, [shared by \
-         namespaces](#namespaces). Further ones are counted together, with the label value overflow. Each is about 20 \
+         namespaces](#namespaces). Further ones are counted together, with the label value overflow. Each is about 25 \
          time series. The [metrics of ingress-nginx](observability.md#metrics-of-ingress-nginx) may have as many \
          combinations again. The same as OpenTelemetry's cardinality limit.";
     telemetry_batches: usize = 64, "telemetry-batches",

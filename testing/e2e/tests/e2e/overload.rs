@@ -348,7 +348,7 @@ fn a_process_beyond_its_memory_limit_says_so_and_keeps_serving() {
     assert_eq!(http::get(site.address, "a.test", "/quiet").unwrap().status, 200);
 }
 
-/// The estimates of docs/tasks/overload.md, by which routes and clients are ranked.
+/// The estimates by which routes and clients are ranked.
 #[tokio::test]
 async fn waiting_requests_and_unfinished_heads_take_about_their_estimated_memory() {
     // So many that a megabyte freed after startup does not decide.

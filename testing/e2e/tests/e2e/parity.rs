@@ -1,6 +1,6 @@
 //! Cases that are each run on both engines: where Envoy's defaults differ from the native proxy, and [`policies`].
 //!
-//! Where Envoy cannot be configured to agree, a test asserts both results, so that docs/tasks/envoy.md stays true.
+//! Where Envoy cannot be configured to agree, a test asserts both results, so that docs/tasks/envoy-differences.md stays true.
 
 mod backend;
 mod envoy_gateway_class;

@@ -74,7 +74,7 @@ fn every_example_behaves_as_its_header_says() {
     }
 }
 
-/// Examples whose output differs on Envoy: random weights, and gRPC error messages (docs/tasks/envoy.md).
+/// Examples whose output differs on Envoy: random weights, and gRPC error messages (docs/tasks/envoy-differences.md).
 const DIFFERENT_ON_ENVOY: [&str; 2] = ["canary.yaml", "grpc.yaml"];
 
 /// The responses are the same on both engines.

@@ -206,7 +206,7 @@ fn quic_go_is_served() {
 fn quic_go_is_served_by_envoy() {
     let Some(fixture) = Fixture::with_envoy() else { return };
     let Some(mut client) = quic_go(&fixture) else { return };
-    // Envoy does not respond to path validation probes from another port (docs/tasks/envoy.md).
+    // Envoy does not respond to path validation probes from another port (docs/tasks/envoy-differences.md).
     assert_eq!(passed_checks(client.arg("--stays")), QUIC_GO[..6]);
 }
 

@@ -27,7 +27,7 @@ settings! {
         TemporalRedirect = "temporal-redirect", Url, Paths, Relevant, Medium;
         TemporalRedirectCode = "temporal-redirect-code", Number, Paths, Relevant;
     }
-    Both, "Redirect `/` or the `www.` name, and give a host further names, without wildcards." => {
+    Both, "Redirect `/` or the `www.` name, and give a host further names." => {
         AppRoot = "app-root", Text, Host, Relevant, Medium;
         FromToWwwRedirect = "from-to-www-redirect", Flag, Host, Relevant;
         ServerAlias = "server-alias", List, Host, Relevant, High;

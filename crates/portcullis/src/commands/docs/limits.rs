@@ -1,13 +1,13 @@
 //! The limits reference.
 
+mod goals;
 mod input;
 mod namespaces;
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use portcullis_model::MAX_PATH_VARIANTS;
-use portcullis_proxy::{LimitValue, Limits};
+use portcullis_proxy::LimitValue;
 use portcullis_resolve::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
 use portcullis_telemetry::LogWriter;
 
@@ -16,12 +16,9 @@ pub(super) fn page() -> String {
         "# Limits and timeouts\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
          `portcullis run --limit NAME=VALUE` sets each of these, as in `--limit head-timeout=5s`. Times are written\n\
          `500ms`, `10s`, `2m`; sizes in bytes, or with `Ki`, `Mi`, `Gi`. Every rejection is counted by reason in\n\
-         `/metrics`.\n\n| limit | default | meaning, and reason for the default |\n|---|---|---|\n",
+         `/metrics`.\n",
     );
-    for limit in Limits::table() {
-        let range = limit.range.map_or_else(String::new, |(min, max)| format!(" From {min} to {max}."));
-        let _ = writeln!(page, "| `{}` | {} | {}{range} |", limit.name, value(limit.default), limit.reason);
-    }
+    page.push_str(&goals::sections());
     page.push_str(&namespaces::section());
     page.push_str(&input::section());
     page.push_str(&paths());

@@ -152,7 +152,7 @@ fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection
         .unwrap();
     let [native, _envoy] = engines(directory.path(), &envoy, &[]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    // Envoy resolves `..;` itself, before it matches (docs/tasks/envoy.md).
+    // Envoy resolves `..;` itself, before it matches (docs/tasks/envoy-differences.md).
     for (ip, dots_with_parameter, too_many) in [(NATIVE, 400, 200), (ENVOY, 401, 400)] {
         for (target, status) in
             CASES.into_iter().chain([("/x/..;/admin", dots_with_parameter), (TOO_MANY_VARIANTS, too_many)])

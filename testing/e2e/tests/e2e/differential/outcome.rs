@@ -47,7 +47,7 @@ impl Outcome {
             None if request.is_grpc() && forwarded.is_none() => as_grpc(response.status),
             None => response.status,
         };
-        // Envoy also applies header modifiers to its local replies (docs/tasks/envoy.md).
+        // Envoy also applies header modifiers to its local replies (docs/tasks/envoy-differences.md).
         let is_answered_preflight = request.is_preflight() && status == 200;
         let is_local_error =
             forwarded.is_none() && response.header("location").is_none() && !is_answered_preflight;
@@ -98,7 +98,7 @@ fn as_grpc(status: u16) -> u16 {
 fn values(response: &Response, name: &str) -> Vec<String> {
     let fields = response.head.lines().skip(1).filter_map(|line| line.split_once(':'));
     let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
-    // Envoy spells the host of a redirect as the request did (docs/tasks/envoy.md).
+    // Envoy spells the host of a redirect as the request did (docs/tasks/envoy-differences.md).
     let value_of = |value: &str| canonical(value.trim());
     fields.flat_map(|(_, value)| value.split(',').map(value_of).collect::<Vec<_>>()).collect()
 }

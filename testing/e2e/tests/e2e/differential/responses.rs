@@ -1,5 +1,5 @@
 //! What clients receive for the responses that backends send, over HTTP/1.1 and HTTP/2, from plaintext and TLS
-//! backends. The cases in which Envoy differs are listed in docs/tasks/envoy.md.
+//! backends. The cases in which Envoy differs are listed in docs/tasks/envoy-differences.md.
 
 mod cases;
 

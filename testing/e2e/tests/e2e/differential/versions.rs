@@ -173,7 +173,7 @@ fn bytes_that_clients_leave_unencoded_reach_the_backend() {
             }
             let received = fixture.forward(ip, client, backend, get(target)).map(|received| received.target);
             assert!(ip == ENVOY || received.as_ref().is_some_and(|target| target.is_ascii()), "{case}");
-            // See "Malformed HTTP/1 requests" in docs/tasks/envoy.md.
+            // See "Malformed HTTP/1 requests" in docs/tasks/envoy-differences.md.
             let is_rejected = ip == ENVOY && client == Version::HTTP_11 && !target.is_ascii();
             let expected = (!is_rejected).then(|| target.to_vec());
             assert_eq!(received.as_deref().map(percent_decoded), expected, "{case}");
