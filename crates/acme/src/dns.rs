@@ -88,10 +88,10 @@ impl DnsSolver {
         let Some(text) = self.records_file.read()? else { return Ok(Vec::new()) };
         // A record that stays is harmless, unlike a certificate that is not renewed.
         Ok(serde_json::from_str(&text).unwrap_or_else(|error| {
-let path = self.records_file.path();
+            let path = self.records_file.path();
             tracing::warn!(path = %path.display(), %error, "ignoring a damaged list of TXT records to remove");
-Vec::new()
-}))
+            Vec::new()
+        }))
     }
 
     async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), AcmeError> {
