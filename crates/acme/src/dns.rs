@@ -75,7 +75,8 @@ impl DnsSolver {
 
     /// Removes the records of the orders that have ended. A failure is logged, and left for the next call.
     pub(crate) async fn clean_up(&self) {
-        if self.stored().is_ok_and(|records| records.is_empty()) {
+        // A damaged list is not empty: it is replaced, and so logged only once.
+        if self.records_file.read().is_ok_and(|text| text.is_none_or(|text| text == "[]")) {
             return;
         }
         let removal = async { self.session().await?.remove_leftovers().await };
@@ -171,9 +172,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let challenge = DnsChallenge::new(DnsProvider::Program([].into()), Vec::new());
         let solver = DnsSolver::new("app.test", challenge, None, folder.path());
-        let session = solver.session().await.unwrap();
-        session.locked.write("[{").unwrap();
-        assert_eq!(session.remove_leftovers().await.unwrap(), []);
+        solver.session().await.unwrap().locked.write("[{").unwrap();
+        solver.clean_up().await;
         assert_eq!(solver.records_file.read().unwrap().as_deref(), Some("[]"));
     }
 }
