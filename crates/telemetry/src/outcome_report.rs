@@ -139,7 +139,7 @@ impl Unobserved {
                 "failed connections, gRPC errors and requests that pass unchecked, of proxies from an earlier release"
             }
             Self::HandshakeCauses => {
-                "failed TLS handshakes, unless they began with a change, and their causes"
+                "failed TLS handshakes, unless nearly all of a port fail since a change, and their causes"
             }
             Self::Sessions => "failures of TCP, TLS and UDP routes",
             Self::StalledBodies => "stalled response bodies",

@@ -169,7 +169,7 @@ fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
     }
     // The count is that of the process's lifetime, so beside a green tick it would only confuse.
     if errors > 0 && overview.health(&route.object) != Health::Healthy {
-        detail = format!("{detail} · {} × 5xx", counter(errors));
+        detail = format!("{detail} · {} failed", counter(errors));
     }
     MapNode::new(overview.health(&route.object), name, detail, children)
 }

@@ -18,7 +18,7 @@ use crate::response::{self, Response};
 
 /// The values of `sort`, and their labels. All but the first two need traffic figures.
 const ORDERS: [(&str, &str); 4] =
-    [("", "Problems first"), ("name", "By name"), ("requests", "Most requests"), ("errors", "Most 5xx")];
+    [("", "Problems first"), ("name", "By name"), ("requests", "Most requests"), ("errors", "Most failures")];
 
 #[derive(Template)]
 #[template(path = "routes.html")]
