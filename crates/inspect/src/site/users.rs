@@ -35,7 +35,14 @@ pub(super) fn names(folder: &Folder, secret: &ObjectId) -> Vec<String> {
 /// Adds the lines of an htpasswd file, in place of those that their users have. The Secret need not exist.
 pub(super) fn add(site: &mut Scope<'_>, secret: &ObjectId, added: &str) -> Result<(), FatalError> {
     let users: Vec<&str> = added.lines().filter_map(user_of).collect();
-    let kept = without(&htpasswd(site.folder, secret), &users);
+    let old = htpasswd(site.folder, secret);
+    if has_only_sha1(&old) && !has_only_sha1(added) {
+        site.notes.push(
+            "Envoy cannot verify this password, unlike the earlier ones: for Envoy, add --hash sha1"
+                .to_owned(),
+        );
+    }
+    let kept = without(&old, &users);
     let directory = site.gateway().directory().to_owned();
     let comment = "Users and their hashed passwords. Change them with `portcullis site`.";
     site.folder.put_secret(secret, &directory, comment, &[(HTPASSWD, &(kept + added))])
@@ -49,4 +56,9 @@ pub(super) fn remove(folder: &mut Folder, secret: &ObjectId, user: &str) -> Resu
 fn without(htpasswd: &str, users: &[&str]) -> String {
     let kept = htpasswd.lines().filter(|line| user_of(line).is_none_or(|user| !users.contains(&user)));
     kept.flat_map(|line| [line, "\n"]).collect()
+}
+
+fn has_only_sha1(htpasswd: &str) -> bool {
+    let mut entries = htpasswd.lines().filter(|line| user_of(line).is_some()).peekable();
+    entries.peek().is_some() && entries.all(|entry| entry.contains(":{SHA}"))
 }
