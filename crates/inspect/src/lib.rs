@@ -11,7 +11,7 @@
 //!    - Objects and their policies: `credentials`, `effective_policies`, `ingresses`, `origin`
 //!    - Output formats: [`render`]
 //!    - The admin endpoint of a running process: `admin`, `running`
-//! 2. What happens to requests: `trace` follows one, and `samples` chooses those that stand for all
+//! 2. What happens to requests: `trace` follows one, `samples` chooses those that stand for all, and `backend_access` compares two
 //! 3. A whole configuration
 //!    - Its diagnostics: `lint`, [`rules`]
 //!    - Resolved once: `offline`, with what only a running process knows from `acme` and `ports`
@@ -25,6 +25,7 @@
 
 mod acme;
 mod admin;
+mod backend_access;
 pub mod banner;
 pub mod check;
 pub mod convert;

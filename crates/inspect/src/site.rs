@@ -9,7 +9,7 @@
 //! - The settings: `access`, `logins`, `passwords` with `password_rules`, `password_header` and `users`, `applications` with
 //!   `backends` and `rules`, `headers`, `traffic`, `maintenance`, `certificate_change` with `listener_certificate` and `certificates`,
 //!   `www`, `policy_file`, `trusted_proxies`, `require_annotation` and `removal`.
-//! - The result: `verification` with `requirement` and `path_aliases`, `listing` and `output`.
+//! - The result: `verification` with `requirement`, `listing` and `output`.
 
 mod access;
 mod applications;
@@ -32,7 +32,6 @@ mod output;
 mod password_header;
 mod password_rules;
 mod passwords;
-mod path_aliases;
 mod policy_file;
 mod removal;
 mod require_annotation;
@@ -130,7 +129,6 @@ impl<'a> Plan<'a> {
 
         // `www` copies the certificate's settings, and the other edits need the applications and passwords.
         let mut change = Change::of(Scope::find(&mut folder, host)?);
-        let old_bypasses = path_aliases::bypasses(&change.site);
         let old_service_paths = logins::service_paths(&change.site);
         if let Some(certificate) = certificate {
             change.edit(&Edit::Certificate(certificate))?;
@@ -151,9 +149,9 @@ impl<'a> Plan<'a> {
         let diff = Diff::between(&before.configuration, &after.configuration);
         verification::refuse_losses(change.site.folder, &diff, &change.may_weaken)?;
         change.verify(&after)?;
+        output.bypasses = after.new_bypasses(&before)?;
 
         if !matches!(request, Request::Remove(_)) {
-            path_aliases::refuse_new(&change.site, &old_bypasses)?;
             logins::note_lost_service_paths(&mut change.site, &old_service_paths);
             output.new_rows = listing::rows(&change.site);
         }
@@ -203,7 +201,11 @@ impl<'a> Plan<'a> {
         if !self.files.is_empty() {
             commit::write(&self.root, &self.files)?;
         }
-        let mut warnings: Vec<String> = self.diff.exposures().map(verification::exposure).collect();
+        let mut warnings = Vec::new();
+        // A bypass says the same, and names the protected URL.
+        if self.output.bypasses.is_empty() {
+            warnings.extend(self.diff.exposures().map(verification::exposure));
+        }
         let written = self.files.iter().filter(|file| file.new.is_some());
         warnings.extend(init::ownership::unreadable(&self.root, written.map(|file| file.path.clone())));
         Ok(self.output.summary(&self.files, &warnings, paint))

@@ -4,19 +4,18 @@
 //! that path. A site's open `/healthz` thus says nothing about its `/admin`.
 
 mod old_access;
-mod path_mapping;
 pub(super) mod repeated_slash;
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
-use portcullis_model::{ProtectionComparer, Protections};
+use portcullis_model::ProtectionComparer;
 
 use super::renames::{Reference, is_equivalent};
 use super::treatment::Treatment;
 use super::{Both, Configuration};
+use crate::backend_access::{PathMapping, is_wider};
 use old_access::{OldAccess, OldOutcome};
-use path_mapping::PathMapping;
 
 pub(super) struct Exposure<'c> {
     configurations: Both<&'c Configuration>,
@@ -107,16 +106,4 @@ impl<'c> Exposure<'c> {
         let widest = old_access.widest(backend, self.configurations.new);
         was_protected || widest.is_some_and(|old| new.protections.access() < old)
     }
-}
-
-/// Whether clearly more clients have access. One kind of protection in place of another does not count.
-fn is_wider(comparer: &mut ProtectionComparer, old: &Protections, new: &Protections) -> bool {
-    if new.access() != old.access() {
-        return new.access() < old.access();
-    }
-    let loss = comparer.compare(old, new);
-    let is_replaced =
-        new.categories().difference(&old.categories()).any(|category| category.decides_access());
-    loss.weakened.iter().any(|category| category.decides_access())
-        || (!is_replaced && loss.lost.iter().any(|category| category.decides_access()))
 }

@@ -86,6 +86,10 @@ rules! {
         "list the wildcard among the Gateway's host owners to prevent that, or the host if it is intended";
     OPEN_BESIDE_ALLOW_LIST = "PC0745" Warning: "a TCP, TLS or UDP listener is open to everyone, beside a listener with an allow list",
         "add the listener to the allow list's targetRefs; if it is meant to be open, give it a Gateway of its own";
+    REWRITE_BYPASSES_PROTECTION = "PC0746" Warning: "through a rewrite, two URLs reach the same path of a backend, and one lacks the other's access control",
+        "give both the same protections, or change the rewrite";
+    REWRITES_NOT_SEARCHED = "PC0747" Info: "too many matches lead to a backend to tell whether a rewrite gets round a protection",
+        "check its rewrites with explain";
     FLEET_SETTING_INVALID = "PC0760" Error: "a setting cannot be applied to a fleet's objects, or would cost a listener its traffic",
         "until it is corrected, the fleet is neither created nor updated; the reference on fleet objects lists its containers and ports";
     FLEET_SETTING_DANGLING = "PC0761" Warning: "a setting names a port or a volume that a fleet's objects lack, or leaves a listener without its port",

@@ -51,6 +51,7 @@ impl Configuration {
         let distinct_ports = lint::distinct_ports(model);
         let mut warnings = lint::lint_ports(&distinct_ports, store, now.as_second(), &mut found);
         warnings.extend(lint::lint_tenants(&distinct_ports, model, store));
+        warnings.extend(lint::path_aliases::lint(model));
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
         if engine.source != Source::Files {
             found.retain(|finding| !offline::is_of_another_controller(store, finding));

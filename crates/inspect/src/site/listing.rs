@@ -23,7 +23,7 @@ use super::traffic::{COMPRESSOR, HEALTH_CHECK, TIMEOUT, own_rate_limit};
 use super::verification::{Gap, Served};
 use super::{
     applications, backends, certificate_change, headers, maintenance, password_rules, passwords,
-    path_aliases, trusted_proxies, users, www,
+    trusted_proxies, users, www,
 };
 use crate::render::Paint;
 
@@ -53,9 +53,7 @@ pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
         let file = site.gateway().file.display().to_string();
         let names = hosts(site.gateway()).join(", ");
         let _ = writeln!(text, "{}  {}", paint.strong(names), paint.faint(escape::line(&file)));
-        let mut rows = [rows(&site), warning_rows(&site, &served)].concat();
-        rows.extend(path_aliases::bypasses(&site).into_iter().map(|bypass| ("warning", bypass)));
-        for (option, value) in rows {
+        for (option, value) in [rows(&site), warning_rows(&site, &served)].concat() {
             let _ = writeln!(text, "  {option:<12}  {}", escape::line(&value));
         }
     }
@@ -105,10 +103,13 @@ fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
         .map_or_else(|| format!("{}/*", text("/http/path")), crate::credentials::shown_url);
     let names: Vec<&str> =
         settings.items("/http/headersToBackend").iter().filter_map(Value::as_str).collect();
-    (
-        "forward-auth",
-        if names.is_empty() { value } else { format!("{value}, which sets {}", names.join(", ")) },
-    )
+    if !names.is_empty() {
+        value = format!("{value}, which sets {}", names.join(", "));
+    }
+    if *settings.at("/failOpen") == true {
+        value.push_str(", with failOpen");
+    }
+    ("forward-auth", value)
 }
 
 fn route_rows(site: &Scope<'_>) -> Vec<Row> {
@@ -230,6 +231,7 @@ fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
         gaps.find(|(listener, _)| *listener.id.gateway.name == site.id.name).map(|(_, sentence)| sentence),
     );
     warnings.extend(served.gateway_warnings(site));
+    warnings.extend(served.bypasses_of(site));
     warnings.into_iter().map(|warning| ("warning", warning)).collect()
 }
 

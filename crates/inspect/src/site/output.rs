@@ -19,6 +19,7 @@ pub(super) struct Output<'a> {
     pub(super) old_rows: Vec<Row>,
     pub(super) new_rows: Vec<Row>,
     pub(super) warnings: Vec<Diagnostic>,
+    pub(super) bypasses: Vec<String>,
     pub(super) notes: Vec<String>,
     /// That of a new site, which stands for all its files.
     pub(super) new_directory: Option<PathBuf>,
@@ -83,6 +84,9 @@ impl Output<'_> {
         for warning in &self.warnings {
             let label = paint.warning(format!("warning[{}]", warning.rule.code));
             let _ = writeln!(text, "{label}: {}", escape::line(&warning.message));
+        }
+        for bypass in &self.bypasses {
+            let _ = writeln!(text, "{}: {}", paint.warning("warning"), escape::line(bypass));
         }
         for note in &self.notes {
             let _ = writeln!(text, "{}: {}", paint.info("note"), escape::line(note));

@@ -92,16 +92,6 @@ impl SitePath {
         SitePath(self.0.to_ascii_lowercase())
     }
 
-    /// The one of the two that is within the other.
-    pub(super) fn intersection(&self, other: &SitePath) -> Option<SitePath> {
-        if self.is_within(other) { Some(self.clone()) } else { other.is_within(self).then(|| other.clone()) }
-    }
-
-    /// `None` unless it starts with `old`.
-    pub(super) fn with_prefix_replaced(&self, old: &SitePath, new: &SitePath) -> Option<SitePath> {
-        Some(SitePath(format!("{}{}", new.0, self.0.strip_prefix(&old.0)?)))
-    }
-
     /// Whether it is `other` or below that.
     pub(super) fn is_within(&self, other: &SitePath) -> bool {
         self.0.strip_prefix(&other.0).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))

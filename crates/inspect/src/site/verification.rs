@@ -14,9 +14,12 @@ use super::requirement::Requirement;
 use super::scope::Scope;
 use super::settings::SitePath;
 use crate::diff::{Configuration, Diff};
+use crate::lint::path_aliases::{self, Aliases, Bypass};
 use crate::lint::{distinct_ports, lint_open_listeners};
 use crate::offline::Offline;
 use crate::trace::{Detail, Explainer, RequestQuery};
+
+const BYPASS_HINT: &str = "both lead to the same path of an application: change the --password of both in one command, or do without --strip-prefix";
 
 /// A request that a protection does not cover, and the route that serves it.
 pub(super) struct Gap {
@@ -30,6 +33,7 @@ pub(super) struct Served {
     pub(super) verifies_bcrypt: bool,
     loaded: LoadResult,
     diagnostics: Vec<Diagnostic>,
+    aliases: path_aliases::Findings,
 }
 
 impl Served {
@@ -40,6 +44,7 @@ impl Served {
         diagnostics.extend(lint_open_listeners(&distinct_ports(&offline.resolver.resolved().model)));
         Served {
             diagnostics,
+            aliases: path_aliases::find(&offline.resolver.resolved().model, Aliases::All),
             verifies_bcrypt: offline.resolver.engine().has(Capability::SlowPasswordHashes),
             configuration: Configuration::of_files(offline),
             loaded,
@@ -51,6 +56,29 @@ impl Served {
         let gateway = ObjectKey::new(Kind::Gateway, site.id.namespace.as_str(), site.id.name.as_str());
         let own = self.diagnostics.iter().filter(move |found| found.object.as_ref() == Some(&gateway));
         own.filter(|found| found.severity() == Severity::Warning).map(|found| found.message.clone())
+    }
+
+    /// A sentence for each URL that gets round a protection of this site.
+    pub(super) fn bypasses_of(&self, site: &Scope<'_>) -> impl Iterator<Item = String> {
+        let is_own = |bypass: &&Bypass| {
+            let gateway = &bypass.protected.gateway;
+            *gateway.namespace == site.id.namespace && *gateway.name == site.id.name
+        };
+        self.aliases.bypasses.iter().filter(is_own).map(Bypass::to_string)
+    }
+
+    /// A sentence for each bypass that `before` does not have. One by a rewrite within a site fails the change. One between
+    /// two sites cannot: a command protects only one of them, so neither could be the first.
+    pub(super) fn new_bypasses(&self, before: &Served) -> Result<Vec<String>, FatalError> {
+        let new: Vec<&Bypass> = self.aliases.bypasses.difference(&before.aliases.bypasses).collect();
+        // Two passwords can bypass each other. That of the deeper path, which comes last, is the one meant to be stricter.
+        let within_site = new.iter().rfind(|it| it.is_rewritten && it.alias.gateway == it.protected.gateway);
+        if let Some(bypass) = within_site {
+            return Err(FatalError::new(format!("{bypass}; nothing was written")).hint(BYPASS_HINT));
+        }
+
+        let unsearched = self.aliases.unsearched.iter().map(path_aliases::unsearched_message);
+        Ok(new.into_iter().map(Bypass::to_string).chain(unsearched).collect())
     }
 
     /// The warnings that `before` does not have. Such an error fails the change.

@@ -4,15 +4,14 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_model::{
-    Access, EndpointAddress, HostPattern, Listener, Match, Origin, ProtectionCategory, Protections, Rule,
-    WeightedBackend,
+    Access, EndpointAddress, Listener, Match, ProtectionCategory, Protections, Rule, WeightedBackend,
 };
 
-use super::path_mapping::PathMapping;
+use crate::backend_access::{PathMapping, VirtualHost};
 use crate::diff::Configuration;
 use crate::diff::renames::{Destination, Reference};
 use crate::diff::treatment::Treatment;
-use crate::samples::{self, Paths};
+use crate::samples::Paths;
 use crate::trace::{Detail, Explainer, RequestQuery, gateway_ports};
 
 /// The most hosts and rewrites of one backend that are traced. Beyond them an open way may be missed, and so an exposure
@@ -37,25 +36,16 @@ pub(super) struct OldAccess<'c> {
     /// The same by all of those labels.
     by_selector: BTreeMap<(&'c str, Vec<Label<'c>>), Vec<usize>>,
     /// The rules that deny every request.
-    denials: BTreeMap<Site<'c>, Vec<&'c Rule>>,
+    denials: BTreeMap<VirtualHost<'c>, Vec<&'c Rule>>,
 }
 
 /// A name and a value.
 type Label<'c> = (&'c str, &'c str);
 
-/// A host of a listener.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Site<'c> {
-    gateway: &'c Origin,
-    port: u16,
-    has_tls: bool,
-    host: &'c HostPattern,
-}
-
 struct Backend<'c> {
     reference: Reference<'c>,
     /// Each with whether it restricts access.
-    rules: Vec<(Site<'c>, &'c Rule, bool)>,
+    rules: Vec<(VirtualHost<'c>, &'c Rule, bool)>,
     /// Those of the L4 routes to it.
     connections: Vec<Protections>,
     widest: Access,
@@ -65,7 +55,7 @@ struct Backend<'c> {
 /// What tracing a request of each rule of a backend shows.
 #[derive(Default)]
 struct Traced<'c> {
-    entrances: BTreeSet<(Site<'c>, PathMapping)>,
+    entrances: BTreeSet<(VirtualHost<'c>, PathMapping)>,
     protected: BTreeSet<ProtectedRequest>,
     /// Those of its first protected rules, which a connection would get round.
     protections: Vec<Protections>,
@@ -121,11 +111,8 @@ impl<'c> OldAccess<'c> {
     }
 
     fn add_listener(&mut self, listener: &'c Listener, port: u16) {
-        let has_tls = listener.protocol.tls().is_some();
         for route in listener.routes.iter().chain(&listener.grpc_routes) {
-            let hosts = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
-            let sites: Vec<Site<'c>> =
-                hosts.map(|host| Site { gateway: &listener.id.gateway, port, has_tls, host }).collect();
+            let sites = VirtualHost::all(listener, port, &route.hostnames);
             for rule in &route.rules {
                 let protections = Protections::of_request(listener, rule);
                 if protections.has(ProtectionCategory::Denial) {
@@ -253,7 +240,7 @@ impl<'c> OldAccess<'c> {
     fn outcome(
         &self,
         backend: Reference<'_>,
-        (site, mapping): &(Site<'_>, PathMapping),
+        (site, mapping): &(VirtualHost<'_>, PathMapping),
         like: &RequestQuery,
         path: &str,
     ) -> Option<OldOutcome> {
@@ -280,7 +267,7 @@ impl<'c> OldAccess<'c> {
     fn traced<'s>(&self, record: &'s Backend<'c>) -> &'s Traced<'c> {
         record.traced.get_or_init(|| {
             let mut traced = Traced::default();
-            let sites: BTreeSet<Site<'c>> = record.rules.iter().map(|(site, ..)| *site).collect();
+            let sites: BTreeSet<VirtualHost<'c>> = record.rules.iter().map(|(site, ..)| *site).collect();
             let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
             for matched in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
                 traced.protected.extend(
@@ -299,7 +286,13 @@ impl<'c> OldAccess<'c> {
         })
     }
 
-    fn trace_match(&self, backend: Reference<'_>, site: Site<'c>, matched: &Match, traced: &mut Traced<'c>) {
+    fn trace_match(
+        &self,
+        backend: Reference<'_>,
+        site: VirtualHost<'c>,
+        matched: &Match,
+        traced: &mut Traced<'c>,
+    ) {
         let Some(path) = Paths::of(&matched.path).sample() else { return };
         let Some(query) = site.query(matched.method.as_deref().unwrap_or("GET"), &path) else { return };
         self.trace(&query, |treatment| {
@@ -322,17 +315,6 @@ impl<'c> OldAccess<'c> {
 impl ProtectedRequest {
     fn new(matched: &Match, path: String) -> ProtectedRequest {
         ProtectedRequest { method: matched.method.as_deref().map(str::to_owned), path }
-    }
-}
-
-impl Site<'_> {
-    fn query(&self, method: &str, path: &str) -> Option<RequestQuery> {
-        let scheme = if self.has_tls { "https" } else { "http" };
-        let host = samples::host_among(self.host, &BTreeMap::<_, ()>::new());
-        let mut query =
-            RequestQuery::new(method, &format!("{scheme}://{host}:{}{path}", self.port), &[]).ok()?;
-        query.gateway = Some((self.gateway.namespace.to_string(), self.gateway.name.to_string()));
-        Some(query)
     }
 }
 

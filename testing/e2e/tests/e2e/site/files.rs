@@ -152,7 +152,7 @@ fn a_command_that_would_open_a_guarded_path_writes_nothing() {
         assert_eq!(sites.manifests(), before);
     }
     sites.ok(
-        "echo pw | site set a.example.com --path /v1=3000 --strip-prefix --password /v1/admin --user ann",
+        "echo pw | site set a.example.com --path /v1=3000 --strip-prefix --password /admin --password /v1/admin --user ann",
     );
 }
 
@@ -172,6 +172,12 @@ fn no_order_of_commands_lets_a_stripped_prefix_get_round_a_password() {
             "--path /v1=3000 --strip-prefix --password --user bob",
             "set a.example.com --password /v1 --user ann",
             "/",
+        ),
+        // Each hash has its own salt, so the passwords of two commands may differ.
+        (
+            "--path /v1=3000 --strip-prefix --password --user ann",
+            "set a.example.com --password /admin --user ann",
+            "/v1/admin",
         ),
         (
             "--path /v1=4000 --strip-prefix --password /admin --user ann",
@@ -199,6 +205,56 @@ fn no_order_of_commands_lets_a_stripped_prefix_get_round_a_password() {
         );
         assert_eq!(sites.manifests(), before);
     }
+}
+
+#[test]
+fn a_site_that_gets_round_the_password_of_another_is_reported_in_either_order() {
+    let password = "echo pw | site set a.example.com --password /admin --user ann";
+    for (options, path, is_linted) in
+        [("--to 4000 --path /v1=3000 --strip-prefix", "/v1/admin", true), ("--to 3000", "/admin", false)]
+    {
+        let add = &*format!("site add b.example.com {options}");
+        let warning =
+            format!("{path} gets round a password or other protection, that of https://a.example.com");
+        for (first, second) in [(add, password), (password, add)] {
+            let Some(sites) = initialized("") else { return };
+            let warnings = |command: &str| sites.ok(command).matches(&warning).count();
+            let counts = [first, second, "site list", "portcullis check gateway"].map(warnings);
+            assert_eq!(counts, [0, 1, 1, usize::from(is_linted)], "{first}; {second}");
+
+            sites.ok(&format!("echo other | site set b.example.com --password {path} --user bob"));
+            assert_eq!(warnings("site list; portcullis check gateway"), 0);
+        }
+    }
+}
+
+#[test]
+fn a_password_is_revoked_on_both_of_two_paths_or_on_neither() {
+    let Some(sites) = initialized("") else { return };
+    let both = "a.example.com --password /admin --password /v1/admin";
+    sites.ok(&format!("echo pw | site set {both} --user ann --path /v1=3000 --strip-prefix"));
+    sites.ok(&format!("echo pw | site set {both} --user bob"));
+    // With two different passwords, each path admits someone whom the other does not.
+    for (verb, path) in [("set", "/admin"), ("unset", "/v1/admin")] {
+        let before = sites.manifests();
+        let (_, output) =
+            sites.shell(&format!("echo new | site {verb} a.example.com --password /admin --user bob"));
+        assert!(output.contains(&format!("https://a.example.com{path} gets round")), "{output}");
+        assert_eq!(sites.manifests(), before);
+        sites.ok(&format!("echo new | site {verb} {both} --user bob"));
+    }
+}
+
+#[test]
+fn the_first_hash_that_envoy_cannot_verify_is_noted() {
+    let Some(sites) = initialized("") else { return };
+    let is_noted = |options| {
+        sites
+            .ok(&format!("echo pw | site set a.example.com --password {options}"))
+            .contains("Envoy cannot verify")
+    };
+    let commands = ["--user ann --hash sha1", "--user bob --hash sha1", "--user cy", "--user di"];
+    assert_eq!(commands.map(is_noted), [false, false, true, false]);
 }
 
 #[test]

@@ -2,14 +2,14 @@
 
 /// A rule's replacement of one prefix by another. Neither ends in a slash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct PathMapping {
+pub(crate) struct PathMapping {
     client_prefix: String,
     backend_prefix: String,
 }
 
 impl PathMapping {
     /// From the path of a request, and the one that its backend gets.
-    pub(super) fn between(client_path: &str, backend_path: &str) -> PathMapping {
+    pub(crate) fn between(client_path: &str, backend_path: &str) -> PathMapping {
         let mut client = client_path.trim_end_matches('/');
         let mut backend = backend_path.trim_end_matches('/');
         while let Some((client_parent, client_last)) = client.rsplit_once('/')
@@ -23,9 +23,13 @@ impl PathMapping {
     }
 
     /// The path to request so that the backend gets this one.
-    pub(super) fn client_path(&self, backend_path: &str) -> Option<String> {
+    pub(crate) fn client_path(&self, backend_path: &str) -> Option<String> {
         let rest = backend_path.strip_prefix(&self.backend_prefix)?;
-        (rest.is_empty() || rest.starts_with('/')).then(|| format!("{}{rest}", self.client_prefix))
+        if !rest.is_empty() && !rest.starts_with('/') {
+            return None;
+        }
+        let path = format!("{}{rest}", self.client_prefix);
+        Some(if path.is_empty() { "/".to_owned() } else { path })
     }
 }
 
@@ -40,6 +44,7 @@ mod tests {
             ("/pub", "/", "/admin", Some("/pub/admin")),
             ("/pub/any", "/v1/any", "/v1/admin", Some("/pub/admin")),
             ("/", "/v1", "/v1/admin", Some("/admin")),
+            ("/", "/v1", "/v1", Some("/")),
             ("/", "/v1", "/v10", None),
         ] {
             assert_eq!(PathMapping::between(client, backend).client_path(wanted).as_deref(), expected);

@@ -1,0 +1,58 @@
+//! The ways by which requests reach a backend, for `diff` and the lints: hosts, rewrites, and who has access.
+
+mod path_mapping;
+
+use std::collections::BTreeMap;
+
+use portcullis_model::{HostPattern, Listener, Origin, ProtectionComparer, Protections};
+
+use crate::samples;
+use crate::trace::RequestQuery;
+pub(crate) use path_mapping::PathMapping;
+
+/// A host of a listener.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct VirtualHost<'m> {
+    pub(crate) gateway: &'m Origin,
+    port: u16,
+    has_tls: bool,
+    host: &'m HostPattern,
+}
+
+impl<'m> VirtualHost<'m> {
+    /// Those of a route with these hostnames.
+    pub(crate) fn all(
+        listener: &'m Listener,
+        port: u16,
+        hostnames: &'m [HostPattern],
+    ) -> Vec<VirtualHost<'m>> {
+        let has_tls = listener.protocol.tls().is_some();
+        let hosts = hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
+        hosts.map(|host| VirtualHost { gateway: &listener.id.gateway, port, has_tls, host }).collect()
+    }
+
+    pub(crate) fn url(&self, path: &str) -> String {
+        let (scheme, default_port) = if self.has_tls { ("https", 443) } else { ("http", 80) };
+        let host = samples::host_among(self.host, &BTreeMap::<_, ()>::new());
+        let port = if self.port == default_port { String::new() } else { format!(":{}", self.port) };
+        format!("{scheme}://{host}{port}{path}")
+    }
+
+    pub(crate) fn query(&self, method: &str, path: &str) -> Option<RequestQuery> {
+        let mut query = RequestQuery::new(method, &self.url(path), &[]).ok()?;
+        query.gateway = Some((self.gateway.namespace.to_string(), self.gateway.name.to_string()));
+        Some(query)
+    }
+}
+
+/// Whether clearly more clients have access. One kind of protection in place of another does not count.
+pub(crate) fn is_wider(comparer: &mut ProtectionComparer, old: &Protections, new: &Protections) -> bool {
+    if new.access() != old.access() {
+        return new.access() < old.access();
+    }
+    let loss = comparer.compare(old, new);
+    let is_replaced =
+        new.categories().difference(&old.categories()).any(|category| category.decides_access());
+    loss.weakened.iter().any(|category| category.decides_access())
+        || (!is_replaced && loss.lost.iter().any(|category| category.decides_access()))
+}

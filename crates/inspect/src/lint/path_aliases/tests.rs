@@ -1,0 +1,87 @@
+use super::*;
+use crate::offline::{Offline, sample};
+
+/// A route with one rule, and a Backend of its own.
+fn route(name: &str, url: &str, replacement: Option<&str>, endpoint: &str) -> String {
+    let (host, prefix) = url.split_once('/').unwrap();
+    let filter = replacement.map_or_else(String::new, |path| {
+        format!("{{type: URLRewrite, urlRewrite: {{path: {{type: ReplacePrefixMatch, replacePrefixMatch: {path}}}}}}}")
+    });
+    format!(
+        "---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {{name: {name}}}
+spec:
+  parentRefs: [{{name: web}}]
+  hostnames: [{host}]
+  rules:
+  - matches: [{{path: {{value: /{prefix}}}}}]
+    filters: [{filter}]
+    backendRefs: [{{group: gateway.envoyproxy.io, kind: Backend, name: {name}}}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata: {{name: {name}}}
+spec: {{endpoints: [{{fqdn: {{hostname: {endpoint}, port: 80}}}}]}}
+"
+    )
+}
+
+fn allow_list(route: &str, network: &str) -> String {
+    format!(
+        "---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {{name: {route}}}
+spec:
+  targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: {route}}}]
+  authorization: {{rules: [{{action: Allow, principal: {{clientCIDRs: [{network}]}}}}]}}
+"
+    )
+}
+
+/// Those of these manifests beside a protected `a.test/admin` of the application `app.test`.
+fn findings(manifests: &str) -> Vec<String> {
+    let admin = route("admin", "a.test/admin", None, "app.test") + &allow_list("admin", "10.0.0.0/16");
+    let (offline, _) =
+        Offline::of(&(sample::gateway("{name: l, protocol: HTTP, port: 80}") + &admin + manifests));
+    assert_eq!(offline.admission, []);
+    let found = lint(&offline.resolver.resolved().model);
+    found.iter().map(|it| format!("{} {}", it.rule.code, it.message)).collect()
+}
+
+fn bypass(url: &str) -> String {
+    format!("PC0746 http://{url} gets round a password or other protection, that of http://a.test/admin")
+}
+
+#[test]
+fn a_rewrite_to_a_protected_path_needs_its_protection() {
+    let stripped = route("v1", "a.test/v1", Some("/"), "app.test");
+    let covered =
+        route("inner", "a.test/v1/admin", Some("/admin"), "app.test") + &allow_list("inner", "10.0.0.0/16");
+    for (case, manifests, alias) in [
+        ("the same host", stripped.clone(), Some("a.test/v1/admin")),
+        ("another host", route("v1", "b.test/v1", Some("/"), "app.test"), Some("b.test/v1/admin")),
+        ("an added prefix", route("v1", "b.test/", Some("/admin"), "app.test"), Some("b.test/")),
+        ("a wider allow list", stripped.clone() + &allow_list("v1", "10.0.0.0/8"), Some("a.test/v1/admin")),
+        ("a narrower allow list", stripped.clone() + &allow_list("v1", "10.0.0.0/24"), None),
+        ("a rule for the alias", stripped + &covered, None),
+        ("another application", route("v1", "a.test/v1", Some("/"), "other.test"), None),
+        ("another path", route("v1", "a.test/v1", Some("/api"), "app.test"), None),
+        ("a part of the paths", route("v1", "a.test/v1", Some("/admin/static"), "app.test"), None),
+        ("no rewrite", route("v1", "b.test/", None, "app.test"), None),
+    ] {
+        assert_eq!(findings(&manifests), Vec::from_iter(alias.map(bypass)), "{case}");
+    }
+}
+
+#[test]
+fn a_backend_beyond_the_limit_is_named_and_hides_no_other() {
+    let mut manifests = route("v1", "a.test/v1", Some("/"), "app.test") + &allow_list("r0", "10.0.0.0/8");
+    for index in 0..MAX_PAIRS.isqrt() + 2 {
+        manifests += &route(&format!("r{index}"), &format!("b.test/{index}"), Some("/"), "a-large.test");
+    }
+    let unsearched = "PC0747 too many rules lead to Backend/default/r0 to tell whether one gets round the protection of another";
+    assert_eq!(findings(&manifests), [&bypass("a.test/v1/admin"), unsearched]);
+}
