@@ -23,7 +23,17 @@ fn the_sites_of_a_release_stay_protected_through_an_upgrade_an_edit_and_a_rollba
         let (code, output) = run_binary_in(&released, folder, &line);
         assert_eq!(code, Some(0), "{line}: {output}");
     }
-    assert_eq!(run_binary_in(&released, folder, "site list").1, succeed_in(folder, "site list"));
+
+    // Both sites have the same application, which the release did not warn of.
+    let warnings = ["/", "/admin"].map(|path| {
+        format!(
+            "  warning       https://app.localhost{path} gets round a password or other protection, \
+             that of https://blog.localhost{path}\n"
+        )
+    });
+    let (_, mut expected) = run_binary_in(&released, folder, "site list");
+    expected.insert_str(expected.find("app.localhost").unwrap(), &warnings.concat());
+    assert_eq!(succeed_in(folder, "site list"), expected);
 
     let offset = ports::free_offset(&[80, 443]);
     let client = Client::new(folder, 443 + offset);
