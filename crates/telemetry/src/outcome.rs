@@ -137,14 +137,48 @@ impl Outcome {
         }
     }
 
-    /// That of a call by a filter that has failed open.
+    /// That of a call by a filter that has failed open. `None` for the kinds that never do so in the native proxy.
     #[must_use]
-    pub fn of_skipped(filter: FilterKind) -> Outcome {
+    pub fn of_skipped(filter: FilterKind) -> Option<Outcome> {
+        use FilterKind::*;
         match filter {
-            FilterKind::ExtProc => Outcome::ExtProcSkipped,
-            FilterKind::EndpointPicker => Outcome::PickerSkipped,
-            FilterKind::GlobalRateLimit => Outcome::RateLimitSkipped,
-            _ => Outcome::AuthSkipped,
+            Auth => Some(Outcome::AuthSkipped),
+            ExtProc => Some(Outcome::ExtProcSkipped),
+            EndpointPicker => Some(Outcome::PickerSkipped),
+            GlobalRateLimit => Some(Outcome::RateLimitSkipped),
+            RequestHeaders
+            | ResponseHeaders
+            | Rewrite
+            | DynamicRewrite
+            | Cors
+            | Compression
+            | ResponseOverride
+            | Fault
+            | Session
+            | RequestBuffer
+            | LocalRateLimit
+            | BandwidthLimit
+            | Credential
+            | Csrf
+            | ApiKeyAuth
+            | BasicAuth
+            | Lua
+            | Wasm
+            | DynamicModule
+            | Authorization
+            | BodyLimit
+            | ClientRateLimit
+            | AddressFilter
+            | ProxyHeaders
+            | Directives
+            | ClientCertificate
+            | ClientConcurrencyLimit
+            | GrpcJsonTranscoder
+            | Mirror
+            | Oidc
+            | Jwt
+            | ForwardAuth
+            | ErrorPages => None,
         }
     }
 

@@ -30,7 +30,7 @@ pub(super) type EndpointFaults = [(SeriesKey, EndpointFault)];
 
 /// How routes use a backend.
 pub(super) struct BackendUse {
-    routes: Arc<[Origin]>,
+    pub(super) routes: Arc<[Origin]>,
     /// Every reference has weight 0, as for a canary that is scaled to zero.
     is_idle: bool,
 }

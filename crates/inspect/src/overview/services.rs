@@ -1,14 +1,22 @@
 //! The services that the filters of routes call, such as authorizers. A route's health follows theirs.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use portcullis_model::{Filter, ListenerFilters, Origin};
+use portcullis_model::{Filter, ListenerFilters, Origin, Reason};
+use portcullis_telemetry::Outcome;
 
 use super::configuration::ServedListeners;
 use super::{BackendId, Health, Overview};
 
-/// For each route its services, each with the route's health while that is down.
-pub(super) type NeededServices = HashMap<Origin, BTreeMap<BackendId, Health>>;
+/// The services of each route.
+pub(super) type NeededServices = HashMap<Origin, BTreeMap<BackendId, Dependency>>;
+
+/// What becomes of a route while a service is down.
+pub(super) struct Dependency {
+    health: Health,
+    /// How its requests then end.
+    outcomes: Vec<Outcome>,
+}
 
 pub(super) fn needed(listeners: &ServedListeners<'_>) -> NeededServices {
     let mut needed = NeededServices::new();
@@ -26,9 +34,8 @@ pub(super) fn needed(listeners: &ServedListeners<'_>) -> NeededServices {
             for filter in of_listener.iter().chain(&rule.filters).chain(of_backends) {
                 for cluster in filter.clusters() {
                     let services = needed.entry(rule.id.route.clone()).or_default();
-                    let health =
-                        services.entry(BackendId::from(&cluster.endpoints)).or_insert(Health::Healthy);
-                    *health = health_without_service(filter).max(*health);
+                    let known = services.entry(BackendId::from(&cluster.endpoints));
+                    known.or_insert(Dependency::NONE).add(Dependency::of(filter));
                 }
             }
         }
@@ -36,25 +43,95 @@ pub(super) fn needed(listeners: &ServedListeners<'_>) -> NeededServices {
     needed
 }
 
-fn health_without_service(filter: &Filter) -> Health {
-    match filter {
-        Filter::Mirror(_) => Health::Healthy,
-        Filter::ExtProc(processor) if processor.shadow_mode => Health::Healthy,
-        Filter::ExtProc(processor) if !processor.fail_open => Health::Failing,
-        Filter::Auth(auth) if auth.options.as_ref().is_none_or(|options| !options.fail_open) => {
-            Health::Failing
+impl Dependency {
+    const NONE: Dependency = Dependency { health: Health::Healthy, outcomes: Vec::new() };
+
+    fn of(filter: &Filter) -> Dependency {
+        use Filter::*;
+        let fails = |reasons: &[Reason]| Dependency::new(Health::Failing, reasons);
+        let degrades = |reasons: &[Reason]| Dependency::new(Health::Degraded, reasons);
+        let fails_open = Dependency {
+            health: Health::Degraded,
+            outcomes: Vec::from_iter(Outcome::of_skipped(filter.kind())),
+        };
+        match filter {
+            Auth(auth) if auth.options.as_ref().is_some_and(|options| options.fail_open) => fails_open,
+            Auth(_) | ForwardAuth(_) => fails(&[Reason::AuthFailed]),
+            ExtProc(processor) if processor.shadow_mode => Dependency::NONE,
+            ExtProc(processor) if processor.fail_open => fails_open,
+            ExtProc(_) => fails(&[Reason::ExtProcFailed, Reason::ExtProcTimeout]),
+            // A process has only one such service, which no object names.
+            GlobalRateLimit(limit) if limit.fail_closed => fails(&[]),
+            GlobalRateLimit(_) => degrades(&[]),
+            EndpointPicker(picker) if picker.fail_open => fails_open,
+            // It counts with its pool's weight.
+            EndpointPicker(_) => degrades(&[Reason::PickerFailed, Reason::PickerTimeout]),
+            // They serve with the keys and sessions that they have.
+            Jwt(_) => degrades(&[Reason::JwksUnavailable]),
+            Oidc(_) => degrades(&[Reason::OidcProviderFailed]),
+            ErrorPages(_) => degrades(&[]),
+            Mirror(_)
+            | RequestHeaders(_)
+            | ResponseHeaders(_)
+            | Rewrite(_)
+            | DynamicRewrite(_)
+            | Cors(_)
+            | Compression(_)
+            | ResponseOverride(_)
+            | Fault(_)
+            | Session(_)
+            | RequestBuffer(_)
+            | LocalRateLimit(_)
+            | BandwidthLimit(_)
+            | Credential(_)
+            | Csrf(_)
+            | ApiKeyAuth(_)
+            | BasicAuth(_)
+            | Lua(_)
+            | Wasm(_)
+            | DynamicModule(_)
+            | Authorization(_)
+            | BodyLimit(_)
+            | ClientRateLimit(_)
+            | AddressFilter(_)
+            | ProxyHeaders(_)
+            | Directives(_)
+            | ClientCertificate(_)
+            | ClientConcurrencyLimit(_)
+            | GrpcJsonTranscoder(_) => Dependency::NONE,
         }
-        Filter::GlobalRateLimit(limit) if limit.fail_closed => Health::Failing,
-        Filter::ForwardAuth(_) => Health::Failing,
-        // It fails open, or serves with the keys and sessions that it has. A picker counts with its pool's weight.
-        _ => Health::Degraded,
     }
+
+    fn new(health: Health, reasons: &[Reason]) -> Dependency {
+        Dependency { health, outcomes: reasons.iter().copied().map(Outcome::Reason).collect() }
+    }
+
+    /// Adds that of another filter on the same service.
+    fn add(&mut self, other: Dependency) {
+        self.health = self.health.max(other.health);
+        for outcome in other.outcomes {
+            if !self.outcomes.contains(&outcome) {
+                self.outcomes.push(outcome);
+            }
+        }
+    }
+}
+
+/// The services of these routes whose failure ends requests with this outcome.
+pub(super) fn causing<'n>(
+    outcome: Outcome,
+    routes: &[Origin],
+    needed: &'n NeededServices,
+) -> BTreeSet<&'n BackendId> {
+    let services = routes.iter().filter_map(|route| needed.get(route)).flatten();
+    services.filter(|(_, dependency)| dependency.outcomes.contains(&outcome)).map(|(id, _)| id).collect()
 }
 
 /// The health that a route has from its worst service, and that service. `None` if that is healthy.
 pub(super) fn worst<'o>(route: &Origin, overview: &'o Overview) -> Option<(Health, &'o BackendId)> {
     let services = overview.configuration.needed_services.get(route)?.iter();
-    let healths = services
-        .filter_map(|(service, if_down)| Some((overview.backend(service)?.health.min(*if_down), service)));
+    let healths = services.filter_map(|(service, if_down)| {
+        Some((overview.backend(service)?.health.min(if_down.health), service))
+    });
     healths.max().filter(|(health, _)| *health != Health::Healthy)
 }

@@ -181,7 +181,9 @@ impl Record {
     ) {
         for filter in skipped.into_iter().flat_map(|skipped| skipped.kinds().iter()) {
             request.decisions.record_skipped(filter);
-            if let Some(fault) = Fault::of_outcome(Outcome::of_skipped(filter), self.status, false) {
+            if let Some(outcome) = Outcome::of_skipped(filter)
+                && let Some(fault) = Fault::of_outcome(outcome, self.status, false)
+            {
                 series.count_fault(worker, fault);
             }
         }

@@ -1,6 +1,8 @@
 //! Symptoms as problems, with the tap that shows their requests.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::slice;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -18,7 +20,7 @@ use crate::lint::{
     TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
 };
 use crate::overview::configuration::Configuration;
-use crate::overview::{BackendId, GatewaySummary, Health, Problem};
+use crate::overview::{BackendId, GatewaySummary, Health, Problem, services};
 use crate::render::shell_word;
 
 /// The codes of all traffic problems.
@@ -106,8 +108,9 @@ impl TrafficMonitor {
 
     fn problem(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> TrafficProblem {
         let since = symptom.since.strftime("%F %T UTC");
-        let message =
-            format!("{}, since about {since}", words::description(subject, symptom, &self.coverage));
+        let description = words::description(subject, symptom, &self.coverage);
+        let cause = words::failing_services(&failing_services(subject, symptom, configuration));
+        let message = format!("{description}{cause}, since about {since}");
         let mut problem = positioned(rule(subject, symptom.kind), object(subject), message, configuration);
         let advice = advice(symptom).map_or_else(|| problem.hint.clone(), str::to_owned);
         let tap_filter = tap_filter(subject, symptom);
@@ -169,6 +172,23 @@ fn positioned(
     let diagnostic =
         Diagnostic { object: object.and_then(object_key), ..Diagnostic::new(rule, FieldPath::ROOT, message) };
     Problem::of(&configuration.snapshot.sources.with_position(diagnostic))
+}
+
+/// The services of filters that can be the cause of a symptom.
+fn failing_services<'c>(
+    subject: &Subject,
+    symptom: &Symptom,
+    configuration: &'c Configuration,
+) -> BTreeSet<&'c BackendId> {
+    let Some(outcome) = symptom.outcome() else { return BTreeSet::new() };
+    let routes = match subject {
+        Subject::Route(route) | Subject::RouteBackend(route, _) => slice::from_ref(route),
+        Subject::Backend(backend) => {
+            configuration.backend_uses.get(backend).map_or(&[][..], |uses| &uses.routes)
+        }
+        _ => &[],
+    };
+    services::causing(outcome, routes, &configuration.needed_services)
 }
 
 fn is_configured(subject: &Subject, configuration: &Configuration) -> bool {

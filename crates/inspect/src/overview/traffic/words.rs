@@ -1,5 +1,6 @@
 //! A symptom in words.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portcullis_api::diagnostic::with_separators;
@@ -8,6 +9,10 @@ use portcullis_telemetry::{MissingFigure, TrafficCoverage};
 
 use super::Subject;
 use super::history::{Symptom, SymptomKind};
+use crate::overview::BackendId;
+
+/// The most services that a message names.
+const MAX_SERVICES: usize = 3;
 
 pub(super) fn description(subject: &Subject, symptom: &Symptom, coverage: &TrafficCoverage) -> String {
     let scope = scope(subject);
@@ -36,6 +41,18 @@ pub(super) fn description(subject: &Subject, symptom: &Symptom, coverage: &Traff
             format!("the requests{scope} take {}, and usually {usual}", duration(symptom.duration))
         }
     }
+}
+
+/// What follows the reason. Empty without a service.
+pub(super) fn failing_services(services: &BTreeSet<&BackendId>) -> String {
+    if services.is_empty() {
+        return String::new();
+    }
+    let mut names: Vec<String> = services.iter().take(MAX_SERVICES).map(ToString::to_string).collect();
+    if services.len() > MAX_SERVICES {
+        names.push("another service".to_owned());
+    }
+    format!(", from calls to {}", names.join(" or "))
 }
 
 fn reason(symptom: &Symptom, coverage: &TrafficCoverage) -> String {

@@ -87,8 +87,9 @@ fn requests_that_pass_unchecked_are_a_problem_and_are_not_allowed() {
         return;
     };
     for engine in Engine::ALL {
+        let of_authorizer = "auth_skipped, from calls to Service/default/dead:80, since";
         let expected =
-            ["auth_skipped", "ext_proc_skipped", "rate_limit_skipped"].map(|reason| ("PC0754", reason));
+            [of_authorizer, "ext_proc_skipped", "rate_limit_skipped"].map(|reason| ("PC0754", reason));
         expect(&engines, engine, &expected, || {
             assert_eq!(["/auth", "/processed", "/limited"].map(|path| get(&engines, engine, path)), [200; 3]);
         });
