@@ -3,9 +3,13 @@
 pub(crate) use portcullis_ads::REDACTED;
 use serde_json::Value;
 
-/// How their names end, in lower case and without punctuation.
-const NAME_ENDINGS: [&str; 9] =
-    ["accesskey", "apikey", "authkey", "authorization", "cookie", "password", "secret", "secretkey", "token"];
+/// What their names contain, in lower case and without punctuation.
+const NAME_PARTS: [&str; 7] = ["apikey", "credential", "passphrase", "passwd", "password", "secret", "token"];
+/// How such names end.
+const NAME_ENDINGS: [&str; 4] = ["accesskey", "authkey", "authorization", "cookie"];
+/// The last words of their names. Within a word, these are too common.
+const LAST_WORDS: [&str; 10] =
+    ["auth", "jwt", "key", "pass", "passcode", "pin", "pwd", "session", "sig", "signature"];
 
 /// The authentication schemes whose credentials are one word (RFC 9110 §11.4).
 const SCHEMES: [&str; 3] = ["basic", "bearer", "token"];
@@ -20,9 +24,16 @@ const VALUE_FIELDS: [&str; 3] = ["value", "values", "string_match"];
 
 /// Whether a header or query parameter holds a credential, by its name or by the look of its value.
 pub(crate) fn is_credential(name: &str, value: &str) -> bool {
-    let mut letters = name.to_ascii_lowercase();
-    letters.retain(|letter| letter.is_ascii_alphanumeric());
-    NAME_ENDINGS.iter().any(|ending| letters.ends_with(ending)) || is_token(value.trim_matches('"'))
+    is_credential_name(name) || is_token(value.trim_matches('"'))
+}
+
+fn is_credential_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let words: Vec<&str> = name.split(|letter: char| !letter.is_ascii_alphanumeric()).collect();
+    let letters = words.concat();
+    NAME_PARTS.iter().any(|part| letters.contains(part))
+        || NAME_ENDINGS.iter().any(|ending| letters.ends_with(ending))
+        || words.last().is_some_and(|word| LAST_WORDS.contains(word))
 }
 
 /// Words and version numbers rarely change from a digit to a letter, or from lower to upper case.
@@ -140,6 +151,25 @@ mod tests {
             ("max-age=31536000; includeSubDomains", false),
         ] {
             assert_eq!(is_credential("x-origin-verify", value), expected, "{value}");
+        }
+    }
+
+    #[test]
+    fn a_short_value_is_a_credential_by_its_name() {
+        for (name, expected) in [
+            ("Proxy-Authorization", true),
+            ("CF-Access-Client-Secret", true),
+            ("x-secret-header", true),
+            ("X-Internal-Auth", true),
+            ("x-admin-key", true),
+            ("apiKey", true),
+            ("sig", true),
+            ("X-Auth-Request-User", false),
+            ("x-bypass", false),
+            ("x-monkey", false),
+            ("x-version", false),
+        ] {
+            assert_eq!(is_credential(name, "hunter2"), expected, "{name}");
         }
     }
 
