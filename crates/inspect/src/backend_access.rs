@@ -3,12 +3,38 @@
 mod path_mapping;
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
-use portcullis_model::{HostPattern, Listener, Origin, ProtectionComparer, Protections};
+use portcullis_model::{EndpointAddress, HostPattern, Listener, Origin, ProtectionComparer, Protections};
 
 use crate::samples;
 use crate::trace::RequestQuery;
 pub(crate) use path_mapping::PathMapping;
+
+/// An endpoint's address, with all spellings of this machine as one.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ApplicationAddress<'m> {
+    LocalPort(u16),
+    Other(&'m EndpointAddress),
+}
+
+impl ApplicationAddress<'_> {
+    /// `None` for a name that never resolves (RFC 6761), as that of a Backend which is only assumed to exist.
+    pub(crate) fn of(address: &EndpointAddress) -> Option<ApplicationAddress<'_>> {
+        match address {
+            EndpointAddress::Socket(socket)
+                if socket.ip() == Ipv4Addr::LOCALHOST || socket.ip() == Ipv6Addr::LOCALHOST =>
+            {
+                Some(ApplicationAddress::LocalPort(socket.port()))
+            }
+            EndpointAddress::Name { hostname, port } if hostname.as_str() == "localhost" => {
+                Some(ApplicationAddress::LocalPort(*port))
+            }
+            EndpointAddress::Name { hostname, .. } if hostname.as_str().ends_with(".invalid") => None,
+            _ => Some(ApplicationAddress::Other(address)),
+        }
+    }
+}
 
 /// A host of a listener.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +42,7 @@ pub(crate) struct VirtualHost<'m> {
     pub(crate) gateway: &'m Origin,
     port: u16,
     has_tls: bool,
-    host: &'m HostPattern,
+    pub(crate) host: &'m HostPattern,
 }
 
 impl<'m> VirtualHost<'m> {

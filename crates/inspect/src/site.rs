@@ -149,7 +149,7 @@ impl<'a> Plan<'a> {
         let diff = Diff::between(&before.configuration, &after.configuration);
         verification::refuse_losses(change.site.folder, &diff, &change.may_weaken)?;
         change.verify(&after)?;
-        output.bypasses = after.new_bypasses(&before)?;
+        output.bypasses = after.new_bypasses(&before, &diff)?;
 
         if !matches!(request, Request::Remove(_)) {
             logins::note_lost_service_paths(&mut change.site, &old_service_paths);
@@ -201,13 +201,9 @@ impl<'a> Plan<'a> {
         if !self.files.is_empty() {
             commit::write(&self.root, &self.files)?;
         }
-        let mut warnings = Vec::new();
-        // A bypass says the same, and names the protected URL.
-        if self.output.bypasses.is_empty() {
-            warnings.extend(self.diff.exposures().map(verification::exposure));
-        }
         let written = self.files.iter().filter(|file| file.new.is_some());
-        warnings.extend(init::ownership::unreadable(&self.root, written.map(|file| file.path.clone())));
+        let warnings =
+            Vec::from_iter(init::ownership::unreadable(&self.root, written.map(|file| file.path.clone())));
         Ok(self.output.summary(&self.files, &warnings, paint))
     }
 

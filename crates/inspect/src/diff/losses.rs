@@ -27,7 +27,7 @@ impl Diff {
         })
     }
 
-    /// A URL for each new way to a backend that gets round its protections.
+    /// A URL for each new way to a backend that bypasses its protections.
     pub(crate) fn exposures(&self) -> impl Iterator<Item = &str> {
         let changes = self.changes.iter().filter(|change| {
             change.group != Group::LostProtection && change.difference.is_in(Group::ExposedBackend)

@@ -1,22 +1,22 @@
 //! Two URLs that reach the same path of a backend, where one lacks the access control of the other.
 //!
 //! One request of each match is traced, which shows how the match rewrites paths. The path of each protected match is then
-//! requested through every other. A rule for only a part of the protected paths is thus taken as deliberate.
+//! requested through every other. Only [`Aliases::All`] also does the reverse, which finds a rule for a part of the
+//! protected paths.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
-use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath};
 use portcullis_controller_core::object_key;
 use portcullis_model::{
-    BasicAuthentication, EndpointAddress, EndpointsKey, Filter, Listener, Match, Model, Origin, PasswordHash,
-    ProtectionComparer, Protections, Rule, SecretText, Transport, WeightedBackend,
+    BasicAuthentication, EndpointsKey, Filter, Listener, Match, Model, Origin, PasswordHash,
+    ProtectionComparer, Protections, Rule, RuleId, SecretText, Transport, WeightedBackend,
 };
 
 use super::rules::{REWRITE_BYPASSES_PROTECTION, REWRITES_NOT_SEARCHED};
-use crate::backend_access::{PathMapping, VirtualHost, is_wider};
+use crate::backend_access::{ApplicationAddress, PathMapping, VirtualHost, is_wider};
 use crate::samples::Paths;
 use crate::trace::{Detail, Explainer, gateway_ports};
 
@@ -28,7 +28,7 @@ const MAX_PAIRS: usize = 50_000;
 pub(crate) enum Aliases {
     /// Those with another path. In a cluster, an internal host without a login is usual.
     Rewritten,
-    /// Also the same path on another host.
+    /// Also the same path on another host, and a part of the protected paths.
     All,
 }
 
@@ -38,6 +38,13 @@ pub(crate) struct ServedUrl {
     url: String,
     pub(crate) gateway: Origin,
     route: Origin,
+}
+
+impl ServedUrl {
+    /// Whether it is this URL, but for a final slash.
+    pub(crate) fn is(&self, url: &str) -> bool {
+        is_same_path(&self.url, url)
+    }
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +57,7 @@ pub(crate) struct Bypass {
 impl fmt::Display for Bypass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Bypass { protected, alias, .. } = self;
-        write!(f, "{} gets round a password or other protection, that of {}", alias.url, protected.url)
+        write!(f, "{} bypasses the password or other protection of {}", alias.url, protected.url)
     }
 }
 
@@ -83,12 +90,18 @@ pub(crate) fn lint(model: &Model) -> Vec<Diagnostic> {
 }
 
 pub(crate) fn unsearched_message(backend: &Origin) -> String {
-    format!("too many rules lead to {backend} to tell whether one gets round the protection of another")
+    format!("too many rules lead to {backend} to tell whether one bypasses the protection of another")
 }
 
 pub(crate) fn find(model: &Model, aliases: Aliases) -> Findings {
+    if aliases == Aliases::Rewritten && !has_rewrite(model) {
+        return Findings::default();
+    }
     let mut applications = applications(model);
     applications.retain(|application| application.may_have(aliases));
+    if applications.is_empty() {
+        return Findings::default();
+    }
     applications.sort_by_cached_key(Application::pairs);
 
     let explainer = Explainer::new(model);
@@ -121,28 +134,9 @@ struct HostRule<'m> {
 /// What tells applications apart.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Destination<'m> {
-    LocalPort(u16),
-    Address(&'m EndpointAddress),
+    Address(ApplicationAddress<'m>),
     /// Its addresses are not known.
     Backend(&'m EndpointsKey),
-}
-
-impl Destination<'_> {
-    /// `None` for a name that never resolves (RFC 6761), as that of a Backend which is only assumed to exist.
-    fn of(address: &EndpointAddress) -> Option<Destination<'_>> {
-        match address {
-            EndpointAddress::Socket(socket)
-                if socket.ip() == Ipv4Addr::LOCALHOST || socket.ip() == Ipv6Addr::LOCALHOST =>
-            {
-                Some(Destination::LocalPort(socket.port()))
-            }
-            EndpointAddress::Name { hostname, port } if hostname.as_str() == "localhost" => {
-                Some(Destination::LocalPort(*port))
-            }
-            EndpointAddress::Name { hostname, .. } if hostname.as_str().ends_with(".invalid") => None,
-            _ => Some(Destination::Address(address)),
-        }
-    }
 }
 
 fn applications(model: &Model) -> Vec<Application<'_>> {
@@ -151,7 +145,8 @@ fn applications(model: &Model) -> Vec<Application<'_>> {
     let mut by_destination: BTreeMap<Destination<'_>, BTreeSet<&EndpointsKey>> = BTreeMap::new();
     for &key in rules.keys() {
         let endpoints = model.endpoints.get(key).into_iter().flat_map(|known| known.endpoints.iter());
-        let mut destinations: Vec<_> = endpoints.filter_map(|it| Destination::of(&it.address)).collect();
+        let addresses = endpoints.filter_map(|it| ApplicationAddress::of(&it.address));
+        let mut destinations: Vec<_> = addresses.map(Destination::Address).collect();
         if destinations.is_empty() {
             destinations.push(Destination::Backend(key));
         }
@@ -212,6 +207,32 @@ impl<'m> Application<'m> {
     }
 
     fn bypasses(&self, explainer: &Explainer, aliases: Aliases) -> Vec<Bypass> {
+        let samples = self.samples(explainer);
+        let entrances: BTreeSet<Entrance<'m>> =
+            samples.iter().map(|it| (it.host, PathMapping::between(&it.path, &it.backend_path))).collect();
+        let mut search =
+            Search { explainer, comparer: ProtectionComparer::default(), found: BTreeMap::new() };
+
+        for protected in samples.iter().filter(|sample| sample.protections.restricts_access()) {
+            for alias in self.equivalents(protected, &entrances, explainer, aliases) {
+                search.compare(protected, &alias);
+            }
+        }
+        // Second, so that a pair of rules is reported by the protected one's own path if possible.
+        if aliases == Aliases::All {
+            for alias in &samples {
+                for protected in self.equivalents(alias, &entrances, explainer, aliases) {
+                    if !search.found.contains_key(&rule_pair(&protected, alias)) {
+                        search.compare(&protected, alias);
+                    }
+                }
+            }
+        }
+        search.found.into_values().flatten().collect()
+    }
+
+    /// A request for each match.
+    fn samples(&self, explainer: &Explainer) -> Vec<TracedRequest<'m>> {
         let mut samples = Vec::new();
         for HostRule { host, rule, .. } in &self.rules {
             for matched in &rule.matches {
@@ -220,32 +241,28 @@ impl<'m> Application<'m> {
                     .extend(sample_path(matched).and_then(|path| self.trace(explainer, *host, method, path)));
             }
         }
-        let mappings: BTreeSet<_> =
-            samples.iter().map(|it| (it.host, PathMapping::between(&it.path, &it.backend_path))).collect();
+        samples
+    }
 
-        let mut comparer = ProtectionComparer::default();
-        let mut bypasses = Vec::new();
-        for protected in samples.iter().filter(|sample| sample.protections.restricts_access()) {
-            for (host, mapping) in &mappings {
-                let Some(path) = mapping.client_path(&protected.backend_path) else { continue };
-                let is_rewritten = !is_same_path(&path, &protected.path);
-                if !is_rewritten && (aliases == Aliases::Rewritten || *host == protected.host) {
-                    continue;
-                }
-                let Some(alias) = self.trace(explainer, *host, protected.method, path) else { continue };
-                if is_same_path(&alias.backend_path, &protected.backend_path)
-                    && (is_wider(&mut comparer, &protected.protections, &alias.protections)
-                        || alias.admits_other_users(protected, explainer))
-                {
-                    bypasses.push(Bypass {
-                        protected: protected.served_url(),
-                        alias: alias.served_url(),
-                        is_rewritten,
-                    });
-                }
+    /// The other requests that bring this application the same path.
+    fn equivalents(
+        &self,
+        request: &TracedRequest<'m>,
+        entrances: &BTreeSet<Entrance<'m>>,
+        explainer: &Explainer,
+        aliases: Aliases,
+    ) -> Vec<TracedRequest<'m>> {
+        let mut equivalents = Vec::new();
+        for (host, mapping) in entrances {
+            let Some(path) = mapping.client_path(&request.backend_path) else { continue };
+            let is_rewritten = !is_same_path(&path, &request.path);
+            if !is_rewritten && (aliases == Aliases::Rewritten || *host == request.host) {
+                continue;
             }
+            let other = self.trace(explainer, *host, request.method, path);
+            equivalents.extend(other.filter(|it| is_same_path(&it.backend_path, &request.backend_path)));
         }
-        bypasses
+        equivalents
     }
 
     /// `None` unless the request reaches this application.
@@ -261,13 +278,50 @@ impl<'m> Application<'m> {
         let is_own = |backend| endpoints_key(backend).is_some_and(|key| self.backends.contains(key));
         let backend = explanation.backends.get(rule.backends().iter().position(is_own)?)?;
         let backend_path = backend.path.split('?').next()?.to_owned();
-        let protections = Protections::of_request(&listener, &rule);
+        let protections = Protections::of_request(&listener, &rule).with_host(&listener, host.host);
         Some(TracedRequest { host, method, path, backend_path, rule, protections })
+    }
+}
+
+/// A host, and how one of its rules rewrites paths.
+type Entrance<'m> = (VirtualHost<'m>, PathMapping);
+
+/// The host and rule of a protected request, and those of its alias.
+type RulePair<'m> = [(VirtualHost<'m>, RuleId); 2];
+
+fn rule_pair<'m>(protected: &TracedRequest<'m>, alias: &TracedRequest<'m>) -> RulePair<'m> {
+    [protected, alias].map(|request| (request.host, request.rule.id.clone()))
+}
+
+/// Compares the requests that reach the same path of one application.
+struct Search<'m, 'e> {
+    explainer: &'e Explainer,
+    comparer: ProtectionComparer,
+    found: BTreeMap<RulePair<'m>, Vec<Bypass>>,
+}
+
+impl<'m> Search<'m, '_> {
+    fn compare(&mut self, protected: &TracedRequest<'m>, alias: &TracedRequest<'m>) {
+        let is_bypass = is_wider(&mut self.comparer, &protected.protections, &alias.protections)
+            || alias.admits_other_users(protected, self.explainer);
+        if is_bypass {
+            self.found.entry(rule_pair(protected, alias)).or_default().push(Bypass {
+                protected: protected.served_url(),
+                alias: alias.served_url(),
+                is_rewritten: !is_same_path(&alias.path, &protected.path),
+            });
+        }
     }
 }
 
 fn is_same_path(one: &str, other: &str) -> bool {
     one.trim_end_matches('/') == other.trim_end_matches('/')
+}
+
+fn has_rewrite(model: &Model) -> bool {
+    let listeners = gateway_ports(model).flat_map(|(_, port)| &port.listeners);
+    let mut routes = listeners.flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
+    routes.any(|route| route.rules.iter().any(|rule| may_rewrite(rule)))
 }
 
 fn may_rewrite(rule: &Rule) -> bool {

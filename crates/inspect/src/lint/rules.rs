@@ -88,7 +88,7 @@ rules! {
         "add the listener to the allow list's targetRefs; if it is meant to be open, give it a Gateway of its own";
     REWRITE_BYPASSES_PROTECTION = "PC0746" Warning: "through a rewrite, two URLs reach the same path of a backend, and one lacks the other's access control",
         "give both the same protections, or change the rewrite";
-    REWRITES_NOT_SEARCHED = "PC0747" Info: "too many matches lead to a backend to tell whether a rewrite gets round a protection",
+    REWRITES_NOT_SEARCHED = "PC0747" Warning: "too many matches lead to a backend to tell whether a rewrite bypasses a protection",
         "check its rewrites with explain";
     FLEET_SETTING_INVALID = "PC0760" Error: "a setting cannot be applied to a fleet's objects, or would cost a listener its traffic",
         "until it is corrected, the fleet is neither created nor updated; the reference on fleet objects lists its containers and ports";

@@ -328,7 +328,7 @@ fn password_of_rule<'p>(
     Ok(Some(password))
 }
 
-/// Of two expressions the longer one wins, so the user's would either get round the password or lose its requests.
+/// Of two expressions the longer one wins, so the user's would either bypass the password or lose its requests.
 fn refuse_overlap(route: &Manifest, own: &str, passwords: &PasswordSpecs) -> Result<(), FatalError> {
     let own_paths = Paths::Regex(own.to_owned());
     match passwords.keys().find(|path| own_paths.may_overlap(&Paths::Regex(pattern(path)))) {

@@ -2,6 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use portcullis_controller_core::FatalError;
+use portcullis_resolve::check_htpasswd;
 use serde_json::Value;
 
 use super::fields::Fields;
@@ -59,6 +60,6 @@ fn without(htpasswd: &str, users: &[&str]) -> String {
 }
 
 fn has_only_sha1(htpasswd: &str) -> bool {
-    let mut entries = htpasswd.lines().filter(|line| user_of(line).is_some()).peekable();
-    entries.peek().is_some() && entries.all(|entry| entry.contains(":{SHA}"))
+    let has_user = htpasswd.lines().any(|line| user_of(line).is_some());
+    has_user && check_htpasswd(htpasswd, true).is_ok()
 }

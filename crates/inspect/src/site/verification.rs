@@ -1,5 +1,7 @@
 //! Judges a change by what would be served, whatever the manifests were meant to say.
 
+use std::cell::OnceCell;
+
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::LoadResult;
@@ -33,7 +35,8 @@ pub(super) struct Served {
     pub(super) verifies_bcrypt: bool,
     loaded: LoadResult,
     diagnostics: Vec<Diagnostic>,
-    aliases: path_aliases::Findings,
+    /// Searched at first use.
+    aliases: OnceCell<path_aliases::Findings>,
 }
 
 impl Served {
@@ -44,7 +47,7 @@ impl Served {
         diagnostics.extend(lint_open_listeners(&distinct_ports(&offline.resolver.resolved().model)));
         Served {
             diagnostics,
-            aliases: path_aliases::find(&offline.resolver.resolved().model, Aliases::All),
+            aliases: OnceCell::new(),
             verifies_bcrypt: offline.resolver.engine().has(Capability::SlowPasswordHashes),
             configuration: Configuration::of_files(offline),
             loaded,
@@ -58,27 +61,38 @@ impl Served {
         own.filter(|found| found.severity() == Severity::Warning).map(|found| found.message.clone())
     }
 
-    /// A sentence for each URL that gets round a protection of this site.
+    fn aliases(&self) -> &path_aliases::Findings {
+        self.aliases.get_or_init(|| path_aliases::find(self.configuration.model(), Aliases::All))
+    }
+
+    /// A sentence for each backend that has too many rules to search for bypasses.
+    fn unsearched(&self) -> impl Iterator<Item = String> {
+        self.aliases().unsearched.iter().map(path_aliases::unsearched_message)
+    }
+
+    /// A sentence for each URL that bypasses a protection of this site, and for what could not be searched.
     pub(super) fn bypasses_of(&self, site: &Scope<'_>) -> impl Iterator<Item = String> {
         let is_own = |bypass: &&Bypass| {
             let gateway = &bypass.protected.gateway;
             *gateway.namespace == site.id.namespace && *gateway.name == site.id.name
         };
-        self.aliases.bypasses.iter().filter(is_own).map(Bypass::to_string)
+        self.aliases().bypasses.iter().filter(is_own).map(Bypass::to_string).chain(self.unsearched())
     }
 
     /// A sentence for each bypass that `before` does not have. One by a rewrite within a site fails the change. One between
     /// two sites cannot: a command protects only one of them, so neither could be the first.
-    pub(super) fn new_bypasses(&self, before: &Served) -> Result<Vec<String>, FatalError> {
-        let new: Vec<&Bypass> = self.aliases.bypasses.difference(&before.aliases.bypasses).collect();
+    pub(super) fn new_bypasses(&self, before: &Served, diff: &Diff) -> Result<Vec<String>, FatalError> {
+        let new: Vec<&Bypass> = self.aliases().bypasses.difference(&before.aliases().bypasses).collect();
         // Two passwords can bypass each other. That of the deeper path, which comes last, is the one meant to be stricter.
         let within_site = new.iter().rfind(|it| it.is_rewritten && it.alias.gateway == it.protected.gateway);
         if let Some(bypass) = within_site {
             return Err(FatalError::new(format!("{bypass}; nothing was written")).hint(BYPASS_HINT));
         }
 
-        let unsearched = self.aliases.unsearched.iter().map(path_aliases::unsearched_message);
-        Ok(new.into_iter().map(Bypass::to_string).chain(unsearched).collect())
+        // `diff` also knows denials and mirrors, but does not name the protected URL.
+        let is_named = |url: &str| new.iter().any(|bypass| bypass.alias.is(url));
+        let exposures = diff.exposures().filter(|url| !is_named(url)).map(exposure);
+        Ok(new.iter().map(ToString::to_string).chain(exposures).chain(self.unsearched()).collect())
     }
 
     /// The warnings that `before` does not have. Such an error fails the change.
@@ -155,8 +169,8 @@ pub(super) fn refuse_losses(
     }
 }
 
-pub(super) fn exposure(url: &str) -> String {
-    format!("{url} gets round a password or other protection that its application has at another URL")
+fn exposure(url: &str) -> String {
+    format!("{url} bypasses a password or other protection that its application has at another URL")
 }
 
 fn explain_hint(folder: &Folder, url: &str) -> String {

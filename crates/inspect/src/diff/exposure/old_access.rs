@@ -3,11 +3,9 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use portcullis_model::{
-    Access, EndpointAddress, Listener, Match, ProtectionCategory, Protections, Rule, WeightedBackend,
-};
+use portcullis_model::{Access, Listener, Match, ProtectionCategory, Protections, Rule, WeightedBackend};
 
-use crate::backend_access::{PathMapping, VirtualHost};
+use crate::backend_access::{ApplicationAddress, PathMapping, VirtualHost};
 use crate::diff::Configuration;
 use crate::diff::renames::{Destination, Reference};
 use crate::diff::treatment::Treatment;
@@ -30,7 +28,7 @@ pub(super) struct OldAccess<'c> {
     /// Indexes of `backends`.
     by_name: BTreeMap<Reference<'c>, usize>,
     /// A second Service for the same addresses is another way to them.
-    by_address: BTreeMap<&'c EndpointAddress, Vec<usize>>,
+    by_address: BTreeMap<ApplicationAddress<'c>, Vec<usize>>,
     /// So is a Service or pool for the same pods. By their namespace, and by each label that they select.
     by_label: BTreeMap<(&'c str, Label<'c>), Vec<usize>>,
     /// The same by all of those labels.
@@ -57,7 +55,7 @@ struct Backend<'c> {
 struct Traced<'c> {
     entrances: BTreeSet<(VirtualHost<'c>, PathMapping)>,
     protected: BTreeSet<ProtectedRequest>,
-    /// Those of its first protected rules, which a connection would get round.
+    /// Those of its first protected rules, which a connection would bypass.
     protections: Vec<Protections>,
 }
 
@@ -94,7 +92,8 @@ impl<'c> OldAccess<'c> {
         for (reference, index) in &access.by_name {
             match reference.destination(configuration) {
                 Some(Destination::Endpoints(endpoints)) => {
-                    for (address, _) in endpoints {
+                    for address in endpoints.iter().filter_map(|(address, _)| ApplicationAddress::of(address))
+                    {
                         access.by_address.entry(address).or_default().push(*index);
                     }
                 }
@@ -158,9 +157,8 @@ impl<'c> OldAccess<'c> {
         let mut indexes: BTreeSet<usize> = self.by_name.get(&backend).copied().into_iter().collect();
         match backend.destination(new) {
             Some(Destination::Endpoints(endpoints)) => {
-                indexes.extend(
-                    endpoints.iter().filter_map(|(address, _)| self.by_address.get(address)).flatten(),
-                );
+                let addresses = endpoints.iter().filter_map(|(address, _)| ApplicationAddress::of(address));
+                indexes.extend(addresses.filter_map(|address| self.by_address.get(&address)).flatten());
             }
             Some(ref pods @ Destination::Pods { namespace, ref selector, .. }) => {
                 let destination =

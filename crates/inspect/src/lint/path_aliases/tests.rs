@@ -52,7 +52,7 @@ fn findings(manifests: &str) -> Vec<String> {
 }
 
 fn bypass(url: &str) -> String {
-    format!("PC0746 http://{url} gets round a password or other protection, that of http://a.test/admin")
+    format!("PC0746 http://{url} bypasses the password or other protection of http://a.test/admin")
 }
 
 #[test]
@@ -82,6 +82,6 @@ fn a_backend_beyond_the_limit_is_named_and_hides_no_other() {
     for index in 0..MAX_PAIRS.isqrt() + 2 {
         manifests += &route(&format!("r{index}"), &format!("b.test/{index}"), Some("/"), "a-large.test");
     }
-    let unsearched = "PC0747 too many rules lead to Backend/default/r0 to tell whether one gets round the protection of another";
+    let unsearched = "PC0747 too many rules lead to Backend/default/r0 to tell whether one bypasses the protection of another";
     assert_eq!(findings(&manifests), [&bypass("a.test/v1/admin"), unsearched]);
 }

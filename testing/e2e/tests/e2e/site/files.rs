@@ -144,7 +144,7 @@ fn a_command_that_would_open_a_guarded_path_writes_nothing() {
         ("trusted-proxies 0.0.0.0/0", "every client could choose its address"),
         (
             "set a.example.com --path /v1=3000 --strip-prefix",
-            "https://a.example.com/v1/admin gets round a password",
+            "https://a.example.com/v1/admin bypasses the password",
         ),
     ] {
         let (_, output) = sites.shell(&format!("site {command}"));
@@ -157,7 +157,7 @@ fn a_command_that_would_open_a_guarded_path_writes_nothing() {
 }
 
 #[test]
-fn no_order_of_commands_lets_a_stripped_prefix_get_round_a_password() {
+fn no_order_of_commands_lets_a_stripped_prefix_bypass_a_password() {
     let stripped = "--path /v1=127.0.0.1:3000 --strip-prefix";
     for (options, command, open_path) in [
         (stripped, "set a.example.com --password /admin --user ann", "/v1/admin"),
@@ -194,13 +194,24 @@ fn no_order_of_commands_lets_a_stripped_prefix_get_round_a_password() {
             "unset a.example.com --password /admin",
             "/admin",
         ),
+        // The rest of the site has another application, so only a part of the protected paths is open.
+        (
+            "--to 4000 --path /x=3000; site set a.example.com --path /v1=3000 --strip-prefix",
+            "set a.example.com --password /v1 --user ann",
+            "/x",
+        ),
+        (
+            "--to 4000 --path /v1=3000 --strip-prefix --password /v1 --user ann --allow 10.0.0.0/8",
+            "set a.example.com --path /x=3000",
+            "/x",
+        ),
     ] {
         let Some(sites) = initialized("") else { return };
         sites.ok(&format!("echo pw | site set a.example.com {options}"));
         let before = sites.manifests();
         let (_, output) = sites.shell(&format!("echo pw | site {command}"));
         assert!(
-            output.contains(&format!("https://a.example.com{open_path} gets round")),
+            output.contains(&format!("https://a.example.com{open_path} bypasses")),
             "{command}: {output}"
         );
         assert_eq!(sites.manifests(), before);
@@ -208,14 +219,13 @@ fn no_order_of_commands_lets_a_stripped_prefix_get_round_a_password() {
 }
 
 #[test]
-fn a_site_that_gets_round_the_password_of_another_is_reported_in_either_order() {
+fn a_site_that_bypasses_the_password_of_another_is_reported_in_either_order() {
     let password = "echo pw | site set a.example.com --password /admin --user ann";
     for (options, path, is_linted) in
         [("--to 4000 --path /v1=3000 --strip-prefix", "/v1/admin", true), ("--to 3000", "/admin", false)]
     {
         let add = &*format!("site add b.example.com {options}");
-        let warning =
-            format!("{path} gets round a password or other protection, that of https://a.example.com");
+        let warning = format!("{path} bypasses the password or other protection of https://a.example.com");
         for (first, second) in [(add, password), (password, add)] {
             let Some(sites) = initialized("") else { return };
             let warnings = |command: &str| sites.ok(command).matches(&warning).count();
@@ -239,7 +249,7 @@ fn a_password_is_revoked_on_both_of_two_paths_or_on_neither() {
         let before = sites.manifests();
         let (_, output) =
             sites.shell(&format!("echo new | site {verb} a.example.com --password /admin --user bob"));
-        assert!(output.contains(&format!("https://a.example.com{path} gets round")), "{output}");
+        assert!(output.contains(&format!("https://a.example.com{path} bypasses")), "{output}");
         assert_eq!(sites.manifests(), before);
         sites.ok(&format!("echo new | site {verb} {both} --user bob"));
     }
@@ -273,4 +283,25 @@ fn taking_its_pages_from_an_authentication_service_is_noted() {
         let output = sites.ok(&format!("site unset a.example.com {options}"));
         assert_eq!(output.contains("/oauth2 no longer goes to"), is_noted, "{output}");
     }
+}
+
+#[test]
+fn diff_knows_an_application_by_any_name_of_this_machine() {
+    for (address, expected) in [("127.0.0.1:3000", 4), ("127.0.0.1:4000", 0)] {
+        let Some(sites) = initialized("") else { return };
+        sites.ok("echo pw | site set a.example.com --to localhost:3000 --password --user ann");
+        sites.ok(&format!("cp -r gateway old; site add b.example.com --to {address}"));
+        let (code, output) = sites.shell("portcullis diff old gateway --fail-on exposed-backend");
+        assert_eq!(code, expected, "{output}");
+    }
+}
+
+#[test]
+fn the_listing_says_that_an_authorizer_fails_open() {
+    let Some(sites) = initialized("") else { return };
+    let is_listed = || sites.ok("site list").contains("with failOpen");
+    sites.ok("site set a.example.com --forward-auth http://localhost:4180/");
+    assert!(!is_listed());
+    sites.ok(r"sed -i 's/^  extAuth:$/&\n    failOpen: true/' gateway/*.yaml");
+    assert!(is_listed());
 }

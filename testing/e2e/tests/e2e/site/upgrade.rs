@@ -27,8 +27,8 @@ fn the_sites_of_a_release_stay_protected_through_an_upgrade_an_edit_and_a_rollba
     // Both sites have the same application, which the release did not warn of.
     let warnings = ["/", "/admin"].map(|path| {
         format!(
-            "  warning       https://app.localhost{path} gets round a password or other protection, \
-             that of https://blog.localhost{path}\n"
+            "  warning       https://app.localhost{path} bypasses the password or other protection \
+             of https://blog.localhost{path}\n"
         )
     });
     let (_, mut expected) = run_binary_in(&released, folder, "site list");
