@@ -76,7 +76,9 @@ impl DnsSolver {
     /// Removes the records of the orders that have ended. A failure is logged, and left for the next call.
     pub(crate) async fn clean_up(&self) {
         // A damaged list is not empty: it is replaced, and so logged only once.
-        if self.records_file.read().is_ok_and(|text| text.is_none_or(|text| text == "[]")) {
+        let is_empty =
+            |text: String| serde_json::from_str(&text).is_ok_and(|list: Vec<TxtRecord>| list.is_empty());
+        if self.records_file.read().is_ok_and(|text| text.is_none_or(is_empty)) {
             return;
         }
         let removal = async { self.session().await?.remove_leftovers().await };
