@@ -3,7 +3,7 @@
 mod capped;
 
 pub use crate::deprecated::diagnostic::*;
-pub use capped::{CappedDiagnostics, with_separators};
+pub use capped::{CappedDiagnostics, counter_with_separators, with_separators};
 
 use std::{fmt, path::PathBuf, sync::Arc};
 

@@ -1,11 +1,6 @@
 //! Numbers and times as text.
 
-pub(crate) use portcullis_api::diagnostic::with_separators as count;
-
-/// A counter of requests, with thousands separators.
-pub(crate) fn counter(value: u64) -> String {
-    count(usize::try_from(value).unwrap_or(usize::MAX))
-}
+pub(crate) use portcullis_api::diagnostic::{counter_with_separators as counter, with_separators as count};
 
 /// A count and its noun, such as `1 route` or `5,000 routes`.
 pub(crate) fn plural(number: usize, noun: &str) -> String {

@@ -58,6 +58,12 @@ impl TlsServer {
         hosts.covering().find_map(|pattern| self.by_host.get(&pattern)?.certificate.as_ref())
     }
 
+    /// The client validation of the most specific of those server names that covers all of `hosts`, and has any.
+    #[must_use]
+    pub fn host_validation(&self, hosts: &HostPattern) -> Option<&Arc<ClientValidation>> {
+        hosts.covering().find_map(|pattern| self.by_host.get(&pattern)?.clients.as_ref())
+    }
+
     /// The server names that ask for client certificates.
     pub fn host_validations(&self) -> impl Iterator<Item = (&HostPattern, &Arc<ClientValidation>)> {
         self.by_host.iter().filter_map(|(host, tls)| Some((host, tls.clients.as_ref()?)))

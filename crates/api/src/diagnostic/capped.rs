@@ -76,9 +76,14 @@ impl Extend<Diagnostic> for CappedDiagnostics {
 
 /// Formats a number with thousands separators: `4,000`.
 pub fn with_separators(number: usize) -> String {
+    counter_with_separators(number as u64)
+}
+
+/// As [`with_separators`], for a counter.
+pub fn counter_with_separators(number: u64) -> String {
     match number / 1000 {
         0 => number.to_string(),
-        thousands => format!("{},{:03}", with_separators(thousands), number % 1000),
+        thousands => format!("{},{:03}", counter_with_separators(thousands), number % 1000),
     }
 }
 

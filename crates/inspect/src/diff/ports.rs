@@ -1,6 +1,8 @@
 //! What differs for a whole port and is in none of its listeners: its addresses, and how its automatic certificates are ordered.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
 
 use portcullis_model::{HostPattern, ListenerProtocol, Model};
 use portcullis_store::{AcmeRequest, DnsChallenges};
@@ -8,6 +10,30 @@ use portcullis_store::{AcmeRequest, DnsChallenges};
 use super::entries::Entry;
 use super::{Both, ChangeKind, Configuration, Difference, Statement};
 use crate::origin::origin;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum PortSetting {
+    Address(IpAddr),
+    Certificate { hostname: Arc<str>, directory: Arc<str> },
+}
+
+impl PortSetting {
+    fn of_order(order: &AcmeRequest) -> PortSetting {
+        PortSetting::Certificate {
+            hostname: Arc::clone(&order.hostname),
+            directory: Arc::clone(&order.directory),
+        }
+    }
+
+    fn statement(&self) -> Statement {
+        match self {
+            PortSetting::Address(address) => Statement { aspect: "address", value: address.to_string() },
+            PortSetting::Certificate { hostname, directory } => {
+                Statement { aspect: "certificate", value: format!("for {hostname} from {directory}") }
+            }
+        }
+    }
+}
 
 /// `None` if nothing differs, or if only one side has the port, which the samples show.
 pub(super) fn difference(
@@ -25,17 +51,13 @@ pub(super) fn difference(
         return None;
     }
     let orders = configurations.map_with_side(|side, it| acme_requests(it, entry.models.get(side)));
-    let statements: Both<BTreeSet<Statement>> = orders.map_with_side(|side, orders| {
-        let addresses = entry.addresses.get(side).iter();
-        let addresses = addresses.map(|address| Statement { aspect: "address", value: address.to_string() });
-        let certificates = orders.iter().map(|order| Statement {
-            aspect: "certificate",
-            value: format!("for {} from {}", order.hostname, order.directory),
-        });
-        addresses.chain(certificates).collect()
+    let settings: Both<BTreeSet<PortSetting>> = orders.map_with_side(|side, orders| {
+        let addresses = entry.addresses.get(side).iter().copied().map(PortSetting::Address);
+        addresses.chain(orders.iter().map(PortSetting::of_order)).collect()
     });
-    let old: Vec<Statement> = statements.old.difference(&statements.new).cloned().collect();
-    let mut new: Vec<Statement> = statements.new.difference(&statements.old).cloned().collect();
+    let old: Vec<Statement> = settings.old.difference(&settings.new).map(PortSetting::statement).collect();
+    let mut new: Vec<Statement> =
+        settings.new.difference(&settings.old).map(PortSetting::statement).collect();
     if orders.old.iter().any(|old| orders.new.iter().any(|new| is_ordered_otherwise(old, new, dns))) {
         let value = "the account, the challenge or the trusted CAs of an ACME order".to_owned();
         new.push(Statement { aspect: "changed", value });

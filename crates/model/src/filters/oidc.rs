@@ -211,6 +211,19 @@ impl OidcCookieNames {
         [&self.access_token, &self.id_token, &self.refresh_token]
     }
 
+    /// All of them in the order of [`Self::all`], each with its field in a SecurityPolicy's `cookieNames`.
+    pub fn by_field(&mut self) -> [(&'static str, &mut Arc<str>); 7] {
+        [
+            ("accessToken", &mut self.access_token),
+            ("idToken", &mut self.id_token),
+            ("refreshToken", &mut self.refresh_token),
+            ("oauthExpires", &mut self.expires),
+            ("oauthHmac", &mut self.hmac),
+            ("oauthNonce", &mut self.nonce),
+            ("codeVerifier", &mut self.code_verifier),
+        ]
+    }
+
     /// All of them.
     #[must_use]
     pub fn all(&self) -> [&str; 7] {

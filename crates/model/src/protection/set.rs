@@ -118,7 +118,7 @@ impl Protections {
     #[must_use]
     pub fn with_host(mut self, listener: &Listener, host: &HostPattern) -> Protections {
         let Some(tls) = listener.protocol.tls() else { return self };
-        self.host_validation = host.covering().find_map(|pattern| tls.by_host.get(&pattern)?.clients.clone());
+        self.host_validation = tls.host_validation(host).cloned();
         self
     }
 

@@ -118,17 +118,9 @@ fn aspect(kind: FilterKind) -> &'static str {
 /// The default names of cookies end in a hash of the policy's UID. `written` has the fields of `cookieNames` that are set.
 fn mask_generated_names(names: &mut OidcCookieNames, written: &[&str]) {
     let masked = OidcCookieNames::with_suffix("HASH");
-    for (field, name, mask) in [
-        ("accessToken", &mut names.access_token, masked.access_token),
-        ("idToken", &mut names.id_token, masked.id_token),
-        ("refreshToken", &mut names.refresh_token, masked.refresh_token),
-        ("oauthExpires", &mut names.expires, masked.expires),
-        ("oauthHmac", &mut names.hmac, masked.hmac),
-        ("oauthNonce", &mut names.nonce, masked.nonce),
-        ("codeVerifier", &mut names.code_verifier, masked.code_verifier),
-    ] {
+    for ((field, name), mask) in names.by_field().into_iter().zip(masked.all()) {
         if !written.contains(&field) {
-            *name = mask;
+            *name = mask.into();
         }
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_model::{
-    Certificate, ClientMode, ClientOptions, ClientValidation, HostPattern, HostTls, Hostname, Listener,
+    Certificate, ClientMode, ClientOptions, ClientValidation, HostPattern, Hostname, Listener,
     ListenerOptions, ListenerProtocol, Origin, ProtectionCategory, SharedList, TlsOptions, TlsServer,
     XdsPatch,
 };
@@ -135,16 +135,11 @@ impl<'m> Handshake<'m> {
     fn of(treatment: &Treatment<'m>) -> Handshake<'m> {
         let server = treatment.listener.and_then(|listener| listener.protocol.tls());
         let Some((server, tls)) = server.zip(treatment.tls) else { return Handshake::default() };
-        let TlsServer { certificates, options, clients, by_host } = &**server;
+        let TlsServer { certificates, options, clients, by_host: _ } = &**server;
         let name = tls.server_name.as_deref();
         let host = name.and_then(Hostname::new).map(HostPattern::Exact);
-        let mut own_certificate = None;
-        let mut own_clients = None;
-        for pattern in host.iter().flat_map(HostPattern::covering) {
-            let Some(HostTls { certificate, clients }) = by_host.get(&pattern) else { continue };
-            own_certificate = own_certificate.or(certificate.as_deref());
-            own_clients = own_clients.or(clients.as_deref());
-        }
+        let own_certificate = host.as_ref().and_then(|host| server.host_certificate(host)).map(Arc::as_ref);
+        let own_clients = host.as_ref().and_then(|host| server.host_validation(host)).map(Arc::as_ref);
         Handshake {
             certificates: own_certificate.map_or_else(|| closest(certificates, name), |own| vec![own]),
             options: Some(options),

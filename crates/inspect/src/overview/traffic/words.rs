@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portcullis_api::diagnostic::with_separators;
+use portcullis_api::diagnostic::counter_with_separators as count;
 use portcullis_model::Reason;
 use portcullis_telemetry::{MissingFigure, TrafficCoverage};
 
@@ -87,10 +87,6 @@ fn scope(subject: &Subject) -> String {
         | Subject::Port { .. }
         | Subject::Unmatched { .. } => String::new(),
     }
-}
-
-fn count(number: u64) -> String {
-    with_separators(usize::try_from(number).unwrap_or(usize::MAX))
 }
 
 fn duration(time: Duration) -> String {

@@ -66,15 +66,9 @@ fn names(
         code_verifier,
     } = source;
     let mut names = OidcCookieNames::with_suffix(suffix.as_ref().map_or(&hash, api::CookieSuffix::as_str));
-    for (field, name, written) in [
-        ("accessToken", &mut names.access_token, access_token),
-        ("idToken", &mut names.id_token, id_token),
-        ("refreshToken", &mut names.refresh_token, refresh_token),
-        ("oauthExpires", &mut names.expires, oauth_expires),
-        ("oauthHmac", &mut names.hmac, oauth_hmac),
-        ("oauthNonce", &mut names.nonce, oauth_nonce),
-        ("codeVerifier", &mut names.code_verifier, code_verifier),
-    ] {
+    let written =
+        [access_token, id_token, refresh_token, oauth_expires, oauth_hmac, oauth_nonce, code_verifier];
+    for ((field, name), written) in names.by_field().into_iter().zip(written) {
         let Some(written) = written else { continue };
         // The names of cookies and headers have the same syntax (RFC 6265 §4.1.1).
         if HeaderName::new(written).is_none() {
