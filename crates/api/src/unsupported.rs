@@ -1,7 +1,7 @@
 //! Objects of unsupported kinds, and what they target.
 //!
 //! Another implementation's policy may secure what it targets, so ignoring it deserves a warning and not just a
-//! note (`docs/reference/semantics.md` §4, rule 6). Admission sees one object at a time and warns about every such
+//! note. Admission sees one object at a time and warns about every such
 //! policy. [`check_targets`] then keeps the warning only if a target exists.
 
 use std::{collections::BTreeMap, fmt};

@@ -40,7 +40,7 @@ pub(crate) enum MergeResult {
     /// Nothing changed.
     Unchanged,
     /// The desired status is for another generation than the object or its conditions, so an update
-    /// will arrive (`docs/reference/semantics.md` §4).
+    /// will arrive.
     Stale,
     /// The status to write.
     Write(Value),

@@ -81,8 +81,8 @@ rows:
   native: PC0355
   envoy: PC0355
 - fields: [mergeGateways]
-  native: "cases: merged Gateways act as one, and the older Gateway's listener wins a conflict (semantics 1.5)"
-  envoy: "cases: merged Gateways act as one, and the older Gateway's listener wins a conflict (semantics 1.5)"
+  native: "cases: merged Gateways act as one, and the older Gateway's listener wins a conflict"
+  envoy: "cases: merged Gateways act as one, and the older Gateway's listener wins a conflict"
 - fields: [mergeType]
   native: "cases: a Gateway's EnvoyProxy replaces that of its class whole, or is merged over it, as its mergeType says"
   envoy: "cases: a Gateway's EnvoyProxy replaces that of its class whole, or is merged over it, as its mergeType says"

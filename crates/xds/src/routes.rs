@@ -1,4 +1,4 @@
-//! Envoy route tables (RDS).
+//! Envoy route tables (RDS). VHDS is not used, so a table is always sent whole.
 //!
 //! The submodules build them. This file has what they share: [`RuleContext`], the input for translating a rule, and
 //! [`UpstreamRecorder`], which records the clusters and Secrets that a resource refers to, so that those are

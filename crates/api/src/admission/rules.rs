@@ -93,8 +93,7 @@ rules! {
     /// A field of an earlier Gateway API release that the current one has no equivalent for.
     FIELD_REMOVED = "PC0260" Warning: "a field of an earlier Gateway API release has no effect",
         "remove the field";
-    /// An object of an unsupported kind, such as another implementation's policy, targets an object that is served
-    /// (`docs/reference/semantics.md` §4, rule 6).
+    /// An object of an unsupported kind, such as another implementation's policy, targets an object that is served.
     POLICY_NOT_READ = "PC0261" Warning: "an object of a kind that is not read targets something that is served",
         "whatever it configures or protects is not in effect: replace it with a supported filter or policy, or remove it";
     /// An Ingress of another controller, or of a removed version.

@@ -1,4 +1,4 @@
-//! The rules for writing statuses (`docs/reference/semantics.md` §4), case by case.
+//! The rules for writing statuses, case by case.
 
 use portcullis_api::Kind;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-# EnvoyProxies of gateway.envoyproxy.io: docs/reference/semantics.md 1.4, 2.3; docs/reference/envoy-proxy.md.
+# EnvoyProxies of gateway.envoyproxy.io: docs/reference/envoy-proxy.md.
 name: an EnvoyProxy used by a class and a Gateway has a status entry for each
 given:
   - {EnvoyProxy: infra/p, preserveRouteOrder: true}
@@ -231,7 +231,7 @@ then:
       Gateway/gw: {Accepted: True/Accepted, ResolvedRefs: False/InvalidClientCertificateRef ~ ours}
       model: {client certificates: {}}
 ---
-name: merged Gateways act as one, and the older Gateway's listener wins a conflict (semantics 1.5)
+name: merged Gateways act as one, and the older Gateway's listener wins a conflict
 given:
   - {EnvoyProxy: p, mergeGateways: true}
   - {GatewayClass: tuned, parametersRef: &p {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}

@@ -3,6 +3,9 @@
 //! Without fallback backends, each backend is one destination. With them, each pair of a primary and a fallback backend of
 //! the first level is one: an aggregate cluster that moves to that fallback as the primary loses healthy endpoints, and then
 //! to the other fallbacks by priority.
+//!
+//! Envoy chooses a weighted cluster at random. One cluster with a locality for each backend would give exact shares, but it
+//! could not fail the share of a backend without endpoints, and would lose per-backend filters, protocols and zone-aware routing.
 
 use portcullis_model::{ClusterKey, L4Route, Listener, Rule, Target, WeightedBackend};
 

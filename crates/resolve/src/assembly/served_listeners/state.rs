@@ -26,7 +26,7 @@ pub(crate) struct ListenerStates {
 pub(crate) struct ListenerState {
     pub(crate) decision: Decision,
     /// The Gateway on the same address that won this listener's port. Not disclosed to ListenerSets
-    /// (docs/reference/semantics.md, 1.17).
+    /// (docs/reference/semantics.md §5).
     pub(crate) port_holder: Option<ObjectKey>,
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,

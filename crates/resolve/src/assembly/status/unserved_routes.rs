@@ -1,6 +1,6 @@
 //! Routes that are attached to listeners which are not served.
 //!
-//! Such a route stays `Accepted=True` and counts in `attachedRoutes` (docs/reference/semantics.md, 1.6, 1.16, 2.2),
+//! Such a route stays `Accepted=True` and counts in `attachedRoutes` (docs/reference/semantics.md §2),
 //! so the condition's message must say that it is not served.
 
 use portcullis_api::FieldPath;

@@ -28,7 +28,7 @@ pub(super) fn supported(
         return (compatible, Vec::new());
     }
     // Terminated TLS carries plain TCP, so TCPRoutes may attach, but only if listed explicitly and never in
-    // Passthrough mode (docs/reference/semantics.md, 1.13).
+    // Passthrough mode.
     if protocol == Protocol::Tls && terminates_tls {
         compatible.extend(self::compatible(Protocol::Tcp, engine));
     }
