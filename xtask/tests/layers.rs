@@ -1,4 +1,4 @@
-//! The modules of `proxy`, `resolve` and `inspect` follow the layers that each `lib.rs` lists, and form no new cycle.
+//! The modules of `proxy`, `resolve` and `inspect` follow the layers that each `lib.rs` lists, and form no cycle.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
@@ -132,22 +132,13 @@ fn the_commands_of_inspect_import_only_shared_modules_and_those_form_no_cycle() 
 }
 
 #[test]
-fn the_modules_in_the_layers_of_resolve_form_no_new_cycle() {
-    let known = [
-        // A query is given a view, and a view runs queries.
-        "base::memo base::view",
-        // An EnvoyProxy sends telemetry to backends, and also says how backends are reached.
-        "references::backends references::cluster_settings references::envoy_proxy references::gateway_classes \
-         references::telemetry_policy",
-    ];
-    assert_eq!(Crate::named("resolve").cycles(2), known);
+fn the_modules_in_the_layers_of_resolve_form_no_cycle() {
+    assert_eq!(Crate::named("resolve").cycles(2), [""; 0]);
 }
 
 #[test]
-fn the_modules_of_proxy_form_no_new_cycle() {
-    // A worker pools the buffers of requests, and telemetry is exported by requests of its own.
-    let known = ["exchange scratch telemetry worker"];
-    assert_eq!(Crate::named("proxy").without_tests().cycles(1), known);
+fn the_modules_of_proxy_form_no_cycle() {
+    assert_eq!(Crate::named("proxy").without_tests().cycles(1), [""; 0]);
 }
 
 fn crate_with(files: &[(&str, &str)]) -> Crate {

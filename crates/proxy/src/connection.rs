@@ -39,7 +39,6 @@ use crate::reason::Reason;
 use crate::shared::outcomes::OutcomeSource;
 use crate::stream::{PrefixedStream, Stream};
 use crate::tables::{ClientSettings, ServedPort};
-use crate::telemetry::ConnectionLog;
 use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::tls;
 use crate::worker::Worker;
@@ -103,8 +102,8 @@ impl Connection {
                 Arc::clone(listener),
             )));
         }
-        let log = ConnectionLog::start(&self.worker, served, &self.client);
-        self.client.log.clone_from(&log);
+        self.client.start_log(&self.worker, served);
+        let log = self.client.log.clone();
         let on_failure = |reason: &Reason| log.iter().for_each(|log| log.on_failure(*reason));
         if self.uses_tls(served, &mut stream, &mut input).await.inspect_err(on_failure)? {
             if (served.l4.has_tls_listeners() || !served.clients.is_empty())
@@ -201,7 +200,7 @@ impl Connection {
         self.client.server_principal = Some(established.server_principal);
         self.client.server_name = established.server_name;
         self.client.cipher_suite = established.cipher_suite;
-        self.client.log.iter().for_each(|log| log.on_handshake(&self.client));
+        self.client.log_handshake();
         let stream = Stream::Tls(established.stream);
         let Some(client_auth) = established.client_auth.map(Rc::new) else {
             return Ok(self.serve_tls(stream, established.alpn, input));

@@ -8,13 +8,13 @@
 //! In mesh mode ([`ProxyOptions::is_mesh`]) it binds no port, and serves the sockets of client pods ([`MeshPod`]).
 //!
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
-//! module imports only from its own layer and lower ones (checked by `xtask/tests/layers.rs`):
+//! module imports only from its own layer and lower ones, without cycles (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`, `start_error`
 //! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `spool`, `stream`, `tasks`, `timer`, `tunnel`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
-//! 5. One request and the worker state that it uses: `exchange`, `fetch`, `scratch`, `telemetry`, `worker`
+//! 5. One request and the worker state that it uses: `exchange`, `export`, `fetch`, `outgoing`, `scratch`, `telemetry`, `worker`
 //! 6. Downstream connections: `accept`, `connection`, `l4`, `mesh`, `quic`
 //! 7. Threads and the public API: `admin`, `control`, `deprecated`, `inherited`, `proxy`, `runtime`
 #![forbid(unsafe_code)]
@@ -30,6 +30,7 @@ mod control;
 mod deprecated;
 mod error;
 mod exchange;
+mod export;
 mod fetch;
 mod http2;
 mod inherited;
@@ -38,6 +39,7 @@ mod limits;
 mod listen;
 mod mesh;
 mod options;
+mod outgoing;
 mod overload;
 mod platform;
 mod proxy;

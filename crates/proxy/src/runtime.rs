@@ -13,12 +13,13 @@ use tokio::runtime::LocalOptions;
 use tokio::sync::{mpsc, watch};
 
 use crate::batching;
+use crate::export::export;
 use crate::l4::udp;
 use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, OpenPort};
 use crate::mesh::{PodCommand, Pods};
 use crate::shared::ProxyState;
-use crate::telemetry::{answer_surveys, export};
+use crate::telemetry::answer_surveys;
 use crate::upstream::Cluster;
 use crate::worker::Worker;
 use crate::{accept, fetch, quic};

@@ -10,8 +10,8 @@ use portcullis_http1::{
 
 use crate::budget::Budget;
 use crate::buffers::{self, Buffers, InBuf};
-use crate::exchange::Outgoing;
 use crate::limits::Limits;
+use crate::outgoing::Outgoing;
 
 /// The maximum number of scratch buffers in a worker's pool.
 const POOL_SIZE: usize = 256;

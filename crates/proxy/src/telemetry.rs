@@ -1,9 +1,9 @@
-//! The proxy's side of [`portcullis_telemetry`]: records of requests in progress, metrics and OTLP export.
+//! The proxy's side of [`portcullis_telemetry`]: records of requests in progress, and metrics.
 
 mod connection;
 mod date;
 pub(crate) mod endpoints;
-mod export;
+mod exporter;
 pub(crate) mod metrics;
 mod nginx_metrics;
 mod outcomes;
@@ -17,8 +17,7 @@ pub(crate) mod waiting;
 
 pub(crate) use connection::ConnectionLog;
 pub(crate) use date::http_date;
-pub(crate) use export::export;
-use export::with_exporter;
+use exporter::with_exporter;
 pub(crate) use portcullis_telemetry::{L4Protocol, RequestId, RequestSummary};
 pub(crate) use record::{LogContext, Record};
 pub(crate) use session::SessionRecord;

@@ -37,5 +37,6 @@ pub use base::pattern_budget::PATTERN_BUDGET_BYTES;
 pub use base::protocol::Protocol;
 pub use base::status_size::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
 pub use base::validator::MIN_INTERVAL;
-pub use references::envoy_proxy::{MetricCollector, process_metric_collectors, process_settings};
+pub use references::envoy_proxy::process_settings;
 pub use references::filter_builders::basic_auth::htpasswd::{HtpasswdError, check_htpasswd};
+pub use references::metric_collectors::{MetricCollector, process_metric_collectors};

@@ -4,6 +4,7 @@
 //! - Secrets and other data: [`ca_bundles`], [`certificates`], [`client_validation`], [`downloads`], [`object_data`]
 //! - Backends: [`backend_addresses`], [`backend_tls`], [`backends`], [`cluster_settings`], [`service_ports`], [`sessions`]
 //! - The parameters of a Gateway: [`envoy_proxy`], [`gateway_classes`], [`telemetry_policy`]
+//! - What depends on both: [`endpoints`], [`metric_collectors`]
 //! - Filters: [`custom_response`], [`filter_builders`], [`gateway_api_filters`], [`http_route_filter`]
 
 pub(crate) mod backend_addresses;
@@ -15,12 +16,14 @@ pub(crate) mod client_validation;
 pub(crate) mod cluster_settings;
 pub(crate) mod custom_response;
 pub(crate) mod downloads;
+pub(crate) mod endpoints;
 pub(crate) mod envoy_proxy;
 pub(crate) mod filter_builders;
 pub(crate) mod gateway_api_filters;
 pub(crate) mod gateway_classes;
 pub(crate) mod grants;
 pub(crate) mod http_route_filter;
+pub(crate) mod metric_collectors;
 pub(crate) mod namespaces;
 pub(crate) mod object_data;
 pub(crate) mod policy_targets;

@@ -49,7 +49,6 @@ use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::shared::outcomes::OutcomeSource;
-use crate::telemetry::ConnectionLog;
 use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::tls::ClientAuth;
 use crate::worker::Worker;
@@ -176,8 +175,9 @@ async fn run(
     client.client_auth = client_auth.clone();
     client.server_name = selection.server_name;
     client.fingerprints = selection.fingerprints;
-    client.log =
-        worker.config().port(&address).and_then(|served| ConnectionLog::start(worker, served, &client));
+    if let Some(served) = worker.config().port(&address) {
+        client.start_log(worker, served);
+    }
     let shared = Rc::new(SharedConnectionState {
         worker: Rc::clone(worker),
         quic,

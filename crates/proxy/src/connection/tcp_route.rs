@@ -21,7 +21,7 @@ pub(super) async fn serve(
     listener: Arc<L4Listener>,
 ) {
     let client = &connection.client;
-    let mut record = SessionRecord::of_connection(L4Protocol::Tcp, client, Arc::clone(&listener.listener));
+    let mut record = client.session_record(L4Protocol::Tcp, Arc::clone(&listener.listener));
     let worker = &connection.worker;
     record.reason = match select::backend(&listener, None, worker, &mut record) {
         Ok(cluster) => {

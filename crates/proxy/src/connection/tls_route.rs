@@ -58,7 +58,7 @@ pub(super) async fn serve(
 ) {
     let SniMatch { listener, server_name } = sni_match;
     let client = &connection.client;
-    let mut record = SessionRecord::of_connection(L4Protocol::Tls, client, Arc::clone(&listener.listener));
+    let mut record = client.session_record(L4Protocol::Tls, Arc::clone(&listener.listener));
     let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
     record.reason = ended.await.unwrap_or_else(|reason| reason);
     record.server_name = server_name;

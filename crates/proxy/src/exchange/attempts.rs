@@ -12,8 +12,9 @@ use portcullis_model::Retry;
 
 use super::deadlines::Deadlines;
 use super::stream_options::StreamOptions;
-use super::{ConnectionContext, Downstream, Outgoing, RequestError, retry_triggers, websocket};
+use super::{ConnectionContext, Downstream, RequestError, retry_triggers, websocket};
 use crate::error::{ProxyError, Replay, Stage};
+use crate::outgoing::Outgoing;
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;

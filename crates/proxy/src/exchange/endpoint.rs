@@ -11,8 +11,8 @@ use portcullis_http1::{Fields, Framing};
 pub(super) use self::http1::Http1;
 pub(super) use self::http2::Http2;
 use super::Downstream;
-use super::outgoing::Wire;
 use crate::error::ProxyError;
+use crate::outgoing::Wire;
 use crate::scratch::Scratch;
 
 /// The endpoint's side of an exchange. HTTP/1 and HTTP/2 differ here and nowhere else.

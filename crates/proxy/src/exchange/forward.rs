@@ -21,12 +21,11 @@ use super::endpoint::{Endpoint, Http1, Http2};
 use super::operators::modify_request;
 use super::relay::{Relay, RelayOutcome};
 use super::route::RouteMatch;
-use super::{
-    ConnectionContext, Downstream, Exchange, ExchangeOutcome, Outgoing, RequestError, until_disconnected,
-};
+use super::{ConnectionContext, Downstream, Exchange, ExchangeOutcome, RequestError, until_disconnected};
 use crate::batching::{self, IoPolled};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
+use crate::outgoing::Outgoing;
 use crate::overload::{Activity, Admission, Wait, cancellable};
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};

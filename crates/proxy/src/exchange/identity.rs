@@ -1,5 +1,7 @@
 //! The client of a connection.
 
+mod records;
+
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! Mirrored requests. Each runs in its own task, which the original request never waits for.
 
-mod queue;
-
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,14 +8,14 @@ use std::time::Duration;
 
 use portcullis_http1::{Fields, Framing, RequestHead, ResponseHead, Version};
 
-pub(super) use self::queue::MirrorSender;
-use self::queue::Queue;
 use super::operators::RequestFormatter;
 use super::route::RouteMatch;
-use super::{Client, ConnectionContext, Downstream, Exchange, Outgoing};
+use super::{Client, ConnectionContext, Downstream, Exchange};
 use crate::budget::Reservation;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
+use crate::outgoing::Outgoing;
+use crate::outgoing::mirror_queue::{MirrorSender, Queue};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::BoundChain;

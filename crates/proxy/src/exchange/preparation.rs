@@ -15,7 +15,7 @@ use super::{Client, ConnectionContext, Exchange, RequestError};
 use crate::error::ProxyError;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::telemetry::{LogContext, Record, RequestId};
+use crate::telemetry::{Record, RequestId};
 use crate::worker::Worker;
 
 /// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
@@ -40,7 +40,7 @@ pub(super) fn prepare(
 
 fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
     if let Some(logs) = ctx.served().as_ref().and_then(|served| served.logs.as_ref()) {
-        record.log_context = Some(Box::new(LogContext::new(logs, head, ctx.client, ctx.worker)));
+        record.log_context = Some(Box::new(ctx.client.log_context(logs, head, ctx.worker)));
         record.refresh_request_id(head);
     }
 }

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use portcullis_filters::{BodyChunk, BodyFilters, BodySource, Stop};
 use portcullis_http1::{Framing, RequestHead};
 
-use super::{Downstream, Outgoing};
+use super::Downstream;
 use crate::error::ProxyError;
+use crate::outgoing::Outgoing;
 use crate::telemetry::Record;
 use crate::worker::Worker;
 

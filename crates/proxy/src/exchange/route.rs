@@ -108,7 +108,7 @@ fn accept(
         record.rule = Some(routed.entry.clone());
     }
     if let Some(telemetry) = telemetry {
-        record.apply_rule(telemetry, head, ctx.client, ctx.worker);
+        record.apply_rule(telemetry, head, ctx.client.scheme, ctx.worker);
     }
     Ok(routed)
 }

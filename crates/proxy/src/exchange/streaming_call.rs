@@ -16,8 +16,9 @@ use bytes::Bytes;
 use portcullis_filters::{CallFailed, StreamingCall};
 use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
 
-use super::{Client, ConnectionContext, Downstream, Exchange, Outgoing};
+use super::{Client, ConnectionContext, Downstream, Exchange};
 use crate::error::ProxyError;
+use crate::outgoing::Outgoing;
 use crate::overload::Descriptors;
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};

@@ -8,7 +8,8 @@ use portcullis_http1::{Fields, Framing, ResponseHead};
 
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::ProxyError;
-use crate::exchange::{Downstream, Outgoing};
+use crate::exchange::Downstream;
+use crate::outgoing::Outgoing;
 
 /// Sends a request on behalf of a real client, whose disconnect cancels it, or of the proxy itself.
 pub(super) struct SubrequestClient<'d> {

@@ -4,12 +4,11 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_telemetry::L4Protocol;
+use portcullis_model::Listener;
+use portcullis_telemetry::{L4Protocol, TlsFingerprints};
 
 use super::{SessionRecord, with_exporter};
-use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::tables::ServedPort;
 use crate::worker::Worker;
 
 /// The line is written when the connection and its last request have dropped this.
@@ -19,26 +18,22 @@ pub(crate) struct ConnectionLog {
 }
 
 impl ConnectionLog {
-    /// `None` unless the port has such a log. The connection belongs to its first listener until SNI selects another.
-    pub(crate) fn start(
-        worker: &Rc<Worker>,
-        served: &ServedPort,
-        client: &Client,
-    ) -> Option<Rc<ConnectionLog>> {
-        served.logs.as_ref().filter(|logs| logs.logs_connections())?;
-        let listener = Arc::new(served.first_listener()?.without_routes());
-        let record = SessionRecord::of_connection(L4Protocol::Tcp, client, listener);
-        let log = ConnectionLog { worker: Rc::clone(worker), record: RefCell::new(Some(record)) };
-        log.on_handshake(client);
-        Some(Rc::new(log))
+    pub(crate) fn new(worker: &Rc<Worker>, record: SessionRecord) -> ConnectionLog {
+        ConnectionLog { worker: Rc::clone(worker), record: RefCell::new(Some(record)) }
     }
 
-    /// Records what the TLS handshake has told about the client, if there has been one.
-    pub(crate) fn on_handshake(&self, client: &Client) {
-        if let (Some(record), Some(listener)) = (&mut *self.record.borrow_mut(), &client.tls_listener) {
-            (record.protocol, record.listener) = (L4Protocol::Tls, Arc::clone(listener));
-            record.server_name = client.server_name.as_deref().map(str::to_owned);
-            record.fingerprints.clone_from(&client.fingerprints);
+    /// Records what a TLS handshake has told about the client.
+    pub(crate) fn on_handshake(
+        &self,
+        listener: &Arc<Listener>,
+        server_name: Option<&str>,
+        fingerprints: Option<&Arc<TlsFingerprints>>,
+    ) {
+        if let Some(record) = &mut *self.record.borrow_mut() {
+            record.protocol = L4Protocol::Tls;
+            record.listener = Arc::clone(listener);
+            record.server_name = server_name.map(str::to_owned);
+            record.fingerprints = fingerprints.cloned();
         }
     }
 

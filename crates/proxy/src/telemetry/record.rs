@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use portcullis_filters::{SkippedFilters, grpc};
 use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use portcullis_model::{Action, BindAddress, Listener, SecretParameters};
-use portcullis_routing::Entry;
+use portcullis_routing::{Entry, Scheme};
 use portcullis_telemetry::{
     ConfiguredLogs, Decisions, Fault, NginxRequest, Outcome, RequestCapture, RequestEntry, RequestOutcome,
     RequestSummary, Trace, TrafficSeries, WorkerMetrics,
@@ -18,9 +18,8 @@ use portcullis_telemetry::{
 use super::nginx_metrics::NginxContext;
 use super::tap::{RetriedAttempt, TapContext};
 use super::{ConnectionLog, traffic, with_exporter};
-use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::tables::{CompiledRule, ExportChannel, PortLogs, RuleTelemetry};
+use crate::tables::{CompiledRule, ExportChannel, RuleTelemetry};
 use crate::upstream::{Cluster, LocalTarget};
 use crate::view::Local;
 use crate::worker::Worker;
@@ -80,27 +79,8 @@ pub(crate) struct Record {
 
 /// What the listeners' access logs and traces need beyond the record itself.
 pub(crate) struct LogContext {
-    capture: RequestCapture<ExportChannel>,
-    connection: Option<Rc<ConnectionLog>>,
-}
-
-impl LogContext {
-    /// Captures the request headers and starts the trace.
-    pub(crate) fn new(
-        plan: &Arc<PortLogs>,
-        head: &mut RequestHead,
-        client: &Client,
-        worker: &Worker,
-    ) -> LogContext {
-        let mut capture =
-            RequestCapture::new(plan, head, client.scheme.as_str(), client.server_name.clone(), || {
-                worker.random()
-            });
-        (capture.peer, capture.fingerprints) = (Some(client.peer), client.fingerprints.clone());
-        capture.destination = Some(client.destination);
-        capture.on_tls(|| client.tls_names());
-        LogContext { capture, connection: client.log.clone() }
-    }
+    pub(crate) capture: RequestCapture<ExportChannel>,
+    pub(crate) connection: Option<Rc<ConnectionLog>>,
 }
 
 impl Record {
@@ -236,7 +216,7 @@ impl Record {
         &mut self,
         telemetry: &RuleTelemetry,
         head: &mut RequestHead,
-        client: &Client,
+        scheme: Scheme,
         worker: &Worker,
     ) {
         self.has_operators |= telemetry.has_operators;
@@ -245,7 +225,7 @@ impl Record {
             self.nginx.get_or_insert_with(|| Box::new(NginxContext::new(head)));
         }
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
-            log_context.capture.apply_rule(tracer, head, client.scheme.as_str(), &|| worker.random());
+            log_context.capture.apply_rule(tracer, head, scheme.as_str(), &|| worker.random());
             for earlier in &self.earlier_rules {
                 let capture = &mut log_context.capture;
                 earlier.rule().secret_headers().for_each(|name| capture.replace_for_rule(name, PLACEHOLDER));

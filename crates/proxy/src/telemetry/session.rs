@@ -9,7 +9,6 @@ use portcullis_model::{L4Route, Listener};
 use portcullis_telemetry::{L4Protocol, SessionEntry, TlsFingerprints};
 
 use super::with_exporter;
-use crate::exchange::Client;
 use crate::overload::Admission;
 use crate::reason::Reason;
 use crate::shared::outcomes::OutcomeSource;
@@ -61,19 +60,6 @@ impl SessionRecord {
             reason: Reason::Ok,
             received: 0,
             sent: 0,
-        }
-    }
-
-    /// The record of a TCP connection.
-    pub(crate) fn of_connection(
-        protocol: L4Protocol,
-        client: &Client,
-        listener: Arc<Listener>,
-    ) -> SessionRecord {
-        SessionRecord {
-            peer: (client.peer != client.address).then(|| Box::new(client.peer)),
-            fingerprints: client.fingerprints.clone(),
-            ..SessionRecord::new(protocol, client.address, listener)
         }
     }
 

@@ -27,7 +27,7 @@ use crate::base::engine::Engine;
 use crate::base::memo::{Memo, NodeId};
 use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
-use crate::references::backends::EndpointsOf;
+use crate::references::endpoints::EndpointsOf;
 use crate::references::gateway_classes;
 use backends::Backends;
 use object_result::{Admission, ObjectResult, ObjectResultOf, is_reported, reported_kinds};

@@ -15,8 +15,7 @@ use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::origin::namespace_or;
 use crate::base::view::View;
-use crate::references::envoy_proxy::{self, ProxyConfigOf};
-use crate::references::gateway_classes::{Class, ManagedClass};
+use crate::references::envoy_proxy::{self, Class, ManagedClass, ProxyConfigOf};
 use crate::references::namespaces::AllowedNamespaces;
 
 pub(crate) use addresses::{AddressLocation, Addresses, BindState, BindStateOf};

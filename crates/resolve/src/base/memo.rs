@@ -9,6 +9,7 @@
 //! their transitive readers *maybe dirty*. A maybe-dirty query first refreshes its dependencies, and becomes clean
 //! if none of them changed. A [`Barrier`] stops the propagation where it would reach thousands of queries.
 
+mod context;
 mod graph;
 
 use std::any::Any;
@@ -21,7 +22,7 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_store::{AcmeKey, ChangeSet, DownloadKey};
 
-use crate::base::view::{Input, View};
+pub(crate) use context::{Input, View};
 use graph::Graph;
 pub(crate) use graph::NodeId;
 

@@ -32,39 +32,8 @@ use portcullis_store::{
 };
 
 use crate::base::engine::Engine;
-use crate::base::memo::{Memo, Query};
-
-/// Something outside resolution that a query has read.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Input {
-    /// An object, or its absence.
-    Object(ObjectKey),
-    /// The members of a bucket: one entry of a store index, such as all objects of a kind in a namespace.
-    Bucket(Bucket),
-    /// The children of an object, for a query that is told which were added or removed
-    /// ([`Changes`](crate::base::memo::Changes)).
-    Children(Bucket),
-    /// A report from an engine, or its absence.
-    Report(ReportKey),
-}
-
-impl Input {
-    /// A rejection is tracked as a change of its object. That saves a graph node per route, since every route
-    /// checks for a rejection and few have one.
-    pub(crate) fn of_report(report: ReportKey) -> Input {
-        match report {
-            ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),
-            other => Input::Report(other),
-        }
-    }
-}
-
-/// The only way for a query to read anything.
-pub(crate) struct View<'a> {
-    store: &'a Store,
-    engine: &'a Engine,
-    memo: &'a Memo,
-}
+pub(crate) use crate::base::memo::View;
+use crate::base::memo::{Input, Memo, Query};
 
 /// For each `name: Kind;`, defines the method `name`, which returns the object with a key if it is of that kind.
 macro_rules! readers {

@@ -27,7 +27,7 @@ use crate::base::memo::Query;
 use crate::base::origin::origin;
 use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
-use crate::references::gateway_classes::Class;
+use crate::references::envoy_proxy::Class;
 use crate::references::policy_targets::{Target, all_targets, attachments};
 
 /// Query: the patches of a Gateway.

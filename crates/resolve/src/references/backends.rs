@@ -1,19 +1,19 @@
-//! Resolves backendRefs to clusters and endpoints.
+//! Resolves backendRefs to clusters.
 
-mod endpoints;
 mod external;
-mod groups;
+pub(super) mod groups;
 mod hints;
-mod inference_pool;
+pub(super) mod inference_pool;
 mod named_addresses;
 mod protocols;
 mod routing;
 mod service_cluster;
+mod service_endpoints;
 mod services;
 mod slices;
 mod traffic_policy;
-mod url_hosts;
-mod xbackend;
+pub(super) mod url_hosts;
+pub(super) mod xbackend;
 
 use std::sync::Arc;
 
@@ -36,13 +36,13 @@ use crate::base::view::View;
 use crate::references::backend_tls::BackendTls;
 use crate::references::grants::{Referrer, is_exempt, is_waived_in_mesh, permits};
 
-pub(crate) use endpoints::{EndpointsOf, is_address_allowed, may_reach_blocked_addresses};
 pub(crate) use external::{describe_address, has_only_blocked_addresses, is_dynamic_resolver, service_error};
 pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use inference_pool::{BlockedMembers, PickerOf};
 pub(crate) use named_addresses::{is_url_host, objects_with_addresses};
-pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
+pub(crate) use routing::{RATE_LIMIT_SERVICE, Routing, rate_limit_cluster};
 pub(crate) use service_cluster::ServiceCluster;
+pub(crate) use service_endpoints::{is_address_allowed, service_endpoints};
 pub(crate) use services::{cannot_check_l4_names, ingress_port};
 pub(crate) use slices::slice_outcome;
 pub(crate) use traffic_policy::BackendPolicyOf;

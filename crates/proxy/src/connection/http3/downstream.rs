@@ -21,7 +21,8 @@ use super::receive::{Part, ReceiveError, RequestReceiver};
 use super::section::{self, SectionError};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
-use crate::exchange::{Downstream, Outgoing, has_body};
+use crate::exchange::{Downstream, has_body};
+use crate::outgoing::Outgoing;
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
 

@@ -16,10 +16,10 @@ use portcullis_http2::{Body, HeaderBlock, Stream, StreamError};
 
 use super::{BodyProgress, BodySink, Endpoint, Wire};
 use crate::error::{ProxyError, Replay, Stage};
-use crate::exchange::outgoing::Outgoing;
 use crate::exchange::{grpc_timeout, websocket};
 use crate::http2;
 use crate::limits::Limits;
+use crate::outgoing::Outgoing;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::upstream::{LocalTarget, PolicyRequest, StreamSlot, UpstreamStream, UpstreamTunnel};

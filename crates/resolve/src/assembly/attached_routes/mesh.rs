@@ -16,7 +16,8 @@ use crate::base::causes::{Cause, MESH_BACKEND_UNSUPPORTED, MESH_PROTECTION_REFUS
 use crate::base::finding::Finding;
 use crate::base::view::View;
 use crate::policy_kinds::route_place::PolicyEffects;
-use crate::references::backends::{ClusterOf, Routing, with_routing};
+use crate::references::backends::{ClusterOf, Routing};
+use crate::references::endpoints::with_routing;
 
 /// Adapts a route whose policies have been applied.
 pub(super) struct MeshAdapter<'a> {

@@ -19,7 +19,7 @@ use crate::base::finding::{Conditions, admission_message, condition};
 use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
 use crate::references::envoy_proxy;
-use crate::references::gateway_classes::Class;
+use crate::references::envoy_proxy::Class;
 
 /// The status and diagnostics of a rejected object, if enough of it can be read to tell that we manage it.
 pub(crate) fn rejected_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {

@@ -8,7 +8,8 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use super::{FleetOf, ManagedGateway};
 use crate::base::memo::Query;
 use crate::base::view::View;
-use crate::references::envoy_proxy::{MetricCollector, ProxyConfigOf, metric_collectors};
+use crate::references::envoy_proxy::ProxyConfigOf;
+use crate::references::metric_collectors::{MetricCollector, metric_collectors};
 
 /// The EnvoyProxy settings that apply to a Gateway's fleet.
 #[derive(Clone, Debug, PartialEq)]

@@ -21,8 +21,9 @@ use crate::base::finding::Finding;
 use crate::base::origin::origin;
 use crate::base::view::View;
 use crate::references::backends::{
-    ClusterOf, EndpointsOf, Routing, UnresolvedBackend, external_name_endpoints, ingress_port, with_routing,
+    ClusterOf, Routing, UnresolvedBackend, external_name_endpoints, ingress_port,
 };
+use crate::references::endpoints::{EndpointsOf, with_routing};
 
 /// Resolves the backends of one Ingress, and collects their cluster variants.
 pub(super) struct BackendResolver<'a> {

@@ -21,7 +21,7 @@ use crate::attachment::route_attachment::{AttachPoints, Attachments, CommonRoute
 use crate::base::memo::Query;
 use crate::base::origin::ancestor_reference;
 use crate::base::view::View;
-use crate::references::gateway_classes::Class;
+use crate::references::envoy_proxy::Class;
 use crate::references::grants::{Referrer, permits};
 use crate::references::policy_targets::{Target, all_targets};
 

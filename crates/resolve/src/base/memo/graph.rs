@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 use self::node::{Digest, Node, NodeKind, QueryEntry, State};
 use self::nodes::Nodes;
 use super::{ErasedQuery, Query, Value};
-use crate::base::view::Input;
+use crate::base::memo::Input;
 
 /// Identifies a node. IDs of dropped nodes are reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

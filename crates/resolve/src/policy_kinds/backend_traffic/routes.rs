@@ -25,7 +25,7 @@ use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::policy_kinds::route_place::{PolicyEffects, RoutePlace};
-use crate::references::backends::may_reach_blocked_addresses;
+use crate::references::endpoints::may_reach_blocked_addresses;
 
 /// Applies policies to the rules of a route on one listener, and collects the clusters that they call for.
 pub(crate) struct TrafficApplier<'a> {

@@ -18,8 +18,9 @@ use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
 use crate::policy_kinds::route_place::RoutePlace;
-use crate::references::backends::{ClusterOf, may_reach_blocked_addresses, with_routing};
+use crate::references::backends::ClusterOf;
 use crate::references::cluster_settings::{for_protocol, health_check_log, set_default_host, tls_for};
+use crate::references::endpoints::{may_reach_blocked_addresses, with_routing};
 use crate::references::envoy_proxy::ProxyConfigOf;
 
 /// What the traffic policy of a cluster depends on.

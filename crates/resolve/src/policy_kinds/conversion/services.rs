@@ -9,8 +9,9 @@ use portcullis_model::{ClusterKey, Trust};
 
 use super::PolicyContext;
 use crate::base::route_kinds::RouteProtocol;
-use crate::references::backends::{self, ClusterOf, ServiceCluster, may_reach_blocked_addresses};
+use crate::references::backends::{self, ClusterOf, ServiceCluster};
 use crate::references::cluster_settings::service_settings;
+use crate::references::endpoints::may_reach_blocked_addresses;
 
 /// The settings that only routes have. The filter reports on `retry` and `timeout.http.requestTimeout` itself.
 const ROUTE_FIELDS: &[&str] =

@@ -4,7 +4,7 @@ use portcullis_api::backend::{AppProtocol, Backend, BackendType};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{EndpointAddress, Transport, UpstreamName, UpstreamProtocol};
 
-use super::endpoints::is_address_allowed;
+use super::service_endpoints::is_address_allowed;
 use super::{UnresolvedBackend, missing, protocols, services};
 use crate::base::causes::{
     BACKEND_ADDRESS_BLOCKED, BACKEND_TLS_UNUSABLE, DYNAMIC_RESOLVER_MISUSED, UNSUPPORTED_BACKEND_PROTOCOL,

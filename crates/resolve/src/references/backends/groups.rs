@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{ClusterKey, Endpoint, EndpointsKey, Origin, UpstreamTls};
+use portcullis_model::{ClusterKey, EndpointsKey, Origin, UpstreamTls};
 
-use super::{ClusterOf, EndpointsOf};
+use super::ClusterOf;
 use crate::base::view::View;
 
 /// The pseudo-kind of a group's key.
-pub(super) const GROUP: &str = "Backends";
+pub(crate) const GROUP: &str = "Backends";
 
 /// Whether two backends can be one cluster: they are connected to in the same way.
 pub(crate) fn can_group(view: &View<'_>, one: &ClusterKey, other: &ClusterKey) -> bool {
@@ -37,7 +37,7 @@ pub(crate) fn group_cluster(first: &ClusterKey, others: &[ClusterKey]) -> Cluste
 }
 
 /// The members of a group. None for any other key.
-pub(super) fn members(key: &EndpointsKey) -> impl Iterator<Item = EndpointsKey> {
+pub(crate) fn members(key: &EndpointsKey) -> impl Iterator<Item = EndpointsKey> {
     let member = |text: &str| {
         let mut parts = text.split('~');
         let origin = Origin {
@@ -48,9 +48,4 @@ pub(super) fn members(key: &EndpointsKey) -> impl Iterator<Item = EndpointsKey> 
         Some(EndpointsKey { origin, port: parts.next()?.parse().ok()?, transport: key.transport })
     };
     key.origin.name.split('+').filter(|_| &*key.origin.kind == GROUP).filter_map(member)
-}
-
-/// The endpoints of all members.
-pub(super) fn endpoints(view: &View<'_>, key: &EndpointsKey) -> Vec<Endpoint> {
-    members(key).flat_map(|key| view.get(&EndpointsOf { key }).endpoints.clone()).collect()
 }

@@ -192,7 +192,7 @@ pub(super) fn resolve(
 }
 
 /// Each target port of each member.
-pub(super) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
+pub(crate) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     let Some(pool) = view.inference_pool(key) else { return Vec::new() };
     let mut endpoints = Vec::new();
     for pod in view.selected_pods(&key.namespace, &pool.spec.selector) {

@@ -8,11 +8,8 @@ use std::sync::Arc;
 
 use portcullis_model::{ClusterKey, EndpointsKey, Origin, Transport, UpstreamProtocol};
 
-use crate::base::view::View;
-use crate::references::envoy_proxy::UsesClusterIps;
-
 const SERVICE: &str = "Service";
-pub(super) const RATE_LIMIT_SERVICE: &str = "RateLimitService";
+pub(crate) const RATE_LIMIT_SERVICE: &str = "RateLimitService";
 
 /// Where the addresses of a Service come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,11 +21,6 @@ pub(crate) enum Routing {
 }
 
 impl Routing {
-    /// The routing that the EnvoyProxies agree on.
-    pub(super) fn of_process(view: &View<'_>) -> Routing {
-        if *view.get(&UsesClusterIps) { Routing::ClusterIp } else { Routing::EndpointSlice }
-    }
-
     const fn kind(self) -> &'static str {
         match self {
             Routing::ClusterIp => "ClusterIP",
@@ -41,21 +33,21 @@ impl Routing {
     }
 
     /// The routing of a set of endpoints. `None` unless they are a Service's.
-    pub(super) fn of(view: &View<'_>, key: &EndpointsKey) -> Option<Routing> {
+    pub(crate) fn of(key: &EndpointsKey, default: impl FnOnce() -> Routing) -> Option<Routing> {
         match &*key.origin.kind {
-            SERVICE => Some(Routing::of_process(view)),
+            SERVICE => Some(default()),
             kind => Routing::explicit(kind),
         }
     }
-}
 
-/// The endpoints of the same backend with this routing. Only a Service has a choice.
-pub(crate) fn with_routing(view: &View<'_>, key: &EndpointsKey, routing: Routing) -> EndpointsKey {
-    let mut key = key.clone();
-    if &*key.origin.kind == SERVICE && routing != Routing::of_process(view) {
-        key.origin.kind = routing.kind().into();
+    /// The key of the same backend's endpoints with this routing.
+    pub(crate) fn applied_to(self, key: &EndpointsKey, default: impl FnOnce() -> Routing) -> EndpointsKey {
+        let mut key = key.clone();
+        if &*key.origin.kind == SERVICE && self != default() {
+            key.origin.kind = self.kind().into();
+        }
+        key
     }
-    key
 }
 
 /// A cluster's key without what a policy adds to it: the variant name, and the pseudo-kind of a `routingType`.

@@ -8,7 +8,7 @@ use portcullis_api::k8s_openapi::api::core::v1::{Service, ServicePort};
 use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use portcullis_model::{Transport, UpstreamProtocol};
 
-use super::endpoints::HasFqdnSlice;
+use super::service_endpoints::HasFqdnSlice;
 use super::{UnresolvedBackend, protocols};
 use crate::base::causes::{
     BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, SLICE_FQDN_BLOCKED, UNSUPPORTED_BACKEND_PROTOCOL,

@@ -15,8 +15,8 @@ use portcullis_model::{
 };
 use url::{Host, Url};
 
-pub(super) const HTTP: &str = "HTTP";
-pub(super) const HTTPS: &str = "HTTPS";
+pub(crate) const HTTP: &str = "HTTP";
+pub(crate) const HTTPS: &str = "HTTPS";
 
 /// The cluster of an `http` or `https` URL. `None` if its host or port cannot be connected to.
 pub(crate) fn url_cluster(url: &str) -> Option<ClusterKey> {
@@ -52,7 +52,7 @@ pub(crate) fn external_name_endpoints(service: &Service, port: &BackendPort) -> 
 }
 
 /// The only endpoint of such a backend.
-pub(super) fn address(EndpointsKey { origin, port, .. }: &EndpointsKey) -> Option<EndpointAddress> {
+pub(crate) fn address(EndpointsKey { origin, port, .. }: &EndpointsKey) -> Option<EndpointAddress> {
     match origin.name.parse() {
         Ok(address) => Some(EndpointAddress::Socket(SocketAddr::new(address, *port))),
         Err(_) => EndpointAddress::from_dns_name(&origin.name, *port),

@@ -14,7 +14,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Endpoint, EndpointAddress, SessionPersistence, UpstreamProtocol};
 use portcullis_store::CONTROLLER_ANNOTATION;
 
-use super::endpoints::{HasFqdnSlice, endpoints_at_port};
+use super::service_endpoints::{HasFqdnSlice, endpoints_at_port};
 use super::services::{cannot_check_l4_names, is_external_name};
 use super::{UnresolvedBackend, missing, protocols};
 use crate::base::causes::{
@@ -226,7 +226,7 @@ fn has_names(view: &View<'_>, source: &EndpointSource) -> bool {
     }
 }
 
-pub(super) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
+pub(crate) fn endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     let resolved = view.get(&XBackendOf { key: key.clone() });
     let settings = resolved.as_ref().as_ref().and_then(|resolved| resolved.settings.as_ref().ok());
     match settings.map(|settings| &settings.source) {

@@ -7,6 +7,7 @@ use portcullis_api::references::ParentRef;
 use portcullis_api::status::Condition;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
+use super::class::{Class, is_for_other_controller};
 use super::process::ProcessConfig;
 use super::{access_logs, arguments, bootstrap, collectors, fields, logging, options, upstream_tls};
 use crate::base::causes::{
@@ -20,7 +21,6 @@ use crate::base::memo::Query;
 use crate::base::origin::ancestor_reference;
 use crate::base::outcome::{Outcome, Status};
 use crate::base::view::View;
-use crate::references::gateway_classes::{Class, is_for_other_controller};
 
 /// Query: validates an EnvoyProxy for the engine. `for_other_controller` is true if the referring class names
 /// another controller.

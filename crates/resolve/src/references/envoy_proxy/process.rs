@@ -6,11 +6,11 @@ use portcullis_api::envoy_proxy::{EnvoyProxySpec, RoutingType};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::Store;
 
+use super::class::Class;
 use super::settings::{ProxyConfig, ProxyConfigOf};
 use crate::base::engine::Engine;
 use crate::base::memo::{Memo, Query};
 use crate::base::view::View;
-use crate::references::gateway_classes::Class;
 
 /// Query: the configuration that all managed Gateways have in common. `None` if any has a different one, or none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -8,11 +8,11 @@ use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{Object, ObjectKey};
 use portcullis_model::{AccessLog, BackendTlsDefaults, ClusterKey, ListenerOptions, RouteOrder};
 
+use super::class::Class;
 use super::parameters::gateway_parameters;
 use super::{access_logs, options, upstream_tls};
 use crate::base::memo::Query;
 use crate::base::view::View;
-use crate::references::gateway_classes::Class;
 use crate::references::telemetry_policy::{TracingOverride, tracing_override};
 
 /// Query: a Gateway's own EnvoyProxy merged over that of its class. `None` if neither has a usable one.

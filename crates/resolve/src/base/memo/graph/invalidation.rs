@@ -8,8 +8,8 @@ use portcullis_api::ObjectKey;
 use portcullis_store::{Bucket, ChangeSet};
 
 use super::{Graph, NodeId, State};
+use crate::base::memo::Input;
 use crate::base::memo::{Barrier, Changes};
-use crate::base::view::Input;
 
 /// The nodes that invalidation has reached.
 #[derive(Default)]

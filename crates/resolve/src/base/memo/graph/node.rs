@@ -9,8 +9,8 @@ use smallvec::SmallVec;
 
 use super::NodeId;
 use super::readers::Readers;
+use crate::base::memo::Input;
 use crate::base::memo::{Barrier, ErasedQuery, Value};
-use crate::base::view::Input;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {

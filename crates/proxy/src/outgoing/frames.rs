@@ -10,7 +10,7 @@ const KEPT_CAPACITY: usize = 8;
 
 /// The pending part of the body, and the trailers.
 #[derive(Default)]
-pub(in crate::exchange) struct Frames {
+pub(crate) struct Frames {
     waiting: VecDeque<Bytes>,
     pending: usize,
     trailers: Option<Fields>,
@@ -35,12 +35,12 @@ impl Frames {
     }
 
     /// The pending bytes.
-    pub(in crate::exchange) fn pending(&self) -> usize {
+    pub(crate) fn pending(&self) -> usize {
         self.pending
     }
 
     /// Takes the next bytes, at most `capacity`.
-    pub(in crate::exchange) fn take(&mut self, capacity: usize) -> Option<Bytes> {
+    pub(crate) fn take(&mut self, capacity: usize) -> Option<Bytes> {
         let mut next = self.waiting.pop_front()?;
         if next.len() > capacity {
             self.waiting.push_front(next.split_off(capacity));
@@ -50,7 +50,7 @@ impl Frames {
     }
 
     /// The trailers, to be sent after all data.
-    pub(in crate::exchange) fn trailers(&self) -> Option<&Fields> {
+    pub(crate) fn trailers(&self) -> Option<&Fields> {
         self.trailers.as_ref()
     }
 }

@@ -11,7 +11,7 @@ use portcullis_http1::Fields;
 use crate::budget::{Budget, Reservation};
 
 /// The part of the body that a mirror has not read yet.
-pub(super) struct Queue(RefCell<State>);
+pub(crate) struct Queue(RefCell<State>);
 
 struct State {
     chunks: VecDeque<Bytes>,
@@ -26,11 +26,11 @@ struct State {
 }
 
 /// The writing end of a queue. Dropping it before the end of the body cancels the mirror.
-pub(in crate::exchange) struct MirrorSender(Rc<Queue>);
+pub(crate) struct MirrorSender(Rc<Queue>);
 
 impl Queue {
     /// An empty queue, which has already ended if the request is `bodiless`.
-    pub(super) fn new(budget: &Rc<Budget>, limit: usize, bodiless: bool) -> Rc<Queue> {
+    pub(crate) fn new(budget: &Rc<Budget>, limit: usize, bodiless: bool) -> Rc<Queue> {
         Rc::new(Queue(RefCell::new(State {
             chunks: VecDeque::new(),
             reservation: Reservation::new(budget),
@@ -43,7 +43,7 @@ impl Queue {
     }
 
     /// The next bytes, `Some(None)` at the end, or `None` if the mirror was dropped.
-    pub(super) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Option<Bytes>>> {
+    pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Option<Bytes>>> {
         let mut state = self.0.borrow_mut();
         if state.cancelled {
             return Poll::Ready(None);
@@ -60,7 +60,7 @@ impl Queue {
     }
 
     /// Ready when the mirror was dropped.
-    pub(super) fn poll_cancelled(&self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_cancelled(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.0.borrow_mut();
         if state.cancelled {
             return Poll::Ready(());
@@ -70,12 +70,12 @@ impl Queue {
     }
 
     /// Whether the whole body has been read.
-    pub(super) fn is_drained(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         let state = self.0.borrow();
         state.ended && state.chunks.is_empty()
     }
 
-    pub(super) fn trailers(&self) -> Fields {
+    pub(crate) fn trailers(&self) -> Fields {
         self.0.borrow().trailers.clone()
     }
 }
@@ -101,12 +101,12 @@ impl State {
 }
 
 impl MirrorSender {
-    pub(super) fn new(queue: &Rc<Queue>) -> MirrorSender {
+    pub(crate) fn new(queue: &Rc<Queue>) -> MirrorSender {
         MirrorSender(Rc::clone(queue))
     }
 
     /// Queues bytes of the body.
-    pub(in crate::exchange) fn push(&self, data: &Bytes) {
+    pub(super) fn push(&self, data: &Bytes) {
         let mut state = self.0.0.borrow_mut();
         if state.cancelled || data.is_empty() {
             return;
@@ -120,7 +120,7 @@ impl MirrorSender {
     }
 
     /// Ends the body.
-    pub(in crate::exchange) fn end(&self, trailers: &Fields) {
+    pub(super) fn end(&self, trailers: &Fields) {
         let mut state = self.0.0.borrow_mut();
         state.trailers.clone_from(trailers);
         state.ended = true;

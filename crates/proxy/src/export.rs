@@ -5,23 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_filters::grpc;
-use portcullis_telemetry::{Batch, Exporter, MetricReader};
+use portcullis_telemetry::{Batch, MetricReader};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::metrics;
 use crate::exchange;
 use crate::tables::ExportChannel;
+use crate::telemetry::metrics;
 use crate::worker::Worker;
 
 /// How long a batch waits for more items, and how long a stopping worker waits for its last exports.
 const LINGER: Duration = Duration::from_secs(1);
-
-/// Calls `write` with the worker's queue and the collectors of the current configuration.
-pub(super) fn with_exporter(worker: &Worker, write: impl FnOnce(&Exporter<'_, ExportChannel>)) {
-    let config = worker.config();
-    write(&Exporter { sinks: config.sinks(), queue: &worker.exports, lost: &worker.metrics.telemetry_lost });
-}
 
 /// Sends a worker's batches until its queue is closed. The first worker also exports the metrics of all workers.
 pub(crate) async fn export(worker: Rc<Worker>) {

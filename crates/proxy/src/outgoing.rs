@@ -5,6 +5,7 @@
 //! queues the request from its start.
 
 mod frames;
+pub(crate) mod mirror_queue;
 mod replay;
 
 use std::io;
@@ -20,9 +21,9 @@ use portcullis_http1::{
 };
 use tokio::io::AsyncWrite;
 
-pub(super) use self::frames::Frames;
+pub(crate) use self::frames::Frames;
+use self::mirror_queue::MirrorSender;
 use self::replay::ReplayBuffer;
-use super::mirror::MirrorSender;
 use crate::budget::Budget;
 use crate::buffers::{Buffers, InBuf, OutBuf, READ_BUFFER_BYTES};
 use crate::error::{ProxyError, Stage};
@@ -43,7 +44,7 @@ pub(crate) struct Outgoing {
     /// The mirrors that get copies of the body.
     mirrors: Vec<MirrorSender>,
     /// The namespace's turns, in which the body is read while it has mirrors.
-    pub(super) mirror_turns: Option<Box<CpuShare>>,
+    pub(crate) mirror_turns: Option<Box<CpuShare>>,
     framing: Framing,
     /// The client has sent the whole body.
     ended: bool,
@@ -58,7 +59,7 @@ pub(crate) struct Outgoing {
 
 /// An endpoint's protocol.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wire {
+pub(crate) enum Wire {
     Http1,
     Http2,
 }
@@ -94,7 +95,7 @@ impl Outgoing {
     }
 
     /// Adds a mirror for the body of the next request.
-    pub(super) fn mirror(&mut self, mirror: MirrorSender) {
+    pub(crate) fn mirror(&mut self, mirror: MirrorSender) {
         if let Some((body, trailers)) = self.replay.body().filter(|_| self.buffered) {
             body.iter().for_each(|data| mirror.push(data));
             mirror.end(trailers);
@@ -119,7 +120,7 @@ impl Outgoing {
     }
 
     /// Starts a request whose body, up to this many bytes, is buffered before forwarding.
-    pub(super) fn start_buffering(
+    pub(crate) fn start_buffering(
         &mut self,
         head: &RequestHead,
         bytes: usize,
@@ -133,13 +134,13 @@ impl Outgoing {
     }
 
     /// Starts a request whose body goes to filters, by [`Self::take_chunk`], instead of an endpoint.
-    pub(super) fn start_chunks(&mut self, head: &RequestHead) -> Result<(), ProxyError> {
+    pub(crate) fn start_chunks(&mut self, head: &RequestHead) -> Result<(), ProxyError> {
         self.wire = Wire::Http2;
         self.start(head)
     }
 
     /// Takes what has been received since the last call.
-    pub(super) fn take_chunk(&mut self) -> BodyChunk {
+    pub(crate) fn take_chunk(&mut self) -> BodyChunk {
         let mut data = self.frames.take(usize::MAX).unwrap_or_default();
         while let Some(more) = self.frames.take(usize::MAX) {
             data = [data, more].concat().into();
@@ -149,7 +150,7 @@ impl Outgoing {
     }
 
     /// Takes the buffered body, if there is one. The request then has to be started again.
-    pub(super) fn take_buffered(&mut self) -> Option<BodyChunk> {
+    pub(crate) fn take_buffered(&mut self) -> Option<BodyChunk> {
         let data = self.buffered()?;
         let trailers =
             self.replay.body().map(|(_, trailers)| trailers).filter(|trailers| !trailers.is_empty());
@@ -159,17 +160,17 @@ impl Outgoing {
     }
 
     /// Sets the limit of bodies, in bytes, and returns the previous one.
-    pub(super) fn replace_body_limit(&mut self, bytes: u64) -> u64 {
+    pub(crate) fn replace_body_limit(&mut self, bytes: u64) -> u64 {
         std::mem::replace(&mut self.body_limit, bytes)
     }
 
     /// Whether the request was started with a buffered body.
-    pub(super) fn is_buffered(&self) -> bool {
+    pub(crate) fn is_buffered(&self) -> bool {
         self.buffered
     }
 
     /// The buffered body.
-    pub(super) fn buffered(&self) -> Option<Bytes> {
+    pub(crate) fn buffered(&self) -> Option<Bytes> {
         let (body, _) = self.replay.body().filter(|_| self.buffered)?;
         Some(match body {
             [one] => one.clone(),
@@ -178,7 +179,7 @@ impl Outgoing {
     }
 
     /// Gives a buffered body a Content-Length, unless it has trailers, which need chunks in HTTP/1.1.
-    pub(super) fn declare_length(&mut self, head: &mut RequestHead) {
+    pub(crate) fn declare_length(&mut self, head: &mut RequestHead) {
         if self.buffered && self.replay.body().is_some_and(|(_, trailers)| trailers.is_empty()) {
             head.set_body_length(self.body);
             self.framing = head.framing();
@@ -186,17 +187,17 @@ impl Outgoing {
     }
 
     /// Keeps the body for a retry until the response starts, within the limits.
-    pub(super) fn keep_for_replay(&mut self) {
+    pub(crate) fn keep_for_replay(&mut self) {
         self.replay.enable();
     }
 
     /// Counts what is kept of the body against this budget.
-    pub(super) fn use_budget(&mut self, budget: &Rc<Budget>) {
+    pub(crate) fn use_budget(&mut self, budget: &Rc<Budget>) {
         self.replay.use_budget(budget);
     }
 
     /// Rewinds the request for an endpoint. False if its start is no longer available.
-    pub(super) fn rewind(&mut self, head: &RequestHead, wire: Wire) -> bool {
+    pub(crate) fn rewind(&mut self, head: &RequestHead, wire: Wire) -> bool {
         if !self.can_rewind() {
             return false;
         }
@@ -242,7 +243,7 @@ impl Outgoing {
     }
 
     /// Bytes of the body that are kept for a retry.
-    pub(super) fn replay_bytes(&self) -> usize {
+    pub(crate) fn replay_bytes(&self) -> usize {
         self.replay.len()
     }
 
@@ -258,12 +259,12 @@ impl Outgoing {
 
     /// Whether the head must wait for the end of the body. Only then is it certain that a body declared as empty
     /// really is (RFC 9113 §8.1.1).
-    pub(super) fn is_withheld(&self) -> bool {
+    pub(crate) fn is_withheld(&self) -> bool {
         self.framing == Framing::Length(0) && !self.ended
     }
 
     /// Whether the head is still unwritten, and the body is small enough to share a packet with it.
-    pub(super) fn should_coalesce_body(&self) -> bool {
+    pub(crate) fn should_coalesce_body(&self) -> bool {
         let is_small = matches!(self.framing, Framing::Length(length) if length <= READ_BUFFER_BYTES.min(self.replay.remaining_capacity()) as u64);
         is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.is_unsent()
     }
@@ -374,13 +375,13 @@ impl Outgoing {
     }
 
     /// Frees the replay buffer: the request will not be sent again.
-    pub(super) fn commit(&mut self) {
+    pub(crate) fn commit(&mut self) {
         self.replay.forget();
     }
 
     /// Like [`Self::commit`], but only if the request has a body and an HTTP/1 endpoint has received part of it.
     /// Only a retry policy repeats such a request.
-    pub(super) fn commit_if_written(&mut self) {
+    pub(crate) fn commit_if_written(&mut self) {
         if self.wire == Wire::Http1 && self.replay.is_replayable() && !self.is_unsent() {
             self.commit();
         }
@@ -401,7 +402,7 @@ impl Outgoing {
     }
 
     /// The pending data for an HTTP/2 endpoint.
-    pub(super) fn frames(&mut self) -> &mut Frames {
+    pub(crate) fn frames(&mut self) -> &mut Frames {
         &mut self.frames
     }
 }

@@ -1,71 +1,22 @@
-//! The endpoints of backends. They depend only on the backend objects, EndpointSlices and Pods, so an endpoint change
-//! does not translate any route again.
+//! The endpoints of a Service, from its EndpointSlices or cluster IPs.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
-use portcullis_api::backend::BackendEndpoint;
 use portcullis_api::intern::intern;
 use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::{EndpointConditions, EndpointSlice};
 use portcullis_api::service::cluster_ips;
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{
-    Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Hostname, Transport,
-};
+use portcullis_model::{Endpoint, EndpointAddress, EndpointState, EndpointsKey, Transport};
 
 use super::hints::Distribution;
-use super::routing::{RATE_LIMIT_SERVICE, Routing};
-use super::services::cannot_check_l4_names;
-use super::{groups, url_hosts};
+use super::routing::Routing;
 use crate::base::memo::Query;
 use crate::base::view::View;
-use crate::references::backend_addresses::address;
-use crate::references::service_ports::{find_port, service_of, uses_transport};
+use crate::references::service_ports::{find_port, uses_transport};
 
 /// The `addressType` of an EndpointSlice with DNS names.
 const FQDN: &str = "FQDN";
-
-/// Query: the endpoints of a backend; none if it does not exist.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct EndpointsOf {
-    pub(crate) key: EndpointsKey,
-}
-
-impl Query for EndpointsOf {
-    type Value = Arc<Endpoints>;
-
-    fn compute(&self, view: &View<'_>) -> Arc<Endpoints> {
-        let origin = &self.key.origin;
-        let object = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
-        if &*origin.kind == RATE_LIMIT_SERVICE {
-            let endpoints = view
-                .engine()
-                .rate_limit_service
-                .iter()
-                .map(|service| Endpoint::ready(service.address.clone()));
-            return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
-        }
-        let mut endpoints = match &*origin.kind {
-            "XBackend" => super::xbackend::endpoints(view, &object(Kind::XBackend)),
-            "InferencePool" => super::inference_pool::endpoints(view, &object(Kind::InferencePool)),
-            "Backend" => backend_endpoints(view, &object(Kind::Backend), &self.key),
-            url_hosts::HTTP | url_hosts::HTTPS => {
-                url_hosts::address(&self.key).map(Endpoint::ready).into_iter().collect()
-            }
-            groups::GROUP => groups::endpoints(view, &self.key),
-            _ => Routing::of(view, &self.key).map_or_else(Vec::new, |routing| {
-                service_endpoints(view, &object(Kind::Service), &self.key, routing)
-            }),
-        };
-        endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
-        // Ready sorts before draining, so that an address in both states is ready.
-        endpoints.sort();
-        endpoints.dedup_by(|later, earlier| later.address == earlier.address);
-        endpoints.shrink_to_fit();
-        Arc::new(Endpoints { key: self.key.clone(), endpoints })
-    }
-}
 
 /// Whether backends are allowed at this address. DNS names are checked later, after resolution.
 pub(crate) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> bool {
@@ -79,7 +30,7 @@ pub(crate) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> 
 
 /// The endpoints in the Service's EndpointSlices, whether or not it is headless or has a selector. With
 /// `routingType: Service`, its cluster IPs instead, if it has any.
-fn service_endpoints(
+pub(crate) fn service_endpoints(
     view: &View<'_>,
     key: &ObjectKey,
     endpoints: &EndpointsKey,
@@ -185,32 +136,4 @@ fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {
     } else {
         None
     }
-}
-
-fn backend_endpoints(view: &View<'_>, key: &ObjectKey, endpoints: &EndpointsKey) -> Vec<Endpoint> {
-    let Some(backend) = view.backend(key) else { return Vec::new() };
-    if let Some((service, port)) = service_of(key, &backend) {
-        let of_service = EndpointsKey { port, ..endpoints.clone() };
-        return service_endpoints(view, &service, &of_service, Routing::of_process(view));
-    }
-    let endpoint = |source: &BackendEndpoint| {
-        Some(Endpoint {
-            zone: source.zone.clone().filter(|zone| !zone.is_empty()),
-            hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),
-            ..Endpoint::ready(address(source)?)
-        })
-    };
-    backend.spec.endpoints.iter().filter_map(endpoint).collect()
-}
-
-/// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
-/// L4 routes, only a Backend may have such names.
-pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
-    let has_names = || {
-        view.get(&EndpointsOf { key: key.clone() })
-            .endpoints
-            .iter()
-            .any(|endpoint| endpoint.address.dns_name().is_some())
-    };
-    cannot_check_l4_names(view) && &*key.origin.kind != Kind::Backend.as_str() && has_names()
 }

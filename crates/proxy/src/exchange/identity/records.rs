@@ -1,0 +1,60 @@
+//! What logs and traces record about a client.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use portcullis_http1::RequestHead;
+use portcullis_model::Listener;
+use portcullis_telemetry::{L4Protocol, RequestCapture};
+
+use super::Client;
+use crate::tables::{PortLogs, ServedPort};
+use crate::telemetry::{ConnectionLog, LogContext, SessionRecord};
+use crate::worker::Worker;
+
+impl Client {
+    /// The record of its TCP connection.
+    pub(crate) fn session_record(&self, protocol: L4Protocol, listener: Arc<Listener>) -> SessionRecord {
+        SessionRecord {
+            peer: (self.peer != self.address).then(|| Box::new(self.peer)),
+            fingerprints: self.fingerprints.clone(),
+            ..SessionRecord::new(protocol, self.address, listener)
+        }
+    }
+
+    /// Starts its line in the port's logs of connections, if there are any. The connection belongs to the port's first
+    /// listener until SNI selects another.
+    pub(crate) fn start_log(&mut self, worker: &Rc<Worker>, served: &ServedPort) {
+        if served.logs.as_ref().is_some_and(|logs| logs.logs_connections())
+            && let Some(listener) = served.first_listener()
+        {
+            let record = self.session_record(L4Protocol::Tcp, Arc::new(listener.without_routes()));
+            self.log = Some(Rc::new(ConnectionLog::new(worker, record)));
+            self.log_handshake();
+        }
+    }
+
+    /// Adds its TLS handshake to that line, if there has been one.
+    pub(crate) fn log_handshake(&self) {
+        if let Some((log, listener)) = self.log.as_ref().zip(self.tls_listener.as_ref()) {
+            log.on_handshake(listener, self.server_name.as_deref(), self.fingerprints.as_ref());
+        }
+    }
+
+    /// Captures the headers of one of its requests, and starts the trace.
+    pub(crate) fn log_context(
+        &self,
+        plan: &Arc<PortLogs>,
+        head: &mut RequestHead,
+        worker: &Worker,
+    ) -> LogContext {
+        let server_name = self.server_name.clone();
+        let mut capture =
+            RequestCapture::new(plan, head, self.scheme.as_str(), server_name, || worker.random());
+        capture.peer = Some(self.peer);
+        capture.fingerprints.clone_from(&self.fingerprints);
+        capture.destination = Some(self.destination);
+        capture.on_tls(|| self.tls_names());
+        LogContext { capture, connection: self.log.clone() }
+    }
+}

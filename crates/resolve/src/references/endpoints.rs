@@ -1,0 +1,99 @@
+//! The endpoints of backends. They depend only on the backend objects, EndpointSlices and Pods, so an endpoint change
+//! does not translate any route again.
+
+use std::sync::Arc;
+
+use portcullis_api::backend::BackendEndpoint;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{Endpoint, Endpoints, EndpointsKey, Hostname};
+
+use crate::base::memo::Query;
+use crate::base::view::View;
+use crate::references::backend_addresses::address;
+use crate::references::backends::{
+    RATE_LIMIT_SERVICE, Routing, cannot_check_l4_names, groups, inference_pool, is_address_allowed,
+    service_endpoints, url_hosts, xbackend,
+};
+use crate::references::envoy_proxy::UsesClusterIps;
+use crate::references::service_ports::service_of;
+
+/// Query: the endpoints of a backend; none if it does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct EndpointsOf {
+    pub(crate) key: EndpointsKey,
+}
+
+impl Query for EndpointsOf {
+    type Value = Arc<Endpoints>;
+
+    fn compute(&self, view: &View<'_>) -> Arc<Endpoints> {
+        let origin = &self.key.origin;
+        let object = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
+        if &*origin.kind == RATE_LIMIT_SERVICE {
+            let endpoints = view
+                .engine()
+                .rate_limit_service
+                .iter()
+                .map(|service| Endpoint::ready(service.address.clone()));
+            return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
+        }
+        let mut endpoints = match &*origin.kind {
+            "XBackend" => xbackend::endpoints(view, &object(Kind::XBackend)),
+            "InferencePool" => inference_pool::endpoints(view, &object(Kind::InferencePool)),
+            "Backend" => backend_endpoints(view, &object(Kind::Backend), &self.key),
+            url_hosts::HTTP | url_hosts::HTTPS => {
+                url_hosts::address(&self.key).map(Endpoint::ready).into_iter().collect()
+            }
+            groups::GROUP => groups::members(&self.key)
+                .flat_map(|key| view.get(&EndpointsOf { key }).endpoints.clone())
+                .collect(),
+            _ => Routing::of(&self.key, || process_routing(view)).map_or_else(Vec::new, |routing| {
+                service_endpoints(view, &object(Kind::Service), &self.key, routing)
+            }),
+        };
+        endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
+        // Ready sorts before draining, so that an address in both states is ready.
+        endpoints.sort();
+        endpoints.dedup_by(|later, earlier| later.address == earlier.address);
+        endpoints.shrink_to_fit();
+        Arc::new(Endpoints { key: self.key.clone(), endpoints })
+    }
+}
+
+/// The routing that the EnvoyProxies agree on.
+fn process_routing(view: &View<'_>) -> Routing {
+    if *view.get(&UsesClusterIps) { Routing::ClusterIp } else { Routing::EndpointSlice }
+}
+
+/// The endpoints of the same backend with this routing. Only a Service has a choice.
+pub(crate) fn with_routing(view: &View<'_>, key: &EndpointsKey, routing: Routing) -> EndpointsKey {
+    routing.applied_to(key, || process_routing(view))
+}
+
+fn backend_endpoints(view: &View<'_>, key: &ObjectKey, endpoints: &EndpointsKey) -> Vec<Endpoint> {
+    let Some(backend) = view.backend(key) else { return Vec::new() };
+    if let Some((service, port)) = service_of(key, &backend) {
+        let of_service = EndpointsKey { port, ..endpoints.clone() };
+        return service_endpoints(view, &service, &of_service, process_routing(view));
+    }
+    let endpoint = |source: &BackendEndpoint| {
+        Some(Endpoint {
+            zone: source.zone.clone().filter(|zone| !zone.is_empty()),
+            hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),
+            ..Endpoint::ready(address(source)?)
+        })
+    };
+    backend.spec.endpoints.iter().filter_map(endpoint).collect()
+}
+
+/// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
+/// L4 routes, only a Backend may have such names.
+pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
+    let has_names = || {
+        view.get(&EndpointsOf { key: key.clone() })
+            .endpoints
+            .iter()
+            .any(|endpoint| endpoint.address.dns_name().is_some())
+    };
+    cannot_check_l4_names(view) && &*key.origin.kind != Kind::Backend.as_str() && has_names()
+}
