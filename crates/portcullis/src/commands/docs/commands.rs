@@ -1,10 +1,14 @@
-//! The command reference, from `--help`.
+//! The command reference, from `--help`. An option that several commands have is described once.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use clap::{Command, CommandFactory};
+use clap::{Arg, Command, CommandFactory};
 
 use crate::cli::Cli;
+
+/// The first command that has each option, by the option's [`description`].
+type Described<'c> = BTreeMap<String, &'c str>;
 
 pub(super) fn page() -> String {
     let mut page = String::from(
@@ -14,20 +18,45 @@ pub(super) fn page() -> String {
     );
     let mut cli = Cli::command();
     cli.build();
+    let mut described = Described::new();
     for command in
         cli.get_subcommands().filter(|command| !command.is_hide_set() && command.get_name() != "help")
     {
-        section(&mut page, command);
+        section(&mut page, command, &mut described);
     }
     page
 }
 
-fn section(page: &mut String, command: &Command) {
-    let help = command.clone().term_width(100).render_help().to_string();
+fn section<'c>(page: &mut String, command: &'c Command, described: &mut Described<'c>) {
     let name = command.get_name();
+    let mut hidden = Vec::new();
+    let mut repeated: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for option in command.get_arguments().filter(|option| !option.is_hide_set()) {
+        let Some(long) = option.get_long().filter(|long| *long != "help") else { continue };
+        let first = *described.entry(description(option)).or_insert(name);
+        if first != name {
+            hidden.push(option.get_id());
+            repeated.entry(first).or_default().push(format!("`--{long}`"));
+        }
+    }
+
+    let hide = |option: Arg| if hidden.contains(&option.get_id()) { option.hide(true) } else { option };
+    let mut shown = command.clone().term_width(100).mut_args(hide);
+
     let _ = write!(page, "\n## portcullis {name}\n\n```text\n");
-    for line in help.lines() {
+    for line in shown.render_help().to_string().lines() {
         let _ = writeln!(page, "{}", line.trim_end());
     }
     page.push_str("```\n");
+    for (first, options) in repeated {
+        let _ = writeln!(page, "\nAs for [`{first}`](#portcullis-{first}): {}.", options.join(", "));
+    }
+}
+
+/// All that `--help` says about an option.
+fn description(option: &Arg) -> String {
+    let values: Vec<_> =
+        option.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
+    let help = option.get_help().map(ToString::to_string);
+    format!("{:?} {option} {help:?} {:?} {values:?}", option.get_short(), option.get_default_values())
 }
