@@ -7,6 +7,7 @@ mod layout;
 mod patches;
 mod variables;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,6 +24,9 @@ use crate::rules::{
     NOT_YAML, PLACEHOLDER, PROTECTION_NOT_CHECKED, TEMPLATE,
 };
 use crate::yaml::Location;
+
+/// How much is parsed for the further deployments of one file.
+const MAX_REREAD_BYTES: usize = 2 << 20;
 
 /// How a file starts that git-crypt has not decrypted.
 const GIT_CRYPT: &[u8] = b"\0GITCRYPT";
@@ -65,8 +69,8 @@ impl Checkout {
         bytes: &[u8],
         namespace: Option<&str>,
     ) -> Contents {
-        let text = contents::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes));
-        let skipped = |why, may_protect| {
+        let text = lossy_text(bytes);
+        let skipped = |why: &str, may_protect| {
             let diagnostic =
                 not_checked(note(FieldPath::ROOT, why).at(at(file, Location::START)), may_protect);
             Contents { diagnostics: vec![diagnostic], ..Contents::default() }
@@ -76,29 +80,39 @@ impl Checkout {
         } else if self.layout.is_patch(path) {
             return skipped("a kustomize patch", mentions_protection(&text));
         }
-        let deployment = self.layout.deployment_of(path);
-        let mut contents = contents::read(file, bytes, namespace, Some(&deployment))
-            .unwrap_or_else(|unusable| Contents { diagnostics: unusable.diagnostics, ..Contents::default() });
-        contents.patches.clear();
-        for Definition { key, object, .. } in &contents.definitions {
-            let patched = deployment.patches.iter().flat_map(|patch| patch.fields_of(key)).cloned();
-            let is_uncertain = object.is_none() || deployment.has_other_namespaces;
-            contents
-                .unknown
-                .entry(key.clone())
-                .or_default()
-                .extend(patched.chain(is_uncertain.then(|| FieldPath::of("metadata"))));
+
+        let (first, others) = self.layout.deployments_of(path, &text);
+        let mut contents = read_as(&first, file, bytes, namespace);
+        let mut keys: Vec<ObjectKey> = contents.definitions.iter().map(|it| it.key.clone()).collect();
+        self.define_all(&mut contents, &first);
+        if keys.is_empty() {
+            return contents;
         }
-        let diagnostics = contents.diagnostics.into_iter().filter(|found| found.rule != &KUSTOMIZATION);
-        contents.diagnostics =
-            diagnostics.map(|found| relaxed(found, file, &text, &contents.unknown)).collect();
+
+        let max_others = MAX_REREAD_BYTES / bytes.len().max(1);
+        if others.len() > max_others {
+            let why = format!("all but {} of its {} users", max_others + 1, others.len() + 1);
+            contents.diagnostics.extend(skipped(&why, mentions_protection(&text)).diagnostics);
+        }
+        for deployment in others.iter().take(max_others) {
+            let mut further = read_as(deployment, file, bytes, namespace);
+            retain_new_objects(&mut further, deployment, &keys);
+            keys.extend(further.definitions.iter().map(|it| it.key.clone()));
+            self.define_all(&mut further, deployment);
+            contents.definitions.append(&mut further.definitions);
+            contents.diagnostics.append(&mut further.diagnostics);
+        }
+        contents
+    }
+
+    /// Replaces the definitions that another deployment has made first by notes.
+    fn define_all(&mut self, contents: &mut Contents, deployment: &Deployment) {
         contents.definitions.retain(|definition| {
             let unknown = contents.unknown.remove(&definition.key).unwrap_or_default();
             self.define(definition, &deployment.root, unknown)
                 .map_err(|note| contents.diagnostics.push(*note))
                 .is_ok()
         });
-        contents
     }
 
     /// Records a definition. The error is a note, if another deployment has defined the object first.
@@ -125,6 +139,41 @@ impl Checkout {
         let note = note(FieldPath::ROOT, message).at(source.locate(&FieldPath::ROOT));
         Err(Box::new(not_checked(note, differs && key.kind.can_protect()).about(key.clone())))
     }
+}
+
+fn lossy_text(bytes: &[u8]) -> Cow<'_, str> {
+    contents::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes))
+}
+
+/// A file's objects as one deployment would apply them.
+fn read_as(deployment: &Deployment, file: &Arc<PathBuf>, bytes: &[u8], namespace: Option<&str>) -> Contents {
+    let text = lossy_text(bytes);
+    let mut contents = contents::read(file, bytes, namespace, Some(deployment))
+        .unwrap_or_else(|unusable| Contents { diagnostics: unusable.diagnostics, ..Contents::default() });
+    contents.patches.clear();
+    for Definition { key, object, .. } in &contents.definitions {
+        let patched = deployment.patches.iter().flat_map(|patch| patch.fields_of(key)).cloned();
+        let is_uncertain = object.is_none() || deployment.has_other_namespaces;
+        contents
+            .unknown
+            .entry(key.clone())
+            .or_default()
+            .extend(patched.chain(is_uncertain.then(|| FieldPath::of("metadata"))));
+    }
+    let diagnostics = contents.diagnostics.into_iter().filter(|found| found.rule != &KUSTOMIZATION);
+    contents.diagnostics = diagnostics.map(|found| relaxed(found, file, &text, &contents.unknown)).collect();
+    contents
+}
+
+/// Keeps what a further deployment of a file adds to the objects with these keys. The same name in another namespace is
+/// taken for another cluster's overlay, unless a Component adds it.
+fn retain_new_objects(contents: &mut Contents, deployment: &Deployment, keys: &[ObjectKey]) {
+    let is_new = |key: &ObjectKey| {
+        let mut namesakes = keys.iter().filter(|known| known.kind == key.kind && known.name == key.name);
+        !namesakes.any(|known| !deployment.is_component || known.namespace == key.namespace)
+    };
+    contents.definitions.retain(|definition| is_new(&definition.key));
+    contents.diagnostics.retain(|found| found.object.as_ref().is_some_and(is_new));
 }
 
 /// Replaces an error that only says that the file is not rendered, or is another tool's.

@@ -12,7 +12,7 @@ use crate::{contents, reader};
 /// The inclusions that are followed from one file. They may form cycles.
 const MAX_INCLUSIONS: usize = 256;
 
-/// How a file reaches a cluster. If there are several ways, this is the first, with the patches of all.
+/// How a file reaches a cluster.
 #[derive(Clone, Default)]
 pub(crate) struct Deployment {
     /// What is applied as a whole. It cannot have an object twice.
@@ -22,9 +22,24 @@ pub(crate) struct Deployment {
     /// For the objects without one.
     pub(super) default_namespace: Option<String>,
     pub(super) has_other_namespaces: bool,
+    /// The file is in a Kustomize Component, which adds to each of its users.
+    pub(super) is_component: bool,
     /// Flux's `postBuild.substitute`.
     pub(super) variables: BTreeMap<String, String>,
     pub(super) patches: Vec<Arc<Patch>>,
+}
+
+impl Deployment {
+    fn has_namespace_of(&self, other: &Deployment) -> bool {
+        self.namespace == other.namespace && self.default_namespace == other.default_namespace
+    }
+
+    /// Whether both make the same objects of this text.
+    fn reads_like(&self, other: &Deployment, text: &str) -> bool {
+        let names = self.variables.keys().chain(other.variables.keys());
+        let mut differing = names.filter(|name| self.variables.get(*name) != other.variables.get(*name));
+        self.has_namespace_of(other) && !differing.any(|name| text.contains(&format!("${{{name}")))
+    }
 }
 
 /// Something that includes files and directories.
@@ -81,6 +96,7 @@ impl Layout {
         let settings = Deployment {
             root: folder.clone(),
             namespace: text(node, "namespace").map(str::to_owned),
+            is_component: text(node, "kind") == Some("Component"),
             patches: Patch::all(node, &|name| read_text(all.get(resolve(name).as_path())?)),
             ..Deployment::default()
         };
@@ -124,19 +140,28 @@ impl Layout {
         self.patch_files.contains(file) && !self.includers.contains_key(file)
     }
 
-    pub(super) fn deployment_of(&self, file: &Path) -> Deployment {
+    /// The first way in which a file with this text is deployed, with the patches of all. Then those that give it another
+    /// namespace or other variables.
+    pub(super) fn deployments_of(&self, file: &Path, text: &str) -> (Deployment, Vec<Deployment>) {
         // A file that its directory's kustomization does not list is not applied with the others.
         let root = file.parent().filter(|folder| !self.kustomizations.contains_key(*folder)).unwrap_or(file);
         let start = Deployment { root: root.to_owned(), ..Deployment::default() };
         let (mut all, mut budget) = (Vec::new(), MAX_INCLUSIONS);
         self.follow(file, start, &mut budget, &mut all);
-        let merged = all.into_iter().reduce(|mut first, other| {
-            first.has_other_namespaces |=
-                first.namespace != other.namespace || first.default_namespace != other.default_namespace;
-            first.patches.extend(other.patches);
-            first
-        });
-        merged.unwrap_or_default()
+
+        let mut all = all.into_iter();
+        let mut first = all.next().unwrap_or_default();
+        let mut others: Vec<Deployment> = Vec::new();
+        for other in all {
+            first.has_other_namespaces |= !first.has_namespace_of(&other);
+            first.patches.extend(other.patches.iter().cloned());
+            if let Some(same) = others.iter_mut().find(|known| known.reads_like(&other, text)) {
+                same.patches.extend(other.patches);
+            } else if !first.reads_like(&other, text) {
+                others.push(other);
+            }
+        }
+        (first, others)
     }
 
     /// Collects the deployments of a path. `inner` has the settings of the kustomizations below it, which outer ones override.
@@ -149,6 +174,7 @@ impl Layout {
         for Includer { file, is_kustomization, settings } in includers.iter().take(*budget).map(Arc::as_ref) {
             *budget = budget.saturating_sub(1);
             let mut outer = settings.clone();
+            outer.is_component |= inner.is_component;
             outer.namespace = outer.namespace.or_else(|| inner.namespace.clone());
             let components = self
                 .components

@@ -67,6 +67,9 @@ enum Format {
     Json,
 }
 
+const NO_LISTENER_HINT: &str = "include the Gateway and its class, and for Ingresses an IngressClass that names it, or add --mesh \
+                                for Service parents; `portcullis check` says why one is not served";
+
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum FailOn {
     ChangedProtection,
@@ -98,15 +101,17 @@ impl Diff {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let ([old, new], supplied) = progress::show("Reading both configurations", || self.read())?;
         let diff = progress::show("Comparing", || diff::Diff::of_inputs(&old, &new))?;
-        match self.output {
-            Format::Text => output::print(&diff.text(Paint::stdout()))?,
-            Format::Markdown => output::print(&diff.markdown())?,
-            Format::Json => {
-                let json = serde_json::to_value(&diff)
-                    .map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?;
-                output::print_json(&json)?;
+        // Otherwise a folder of routes whose Gateway is elsewhere would pass every review.
+        if [&old, &new].iter().all(|it| it.is_without_listeners() && it.errors().is_empty()) {
+            if diff.has_uncompared_input() {
+                self.print(&diff)?;
             }
+            return Err(
+                FatalError::usage("neither side has a listener that is served").hint(NO_LISTENER_HINT)
+            );
         }
+        self.print(&diff)?;
+
         let errors = new.errors();
         output::print_error(&diagnostics_text(&[old.errors(), errors.clone()].concat(), Paint::stderr()));
         let assumed: BTreeSet<String> = old.assumed_secrets().chain(new.assumed_secrets()).collect();
@@ -128,6 +133,19 @@ impl Diff {
         } else {
             Outcome::Clean
         })
+    }
+
+    fn print(&self, diff: &diff::Diff) -> Result<(), FatalError> {
+        match self.output {
+            Format::Text => output::print(&diff.text(Paint::stdout()))?,
+            Format::Markdown => output::print(&diff.markdown())?,
+            Format::Json => {
+                let json = serde_json::to_value(diff)
+                    .map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?;
+                output::print_json(&json)?;
+            }
+        }
+        Ok(())
     }
 
     /// Also returns the names of the Secrets that were missing.
@@ -166,11 +184,6 @@ impl Diff {
         });
         let mut both = [old?, new?];
         let supplied = Configuration::supply_secrets(&mut both)?;
-        // Otherwise a folder of routes whose Gateway is elsewhere would pass every review.
-        if both.iter().all(|it| it.is_without_listeners() && it.errors().is_empty()) {
-            return Err(FatalError::usage("neither side has a listener that is served")
-                .hint("include the Gateway and its class, or add --mesh for Service parents; `portcullis check` says why one is not served"));
-        }
         Ok((both, supplied))
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use portcullis_api::field_path::Step;
 use portcullis_api::{FieldPath, Position};
 use portcullis_files::{YamlValue, parse_documents};
 use serde_json::Value;
@@ -25,6 +26,14 @@ impl Document {
     /// The text at a JSON Pointer.
     pub(super) fn text(&self, pointer: &str) -> Option<&str> {
         self.content.pointer(pointer)?.as_str()
+    }
+
+    /// The value at the end of a path.
+    pub(super) fn at(&self, steps: &[Step]) -> Option<&Value> {
+        steps.iter().try_fold(&self.content, |value, step| match step {
+            Step::Field(name) | Step::Key(name) => value.get(&**name),
+            Step::Index(index) => value.get(index),
+        })
     }
 
     /// Its API group and kind.

@@ -75,6 +75,11 @@ fn contains_any(text: &str, parts: &[&str]) -> bool {
 fn outside_path<'d>(document: &'d Document, file: &Path, root: &Path) -> Option<&'d str> {
     // Those of Flux and Argo CD start at the top of the repository.
     if let Some(path) = document.text("/spec/path").or_else(|| document.text("/spec/source/path")) {
+        // Flux installs itself from the whole of an artifact, which is not this repository.
+        let is_artifact = document.text("/spec/sourceRef/kind").is_some_and(|kind| kind != "GitRepository");
+        if is_artifact && path.trim_matches(['.', '/']).is_empty() {
+            return None;
+        }
         let root = root.canonicalize().ok()?;
         let top = root.ancestors().find(|directory| directory.join(".git").exists())?;
         let included = top.join(path.trim_start_matches('/')).canonicalize().ok()?;

@@ -1,10 +1,12 @@
 //! The documents that differ, but gave no object, or one that a cluster gets in another form.
 
 use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 
 use portcullis_api::field_path::Step;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_files::TEST_FILE_KEY;
+use serde_json::Value;
 
 use super::documents::{self, Document, changed_fields, has_extension};
 use super::tooling::Tooling;
@@ -69,7 +71,9 @@ fn judge(
     let document = pair.get(side).as_ref()?;
     // The image of a Wasm module may be a protection.
     if document.text("/kind") != Some(Kind::EnvoyExtensionPolicy.as_str()) {
-        fields.retain(|field| !is_image(field) && !is_image_parameter(field, document));
+        fields.retain(|field| {
+            !is_image(field) && !is_image_parameter(field, document) && !has_other_images_only(field, pair)
+        });
     }
     fields.first()?;
 
@@ -241,10 +245,22 @@ fn is_image(field: &FieldPath) -> bool {
 /// Whether a field is the value of a Helm parameter of Argo CD, such as `image.tag`.
 fn is_image_parameter(field: &FieldPath, document: &Document) -> bool {
     let [parameter @ .., Step::Field(last)] = field.steps() else { return false };
-    let parameter = parameter.iter().try_fold(&document.content, |value, step| match step {
-        Step::Field(name) | Step::Key(name) => value.get(&**name),
-        Step::Index(index) => value.get(index),
-    });
-    let name = parameter.and_then(|parameter| parameter.get("name")?.as_str());
+    let name = document.at(parameter).and_then(|parameter| parameter.get("name")?.as_str());
     **last == *"value" && name.is_some_and(|name| is_image(&FieldPath::ROOT.fields(name)))
+}
+
+/// Whether a field holds a chart's values as text, and those differ in nothing but images.
+fn has_other_images_only(field: &FieldPath, pair: &Both<Option<Document>>) -> bool {
+    let Some(Step::Field(name) | Step::Key(name)) = field.steps().last() else { return false };
+    let file = Path::new(&**name);
+    if **name != *"values" && !has_extension(file, &["yaml", "yml"]) {
+        return false;
+    }
+    let values = |document: &Option<Document>| {
+        let text = document.as_ref()?.at(field.steps())?.as_str()?;
+        let [values] = <[Document; 1]>::try_from(documents::parse(file, Some(text.as_bytes()))).ok()?;
+        Some(values.content).filter(Value::is_object)
+    };
+    let Some((old, new)) = values(&pair.old).zip(values(&pair.new)) else { return false };
+    changed_fields(&old, &new, &FieldPath::ROOT).iter().all(is_image)
 }

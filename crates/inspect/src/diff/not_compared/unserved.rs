@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::field_path::Step;
+use portcullis_api::listener as api;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_controller_core::object_key;
 use portcullis_model::{Action, FailureReason, Listener, Model};
@@ -39,7 +40,48 @@ struct Causes(BTreeMap<ObjectKey, Vec<Cause>>);
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     let causes = configurations.map(|configuration| Causes::of(configuration));
     let keys: BTreeSet<&ObjectKey> = causes.old.0.keys().chain(causes.new.0.keys()).collect();
-    keys.into_iter().filter_map(|key| judge(key, configurations, &causes)).collect()
+    let judge = |key| {
+        judge(key, configurations, &causes).or_else(|| listener_of_one_side(key, configurations, &causes))
+    };
+    keys.into_iter().filter_map(judge).collect()
+}
+
+/// A listener that is added to an object or removed from it, and is not in effect.
+fn listener_of_one_side(
+    key: &ObjectKey,
+    configurations: Both<&Configuration>,
+    causes: &Both<Causes>,
+) -> Option<NotCompared> {
+    let name = origin(key);
+    let listeners =
+        configurations.map(|configuration| declared_listeners(configuration.defined(&name)?)).both()?;
+    [Side::New, Side::Old].into_iter().find_map(|side| {
+        let is_own =
+            |listener: &api::Listener| listeners.get(side.other()).iter().all(|it| it.name != listener.name);
+        let own = listeners.get(side).iter().enumerate().filter(|(_, listener)| is_own(listener));
+        let parts: Vec<FieldPath> = own.map(|(index, _)| listener_path(index)).collect();
+        let cause = causes.get(side).0.get(key)?.iter().find(|cause| parts.contains(&cause.part))?;
+        Some(NotCompared {
+            reason: Reason::NotServed,
+            position: configurations.new.source(Side::New, &name, None).position,
+            object: Some(key.to_string()),
+            change: Edit::Changed,
+            fields: vec![FieldPath::ROOT.fields("spec.listeners").to_string()],
+            message: Some(cause.message.clone()),
+        })
+    })
+}
+
+fn declared_listeners(object: &Object) -> Option<&[api::Listener]> {
+    match object {
+        Object::Gateway(gateway) => Some(&gateway.spec.listeners),
+        Object::ListenerSet(set) => Some(&set.spec.listeners),
+        _ => None,
+    }
+}
+
+fn listener_path(index: usize) -> FieldPath {
+    FieldPath::of("spec").field("listeners").index(index)
 }
 
 fn judge(
@@ -190,15 +232,10 @@ impl Causes {
             .collect();
         let store = &configuration.offline().store;
         for owner in store.list(Kind::Gateway).chain(store.list(Kind::ListenerSet)) {
-            let declared = match owner {
-                Object::Gateway(gateway) => &gateway.spec.listeners,
-                Object::ListenerSet(set) => &set.spec.listeners,
-                _ => continue,
-            };
-            for (index, listener) in declared.iter().enumerate() {
+            for (index, listener) in declared_listeners(owner).into_iter().flatten().enumerate() {
                 if !used.contains(&(origin(&owner.key()), listener.name.to_string())) {
-                    let part = FieldPath::of("spec").field("listeners").index(index);
-                    self.add(owner.key(), part, format!("the listener {} has no route", listener.name));
+                    let message = format!("the listener {} has no route", listener.name);
+                    self.add(owner.key(), listener_path(index), message);
                 }
             }
         }

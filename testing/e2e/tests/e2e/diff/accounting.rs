@@ -1,8 +1,9 @@
 //! What differs is compared, cannot matter, or is listed as not compared.
 
 use std::fs;
+use std::path::Path;
 
-use portcullis_e2e::manifests::{ingress, policy, route};
+use portcullis_e2e::manifests::{http_gateway, ingress, policy, route};
 use serde_json::{Value, json};
 
 use super::{portcullis, sides};
@@ -43,7 +44,9 @@ fn a_change_is_listed_unless_it_is_compared_or_cannot_matter() {
     let oidc = format!(
         "oidc: {{provider: {{issuer: 'https://one.test', {endpoints}}}, clientID: a, clientSecret: {{name: a}}}}"
     );
-    let cases: [(&str, &str, _, &[&str]); 23] = [
+    let as_text = "{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: a}, \
+                   spec: {source: {helm: {values: '{image: {tag: v1.0}, login: sso}'}}}}";
+    let cases: [(&str, &str, _, &[&str]); 25] = [
         ("kustomization.yaml", kustomization, ("base.yaml", ""), &["notRendered"]),
         ("kustomization.yaml", kustomization, ("v1.0", "v2.0"), &[]),
         ("a.yaml", RELEASE, ("inner", "outer"), &["otherKind"]),
@@ -52,6 +55,8 @@ fn a_change_is_listed_unless_it_is_compared_or_cannot_matter() {
         ("a.yaml", deployment, ("2", "3"), &[]),
         ("a.yaml", parameters, ("v1.0", "v2.0"), &[]),
         ("a.yaml", parameters, ("sso", "none"), &["otherKind"]),
+        ("a.yaml", as_text, ("v1.0", "v2.0"), &[]),
+        ("a.yaml", as_text, ("sso", "none"), &["otherKind"]),
         ("a.yaml", envoy, ("--one", "--two"), &["notServed", "notModelled"]),
         ("a.yaml", &security_policy("shop", &oidc), ("one.test", "two.test"), &["notModelled"]),
         ("README.md", "one", ("one", "two"), &[]),
@@ -152,5 +157,100 @@ fn a_policy_that_leaves_its_file_is_listed_although_another_has_it() {
         let (code, output, _) = portcullis(folder.path(), &format!("{DIFF} -o json"));
         let diff: Value = serde_json::from_str(&output).unwrap();
         assert_eq!((code, &diff["notCompared"][0]["reason"]), (4, &json!(reason)), "{output}");
+    }
+}
+
+/// The exit code of the recipe, and what it prints.
+fn recipe(folder: &Path, sides: &str) -> (i32, String) {
+    let line = format!("diff --for cluster {sides} --fail-on exposed-backend,not-compared");
+    let (code, output, _) = portcullis(folder, &line);
+    (code, output)
+}
+
+fn write(folder: &Path, file: &str, text: &str) {
+    let path = folder.join(file);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+}
+
+#[test]
+fn a_listener_without_routes_is_listed_when_it_is_added_or_removed() {
+    let gateway = "{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: spare}, \
+                   spec: {gatewayClassName: c, listeners: [{name: a, protocol: HTTP, port: 81}]}}\n";
+    let text = gateway.to_owned() + &route("other", "").replace("name: web", "name: spare");
+    let folder = sides("a.yaml", &text, ("port: 81}", "port: 81}, {name: b, protocol: TCP, port: 82}"));
+    for order in ["old new", "new old"] {
+        let (code, output) = recipe(folder.path(), order);
+        assert_eq!((code, output.contains("the listener b has no route")), (4, true), "{output}");
+    }
+}
+
+#[test]
+fn without_a_gateway_what_differs_is_still_listed() {
+    let folder = tempfile::tempdir().unwrap();
+    for side in ["old", "new"] {
+        let text = ingress("a", &[], &[&format!("Prefix a.test/{side} app")]);
+        write(folder.path(), &format!("{side}/a.yaml"), &text);
+    }
+    let (code, output) = recipe(folder.path(), "old new");
+    assert_eq!((code, output.contains("changed Ingress/default/a")), (2, true), "{output}");
+}
+
+/// Two applications that Flux deploys, of which `users` get a password from one Component.
+fn write_applications(root: &Path, users: &[&str]) {
+    write(root, "gateway.yaml", &http_gateway(80));
+    write(
+        root,
+        "login/kustomization.yaml",
+        "{apiVersion: kustomize.config.k8s.io/v1alpha1, kind: Component, resources: [policy.yaml]}",
+    );
+    write(root, "login/policy.yaml", &security_policy("APP", PASSWORD).replace("APP", "'${APP}'"));
+    for name in ["blog", "wiki"] {
+        let components = if users.contains(&name) { "../../login" } else { "" };
+        let flux = format!(
+            "{{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, metadata: {{name: {name}}}, \
+              spec: {{path: ./apps/{name}, components: [{components}], postBuild: {{substitute: {{APP: {name}}}}}}}}}"
+        );
+        write(root, &format!("flux/{name}.yaml"), &flux);
+        write(root, &format!("apps/{name}/route.yaml"), &route(name, ""));
+    }
+}
+
+#[test]
+fn a_shared_component_protects_each_of_its_users() {
+    let both = &["blog", "wiki"][..];
+    for (old, new, renamed, lost) in [
+        (both, both, Some("wiki"), Some("/wiki")),
+        (both, both, Some("blog"), Some("/blog")),
+        (both, &["blog"], None, Some("/wiki")),
+        (&["wiki"], both, None, None),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        write_applications(&folder.path().join("old"), old);
+        write_applications(&folder.path().join("new"), new);
+        if let Some(name) = renamed {
+            let text = route(name, "").replacen(&format!("name: {name}"), "name: renamed", 1);
+            write(folder.path(), &format!("new/apps/{name}/route.yaml"), &text);
+        }
+        let (_, output) = recipe(folder.path(), "old new -o json");
+        let diff: Value = serde_json::from_str(&output).unwrap();
+        let losses = diff["changes"].as_array().unwrap().iter().filter(|it| it["group"] == "lostProtection");
+        let urls = losses.map(|loss| loss["requests"][0]["sample"]["url"].as_str().unwrap());
+        let paths: Vec<&str> = urls.map(|url| &url[url.rfind('/').unwrap()..]).collect();
+        assert_eq!(paths, Vec::from_iter(lost), "{output}");
+    }
+}
+
+#[test]
+fn only_the_root_of_a_git_repository_is_taken_for_this_one() {
+    for (source, expected) in [("OCIRepository", 0), ("GitRepository", 4)] {
+        let flux = format!(
+            "{{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, metadata: {{name: flux}}, \
+              spec: {{path: ./, sourceRef: {{kind: {source}, name: flux}}}}}} # one"
+        );
+        let folder = sides("flux.yaml", &flux, ("one", "two"));
+        fs::create_dir(folder.path().join(".git")).unwrap();
+        let (code, output) = recipe(folder.path(), "old new");
+        assert_eq!(code, expected, "{output}");
     }
 }
