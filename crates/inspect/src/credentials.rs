@@ -29,7 +29,8 @@ pub(crate) fn is_credential(name: &str, value: &str) -> bool {
 
 fn is_credential_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    let words: Vec<&str> = name.split(|letter: char| !letter.is_ascii_alphanumeric()).collect();
+    let parts = name.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let words: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
     let letters = words.concat();
     NAME_PARTS.iter().any(|part| letters.contains(part))
         || NAME_ENDINGS.iter().any(|ending| letters.ends_with(ending))

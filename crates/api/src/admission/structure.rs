@@ -18,7 +18,7 @@ use crate::{
     cel::node::Node,
     diagnostic::Diagnostic,
     field_path::Step,
-    patterns::{BASE64, DATE_TIME, Pattern},
+    patterns::{BASE64, DATE_TIME, FIELD_VALUE, HEADER_VALUE, Pattern},
     schema::{Field, Integer, List, Schema, Shape, Text, TextFormat, Unique, integer, type_of},
     spelling::nearest,
     text::InvalidText,
@@ -154,6 +154,12 @@ fn validate_text(text: &Text, value: &str, ctx: &mut ValidationContext) {
         Err(InvalidText::TooShort { min: 1 }) => ctx.report(&TOO_SHORT, "must not be empty"),
         Err(broken @ InvalidText::TooShort { .. }) => ctx.report(&TOO_SHORT, broken.to_string()),
         Err(broken @ InvalidText::TooLong { .. }) => ctx.report(&TOO_LONG, broken.to_string()),
+        // It may be a credential, so it is not quoted.
+        Err(broken @ InvalidText::Pattern { pattern })
+            if [HEADER_VALUE.source, FIELD_VALUE.source].contains(&pattern) =>
+        {
+            ctx.report(&PATTERN, broken.to_string());
+        }
         Err(broken @ InvalidText::Pattern { .. }) => {
             let diagnostic = Diagnostic::new(&PATTERN, ctx.path.clone(), format!("{value:?} {broken}"));
             ctx.push(match correction(&text.limits, value) {

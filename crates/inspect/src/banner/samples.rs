@@ -14,6 +14,7 @@ use portcullis_model::{
 };
 use portcullis_routing::{PortTable, Request, Scheme, canonical_path};
 
+use crate::credentials::is_credential;
 use crate::ingresses::is_passed_through;
 use crate::render::shell_word;
 
@@ -115,7 +116,7 @@ impl ListenerTarget<'_> {
             };
         }
         for header in &matcher.headers {
-            let ValueMatch::Exact(value) = &header.value else { return None };
+            let value = printable(header.name.as_str(), &header.value)?;
             let _ = write!(command, " -H {}", shell_word(&format!("{}: {value}", header.name.as_str())));
         }
         let host = self.host_name();
@@ -168,10 +169,18 @@ fn path(matcher: &PathMatch) -> Option<&str> {
     }
 }
 
+/// The value that a request needs, unless it is a credential.
+fn printable<'v>(name: &str, value: &'v ValueMatch) -> Option<&'v str> {
+    match value {
+        ValueMatch::Exact(value) if !is_credential(name, value) => Some(value),
+        _ => None,
+    }
+}
+
 fn query(matcher: &Match) -> Option<String> {
     let mut query = String::new();
     for (index, parameter) in matcher.query.iter().enumerate() {
-        let ValueMatch::Exact(value) = &parameter.value else { return None };
+        let value = printable(&parameter.name, &parameter.value)?;
         let separator = if index == 0 { '?' } else { '&' };
         let _ = write!(query, "{separator}{}={}", encoded(&parameter.name), encoded(value));
     }

@@ -72,15 +72,21 @@ fn is_charged(view: &View<'_>, object: &ObjectKey, text: &str) -> bool {
 
 /// Checks that an expression may be compiled: it is not large, or one of `objects` has it and is within the budget.
 pub(crate) fn check_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> Result<(), String> {
+    if is_within_budget(view, objects, text) { Ok(()) } else { Err(over_budget(&quoted(text))) }
+}
+
+fn is_within_budget(view: &View<'_>, objects: &[ObjectKey], text: &str) -> bool {
     let has_paid =
         |object: &ObjectKey| is_charged(view, object, text) && *view.get(&IsWithinBudget(object.clone()));
-    if charge(text).is_none() || objects.iter().any(has_paid) {
-        return Ok(());
-    }
-    Err(format!(
-        "regular expression {text:?} exceeds the namespace's share of {} MiB",
-        PATTERN_BUDGET_BYTES >> 20
-    ))
+    charge(text).is_none() || objects.iter().any(has_paid)
+}
+
+fn quoted(text: &str) -> String {
+    format!("regular expression {text:?}")
+}
+
+fn over_budget(subject: &str) -> String {
+    format!("{subject} exceeds the namespace's share of {} MiB", PATTERN_BUDGET_BYTES >> 20)
 }
 
 /// Compiles the expressions of one rule.
@@ -99,14 +105,23 @@ impl<'a> PatternCompiler<'a> {
     /// Compiles an expression. One that is too large or over the budget becomes a cheap superset, so that its
     /// requests do not fall through to another rule; [`Self::findings`] then fails the rule.
     pub(crate) fn compile(&self, text: &str) -> Result<Pattern, String> {
-        let describe = |error: &PatternError| format!("regular expression {text:?}: {error}");
-        let reason = if let Err(message) = check_budget(self.view, std::slice::from_ref(self.route), text) {
-            (&PATTERN_BUDGET_EXCEEDED, message)
-        } else {
+        self.compile_as(text, || quoted(text))
+    }
+
+    /// The same for the value of a header or query parameter. It may be a credential, so errors do not quote it.
+    pub(crate) fn compile_value(&self, name: &str, text: &str) -> Result<Pattern, String> {
+        self.compile_as(text, || format!("regular expression for {name}"))
+    }
+
+    fn compile_as(&self, text: &str, subject: impl Fn() -> String) -> Result<Pattern, String> {
+        let describe = |error: &PatternError| format!("{}: {error}", subject());
+        let reason = if is_within_budget(self.view, std::slice::from_ref(self.route), text) {
             match Pattern::new(text) {
                 Err(error) if error.is_too_large() => (&UNSUPPORTED_RULE_VALUE, describe(&error)),
                 compiled => return compiled.map_err(|error| describe(&error)),
             }
+        } else {
+            (&PATTERN_BUDGET_EXCEEDED, over_budget(&subject()))
         };
         let superset = Pattern::superset(text).map_err(|error| describe(&error))?;
         self.replaced.borrow_mut().push(reason);

@@ -46,7 +46,7 @@ pub(crate) fn read(
 fn read_method(source: &GrpcMethodMatch, patterns: &PatternCompiler<'_>) -> Result<CallMatch, String> {
     let read = |name: &Option<Arc<str>>| -> Result<Option<ValueMatch>, String> {
         let name = name.as_deref().filter(|name| !name.is_empty());
-        name.map(|name| value(&source.match_type, name, patterns)).transpose()
+        name.map(|name| value(&source.match_type, name, |text| patterns.compile(text))).transpose()
     };
     Ok(CallMatch { service: read(&source.service)?, method: read(&source.method)? })
 }

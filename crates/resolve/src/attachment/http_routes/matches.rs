@@ -6,7 +6,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::http_route::{
     HttpMethod, HttpPathMatch, HttpQueryParamMatch, HttpRouteMatch, PathMatchType, ValueMatchType,
 };
-use portcullis_model::{HeaderMatch, HeaderName, Match, PathMatch, QueryMatch, ValueMatch};
+use portcullis_model::{HeaderMatch, HeaderName, Match, PathMatch, Pattern, QueryMatch, ValueMatch};
 
 use crate::base::causes::UNSUPPORTED_RULE_VALUE;
 use crate::base::finding::Finding;
@@ -96,11 +96,16 @@ pub(crate) fn read_headers<'a>(
 fn read_header(header: &Header<'_>, patterns: &PatternCompiler<'_>) -> Result<HeaderMatch, String> {
     let name =
         HeaderName::new(header.name).ok_or_else(|| format!("{} is not a valid header name", header.name))?;
-    Ok(HeaderMatch { name, value: value(header.match_type, header.value, patterns)? })
+    Ok(HeaderMatch {
+        name,
+        value: value(header.match_type, header.value, |text| patterns.compile_value(header.name, text))?,
+    })
 }
 
 fn read_query(parameter: &HttpQueryParamMatch, patterns: &PatternCompiler<'_>) -> Result<QueryMatch, String> {
-    let value = value(&parameter.match_type, parameter.value.as_str(), patterns)?;
+    let value = value(&parameter.match_type, parameter.value.as_str(), |text| {
+        patterns.compile_value(parameter.name.as_str(), text)
+    })?;
     Ok(QueryMatch { name: parameter.name.shared(), value })
 }
 
@@ -108,11 +113,11 @@ fn read_query(parameter: &HttpQueryParamMatch, patterns: &PatternCompiler<'_>) -
 pub(crate) fn value(
     match_type: &ValueMatchType,
     value: &str,
-    patterns: &PatternCompiler<'_>,
+    compile: impl FnOnce(&str) -> Result<Pattern, String>,
 ) -> Result<ValueMatch, String> {
     match match_type {
         ValueMatchType::Exact => Ok(ValueMatch::Exact(value.into())),
-        ValueMatchType::RegularExpression => patterns.compile(value).map(ValueMatch::Regex),
+        ValueMatchType::RegularExpression => compile(value).map(ValueMatch::Regex),
         ValueMatchType::Other(other) => Err(format!("match type {other} is not supported")),
     }
 }

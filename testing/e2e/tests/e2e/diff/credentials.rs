@@ -4,13 +4,13 @@ use portcullis_e2e::manifests::{ingress, ingress_class, policy, route};
 
 use super::{portcullis, sides};
 
-#[test]
-fn no_view_prints_a_credential() {
+/// Each has the credential `made-up-one`.
+fn manifests() -> Vec<String> {
     let matching =
         |conditions: &str| route("other", "").replace("matches: [{", &format!("matches: [{{{conditions}, "));
     let header = "{name: X-Auth-Token, value: made-up-one}";
     let limit = "limit: {requests: 1, unit: Hour}";
-    for text in [
+    vec![
         matching("headers: [{name: Authorization, value: Bearer made-up-one}]"),
         matching("headers: [{name: X-Origin-Verify, value: made-up-one-9f86d081884c7d659a}]"),
         ingress_class(&[])
@@ -19,6 +19,13 @@ fn no_view_prints_a_credential() {
                 &[("auth-url", "http://auth.test/check?token=made-up-one")],
                 &["Prefix a.test/other app"],
             ),
+        matching("headers: [{name: X-Api-Key, type: RegularExpression, value: 'made-up-one('}]"),
+        policy(
+            "ClientTrafficPolicy",
+            "Gateway",
+            "web",
+            "headers: {lateResponseHeaders: {set: [{name: x-session, value: made-up-one}]}}",
+        ),
         matching("queryParams: [{name: api_key, value: made-up-one}]"),
         route(
             "other",
@@ -40,7 +47,12 @@ fn no_view_prints_a_credential() {
                 "rateLimit: {{local: {{rules: [{{clientSelectors: [{{headers: [{header}]}}], {limit}}}]}}}}"
             ),
         ),
-    ] {
+    ]
+}
+
+#[test]
+fn no_view_prints_a_credential() {
+    for text in manifests() {
         let folder = sides("a.yaml", &text, ("made-up-one", "made-up-two"));
         for line in [
             "diff --for cluster old new",
@@ -60,4 +72,14 @@ fn no_view_prints_a_credential() {
             }
         }
     }
+}
+
+#[test]
+fn the_error_of_an_invalid_header_value_does_not_quote_it() {
+    let filter =
+        r#"{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: a, value: "made-up-one\n"}]}}"#;
+    let folder = sides("a.yaml", &route("other", &format!("filters: [{filter}]")), ("one", "two"));
+    let (code, output, errors) = portcullis(folder.path(), "diff old new");
+    let text = output + &errors;
+    assert_eq!((code, text.contains("PC0208"), text.contains("made-up")), (1, true, false), "{text}");
 }
