@@ -30,7 +30,7 @@ pub use cluster::ClusterSource;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders, placeholders_for_hosts};
-pub(crate) use parents::{gateway_of, is_of_another_controller, unserved_routes};
+pub(crate) use parents::{gateway_of, remove_those_of_other_controllers, unserved_routes};
 use references::References;
 pub use rendered::Rendered;
 

@@ -128,6 +128,8 @@ pub enum Unobserved {
     FurtherSources,
     /// The hosts of failed QUIC handshakes.
     QuicHandshakes,
+    /// Connections that send no valid HTTP.
+    ProtocolErrors,
 }
 
 impl Unobserved {
@@ -139,7 +141,7 @@ impl Unobserved {
                 "failed connections, gRPC errors and requests that pass unchecked, of proxies from an earlier release"
             }
             Self::HandshakeCauses => {
-                "failed TLS handshakes, unless nearly all of a port fail since a change, and their causes"
+                "failed TLS handshakes, unless nearly all of a port end with an alert since a change, and their causes"
             }
             Self::Sessions => "failures of TCP, TLS and UDP routes",
             Self::StalledBodies => "stalled response bodies",
@@ -147,6 +149,7 @@ impl Unobserved {
             Self::SkippedModules => "Wasm modules that fail open",
             Self::FurtherSources => "failures of some hosts and routes, since too many others are counted",
             Self::QuicHandshakes => "failed HTTP/3 handshakes by host",
+            Self::ProtocolErrors => "connections that send no valid HTTP, as with an unexpected PROXY header",
         }
     }
 }

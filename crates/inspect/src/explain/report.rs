@@ -51,7 +51,8 @@ impl Query {
         }
         let port_offset = live.as_ref().and_then(|live| live.port_offset).map_or(0, NonZeroU16::get);
         let query = self.with_proxy_offset(port_offset, &resolved.model);
-        let report = query.explain_with(&Explainer::new(&resolved.model), live.as_ref());
+        let explainer = Explainer::new(&resolved.model).for_engine(offline.resolver.engine());
+        let report = query.explain_with(&explainer, live.as_ref());
         Ok(query.with_diagnostics(report, &offline.store, resolved))
     }
 

@@ -1,10 +1,10 @@
 //! The listeners that a route's `parentRef` names, and routes whose listeners are not served.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::field_path::Step;
 use portcullis_api::listener::Listener;
-use portcullis_api::{Diagnostic, Kind, Object, ObjectKey};
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{HostPattern, Model, Origin};
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
@@ -102,8 +102,26 @@ pub(super) fn named_listeners<'a>(
     Some((parent, named.collect()))
 }
 
+/// Drops the findings about other controllers' Gateways, and all those of the routes that have no other parent.
+pub(crate) fn remove_those_of_other_controllers(store: &Store, findings: &mut Vec<Diagnostic>) {
+    let mut foreign_parents: BTreeMap<ObjectKey, BTreeSet<FieldPath>> = BTreeMap::new();
+    findings.retain(|finding| {
+        let Some(key) = finding.object.as_ref().filter(|_| is_of_another_controller(store, finding)) else {
+            return true;
+        };
+        foreign_parents.entry(key.clone()).or_default().insert(finding.path.clone());
+        false
+    });
+
+    let is_foreign_route = |key: &ObjectKey| {
+        let parents = store.get(key).and_then(Object::route_parents);
+        foreign_parents.get(key).zip(parents).is_some_and(|(foreign, all)| foreign.len() == all.len())
+    };
+    findings.retain(|finding| !finding.object.as_ref().is_some_and(is_foreign_route));
+}
+
 /// Whether a finding only says that an object's class or parent, which exists, is not managed here.
-pub(crate) fn is_of_another_controller(store: &Store, finding: &Diagnostic) -> bool {
+fn is_of_another_controller(store: &Store, finding: &Diagnostic) -> bool {
     let Some(key) = finding.object.as_ref().filter(|_| NOT_MANAGED.contains(&finding.rule.code)) else {
         return false;
     };

@@ -54,7 +54,7 @@ impl Configuration {
         warnings.extend(lint::path_aliases::lint(model));
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
         if engine.source != Source::Files {
-            found.retain(|finding| !offline::is_of_another_controller(store, finding));
+            offline::remove_those_of_other_controllers(store, &mut found);
         }
         let mut problems = problems::of(&found);
         if engine.source == Source::Files {
@@ -71,7 +71,7 @@ impl Configuration {
             certificates: certificates::summaries(&listeners, now),
             stable_period: certificates::stable_period(&listeners, now),
             problems,
-            explainer: Explainer::new(model),
+            explainer: Explainer::new(model).for_engine(engine),
             snapshot,
         }
     }

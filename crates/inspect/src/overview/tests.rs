@@ -340,6 +340,13 @@ fn another_installations_gateway_is_no_problem_and_a_missing_class_or_parent_is(
     for (manifests, expected) in [
         (foreign.replace("gatewayClassName: portcullis", "gatewayClassName: typo"), &["PC0303"][..]),
         (foreign.replace("[{name: web}]", "[{name: typo}]"), &["PC0404"]),
+        (foreign.replace("name: shop, port", "name: absent, port"), &[]),
+        (
+            foreign
+                .replace("name: shop, port", "name: absent, port")
+                .replace("[{name: web}]", "[{name: web}, {name: typo}]"),
+            &["PC0501", "PC0404"],
+        ),
         (foreign, &[]),
     ] {
         let loaded = portcullis_files::read("-".as_ref(), manifests.as_bytes());

@@ -134,7 +134,8 @@ impl TestReport {
     /// Runs every case. With `requires_coverage`, a rule that none of them reaches is a failure.
     pub fn run(suites: &[TestSuite], manifests: &Manifests, requires_coverage: bool) -> TestReport {
         let offline = &manifests.offline;
-        let explainer = Explainer::new(&offline.resolver.resolved().model);
+        let explainer =
+            Explainer::new(&offline.resolver.resolved().model).for_engine(offline.resolver.engine());
         let mut runner = Runner { offline, explainer, reached: ReachedRules::default(), failures: 0 };
         let run_suite = |suite: &TestSuite| SuiteResult {
             file: suite.file.clone(),

@@ -9,6 +9,7 @@ use portcullis_telemetry::{UnreadProxy, escape};
 use serde_json::Value;
 
 use super::statuses::{addresses, list, reference_text, string};
+use crate::lint::BACKEND_DOWN;
 use crate::offline::ACME_CODES;
 use crate::overview::{Health, Overview, Problem, traffic};
 use crate::render::Paint;
@@ -171,14 +172,19 @@ fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more)") }
 }
 
-/// The first hint of each code that the table shows.
+/// The first hint of each code that the table shows. For a backend that is down, that of each cause.
 fn hints(problems: &[Problem], by_row: &RowProblems<'_>, paint: Paint) -> String {
-    let (mut text, mut codes) = (String::new(), BTreeSet::new());
+    let mut text = String::new();
+    let mut explained = BTreeSet::new();
     let by_row: BTreeMap<_, _> = by_row.iter().map(|(name, all)| (name, shown_problems(all))).collect();
     let is_shown =
         |problem: &&Problem| by_row.get(&row_name(problem)).is_some_and(|row| row.contains(problem));
     let shown = problems.iter().filter(is_shown);
-    for problem in shown.filter(|problem| !problem.hint.is_empty() && codes.insert(problem.code)) {
+    for problem in shown.filter(|problem| !problem.hint.is_empty()) {
+        let cause = (problem.code == BACKEND_DOWN.code).then_some(&problem.hint);
+        if !explained.insert((problem.code, cause)) {
+            continue;
+        }
         let _ = writeln!(text, "{}: {}", paint.hint(problem.code), escape::line(&problem.hint));
     }
     text

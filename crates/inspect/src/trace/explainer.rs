@@ -1,21 +1,48 @@
 //! The lookup tables of a model, built once for any number of requests.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use portcullis_model::{BindAddress, Model, Origin, Port, Reason, Transport};
-use portcullis_resolve::mesh_fleet;
+use portcullis_resolve::{Capability, Engine, mesh_fleet};
 
 use super::explanation::{Explanation, Rejection};
 use super::listeners::{PortTables, binds};
 use super::{Detail, RequestQuery, nearest, trace};
+
+/// What follows `x-envoy-` in the headers that Envoy removes or replaces in a request from outside.
+///
+/// An end-to-end test sends each to Envoy.
+const CONTROL_HEADERS: [&str; 18] = [
+    "decorator-operation",
+    "downstream-service-cluster",
+    "downstream-service-node",
+    "expected-rq-timeout-ms",
+    "external-address",
+    "force-trace",
+    "internal",
+    "ip-tags",
+    "max-retries",
+    "original-path",
+    "retriable-header-names",
+    "retriable-status-codes",
+    "retry-grpc-on",
+    "retry-on",
+    "upstream-alt-stat-name",
+    "upstream-rq-per-try-timeout-ms",
+    "upstream-rq-timeout-alt-response",
+    "upstream-rq-timeout-ms",
+];
 
 /// Explains requests against one model. A port's tables are built when a request first reaches it, and then kept.
 pub struct Explainer {
     model: Model,
     /// The TCP ports of the model and of its Gateways' fleets.
     ports: Vec<BoundPort>,
+    /// Whether the engine removes a client's [`CONTROL_HEADERS`].
+    removes_control_headers: bool,
 }
 
 struct BoundPort {
@@ -60,7 +87,12 @@ impl Explainer {
                     tables: OnceLock::new(),
                 }
             });
-        Explainer { model: model.clone(), ports: ports.collect() }
+        Explainer { model: model.clone(), ports: ports.collect(), removes_control_headers: false }
+    }
+
+    /// With what this engine does differently from the native proxy.
+    pub(crate) fn for_engine(self, engine: &Engine) -> Explainer {
+        Explainer { removes_control_headers: engine.has(Capability::ControlHeaders), ..self }
     }
 
     /// The model that it explains.
@@ -82,9 +114,21 @@ impl Explainer {
         ports.filter_map(|port| Some(&port.tables().listener_for_host(query)?.id.gateway)).collect()
     }
 
+    fn as_received<'q>(&self, query: &'q RequestQuery) -> Cow<'q, RequestQuery> {
+        let mut received = Cow::Borrowed(query);
+        if self.removes_control_headers {
+            let is_control = |name: &str| {
+                name.strip_prefix("x-envoy-").is_some_and(|rest| CONTROL_HEADERS.contains(&rest))
+            };
+            received.to_mut().headers.retain(|(name, _)| !is_control(name.as_str()));
+        }
+        received
+    }
+
     /// With [`Detail::Outcome`] it costs one lookup.
     pub(crate) fn explain_in(&self, query: &RequestQuery, detail: Detail) -> Explanation {
         let mut explanation = Explanation::new(query);
+        let query = &*self.as_received(query);
         let traced = self.port(query).and_then(|port| {
             explanation.address = Some(port.address.to_string());
             trace(&self.model, port.tables(), query, detail, &mut explanation)

@@ -44,6 +44,7 @@ pub(super) struct QuerySource<'q> {
     detail: Detail,
     /// A client is taken to pass the listener's validation.
     has_certificate: bool,
+    pub(super) has_generated_id: bool,
     pub(super) client: Client,
 }
 
@@ -61,6 +62,7 @@ impl<'q> QuerySource<'q> {
             peer_text: query.peer.map(|peer| peer.to_canonical().to_string()),
             detail,
             has_certificate: listener.protocol.tls().is_some_and(|tls| tls.clients.is_some()),
+            has_generated_id: false,
             client: query.peer.filter(|_| detail != Detail::Outcome).map_or(Client::Unspecified, Client::At),
         }
     }
@@ -182,6 +184,7 @@ impl RequestSource for QuerySource<'_> {
     }
 
     fn generate_request_id(&mut self, write: impl FnOnce(&[u8])) {
+        self.has_generated_id = true;
         write(REQUEST_ID);
     }
 }

@@ -458,7 +458,7 @@ causes! {
         "fallback does not apply to UDPRoutes, so the Backend gets its share of this route's traffic",
         "remove the Backend from the route, or give it weight 0 until it is needed";
     POLICY_INVALID = "PC0510" Error "Invalid",
-        "the policy cannot be enforced, so its targets get no traffic",
+        "the policy cannot be enforced, so its targets get no traffic, or with failOpen pass unchecked",
         "its targets stay blocked until it is valid; deleting the policy serves them without it";
     BACKEND_ADDRESS_BLOCKED = "PC0511" Error "UnsupportedValue",
         "in a cluster, backends on loopback or link-local addresses or Unix sockets are blocked",

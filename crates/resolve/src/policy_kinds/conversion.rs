@@ -23,6 +23,8 @@ use crate::base::validator::Validator;
 use crate::policy_kinds::client_traffic::client_policy;
 use crate::references::envoy_proxy::ProxyConfigOf;
 
+const FAIL_OPEN_HINT: &str = "correct it, or remove failOpen to block its targets meanwhile";
+
 /// The policies that are converted, and where their filters are served.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PolicyScope {
@@ -111,7 +113,14 @@ impl<'a> PolicyContext<'a> {
 
     /// The clusters of the services that have `backendSettings`, and the findings.
     pub(crate) fn finish(self) -> (Vec<Arc<Cluster>>, Vec<Finding>) {
-        (self.clusters, self.validator.finish())
+        let fails_open = !self.fails_closed();
+        let mut findings = self.validator.finish();
+        // The cause's own words say that traffic is blocked.
+        for error in findings.iter_mut().filter(|finding| fails_open && finding.is_error()) {
+            error.message = format!("{}; with failOpen, requests pass unchecked", error.message).into();
+            error.hint = Some(FAIL_OPEN_HINT.into());
+        }
+        (self.clusters, findings)
     }
 
     /// Converts each item of a list, and leaves out the invalid ones.

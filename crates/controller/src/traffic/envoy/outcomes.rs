@@ -9,8 +9,9 @@ use super::names::ClusterSeries;
 use super::sample::Sample;
 use crate::traffic::scope::FleetScope;
 
-const UNOBSERVED: [Unobserved; 5] = [
+const UNOBSERVED: [Unobserved; 6] = [
     Unobserved::HandshakeCauses,
+    Unobserved::ProtocolErrors,
     Unobserved::Sessions,
     Unobserved::StalledBodies,
     Unobserved::SlowEndpoints,

@@ -434,3 +434,21 @@ FAIL: GET flaky.test
         assert_eq!(report(&manifests, &text), "2 cases: 2 passed, 0 failed; 2 of 2 rules reached\n");
     }
 }
+
+#[test]
+fn a_request_id_that_the_listener_keeps_is_authorized() {
+    let rule = "{action: Deny, principal: {headers: [{name: x-request-id, values: [abc]}]}}";
+    for (mode, expected) in [("Preserve", DENIED), ("PreserveOrGenerate", DENIED), ("Generate", "")] {
+        let manifests = with_gateway(&[
+            secured("a", &format!("authorization: {{defaultAction: Allow, rules: [{rule}]}}")),
+            policy(
+                "ClientTrafficPolicy",
+                "ids",
+                "kind: Gateway, name: web",
+                &format!("headers: {{requestID: {mode}}}"),
+            ),
+        ]);
+        let request = "{url: a.test, clientAddress: 10.0.0.1, headers: {x-request-id: abc}}";
+        assert_rows(&manifests, &[(request, "backend: a", expected)]);
+    }
+}

@@ -27,7 +27,10 @@ pub(super) struct UnknownInputs {
 impl UnknownInputs {
     pub(super) fn new(options: &ClientOptions, source: &QuerySource<'_>) -> UnknownInputs {
         let mut unknown = UnknownInputs::of_early_headers(options);
-        unknown.add_header("x-request-id", [Cause::GeneratedValues]);
+        // Without a setting, only a trusted proxy keeps its ID.
+        if source.has_generated_id || options.headers.request_id.is_none() {
+            unknown.add_header("x-request-id", [Cause::GeneratedValues]);
+        }
         if source.has_verified_certificate() {
             unknown.add_header("x-forwarded-client-cert", [Cause::GeneratedValues]);
         }

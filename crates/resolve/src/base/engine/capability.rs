@@ -40,6 +40,8 @@ pub enum Capability {
     WholeCel,
     /// EnvoyPatchPolicies.
     Patches,
+    /// Headers that control the proxy, such as `x-envoy-max-retries`. It removes those of clients.
+    ControlHeaders,
 }
 
 impl Engine {
@@ -63,7 +65,8 @@ impl Engine {
             Capability::HopByHopRemoval
             | Capability::LoadBalancerModules
             | Capability::WholeCel
-            | Capability::Patches => self.is_envoy(),
+            | Capability::Patches
+            | Capability::ControlHeaders => self.is_envoy(),
         }
     }
 }

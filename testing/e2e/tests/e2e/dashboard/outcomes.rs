@@ -317,3 +317,17 @@ fn a_backend_that_closes_each_connection_is_not_taken_for_stopped() {
     let page = admin_page(&engines, Engine::Native, "/ui/");
     assert!(page.contains("PC0730") && !page.contains("application is running"), "{page}");
 }
+
+#[test]
+fn an_invalid_authorizer_that_fails_open_is_not_said_to_block() {
+    let auth = "extAuth: {failOpen: true, http: {backendRefs: [{name: absent, port: 80}]}}";
+    let Some(engines) = start(&Engine::ALL, &(echo::service("app") + &secured_route("open", auth))) else {
+        return;
+    };
+    for engine in Engine::ALL {
+        assert_eq!(get(&engines, engine, "/open"), 200);
+        let page = admin_page(&engines, engine, "/ui/");
+        let says = ["with failOpen, requests pass unchecked", "stay blocked"].map(|text| page.contains(text));
+        assert_eq!(says, [true, false], "{page}");
+    }
+}

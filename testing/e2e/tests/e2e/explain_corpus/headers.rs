@@ -4,8 +4,10 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use portcullis_e2e::http::Connection;
-use portcullis_e2e::manifests::{gateway, ingress, ingress_class, policy, route, secured_route};
-use portcullis_e2e::{Portcullis, echo, ports, program};
+use portcullis_e2e::manifests::{
+    gateway, http_gateway, ingress, ingress_class, policy, route, secured_route,
+};
+use portcullis_e2e::{Engine, Engines, Portcullis, echo, ports, program};
 use serde_json::{Map, json};
 
 const HEADERS: [(&str, &str); 14] = [
@@ -59,10 +61,11 @@ fn manifests(ports: &[u16]) -> String {
 }
 
 /// Sends a request. Returns its status, and the test case that expects what has happened.
-fn observe(port: u16, kind: &str, index: usize, headers: &[(&str, &str)]) -> (u16, String) {
+fn observe(address: SocketAddr, kind: &str, index: usize, headers: &[(&str, &str)]) -> (u16, String) {
+    let port = address.port();
     let lines = Vec::from_iter(headers.iter().map(|(name, value)| format!("{name}: {value}\r\n"))).concat();
     let head = format!("GET /{kind}{index} HTTP/1.1\r\nHost: {kind}.test:{port}\r\n{lines}\r\n");
-    let mut connection = Connection::open(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
+    let mut connection = Connection::open(address).unwrap();
     connection.send(head.as_bytes()).unwrap();
     let status = connection.receive("GET").unwrap().status;
 
@@ -87,7 +90,7 @@ fn rules_and_filters_see_the_same_headers_in_test_as_in_the_proxy() {
                 let without_underscores =
                     Vec::from_iter(HEADERS.into_iter().filter(|(name, _)| !name.contains('_')));
                 for headers in [&[][..], &[own], &without_underscores] {
-                    let (status, case) = observe(port, kind, index, headers);
+                    let (status, case) = observe((Ipv4Addr::LOCALHOST, port).into(), kind, index, headers);
                     statuses.insert(status);
                     cases += &case;
                 }
@@ -116,4 +119,36 @@ fn a_request_without_an_address_cannot_name_its_own_certificate() {
         &["x-forwarded-client-cert: anyone"],
     );
     assert_eq!(explanation["status"], 404);
+}
+
+#[test]
+fn test_removes_the_control_headers_that_envoy_removes() {
+    let removed = "decorator-operation downstream-service-cluster downstream-service-node expected-rq-timeout-ms \
+                   external-address force-trace internal ip-tags max-retries original-path retriable-header-names \
+                   retriable-status-codes retry-grpc-on retry-on upstream-alt-stat-name upstream-rq-per-try-timeout-ms \
+                   upstream-rq-timeout-alt-response upstream-rq-timeout-ms";
+    let names = Vec::from_iter(removed.split(' ').chain(["other"]).map(|name| format!("x-envoy-{name}")));
+    let mut routes = echo::service("app");
+    for (index, name) in names.iter().enumerate() {
+        let condition = format!("matches: [{{headers: [{{name: {name}, value: '1'}}], ");
+        routes += &route(&format!("match{index}"), "").replace("matches: [{", &condition);
+    }
+    let Some(engines) =
+        Engines::start_each(&[Engine::Envoy], |_| Vec::new(), |_, port| http_gateway(port) + &routes)
+    else {
+        return;
+    };
+
+    let address = engines.address(Engine::Envoy);
+    let observed =
+        names.iter().enumerate().map(|(index, name)| observe(address, "match", index, &[(name, "1")]));
+    let (statuses, cases): (Vec<u16>, String) = observed.unzip();
+    assert_eq!(statuses, [&[404; 18][..], &[200]].concat());
+
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("all.yaml"), http_gateway(address.port()) + &routes).unwrap();
+    fs::write(folder.path().join("all.test.yaml"), format!("portcullisTest: v1\ncases:\n{cases}")).unwrap();
+    let output = program::output(["test", "--envoy", folder.path().to_str().unwrap()]).stdout;
+    let output = String::from_utf8(output).unwrap();
+    assert!(output.contains("19 cases: 19 passed, 0 failed"), "{output}");
 }
