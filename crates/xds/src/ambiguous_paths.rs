@@ -150,6 +150,9 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
     let restricted = rule.authorization().and_then(path_condition::restricted_paths);
     let restricted = restricted.map(|conditions| ("restricted".to_owned(), conditions));
     let mut fields: Vec<_> = protections.chain(restricted).chain(is_local.then(|| flag("local"))).collect();
+    if let Some(backends) = rule.backends_authorized_by_path() {
+        fields.push(flag(format!("backends/{}", names::digest(&backends))));
+    }
     if rule.handling().merges_slashes {
         let identity = format!("{}/{}", rule.id.route, rule.id.index);
         fields.push(("ingress".to_owned(), Kind::StringValue(identity)));

@@ -35,6 +35,12 @@ pub struct ExternalAuth {
 }
 
 impl ExternalAuth {
+    /// Whether its checks have `X-Forwarded-Uri`, as services for Traefik and Caddy expect.
+    #[must_use]
+    pub fn gets_forwarded_uri(&self) -> bool {
+        self.request_headers.iter().any(|name| name.as_str() == "x-forwarded-uri")
+    }
+
     /// The headers that are copied from an HTTP service's response to the request. Empty for a gRPC service.
     #[must_use]
     pub fn listed_response_headers(&self) -> &[HeaderName] {

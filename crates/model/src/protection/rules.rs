@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    Action, AuthorizationRules, ExternalAuth, FailureReason, Filter, FilterKind, Invertible, Listener,
-    PathMatch, ProtectionCategory, RateLimitRule, Rule,
+    Action, AuthorizationRules, ClusterKey, ExternalAuth, FailureReason, Filter, FilterKind, Invertible,
+    Listener, PathMatch, ProtectionCategory, RateLimitRule, Rule, WeightedBackend,
 };
 
 /// Something that restricts which of a rule's requests reach its backends.
@@ -97,7 +97,24 @@ impl Rule {
         };
         let is_present =
             |required: Protection<'_>| required.covers(path) && self.protections().any(|own| own == required);
-        !self.denies_every_request() && !other.protections().filter(is_required).all(is_present)
+        let has_all =
+            other.protections().filter(is_required).all(is_present) && self.has_authorized_backends_of(other);
+        !self.denies_every_request() && !has_all
+    }
+
+    /// Its backends, if its authorization service is told the path. That service may decode a path, and exempt it because
+    /// it seems to lead to another backend. So a path whose variants lead to different backends is ambiguous.
+    #[must_use]
+    pub fn backends_authorized_by_path(&self) -> Option<Vec<&ClusterKey>> {
+        let is_told_path =
+            |protection| matches!(protection, Protection::ExternalAuth(auth) if auth.gets_forwarded_uri());
+        let backends = || self.backends().iter().filter_map(WeightedBackend::cluster).collect();
+        self.access_controls().any(is_told_path).then(backends)
+    }
+
+    fn has_authorized_backends_of(&self, other: &Rule) -> bool {
+        let required = other.backends_authorized_by_path();
+        required.is_none() || required == self.backends_authorized_by_path()
     }
 
     /// Whether its protections are those of `other`, and the same for all paths. No reading of a path can then bypass one.
@@ -106,7 +123,10 @@ impl Rule {
         let limits_paths =
             self.protections().any(|own| matches!(own, Protection::RateLimit { paths: Some(_), .. }));
         let authorizes_paths = self.authorization().is_some_and(AuthorizationRules::depends_on_path);
-        !limits_paths && !authorizes_paths && self.protections().eq(other.protections())
+        !limits_paths
+            && !authorizes_paths
+            && self.protections().eq(other.protections())
+            && self.has_authorized_backends_of(other)
     }
 
     /// Its authorization rules, which may treat the paths of this one rule differently.

@@ -37,7 +37,7 @@ pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
     let descriptions = DESCRIPTIONS.into_iter().filter(|(name, _)| is_allowed(auth, name));
     headers.extend(descriptions.map(|(name, source)| (name, value_of(source))));
     // Services for Traefik believe the first entry, which the client chooses. Others may count entries from the end.
-    if is_allowed(auth, "x-forwarded-for") && is_allowed(auth, "x-forwarded-uri") {
+    if is_allowed(auth, "x-forwarded-for") && auth.gets_forwarded_uri() {
         headers.push(("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned()));
     }
     headers.iter().filter_map(|(name, value)| header_with_operators(name, value).header).collect()

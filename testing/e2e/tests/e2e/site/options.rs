@@ -198,3 +198,20 @@ fn a_wildcard_from_files_is_shared_renewed_for_all_and_left() {
         assert_eq!(sites.ok("ls gateway"), "class.yaml\n");
     }
 }
+
+#[test]
+fn a_path_that_an_authorizer_may_take_for_its_own_reaches_no_application() {
+    let auth = application("auth");
+    for sites in Sites::each() {
+        let _gateway =
+            start(&sites, &format!("--forward-auth 127.0.0.1:{auth} --path /oauth2=127.0.0.1:{auth}"));
+        for (path, status, body) in [
+            ("/oauth2/start", 200, "auth: "),
+            ("/projects/a%2Fb", 200, "app: "),
+            ("/oauth2%2Fstart", 400, ""),
+            ("/oauth2%2f..%2fadmin", 400, ""),
+        ] {
+            sites.expect(&format!("https://a.localhost{path}"), status, body);
+        }
+    }
+}

@@ -156,7 +156,12 @@ fn as_the_forward_authentication_of_a_site_it_decides_by_the_real_path() {
             302,
             &format!("location: {provider}/authorize?"),
         );
+        // oauth2-proxy decodes these, and exempts them as its own.
+        for path in ["/oauth2%2f..%2fprivate", "/oauth2%2Fstart"] {
+            sites.expect(&format!("https://a.test{path}"), 400, "");
+        }
         sites.expect("-c jar -d username=ann -d password=password https://a.test/oauth2/sign_in", 302, "");
+        sites.expect("-b jar https://a.test/projects/a%2Fb", 200, "Some(\"ann\")");
         sites.expect("-b jar -d form https://a.test/private", 200, "Some(\"ann\")");
     }
 }
