@@ -222,7 +222,7 @@ impl<'m> Application<'m> {
         if aliases == Aliases::All {
             for alias in &samples {
                 for protected in self.equivalents(alias, &entrances, explainer, aliases) {
-                    if !search.found.contains_key(&rule_pair(&protected, alias)) {
+                    if !search.has_pair(&protected, alias) {
                         search.compare(&protected, alias);
                     }
                 }
@@ -301,6 +301,11 @@ struct Search<'m, 'e> {
 }
 
 impl<'m> Search<'m, '_> {
+    /// Whether the rule of either request is known to bypass that of the other.
+    fn has_pair(&self, one: &TracedRequest<'m>, other: &TracedRequest<'m>) -> bool {
+        self.found.contains_key(&rule_pair(one, other)) || self.found.contains_key(&rule_pair(other, one))
+    }
+
     fn compare(&mut self, protected: &TracedRequest<'m>, alias: &TracedRequest<'m>) {
         let is_bypass = is_wider(&mut self.comparer, &protected.protections, &alias.protections)
             || alias.admits_other_users(protected, self.explainer);

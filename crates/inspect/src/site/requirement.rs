@@ -41,6 +41,13 @@ impl Requirement {
         }
     }
 
+    /// Whether the loss of this category of protection breaks it. An allow list also denies by default.
+    pub(super) fn is_broken_by(&self, lost: &str) -> bool {
+        let is_allow_list = self.category == ProtectionCategory::Authorization;
+        lost == self.category.as_str()
+            || (is_allow_list && lost == ProtectionCategory::DenialByDefault.as_str())
+    }
+
     pub(super) fn password(path: SitePath, policy: &Manifest) -> Requirement {
         Requirement {
             name: format!("the password on {path}"),

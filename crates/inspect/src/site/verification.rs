@@ -125,7 +125,7 @@ impl Served {
         let diff = Diff::between(&Configuration::of_files(Offline::of_files(loaded)), &self.configuration);
         let only_responds =
             |name: &str| site.routes().any(|route| route.id.name == name && !route.forwards());
-        let mut losses = diff.losses().filter(|loss| loss.category == requirement.category.as_str());
+        let mut losses = diff.losses().filter(|loss| requirement.is_broken_by(loss.category));
         let loss = losses.find(|loss| loss.new_route.is_some_and(|route| !only_responds(&route.name)))?;
         Some(Gap { url: loss.url.to_owned(), route: loss.new_route?.to_string() })
     }

@@ -305,3 +305,18 @@ fn the_listing_says_that_an_authorizer_fails_open() {
     sites.ok(r"sed -i 's/^  extAuth:$/&\n    failOpen: true/' gateway/*.yaml");
     assert!(is_listed());
 }
+
+#[test]
+fn the_listing_warns_of_rules_that_replace_the_allow_list() {
+    let Some(sites) = initialized("") else { return };
+    sites.ok("site set a.example.com --allow 10.0.0.0/8");
+    let denial = "{action: Deny, principal: {clientCIDRs: [0.0.0.0/0]}, operation: {path: {value: /admin}}}";
+    let settings =
+        format!("mergeType: StrategicMerge, authorization: {{defaultAction: Allow, rules: [{denial}]}}");
+    sites.write(
+        "gateway/own.yaml",
+        &portcullis_e2e::manifests::policy("SecurityPolicy", "HTTPRoute", "app", &settings),
+    );
+    let listing = sites.ok("site list");
+    assert!(listing.contains("the allow list does not cover https://a.example.com/"), "{listing}");
+}
