@@ -35,6 +35,12 @@ pub enum AmbiguousPath {
     TooManyVariants(#[from] TooManyVariants),
 }
 
+/// What is left of a path such as `//host/x` for a service that parses `X-Forwarded-Uri` as a URL (RFC 3986 §4.2).
+fn without_authority(path: &str) -> Option<&str> {
+    let authority_and_path = path.strip_prefix("//")?;
+    Some(authority_and_path.find('/').and_then(|start| authority_and_path.get(start..)).unwrap_or("/"))
+}
+
 impl<T> ListenerTable<T> {
     /// Checks that a request cannot bypass a protected rule through `matched`, the rule that [`lookup`](Self::lookup) found
     /// for it. Costs one comparison on a listener without protected rules.
@@ -57,6 +63,13 @@ impl<T> ListenerTable<T> {
         request: &Request<'_, H>,
         matched: &Rule,
     ) -> Result<(), AmbiguousPath> {
+        if let Some(variant) = without_authority(request.path)
+            && !matched.denies_every_request()
+            && matched.backends_authorized_by_path().is_some()
+        {
+            return Err(AmbiguousPath::Authorization { variant: variant.to_owned() });
+        }
+
         let variants = match many_path_variants(request.path) {
             Err(_) if matched.denies_every_request() || self.is_protected_evenly(request.host, matched) => {
                 return Ok(());

@@ -114,6 +114,15 @@ local function has_uneven_protections(handle)
   return domains:get(host) or domains:get("*")
 end
 
+-- Whether the route's authorization service gets the path, and may read its start as a host. Mirrors without_authority.
+local function has_authority(own, path)
+  if not path:find("^//") then return false end
+  for name in pairs(own) do
+    if name:find("^backends/") then return true end
+  end
+  return false
+end
+
 local function rejection()
   return { [":status"] = "400" }
 end
@@ -127,6 +136,7 @@ local function response(handle)
   local ingress_rule = number == 1 and ingress_path(path) ~= path and own:get("ingress")
   local is_checked = HAS_PROTECTED_RULES and not own:get("closed") and not own:get("exempt")
   if not (ingress_rule or is_checked) then return nil end
+  if is_checked and has_authority(own, path) then return rejection() end
   if path ~= last_path then last_path, last_variants, are_all_variants = path, variants(path) end
   if is_checked and not are_all_variants and has_uneven_protections(handle) then return rejection() end
   local variant = last_variants[number]

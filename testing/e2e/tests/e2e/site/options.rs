@@ -210,6 +210,8 @@ fn a_path_that_an_authorizer_may_take_for_its_own_reaches_no_application() {
             ("/projects/a%2Fb", 200, "app: "),
             ("/oauth2%2Fstart", 400, ""),
             ("/oauth2%2f..%2fadmin", 400, ""),
+            ("/a//b", 200, "app: "),
+            ("//x/oauth2/a", 400, ""),
         ] {
             sites.expect(&format!("https://a.localhost{path}"), status, body);
         }

@@ -157,7 +157,7 @@ fn as_the_forward_authentication_of_a_site_it_decides_by_the_real_path() {
             &format!("location: {provider}/authorize?"),
         );
         // oauth2-proxy decodes these, and exempts them as its own.
-        for path in ["/oauth2%2f..%2fprivate", "/oauth2%2Fstart"] {
+        for path in ["/oauth2%2f..%2fprivate", "/oauth2%2Fstart", "//x/oauth2/a"] {
             sites.expect(&format!("https://a.test{path}"), 400, "");
         }
         sites.expect("-c jar -d username=ann -d password=password https://a.test/oauth2/sign_in", 302, "");
