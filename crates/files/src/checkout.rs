@@ -8,12 +8,13 @@ mod patches;
 mod variables;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use portcullis_api::admission::rules::NO_KIND;
-use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
+use portcullis_api::references::PolicyTargetRef;
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 
 pub(crate) use self::layout::Deployment;
 use self::layout::Layout;
@@ -52,6 +53,8 @@ pub(crate) struct Checkout {
     layout: Layout,
     /// The first definition of each object, and the root of its deployment.
     first: HashMap<ObjectKey, (PathBuf, Definition)>,
+    /// The policies that a further deployment of their file puts into another namespace.
+    copied_policies: HashSet<ObjectKey>,
     pub(crate) unknown: UnknownFields,
 }
 
@@ -96,13 +99,51 @@ impl Checkout {
         }
         for deployment in others.iter().take(max_others) {
             let mut further = read_as(deployment, file, bytes, namespace);
-            retain_new_objects(&mut further, deployment, &keys);
+            self.retain_new_objects(&mut further, deployment, &keys);
             keys.extend(further.definitions.iter().map(|it| it.key.clone()));
             self.define_all(&mut further, deployment);
             contents.definitions.append(&mut further.definitions);
             contents.diagnostics.append(&mut further.diagnostics);
         }
         contents
+    }
+
+    /// Keeps what a further deployment of a file adds to the objects with these keys. The same name in another namespace is
+    /// taken for another cluster's overlay, unless a Component adds it, or it is a policy that has a target there.
+    fn retain_new_objects(&mut self, contents: &mut Contents, deployment: &Deployment, keys: &[ObjectKey]) {
+        let is_new = |key: &ObjectKey| {
+            let mut namesakes = keys.iter().filter(|known| known.kind == key.kind && known.name == key.name);
+            !namesakes.any(|known| !deployment.is_component || known.namespace == key.namespace)
+        };
+        contents.diagnostics.retain(|found| found.object.as_ref().is_some_and(is_new));
+        contents.definitions.retain(|Definition { key, object, .. }| {
+            if is_new(key) {
+                return true;
+            }
+            let is_policy = object.as_ref().is_some_and(|object| object.policy().is_some());
+            let is_copy = is_policy && !keys.contains(key) && !self.first.contains_key(key);
+            if is_copy {
+                self.copied_policies.insert(key.clone());
+            }
+            is_copy
+        });
+    }
+
+    /// Removes the copies of policies that name none of these objects. Call it once all files are read.
+    pub(crate) fn remove_unused_copies(&self, objects: &mut Vec<Object>) {
+        objects.retain(|object| {
+            let key = object.key();
+            let Some(policy) = object.policy().filter(|_| self.copied_policies.contains(&key)) else {
+                return true;
+            };
+            let is_defined = |target: &PolicyTargetRef| {
+                let kind = Kind::of(target.group.as_str(), target.kind.as_str());
+                kind.is_some_and(|kind| {
+                    self.first.contains_key(&ObjectKey::new(kind, &key.namespace, target.name.as_str()))
+                })
+            };
+            !policy.target_selectors.is_empty() || policy.references().any(is_defined)
+        });
     }
 
     /// Replaces the definitions that another deployment has made first by notes.
@@ -163,17 +204,6 @@ fn read_as(deployment: &Deployment, file: &Arc<PathBuf>, bytes: &[u8], namespace
     let diagnostics = contents.diagnostics.into_iter().filter(|found| found.rule != &KUSTOMIZATION);
     contents.diagnostics = diagnostics.map(|found| relaxed(found, file, &text, &contents.unknown)).collect();
     contents
-}
-
-/// Keeps what a further deployment of a file adds to the objects with these keys. The same name in another namespace is
-/// taken for another cluster's overlay, unless a Component adds it.
-fn retain_new_objects(contents: &mut Contents, deployment: &Deployment, keys: &[ObjectKey]) {
-    let is_new = |key: &ObjectKey| {
-        let mut namesakes = keys.iter().filter(|known| known.kind == key.kind && known.name == key.name);
-        !namesakes.any(|known| !deployment.is_component || known.namespace == key.namespace)
-    };
-    contents.definitions.retain(|definition| is_new(&definition.key));
-    contents.diagnostics.retain(|found| found.object.as_ref().is_some_and(is_new));
 }
 
 /// Replaces an error that only says that the file is not rendered, or is another tool's.

@@ -45,7 +45,10 @@ pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> LoadResult {
 pub fn load_checkout(paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
     let mut reader =
         Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::new(paths)), Some(Checkout::default()));
-    (LoadResult::from_reader(&mut reader), reader.checkout.unwrap_or_default().unknown)
+    let mut loaded = LoadResult::from_reader(&mut reader);
+    let checkout = reader.checkout.unwrap_or_default();
+    checkout.remove_unused_copies(&mut loaded.objects);
+    (loaded, checkout.unknown)
 }
 
 /// Loads `bytes` as if they were a single file called `name`.

@@ -96,9 +96,19 @@ impl Template {
 
     /// The text with its variables replaced, and the first of them whose value is not known. A default may be overridden.
     fn render(&self, values: &BTreeMap<String, String>) -> (String, Option<&str>) {
-        let (mut text, mut unknown, mut rest) = (String::new(), None, self.text.as_str());
-        while let Some((before, (expression, after))) =
-            rest.split_once("${").and_then(|(before, from)| Some((before, from.split_once('}')?)))
+        self.substitute(&self.text, values)
+    }
+
+    fn substitute<'t>(
+        &self,
+        source: &'t str,
+        values: &BTreeMap<String, String>,
+    ) -> (String, Option<&'t str>) {
+        let mut text = String::new();
+        let mut unknown = None;
+        let mut rest = source;
+        while let Some((before, from)) = rest.split_once("${")
+            && let Some((expression, after)) = split_expression(from)
         {
             let modifier = expression.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
             let name = expression.strip_suffix(modifier).unwrap_or_default();
@@ -107,13 +117,14 @@ impl Template {
                 .get(name)
                 .filter(|it| it.len() <= MAX_VALUE_BYTES && (modifier.is_empty() || default.is_some()));
             unknown = unknown.or(value.is_none().then_some(name));
-            let is_nested = modifier.contains("${");
-            let default = default.filter(|_| self.attempts < 2 && !is_nested);
+
             text.push_str(before);
-            text.push_str(
-                &value.map(String::as_str).or(default).map_or_else(|| self.stand_in(name), str::to_owned),
-            );
-            rest = if is_nested { after.split_once('}').map_or(after, |(_, rest)| rest) } else { after };
+            match (value, default.filter(|_| self.attempts < 2)) {
+                (Some(value), _) => text.push_str(value),
+                (None, Some(default)) => text.push_str(&self.substitute(default, values).0),
+                (None, None) => text.push_str(&self.stand_in(name)),
+            }
+            rest = after;
         }
         (text + rest, unknown)
     }
@@ -124,6 +135,20 @@ impl Template {
         let form = STAND_INS.get(self.attempts).unwrap_or(&"NAME").replace("NUMBER", &number.to_string());
         form.replace("NAME", variable.to_ascii_lowercase().replace('_', "-").trim_matches('-'))
     }
+}
+
+/// Splits what follows `${` at the brace that closes it. If a long or unbalanced expression has none, that is the first.
+fn split_expression(text: &str) -> Option<(&str, &str)> {
+    let mut depth = 0_usize;
+    for (index, byte) in text.bytes().enumerate().take(MAX_VALUE_BYTES) {
+        match byte {
+            b'{' => depth += 1,
+            b'}' if depth == 0 => return text.get(..index).zip(text.get(index + 1..)),
+            b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+    text.split_once('}')
 }
 
 fn find_templates(value: &Value, path: &FieldPath, found: &mut Vec<Template>) {
@@ -157,7 +182,8 @@ mod tests {
             ("${APP}.${MY_DOMAIN}", "shop.my-domain", Some("MY_DOMAIN")),
             ("${A:-x}${B:=y}", "xy", Some("A")),
             ("${APP/./-}-tls", "app-tls", Some("APP")),
-            ("${HOST:=${APP}}.test", "host.test", Some("HOST")),
+            ("${HOST:=${APP}}.test", "shop.test", Some("HOST")),
+            ("${A:-${APP}-${B:-${APP}}}.test", "shop-shop.test", Some("A")),
             ("é${", "é${", None),
         ] {
             let template = Template { path: FieldPath::ROOT, text: text.to_owned(), attempts: 0 };

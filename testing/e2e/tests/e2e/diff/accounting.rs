@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use portcullis_e2e::manifests::{http_gateway, ingress, policy, route};
+use portcullis_e2e::manifests::{gateway, http_gateway, ingress, policy, route};
 use serde_json::{Value, json};
 
 use super::{portcullis, sides};
@@ -204,7 +204,7 @@ fn write_applications(root: &Path, users: &[&str]) {
         "login/kustomization.yaml",
         "{apiVersion: kustomize.config.k8s.io/v1alpha1, kind: Component, resources: [policy.yaml]}",
     );
-    write(root, "login/policy.yaml", &security_policy("APP", PASSWORD).replace("APP", "'${APP}'"));
+    write(root, "login/policy.yaml", &security_policy("APP", PASSWORD).replace("APP", "'${ROUTE:-${APP}}'"));
     for name in ["blog", "wiki"] {
         let components = if users.contains(&name) { "../../login" } else { "" };
         let flux = format!(
@@ -253,4 +253,26 @@ fn only_the_root_of_a_git_repository_is_taken_for_this_one() {
         let (code, output) = recipe(folder.path(), "old new");
         assert_eq!(code, expected, "{output}");
     }
+}
+
+#[test]
+fn a_shared_folder_protects_its_users_in_each_namespace() {
+    let folder = tempfile::tempdir().unwrap();
+    let gateway = gateway("{name: http, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}");
+    for (side, wiki_route) in [("old", "app"), ("new", "renamed")] {
+        let root = folder.path().join(side);
+        write(&root, "gateway.yaml", &gateway);
+        write(&root, "login/kustomization.yaml", "resources: [policy.yaml]");
+        write(&root, "login/policy.yaml", &security_policy("app", PASSWORD));
+        for (namespace, name) in [("blog", "app"), ("wiki", wiki_route)] {
+            let kustomization = format!("{{namespace: {namespace}, resources: [../login, route.yaml]}}");
+            write(&root, &format!("{namespace}/kustomization.yaml"), &kustomization);
+            let text =
+                route(namespace, "").replacen(&format!("name: {namespace}"), &format!("name: {name}"), 1);
+            let text = text.replace("name: web", "name: web, namespace: default");
+            write(&root, &format!("{namespace}/route.yaml"), &text);
+        }
+    }
+    let (code, output) = recipe(folder.path(), "old new");
+    assert_eq!((code, output.contains("/wiki"), output.contains("/blog")), (3, true, false), "{output}");
 }
