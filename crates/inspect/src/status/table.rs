@@ -9,13 +9,14 @@ use portcullis_telemetry::{UnreadProxy, escape};
 use serde_json::Value;
 
 use super::statuses::{addresses, list, reference_text, string};
-use crate::lint::BACKEND_DOWN;
 use crate::offline::ACME_CODES;
 use crate::overview::{Health, Overview, Problem, traffic};
 use crate::render::Paint;
 
 /// How many healthy objects of a kind get a row. More would scroll the problems away.
 const MAX_HEALTHY_ROWS: usize = 10;
+/// The most different hints that are printed for one code.
+const MAX_HINTS_PER_CODE: usize = 3;
 /// How many listeners or parents a row names.
 const MAX_NAMED_PARTS: usize = 4;
 /// How many problems a row shows.
@@ -172,17 +173,17 @@ fn and_more(count: usize) -> String {
     if count == 0 { String::new() } else { format!(" (and {count} more)") }
 }
 
-/// The first hint of each code that the table shows. For a backend that is down, that of each cause.
+/// The hints of the problems that the table shows. Those of one code differ with their causes.
 fn hints(problems: &[Problem], by_row: &RowProblems<'_>, paint: Paint) -> String {
     let mut text = String::new();
-    let mut explained = BTreeSet::new();
+    let mut printed: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
     let by_row: BTreeMap<_, _> = by_row.iter().map(|(name, all)| (name, shown_problems(all))).collect();
     let is_shown =
         |problem: &&Problem| by_row.get(&row_name(problem)).is_some_and(|row| row.contains(problem));
     let shown = problems.iter().filter(is_shown);
     for problem in shown.filter(|problem| !problem.hint.is_empty()) {
-        let cause = (problem.code == BACKEND_DOWN.code).then_some(&problem.hint);
-        if !explained.insert((problem.code, cause)) {
+        let hints = printed.entry(problem.code).or_default();
+        if hints.len() == MAX_HINTS_PER_CODE || !hints.insert(&problem.hint) {
             continue;
         }
         let _ = writeln!(text, "{}: {}", paint.hint(problem.code), escape::line(&problem.hint));
