@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-31T23:31:27Z"
+date: "2027-01-03T15:13:33Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.7.1
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: portcullis
   project: portcullis
   url: https://portcullis.invalid
-  version: v0.3.0
+  version: v0.4.0
 kind: ConformanceReport
 mode: default
 profiles:
