@@ -16,8 +16,8 @@ const RECOVERY_SECONDS: f64 = 15.0;
 pub(super) struct Verdict<'a> {
     recording: &'a Recording,
     tallies: Vec<Tally<'a>>,
-    /// Without those of the overloads.
-    problems: Vec<String>,
+    /// Without failed requests, and without the problems of the overloads.
+    other_problems: Vec<String>,
 }
 
 /// The requests of one probe.
@@ -34,8 +34,7 @@ struct Tally<'a> {
 impl<'a> Verdict<'a> {
     pub(super) fn of(recording: &'a Recording, probes: &'a [Probe]) -> Verdict<'a> {
         let tallies: Vec<Tally<'a>> = probes.iter().map(|probe| Tally::of(probe, recording)).collect();
-        let mut problems: Vec<String> =
-            tallies.iter().filter_map(|tally| tally.problem(recording.started)).collect();
+        let mut problems: Vec<String> = tallies.iter().filter_map(Tally::missing_traffic).collect();
         problems.extend(recording.series.iter().filter_map(|series| series.problem(recording.seconds)));
         // An outage that the proxy never met tests nothing.
         let on_backend = tallies.iter().filter(|it| it.probe.dependency == Some(Dependency::Backend));
@@ -47,11 +46,25 @@ impl<'a> Verdict<'a> {
         let unused = effects.into_iter().filter(|&(_, count)| count == 0);
         problems
             .extend(unused.map(|(name, _)| format!("no request reached the {name} server during an outage")));
-        Verdict { recording, tallies, problems }
+        Verdict { recording, tallies, other_problems: problems }
     }
 
     pub(super) fn passes(&self) -> bool {
-        self.problems.is_empty() && self.failed_overloads().next().is_none()
+        self.problems().is_empty() && self.failed_overloads().next().is_none()
+    }
+
+    /// Without those of the overloads. Each probe with failed requests has a line.
+    fn problems(&self) -> Vec<String> {
+        let failures = self.tallies.iter().filter_map(|tally| tally.failures(self.recording.started));
+        failures.chain(self.other_problems.clone()).collect()
+    }
+
+    /// As [`Self::problems`], with one line for all failed requests.
+    fn problem_summary(&self) -> Vec<String> {
+        let failed = self.tallies.iter().flat_map(|tally| &tally.failed);
+        let first = failed.map(|request| request.started - self.recording.started).min_by(f64::total_cmp);
+        let failures = first.map(|seconds| format!("requests failed, the first after {seconds:.1} s"));
+        failures.into_iter().chain(self.other_problems.clone()).collect()
     }
 
     fn failed_overloads(&self) -> impl Iterator<Item = &Outcome> {
@@ -74,7 +87,7 @@ impl<'a> Verdict<'a> {
             outages.windows.len(),
             outages.failed_jwks_fetches,
             outages.failed_dns_queries,
-            self.conclusion(self.failed_overloads().map(report::problem_line).collect()),
+            conclusion(self.problems(), self.failed_overloads().map(report::problem_line).collect()),
         )
     }
 
@@ -95,7 +108,7 @@ impl<'a> Verdict<'a> {
             "{}\n{}\n{}\n",
             table(&[head, counts], 0),
             self.levels(),
-            self.conclusion(report::problem_summary(self.failed_overloads()))
+            conclusion(self.problem_summary(), report::problem_summary(self.failed_overloads()))
         )
     }
 
@@ -110,12 +123,12 @@ impl<'a> Verdict<'a> {
         }));
         table(&levels, 1)
     }
+}
 
-    fn conclusion(&self, overload_problems: Vec<String>) -> String {
-        match [self.problems.clone(), overload_problems].concat().as_slice() {
-            [] => "**Passed.**".to_owned(),
-            problems => format!("**Failed.**\n\n- {}", problems.join("\n- ")),
-        }
+fn conclusion(problems: Vec<String>, overload_problems: Vec<String>) -> String {
+    match [problems, overload_problems].concat().as_slice() {
+        [] => "**Passed.**".to_owned(),
+        problems => format!("**Failed.**\n\n- {}", problems.join("\n- ")),
     }
 }
 
@@ -147,18 +160,17 @@ impl<'a> Tally<'a> {
         }
     }
 
-    fn problem(&self, started: f64) -> Option<String> {
-        let problem = if let Some(first) = self.failed.first() {
-            format!(
-                "{} failed, the first after {:.1} s: {}",
-                self.failed.len(),
-                first.started - started,
-                first.cause
-            )
-        } else if self.late_correct == 0 {
-            "no correct response in the last quarter".to_owned()
+    fn failures(&self, started: f64) -> Option<String> {
+        let first = self.failed.first()?;
+        let (name, count, seconds) = (self.probe.name, self.failed.len(), first.started - started);
+        Some(format!("{name}: {count} failed, the first after {seconds:.1} s: {}", first.cause))
+    }
+
+    fn missing_traffic(&self) -> Option<String> {
+        let problem = if self.late_correct == 0 {
+            "no correct response in the last quarter"
         } else if self.probe.watch.is_some() && self.late_changes == 0 {
-            "no change was served in the last quarter".to_owned()
+            "no change was served in the last quarter"
         } else {
             return None;
         };
@@ -172,9 +184,8 @@ mod tests {
     use crate::bench::soak::outages::OutageRecord;
     use crate::bench::soak::{Engine, probes};
 
-    /// The problems of a flawless run of 100 s with an outage from second 10 to 20, after `edit`.
-    fn problems(engine: Engine, edit: impl FnOnce(&mut Recording)) -> Vec<String> {
-        let probes = probes::all(engine);
+    /// A flawless run of 100 s with an outage from second 10 to 20.
+    fn flawless(probes: &[Probe]) -> Recording {
         let once_each = || probes.iter().map(|probe| (probe.name.to_owned(), 1)).collect();
         let windows = std::iter::once(10.0..20.0).collect();
         let outages = OutageRecord { windows, failed_jwks_fetches: 1, failed_dns_queries: 1 };
@@ -183,8 +194,15 @@ mod tests {
             Interval { ended: 90.0, successes: once_each(), changes: once_each(), ..Interval::default() };
         recording.journal.intervals.push(interval);
         fail(&mut recording, "failing backend", 15.0, 503);
+        recording
+    }
+
+    /// The problems of a flawless run after `edit`.
+    fn problems(engine: Engine, edit: impl FnOnce(&mut Recording)) -> Vec<String> {
+        let probes = probes::all(engine);
+        let mut recording = flawless(&probes);
         edit(&mut recording);
-        Verdict::of(&recording, &probes).problems
+        Verdict::of(&recording, &probes).problems()
     }
 
     fn fail(recording: &mut Recording, probe: &str, second: f64, status: u16) {
@@ -211,6 +229,17 @@ mod tests {
             problems(Engine::Native, |it| fail(it, "gRPC", 15.0, 503)),
             ["gRPC: 1 failed, the first after 15.0 s: 503"]
         );
+    }
+
+    #[test]
+    fn the_summary_has_one_line_for_all_failed_requests() {
+        let probes = probes::all(Engine::Native);
+        let mut recording = flawless(&probes);
+        fail(&mut recording, "gRPC", 70.0, 503);
+        fail(&mut recording, "failing DNS", 60.0, 503);
+        let summary = Verdict::of(&recording, &probes).summary();
+        let (_, conclusion) = summary.split_once("**Failed.**").unwrap();
+        assert_eq!(conclusion.trim(), "- requests failed, the first after 60.0 s");
     }
 
     #[test]
