@@ -98,7 +98,8 @@ pub(in crate::bench) fn problem_summary<'a>(failed: impl Iterator<Item = &'a Out
         unrecovered.iter().max_by(|one, other| one.end.resident.total_cmp(&other.end.resident))
     {
         let excess = largest.problems().join("; ");
-        lines.push(format!("overloads that did not recover: {}. At most, {excess}", unrecovered.len()));
+        let count = unrecovered.len();
+        lines.push(format!("overloads that failed only by not recovering: {count}. At most, {excess}"));
     }
     lines
 }
