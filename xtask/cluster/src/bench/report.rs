@@ -26,7 +26,7 @@ const CHART: &str = "![The ratios of the table as a bar chart](performance.svg)\
 
 const PEER_WINS: &str = "## Where a peer wins
 
-These are the ratios above 1, among each case's main figure and p99 latency, and the memory of a busy proxy. If the interval includes 1, the
+These are the ratios above 1, among each case's main figure and p99 latency, and the memory under browsers' load. If the interval includes 1, the
 difference may be noise. Peers also win in parts of the [edge scenario](measurements.md#edge) and of the
 [unpublished benchmarks](measurements.md#unpublished-benchmarks).
 ";
