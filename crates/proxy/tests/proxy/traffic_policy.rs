@@ -106,6 +106,12 @@ fn with_status(name: &'static str, status: u16) -> (Backend, Arc<AtomicU16>) {
 fn shares(running: &TestProxy, requests: usize) -> [usize; 3] {
     let mut client = running.client();
     let names: Vec<String> = (0..requests).map(|_| client.get("a", "/").body).collect();
+
+    // A request counts as active until shortly after its response, which would make another worker avoid its endpoint.
+    // The proxy closes the connection only after that.
+    client.half_close();
+    assert_eq!(client.read_rest(), "");
+
     NAMES.map(|name| names.iter().filter(|other| *other == name).count())
 }
 
