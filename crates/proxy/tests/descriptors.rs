@@ -30,12 +30,6 @@ const LIMIT: u64 = 256;
 /// Connections that the holder opens while the proxy can accept none.
 const CONNECTIONS: usize = 20;
 
-/// Not a test: the entry point of the [`Holder`] process.
-#[test]
-fn hold_connections() {
-    holder::hold();
-}
-
 /// What was logged.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);

@@ -39,12 +39,6 @@ const HTTP2_REQUEST: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\
 /// The type, flags and stream of the HEADERS frame that ends its response.
 const HTTP2_RESPONSE: &[u8] = b"\x01\x05\0\0\0\x01";
 
-/// Not a test: the entry point of the [`Holder`] process.
-#[test]
-fn hold_connections() {
-    holder::hold();
-}
-
 /// This process's resident memory without its code, in bytes.
 fn resident() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
@@ -108,7 +102,8 @@ fn assert_cost<T>(kind: &str, connections: usize, max_bytes: usize, open: impl F
 /// Each connection has served one request. All stay open to the end, so that none reuses the memory of another.
 #[test]
 fn idle_connections_stay_within_their_memory_budgets() {
-    let (ca, mut holder) = (TestCa::default(), Holder::start());
+    let mut holder = Holder::start();
+    let ca = TestCa::default();
     let (secure, address) = start(&https_model(&ca));
     let cases: [(&str, &[u8], &[u8], usize); 2] =
         [("h2", HTTP2_REQUEST, HTTP2_RESPONSE, 14_000), ("http/1.1", HTTP1_REQUEST, b"\r\n\r\n", 11_000)];

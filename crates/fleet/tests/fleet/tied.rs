@@ -12,22 +12,40 @@ use portcullis_fleet::host::exec_with_parent_death_signal;
 /// Longer than any successful step takes.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Marks a helper process, and holds its parent's ID.
-const PARENT_PID_VAR: &str = "PORTCULLIS_TEST_STARTER";
+/// Marks the process that starts the program, and that the test kills.
+const STARTER_VARIABLE: &str = "PORTCULLIS_TEST_STARTER";
+/// Marks the starter's child, and holds the starter's ID.
+const PARENT_VARIABLE: &str = "PORTCULLIS_TEST_PARENT";
 
-/// Runs this test binary in a helper role.
-fn helper(name: &str) -> Command {
+/// A process that runs the calling test again, with this variable set to the caller's process ID.
+fn rerun_with(variable: &str) -> Command {
     let mut command = Command::new(env::current_exe().unwrap());
     command
-        .args(["--exact", &format!("tied::{name}"), "--ignored", "--nocapture"])
-        .env(PARENT_PID_VAR, id().to_string());
+        .args(["--exact", thread::current().name().unwrap(), "--nocapture"])
+        .env(variable, id().to_string());
     command
+}
+
+/// In the starter and in its child, does that process's work and never returns. In the test's own process it does nothing.
+fn run_if_child() {
+    // First, because the starter's child inherits the other variable.
+    if let Ok(parent) = env::var(PARENT_VARIABLE) {
+        let arguments = ["-c", "echo sleeping; exec sleep 1000"];
+        let error = exec_with_parent_death_signal(parent.parse().unwrap(), "sh".as_ref(), arguments);
+        unreachable!("{error}");
+    }
+    if env::var_os(STARTER_VARIABLE).is_some() {
+        let status = rerun_with(PARENT_VARIABLE).status().unwrap();
+        unreachable!("the program ended before its parent: {status}");
+    }
 }
 
 /// The parent is killed, so it cannot clean up itself.
 #[test]
 fn the_program_exits_when_its_parent_is_killed() {
-    let mut starter = helper("starter").stdout(Stdio::piped()).spawn().unwrap();
+    run_if_child();
+
+    let mut starter = rerun_with(STARTER_VARIABLE).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(starter.stdout.take().unwrap());
     let mut line = String::new();
     while !line.contains("sleeping") {
@@ -40,28 +58,6 @@ fn the_program_exits_when_its_parent_is_killed() {
     let (eof_sender, eof) = channel();
     thread::spawn(move || eof_sender.send(output.read_to_end(&mut Vec::new()).is_ok()));
     assert_eq!(eof.recv_timeout(TIMEOUT), Ok(true));
-}
-
-/// The parent, which the test kills.
-#[test]
-#[ignore = "a helper process of the test above"]
-fn starter() {
-    if env::var_os(PARENT_PID_VAR).is_some() {
-        helper("tied").status().unwrap();
-    }
-}
-
-/// Its child, which execs `sleep` with a parent death signal.
-#[test]
-#[ignore = "a helper process of the test above"]
-fn tied() {
-    let Ok(starter) = env::var(PARENT_PID_VAR) else { return };
-    let error = exec_with_parent_death_signal(
-        starter.parse().unwrap(),
-        "sh".as_ref(),
-        ["-c", "echo sleeping; exec sleep 1000"],
-    );
-    unreachable!("{error}");
 }
 
 /// No process is its own parent, so passing this one's ID looks like a parent that has exited.

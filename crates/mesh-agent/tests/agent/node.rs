@@ -13,8 +13,8 @@ use nix::sched::{CloneFlags, setns, unshare};
 use rustix::process::{Resource, Rlimit, geteuid, getrlimit, setrlimit};
 use tempfile::TempDir;
 
-pub(crate) const SOCKET_VARIABLE: &str = "MESH_AGENT_TEST_SOCKET";
-pub(crate) const HANDOVER_VARIABLE: &str = "MESH_AGENT_TEST_HANDOVER";
+use crate::agent_process;
+
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) const WEB: &str = "10.96.0.1:80";
@@ -101,8 +101,10 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// `None` if the test is skipped.
+    /// `None` if the test is skipped. A test calls this first, because its agents' processes branch off here.
     pub(crate) fn start() -> Option<Self> {
+        agent_process::run_if_agent();
+
         let has_nft = Command::new("nft").arg("--version").output().is_ok();
         let Some(parent) = own_cgroup().filter(|_| geteuid().is_root() && has_nft) else {
             portcullis_workspace::skip::report("needs cgroup v2 and `nft`: run it as root");
@@ -181,10 +183,9 @@ impl Node {
     /// An agent with its own network and cgroup namespaces, which listens at [`Self::socket`].
     pub(crate) fn agent(&self, name: &str) -> Agent {
         let script = "exec unshare --net --cgroup --mount-proc \
-            setpriv --bounding-set=-all,+sys_admin,+net_admin,+sys_ptrace \"$0\" --exact agent_process --nocapture";
+            setpriv --bounding-set=-all,+sys_admin,+net_admin,+sys_ptrace \"$0\" \"$@\"";
         Agent(self.spawn(&self.network, name, script, |command| {
-            command.arg(std::env::current_exe().unwrap());
-            command.env(SOCKET_VARIABLE, self.socket(name)).env(HANDOVER_VARIABLE, self.socket("handover"));
+            agent_process::append_to(command, &self.socket(name), &self.socket("handover"));
         }))
     }
 

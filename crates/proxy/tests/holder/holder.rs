@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
+use std::{env, process, thread};
 
 use portcullis_model::{BindAddress, Model, Port};
 use portcullis_testkit::model::{ListenerBuilder, origin};
@@ -12,13 +13,19 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// The environment variable that marks the child process.
 const HOLD: &str = "PORTCULLIS_TEST_HOLD";
 
-/// The child process. It re-runs the test binary, which needs a test `hold_connections` that calls [`hold`].
+/// The child process.
 pub(crate) struct Holder(Child);
 
 impl Holder {
+    /// A test calls this first. The child runs the same test, and becomes the holder in this call.
     pub(crate) fn start() -> Holder {
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", "hold_connections", "--nocapture"]).env(HOLD, "1");
+        if env::var_os(HOLD).is_some() {
+            hold();
+            process::exit(0);
+        }
+
+        let mut command = Command::new(env::current_exe().unwrap());
+        command.args(["--exact", thread::current().name().unwrap(), "--nocapture"]).env(HOLD, "1");
         Holder(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
     }
 
@@ -43,10 +50,7 @@ impl Holder {
 }
 
 /// The child's main loop: runs the parent's commands.
-pub(crate) fn hold() {
-    if std::env::var_os(HOLD).is_none() {
-        return;
-    }
+fn hold() {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
     let mut line = String::new();
