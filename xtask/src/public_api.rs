@@ -9,12 +9,11 @@ use crate::test;
 /// The program that compares. It is a workspace of its own.
 const MANIFEST: &str = "--manifest-path=xtask/public-api/Cargo.toml";
 const RELEASED: &str = "xtask/public-api/released.txt";
-const UPGRADE_PAGE: &str = "docs/start/upgrading.md";
 
 /// What to do.
 #[derive(clap::Args, Default)]
 pub(crate) struct Options {
-    /// Record the present items as the released ones, instead of comparing.
+    /// After comparing, record the present items as the released ones. New hidden items are left out.
     #[arg(long)]
     record: bool,
 }
@@ -27,7 +26,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     if options.record {
         compare.args(["record", RELEASED, env!("CARGO_PKG_VERSION")]);
     } else {
-        compare.args(["check", RELEASED, UPGRADE_PAGE]);
+        compare.args(["check", RELEASED]);
     }
     compare.args(descriptions);
     process::run(&mut compare).map_err(|_| Failure::other("the comparison of the public items failed"))

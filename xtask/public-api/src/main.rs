@@ -1,10 +1,12 @@
 //! Compares the crates' public items with those of the last release. `cargo xtask public-api` runs it.
 //!
 //! The library of cargo-public-api lists and renders the items in rustdoc's JSON. Its own comparison would take a moved
-//! item for a removed one, and a new field for harmless. Read in this order: [`listing`], [`signature`], [`compare`].
+//! item for a removed one, and a new field for harmless. Read in this order: [`listing`], [`signature`], [`hidden`],
+//! [`compare`].
 #![forbid(unsafe_code)]
 
 mod compare;
+mod hidden;
 mod listing;
 mod rustdoc;
 mod signature;
@@ -14,10 +16,11 @@ use std::process::ExitCode;
 use std::{env, fs, io};
 
 use listing::Listing;
+use rustdoc::Api;
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("usage: record LISTING VERSION JSON... | check LISTING UPGRADE_PAGE JSON...")]
+    #[error("usage: record LISTING VERSION JSON... | check LISTING JSON...")]
     Usage,
     #[error("{}: {cause}", path.display())]
     File { path: PathBuf, cause: io::Error },
@@ -25,11 +28,13 @@ enum Error {
     Json { path: PathBuf, cause: String },
     #[error("{}: it does not name its release", path.display())]
     NoRelease { path: PathBuf },
-    #[error(
-        "these changes break code that uses {release}; avoid them, or name them on the upgrade page, as \
-         \"Extend a public type\" in CONTRIBUTING.md says"
-    )]
+    #[error("these changes break code that uses {release}; see \"Extend a public type\" in CONTRIBUTING.md")]
     Breaks { release: String },
+    #[error(
+        "these new types could never gain a member; add `#[non_exhaustive]`, or `#[doc(hidden)]` if only our crates \
+         need them"
+    )]
+    ClosedTypes,
 }
 
 impl Error {
@@ -44,7 +49,7 @@ fn main() -> ExitCode {
         [task, listing, release, crates @ ..] if task == "record" => {
             record(listing, &release.to_string_lossy(), crates)
         }
-        [task, listing, upgrade_page, crates @ ..] if task == "check" => check(listing, upgrade_page, crates),
+        [task, listing, crates @ ..] if task == "check" => check(listing, crates),
         _ => Err(Error::Usage),
     };
     let Err(error) = result else { return ExitCode::SUCCESS };
@@ -52,31 +57,38 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Replaces the listing. It checks first, because a break that is recorded is never found again.
 fn record(listing: &Path, release: &str, crates: &[PathBuf]) -> Result<(), Error> {
-    fs::write(listing, rustdoc::read(crates)?.listing.to_text(release)).map_err(Error::file(listing))
+    let current = rustdoc::read(crates)?;
+    let released = compare_with_listing(listing, &current)?;
+    fs::write(listing, compare::promised(&released, &current).to_text(release)).map_err(Error::file(listing))
 }
 
-/// A break is accepted once the upgrade page names its item by the full path, among the changes from that release.
-fn check(listing: &Path, upgrade_page: &Path, crates: &[PathBuf]) -> Result<(), Error> {
+fn check(listing: &Path, crates: &[PathBuf]) -> Result<(), Error> {
+    compare_with_listing(listing, &rustdoc::read(crates)?).map(drop)
+}
+
+/// Prints the breaks and the new closed types, and fails if there are any. Returns the released items.
+fn compare_with_listing(listing: &Path, current: &Api) -> Result<Listing, Error> {
     let text = fs::read_to_string(listing).map_err(Error::file(listing))?;
     let release = listing::release(&text).ok_or_else(|| Error::NoRelease { path: listing.to_owned() })?;
-    let upgrade_page = fs::read_to_string(upgrade_page).map_err(Error::file(upgrade_page))?;
-    let announced = changes_from(release, &upgrade_page);
+    let released = Listing::parse(&text);
 
-    let mut breaks = compare::breaks(&Listing::parse(&text), &rustdoc::read(crates)?);
-    breaks.retain(|one| !announced.contains(&format!("`{}`", one.path)));
-    for one in &breaks {
-        println!("{one}");
+    let breaks = compare::breaks(&released, current);
+    for item in &breaks {
+        println!("{item}");
     }
+    let closed_types = compare::new_closed_types(&released, current);
+    for path in &closed_types {
+        println!("{path} is new and closed");
+    }
+
     if !breaks.is_empty() {
         return Err(Error::Breaks { release: release.to_owned() });
     }
-    eprintln!("no unannounced change breaks code that uses {release}");
-    Ok(())
-}
-
-/// The section of the upgrade page for those who come from a release. Empty if there is none.
-fn changes_from<'p>(release: &str, upgrade_page: &'p str) -> &'p str {
-    let heading = format!("Changes from {release}\n");
-    upgrade_page.split("\n## ").find_map(|section| section.strip_prefix(&heading)).unwrap_or_default()
+    if !closed_types.is_empty() {
+        return Err(Error::ClosedTypes);
+    }
+    eprintln!("no change breaks code that uses {release}");
+    Ok(released)
 }

@@ -8,7 +8,7 @@ use public_api::PublicItem;
 use rustdoc_types::{Attribute, Crate, Id, Impl, Item, ItemEnum, StructKind, Type, VariantKind};
 
 use crate::listing::Listing;
-use crate::{Error, signature};
+use crate::{Error, hidden, signature};
 
 /// The other automatic traits depend on the compiler's version, or hardly matter to users.
 const AUTO_TRAITS: [&str; 2] = ["Send", "Sync"];
@@ -21,6 +21,10 @@ pub(crate) struct Api {
     pub(crate) listing: Listing,
     /// Where a re-export or a type alias leads, and where the item that is defined at a private path is listed.
     pub(crate) aliases: BTreeMap<String, String>,
+    /// The paths that have `#[doc(hidden)]`, or are within an item that has it.
+    pub(crate) hidden: BTreeSet<String>,
+    /// The paths of the structs, enums and variants that cannot gain a member without a break.
+    pub(crate) closed: BTreeSet<String>,
 }
 
 pub(crate) fn read(files: &[PathBuf]) -> Result<Api, Error> {
@@ -30,6 +34,7 @@ pub(crate) fn read(files: &[PathBuf]) -> Result<Api, Error> {
         let json: Crate = serde_json::from_str(&text).map_err(invalid(file))?;
         let builder = public_api::Builder::from_rustdoc_json(file).omit_blanket_impls(true).sorted(false);
         let items: Vec<PublicItem> = builder.build().map_err(invalid(file))?.into_items().collect();
+        api.hidden.extend(hidden::module_paths(&json));
         Reader::new(&json, &items, &mut api).add_module_items();
     }
     Ok(api)
@@ -37,6 +42,14 @@ pub(crate) fn read(files: &[PathBuf]) -> Result<Api, Error> {
 
 fn invalid<Cause: ToString>(path: &Path) -> impl FnOnce(Cause) -> Error {
     move |cause| Error::Json { path: path.to_owned(), cause: cause.to_string() }
+}
+
+/// Orders the paths of one item. The item is listed under the first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PathRank {
+    is_hidden: bool,
+    depth: usize,
+    path: String,
 }
 
 /// Adds one crate to the [`Api`].
@@ -59,22 +72,24 @@ impl<'a> Reader<'a> {
         Self { json, rendered, children, api }
     }
 
-    /// Lists each item of a module under its shortest path. Its other paths are aliases.
+    /// Lists each item of a module under its shortest path, preferring one that is not hidden. Its other paths are aliases.
     fn add_module_items(&mut self) {
-        let mut paths: BTreeMap<Id, BTreeMap<(usize, String), &PublicItem>> = BTreeMap::new();
+        let mut paths: BTreeMap<Id, BTreeMap<PathRank, &PublicItem>> = BTreeMap::new();
         for rendered in self.rendered {
             let parent = rendered.parent_id().and_then(|id| self.json.index.get(&id));
             if parent.is_some_and(|parent| matches!(parent.inner, ItemEnum::Module(_))) {
                 let path = signature::path(rendered);
-                paths.entry(rendered.id()).or_default().insert((path.matches("::").count(), path), rendered);
+                let is_hidden = self.api.hidden.contains(&path);
+                let rank = PathRank { is_hidden, depth: path.matches("::").count(), path };
+                paths.entry(rendered.id()).or_default().insert(rank, rendered);
             }
         }
 
         for (id, paths) in paths {
             let Some(item) = self.json.index.get(&id) else { continue };
-            let Some(((_, shortest), rendered)) = paths.first_key_value() else { continue };
+            let Some((PathRank { path: shortest, .. }, rendered)) = paths.first_key_value() else { continue };
             self.add_item(shortest, item, rendered);
-            for (_, path) in paths.keys().skip(1) {
+            for PathRank { path, .. } in paths.keys().skip(1) {
                 self.api.listing.add(path, []);
                 self.api.aliases.insert(path.clone(), shortest.clone());
             }
@@ -106,6 +121,10 @@ impl<'a> Reader<'a> {
         if has_only_private_tuple_fields(item) {
             signature.truncate(signature.rfind('(').unwrap_or(signature.len()));
         }
+        if is_closed_type(item) {
+            self.api.closed.insert(path.to_owned());
+        }
+
         let facts = [Some(signature), self.required_members(item)];
         self.api.listing.add(path, facts.into_iter().flatten().filter(|fact| !fact.is_empty()));
         self.add_members(path, item, item.id);
@@ -113,6 +132,8 @@ impl<'a> Reader<'a> {
 
     /// `parent` is the owner, or one of its `impl` blocks.
     fn add_members(&mut self, path: &str, owner: &Item, parent: Id) {
+        let is_parent_hidden =
+            self.api.hidden.contains(path) || self.json.index.get(&parent).is_some_and(hidden::has_attribute);
         let mut seen = BTreeSet::new();
         for rendered in self.children.get(&parent).cloned().unwrap_or_default() {
             let Some(item) = self.json.index.get(&rendered.id()) else { continue };
@@ -126,7 +147,13 @@ impl<'a> Reader<'a> {
                 (ItemEnum::Impl(block), _) => {
                     self.api.listing.add(path, self.implemented_trait(owner, block, rendered))
                 }
-                (_, Some(name)) => self.add_item(&format!("{path}::{name}"), item, rendered),
+                (_, Some(name)) => {
+                    let member_path = format!("{path}::{name}");
+                    if is_parent_hidden || hidden::has_attribute(item) {
+                        self.api.hidden.insert(member_path.clone());
+                    }
+                    self.add_item(&member_path, item, rendered);
+                }
                 (_, None) => {}
             }
         }
@@ -169,6 +196,24 @@ impl<'a> Reader<'a> {
         let mut names: Vec<&str> = members.filter_map(|member| member.name.as_deref()).collect();
         names.sort_unstable();
         Some(format!("exactly {{{}}}", names.join(", ")))
+    }
+}
+
+/// Whether another crate can name all members of a struct, an enum or a variant. Unit and tuple variants do not count,
+/// because they are rarely meant to grow.
+fn is_closed_type(item: &Item) -> bool {
+    if item.attrs.contains(&Attribute::NonExhaustive) {
+        return false;
+    }
+    match &item.inner {
+        ItemEnum::Struct(body) => match &body.kind {
+            StructKind::Plain { has_stripped_fields, .. } => !has_stripped_fields,
+            StructKind::Tuple(fields) => fields.iter().all(Option::is_some),
+            StructKind::Unit => true,
+        },
+        ItemEnum::Variant(variant) => matches!(variant.kind, VariantKind::Struct { .. }),
+        ItemEnum::Enum(_) => true,
+        _ => false,
     }
 }
 

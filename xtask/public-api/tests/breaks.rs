@@ -5,7 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use tempfile::TempDir;
+
 const PROGRAM: &str = env!("CARGO_BIN_EXE_xtask-public-api");
+const RECORD: &str = "record listing 0.3.0 portcullis_a.json portcullis_b.json";
 
 fn run(directory: &Path, program: &str, arguments: &str) {
     let mut command = Command::new(program);
@@ -40,25 +43,40 @@ fn modules(edits: &[Edit<'_>], source: usize) -> String {
     edits.iter().enumerate().map(module).collect()
 }
 
-/// What the check prints for each edit.
-fn breaks(edits: &[Edit<'_>], upgrade_page: &str) -> Vec<String> {
+/// A directory with the JSON of the new sources, and a listing in which all items of the old ones are released.
+fn released_and_edited(edits: &[Edit<'_>]) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
-    let directory = directory.path();
-    document(directory, &modules(edits, 0), "");
-    run(directory, PROGRAM, "record listing 0.3.0 portcullis_a.json portcullis_b.json");
+    // Only open types can be recorded for the first time, so the listing begins with the paths of all others.
+    document(directory.path(), &modules(edits, 0), "");
+    fs::write(directory.path().join("listing"), "# Release 0.2.0\n").unwrap();
+    let closed_types = check(directory.path()).replace(" is new and closed", "");
+    fs::write(directory.path().join("listing"), format!("# Release 0.2.0\n{closed_types}")).unwrap();
+    run(directory.path(), PROGRAM, RECORD);
 
-    document(directory, &modules(edits, 1), &modules(edits, 2));
-    fs::write(directory.join("page"), upgrade_page).unwrap();
-    let check = ["check", "listing", "page", "portcullis_a.json", "portcullis_b.json"];
-    let output = Command::new(PROGRAM).args(check).current_dir(directory).output().unwrap();
+    document(directory.path(), &modules(edits, 1), &modules(edits, 2));
+    directory
+}
+
+fn check(directory: &Path) -> String {
+    let arguments = ["check", "listing", "portcullis_a.json", "portcullis_b.json"];
+    let output = Command::new(PROGRAM).args(arguments).current_dir(directory).output().unwrap();
     assert_eq!(output.status.success(), output.stdout.is_empty(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
 
-    let printed = String::from_utf8(output.stdout).unwrap().replace("\n  ", " ");
-    let of_edit = |index| {
+/// For each edit, the lines about its module of `portcullis_a`, without the module's path.
+fn lines_by_edit<'t>(text: &'t str, edits: &[Edit<'_>]) -> Vec<Vec<&'t str>> {
+    let lines_about = |index| {
         let prefix = format!("portcullis_a::edit{index}::");
-        printed.lines().filter_map(|line| line.strip_prefix(&prefix)).collect()
+        text.lines().filter_map(|line| line.strip_prefix(&prefix)).collect()
     };
-    (0..edits.len()).map(of_edit).collect()
+    (0..edits.len()).map(lines_about).collect()
+}
+
+/// What the check prints for each edit.
+fn findings(edits: &[Edit<'_>]) -> Vec<String> {
+    let printed = check(released_and_edited(edits).path()).replace("\n  ", " ");
+    lines_by_edit(&printed, edits).iter().map(|lines| lines.concat()).collect()
 }
 
 #[test]
@@ -68,7 +86,6 @@ fn an_edit_that_breaks_a_user_is_reported() {
         ("pub enum E { A(u8) }", "pub enum E { A(String) }", "E::A has changed - (u8) + (std::String)"),
         ("pub fn f(_: u8) {}", "pub fn f(_: u8, _: u8) {}", "f has changed - fn(u8) + fn(u8, u8)"),
         ("pub fn f() {}", "fn f() {}", "f is gone"),
-        ("#[doc(hidden)] pub type T = u8;", "", "T is gone"),
         ("pub struct S; impl S { pub fn f() {} }", "pub struct S;", "S::f is gone"),
         ("pub enum E { A }", "pub enum E { A, B }", "E has changed - exactly {A} + exactly {A, B}"),
         ("pub enum E { A }", "#[non_exhaustive] pub enum E { A }", "E has changed - exactly {A}"),
@@ -83,7 +100,7 @@ fn an_edit_that_breaks_a_user_is_reported() {
         ),
         ("pub struct S(u8);", "pub struct S(std::cell::Cell<u8>);", "S has changed - Sync"),
     ];
-    let found = breaks(&cases.map(|(old, new, _)| [old, new, ""]), "");
+    let found = findings(&cases.map(|(old, new, _)| [old, new, ""]));
     assert_eq!(found, cases.map(|(_, _, expected)| expected));
 }
 
@@ -102,19 +119,75 @@ fn an_extension_or_a_move_with_an_alias_is_no_break() {
         (old, &format!("{renamed} pub use N as S;"), ""),
         (old, "pub use portcullis_b::{N as S, g};", &format!("mod m {{ {renamed} }} pub use m::{{N, g}};")),
     ];
-    assert_eq!(breaks(&cases.map(Edit::from), ""), cases.map(|_| ""));
+    assert_eq!(findings(&cases.map(Edit::from)), cases.map(|_| ""));
 }
 
 #[test]
 fn an_item_that_changes_as_it_moves_is_reported() {
     let edit = ["pub struct S { pub a: u8 }", "pub use portcullis_b::S;", "pub struct S { pub a: i8 }"];
-    assert_eq!(breaks(&[edit], ""), ["S::a has changed - : u8 + : i8"]);
+    assert_eq!(findings(&[edit]), ["S::a has changed - : u8 + : i8"]);
 }
 
 #[test]
-fn a_break_is_accepted_only_if_the_changes_from_the_release_have_its_full_path() {
-    let page = "# Upgrade\n\n## Changes from 0.3.0\n\n`portcullis_a::edit0::f` and `g` are gone.\n\n\
-                ## Changes from 0.2.0\n\n`portcullis_a::edit1::h` has another type.\n";
-    let edits = [["pub fn f() {} pub fn g() {}", "", ""], ["pub fn h() {}", "", ""]];
-    assert_eq!(breaks(&edits, page), ["g is gone", "h is gone"]);
+fn a_new_type_must_be_open_or_hidden() {
+    let open_enum = "#[non_exhaustive] pub enum E { A }";
+    let cases = [
+        ("", "pub struct S { pub a: u8 }", "S is new and closed"),
+        ("", "pub struct S(pub u8);", "S is new and closed"),
+        ("", "pub struct S;", "S is new and closed"),
+        ("", "pub enum E { A }", "E is new and closed"),
+        (open_enum, "#[non_exhaustive] pub enum E { A, B { b: u8 } }", "E::B is new and closed"),
+        (open_enum, "#[non_exhaustive] pub enum E { A, #[non_exhaustive] B { b: u8 }, C(u8) }", ""),
+        ("", "#[non_exhaustive] pub struct S { pub a: u8 }", ""),
+        ("", "pub struct S { pub a: u8, b: u8 } pub struct T(pub u8, u8);", ""),
+        ("", "pub trait T { fn f(); }", ""),
+        ("", "#[doc(hidden)] pub enum E { A { a: u8 } }", ""),
+        ("", "#[doc(hidden)] pub mod m { pub struct S; }", ""),
+        ("", "mod m { pub struct S; } #[doc(hidden)] pub use m::S;", ""),
+        ("", "pub mod m { pub struct S; } #[doc(hidden)] pub use m::S;", "m::S is new and closed"),
+    ];
+    let found = findings(&cases.map(|(old, new, _)| [old, new, ""]));
+    assert_eq!(found, cases.map(|(_, _, expected)| expected));
+}
+
+#[test]
+fn a_hidden_item_is_recorded_only_if_it_was_released() {
+    let open = "pub struct S(u8);";
+    let cases = [
+        (["", "pub fn f() {} #[doc(hidden)] pub fn g() {}", ""], "f"),
+        (["pub fn f() {}", "#[doc(hidden)] pub fn f() {}", ""], "f"),
+        (["pub fn f() {}", "#[doc(hidden)] pub fn e() {} #[doc(hidden)] pub use e as f;", ""], "e f"),
+        (["", "#[doc(hidden)] pub struct S { pub a: u8 } impl S { pub fn f() {} }", ""], ""),
+        (["", &format!("{open} impl S {{ pub fn f() {{}} #[doc(hidden)] pub fn g() {{}} }}"), ""], "S S::f"),
+        (["", &format!("{open} #[doc(hidden)] impl S {{ pub fn f() {{}} }}"), ""], "S"),
+        (["", "mod m { pub fn f() {} #[doc(hidden)] pub fn g() {} } pub use m::*;", ""], "f"),
+        (["", "mod m { pub fn f() {} } #[doc(hidden)] pub use m::*;", ""], ""),
+        (["", "pub use portcullis_b::{f, g};", "pub fn f() {} #[doc(hidden)] pub fn g() {}"], "f"),
+    ];
+    let edits = cases.map(|(edit, _)| edit);
+    let directory = released_and_edited(&edits);
+    run(directory.path(), PROGRAM, RECORD);
+
+    let listing = fs::read_to_string(directory.path().join("listing")).unwrap();
+    let paths: Vec<&str> = listing.lines().filter_map(|line| line.split('\t').next()).collect();
+    let recorded: Vec<String> =
+        lines_by_edit(&paths.join("\n"), &edits).iter().map(|paths| paths.join(" ")).collect();
+    assert_eq!(recorded, cases.map(|(_, expected)| expected));
+}
+
+#[test]
+fn a_released_item_stays_promised_once_it_is_hidden() {
+    let directory = released_and_edited(&[["pub type T = u8;", "#[doc(hidden)] pub type T = u8;", ""]]);
+    run(directory.path(), PROGRAM, RECORD);
+
+    document(directory.path(), "pub mod edit0 {}", "pub mod edit0 {}");
+    assert_eq!(check(directory.path()), "portcullis_a::edit0::T is gone\n");
+}
+
+#[test]
+fn a_break_cannot_be_recorded() {
+    let directory = released_and_edited(&[["pub fn f() {}", "", ""]]);
+    let record = Command::new(PROGRAM).args(RECORD.split(' ')).current_dir(&directory).output().unwrap();
+    assert_eq!(record.status.code(), Some(1));
+    assert_eq!(check(directory.path()), "portcullis_a::edit0::f is gone\n");
 }
