@@ -8,10 +8,11 @@ use std::path::Path;
 use portcullis_workspace::cargo::FEATURES_PACKAGE;
 use xtask::process;
 
-/// The crates that the tests of a selection compile, each as `NAME VERSION [FEATURES]`.
-fn compiled_crates(selection: &str) -> BTreeSet<String> {
-    let mut tree = process::cargo(&["tree", "--locked", "--prefix=none", "--format={p} [{f}]", selection]);
-    let output = process::output(&mut tree).unwrap();
+/// The crates that `cargo tree` lists with these arguments, each as `NAME VERSION [FEATURES]`. By default they include those
+/// that only tests compile.
+fn compiled_crates(arguments: &str) -> BTreeSet<String> {
+    let mut tree = process::cargo(&["tree", "--locked", "--prefix=none", "--format={p} [{f}]"]);
+    let output = process::output(tree.args(arguments.split(' '))).unwrap();
     output.lines().filter(|line| !line.is_empty()).map(|line| line.replace(" (*)", "")).collect()
 }
 
@@ -21,6 +22,27 @@ fn the_features_package_selects_every_feature_of_the_workspace() {
     let mut missing = compiled_crates("--workspace");
     missing.retain(|line| !selected.contains(line) && !line.ends_with(" []"));
     assert_eq!(missing, BTreeSet::new(), "add these to testing/features/Cargo.toml");
+}
+
+#[test]
+fn the_quick_start_and_xtask_compile_their_dependencies_as_the_tests_do() {
+    let in_tests = compiled_crates("--workspace");
+    for (arguments, manifest) in [
+        ("--edges=normal,build", "testing/features/Cargo.toml"),
+        ("--edges=normal,build --package=xtask", "xtask/Cargo.toml"),
+    ] {
+        let mut compiled_twice = compiled_crates(arguments);
+        compiled_twice.retain(|line| !in_tests.contains(line));
+        assert_eq!(compiled_twice, BTreeSet::new(), "give these the features of the tests in {manifest}");
+    }
+}
+
+/// Tokio's paused clock costs a lock for each timer.
+#[test]
+fn a_release_build_has_no_feature_for_tests() {
+    let mut found = compiled_crates("--edges=normal,build --package=portcullis");
+    found.retain(|line| line.contains("test-util"));
+    assert_eq!(found, BTreeSet::new());
 }
 
 #[test]

@@ -23,13 +23,12 @@ pub fn command(arguments: &[&str]) -> Command {
     command
 }
 
-/// The command that builds a package's binaries, with the profile and the features of the tests.
+/// The command that builds a package's binaries, with the features of the tests.
 #[must_use]
 pub fn debug_build(package: &str) -> Command {
     command(&[
         "build",
         "--locked",
-        "--profile=test",
         "--bins",
         "--examples",
         "--package",
