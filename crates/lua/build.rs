@@ -21,7 +21,8 @@ fn main() -> Result<ExitCode, Box<dyn Error + Send + Sync>> {
     if !flags.split_whitespace().any(|flag| flag == NO_UNWIND) {
         // A process cannot safely change its own environment.
         let mut this_script = Command::new(env::current_exe()?);
-        let status = this_script.env(FLAGS_VARIABLE, format!("{flags} {NO_UNWIND}")).status()?;
+        let flags = format!("{flags} {NO_UNWIND} {}", optimisation_flag());
+        let status = this_script.env(FLAGS_VARIABLE, flags.trim_end()).status()?;
         return Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
     let artifacts = luajit_src::Build::new().try_build()?;
@@ -34,4 +35,9 @@ fn main() -> Result<ExitCode, Box<dyn Error + Send + Sync>> {
         println!("cargo::rustc-link-lib=static:+whole-archive={library}");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// LuaJIT's Makefile optimises whatever the profile is, which triples the time of an unoptimised build of this crate.
+fn optimisation_flag() -> &'static str {
+    if env::var("OPT_LEVEL").is_ok_and(|level| level == "0") { "-O0" } else { "" }
 }
