@@ -14,6 +14,7 @@ use crate::{Engine, Portcullis, ports, program};
 /// A working directory, with the sites in `gateway`.
 pub struct Sites {
     directory: TempDir,
+    program: PathBuf,
     envoy: Option<PathBuf>,
     offset: u16,
 }
@@ -28,6 +29,7 @@ impl Sites {
         let envoy = if engine == Engine::Envoy { Some(portcullis_envoy::for_test()?) } else { None };
         Some(Sites {
             directory: tempfile::tempdir().expect("a directory"),
+            program: program::binary().to_owned(),
             envoy,
             offset: ports::free_offset(&[80, 443]),
         })
@@ -36,6 +38,11 @@ impl Sites {
     /// One for each engine.
     pub fn each() -> impl Iterator<Item = Sites> {
         Engine::ALL.into_iter().filter_map(Sites::new)
+    }
+
+    /// Makes later commands and gateways run another binary, such as that of an earlier release.
+    pub fn use_binary(&mut self, program: &Path) {
+        program.clone_into(&mut self.program);
     }
 
     /// A file of the working directory.
@@ -72,7 +79,7 @@ impl Sites {
         let mut command = Command::new("sh");
         command
             .args(["-ec", &script])
-            .arg(program::binary())
+            .arg(&self.program)
             .current_dir(self.directory.path())
             .stdin(Stdio::null());
         let output = command.output().expect("sh starts");
@@ -94,7 +101,7 @@ impl Sites {
         let script = format!(
             "cd {}; SSL_CERT_FILE=$PWD/cas.pem exec {} run gateway --state-dir state --bind {} --workers 2 --port-offset {} {envoy} {options} \"$@\"",
             self.directory.path().display(),
-            program::binary().display(),
+            self.program.display(),
             Ipv4Addr::LOCALHOST,
             self.offset
         );

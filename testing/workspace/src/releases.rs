@@ -1,4 +1,4 @@
-//! The earlier releases from which upgrades are tested, and the other programs that the manual's test needs.
+//! The earlier releases from which upgrades are tested, and the other programs that cluster tests need.
 
 use std::path::{Path, PathBuf};
 
@@ -10,8 +10,10 @@ pub const SECOND: &str = "fba4d0eb52c4b649e80b14e7185034cef5c36579";
 pub const THIRD: &str = "b93b1f77c501228078349fc04fb9b3d3dce3d6f1";
 /// The commit of 0.3.0.
 pub const FOURTH: &str = "1209f8d776250456ed5ab9c4000e49660d3c3729";
+/// The commit of 0.4.0.
+pub const FIFTH: &str = "9389717cff2d8a86943de95314266f21decc2add";
 /// All of them, oldest first.
-pub const ALL: [&str; 4] = [FIRST, SECOND, THIRD, FOURTH];
+pub const ALL: [&str; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
 
 /// The environment variable with the directory of their binaries. `cargo xtask test --only upgrade` builds them and sets it.
 pub const DIRECTORY_VARIABLE: &str = "PORTCULLIS_RELEASES";

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::{env, fs, thread};
 
 use portcullis_workspace::releases::{
-    ALL, DIRECTORY_VARIABLE, FOURTH, HELM_VARIABLE, OLDEST_KUBERNETES_VARIABLE, THIRD,
+    ALL, DIRECTORY_VARIABLE, FIFTH, FOURTH, HELM_VARIABLE, OLDEST_KUBERNETES_VARIABLE, THIRD,
 };
 use portcullis_workspace::{cargo, skip};
 use tempfile::NamedTempFile;
@@ -139,7 +139,7 @@ pub(super) fn manual(packages: &[Package], names: &[String]) -> Result<Outcome, 
     test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("manual")));
     test.env(HELM_VARIABLE, helm);
     test.env(OLDEST_KUBERNETES_VARIABLE, kubernetes.join("bin"));
-    test.env(DIRECTORY_VARIABLE, releases::build(&[THIRD, FOURTH])?);
+    test.env(DIRECTORY_VARIABLE, releases::build(&[THIRD, FOURTH, FIFTH])?);
     Build::Dist.prepare_with_node(test.args(["--", "--test-threads=1"]).args(names))?;
     count_tests(&mut test, libtest::run)
 }

@@ -57,6 +57,7 @@ pub(crate) enum Release {
 impl Release {
     pub(crate) const V0_2_0: Self = Self::Earlier { commit: releases::THIRD };
     pub(crate) const V0_3_0: Self = Self::Earlier { commit: releases::FOURTH };
+    pub(crate) const V0_4_0: Self = Self::Earlier { commit: releases::FIFTH };
 
     /// An earlier release's tag is its commit, because its version may still be the current one.
     fn image(self) -> String {
@@ -93,7 +94,7 @@ impl Installation {
             (Release::Earlier { commit }.image(), Image::Portcullis(binary))
         };
         let additions = Additions {
-            images: [releases::THIRD, releases::FOURTH].map(earlier_image).into(),
+            images: [releases::THIRD, releases::FOURTH, releases::FIFTH].map(earlier_image).into(),
             kubernetes: Some(kubernetes.clone()),
             second_node: true,
             ..Additions::default()

@@ -1,6 +1,6 @@
 //! Runs the commands of the manual with the real Helm and kubectl, on real nodes, while clients send requests.
 //!
-//! `cargo xtask test --only manual` provides Helm, the oldest supported Kubernetes and the binaries of 0.2.0 and 0.3.0.
+//! `cargo xtask test --only manual` provides Helm, the oldest supported Kubernetes and the binaries of 0.2.0 to 0.4.0.
 //! Read in this order: [`manual`] (finding the commands), [`installation`] (running them), [`traffic`] (the clients),
 //! [`load_balancer`] (how they reach the nodes).
 #![forbid(unsafe_code)]
@@ -68,13 +68,23 @@ async fn upgrade_roll_back_and_recover_with_envoy_fleets_on_the_oldest_kubernete
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn upgrade_from_the_last_release_and_roll_back_with_native_fleets() {
-    upgrade_from_the_last_release_and_roll_back(Engine::Native).await;
+async fn upgrade_from_0_3_0_and_roll_back_with_native_fleets() {
+    upgrade_and_roll_back(Engine::Native, Release::V0_3_0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn upgrade_from_the_last_release_and_roll_back_with_envoy_fleets() {
-    upgrade_from_the_last_release_and_roll_back(Engine::Envoy).await;
+async fn upgrade_from_0_3_0_and_roll_back_with_envoy_fleets() {
+    upgrade_and_roll_back(Engine::Envoy, Release::V0_3_0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upgrade_from_0_4_0_and_roll_back_with_native_fleets() {
+    upgrade_and_roll_back(Engine::Native, Release::V0_4_0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upgrade_from_0_4_0_and_roll_back_with_envoy_fleets() {
+    upgrade_and_roll_back(Engine::Envoy, Release::V0_4_0).await;
 }
 
 async fn install_migrate_drain_and_uninstall(engine: Engine, kubernetes: KubernetesRelease) {
@@ -103,9 +113,9 @@ async fn install_migrate_drain_and_uninstall(engine: Engine, kubernetes: Kuberne
     });
 }
 
-async fn upgrade_from_the_last_release_and_roll_back(engine: Engine) {
+async fn upgrade_and_roll_back(engine: Engine, release: Release) {
     let Some(installation) = Installation::start(engine, KubernetesRelease::Newest).await else { return };
-    let traffic = install_and_serve(&installation, Release::V0_3_0);
+    let traffic = install_and_serve(&installation, release);
     publish_statuses(&installation, &traffic);
     let addresses = || ["default", "ingress-nginx"].map(|namespace| installation.gateway_address(namespace));
     let first_addresses = addresses();
@@ -114,7 +124,7 @@ async fn upgrade_from_the_last_release_and_roll_back(engine: Engine) {
     assert_eq!(addresses(), first_addresses, "after the upgrade");
 
     installation.run(&UPGRADING.block("helm rollback"));
-    installation.await_fleets(Release::V0_3_0);
+    installation.await_fleets(release);
     installation.assert_unharmed(&traffic, "the rollback");
     assert_eq!(addresses(), first_addresses, "after the rollback");
 }

@@ -1,6 +1,6 @@
 //! Automatic certificates: `init --acme` and `run` against Pebble, with both challenges on both engines.
 
-mod dns;
+pub(crate) mod dns;
 mod pebble;
 mod upgrade;
 

@@ -9,9 +9,12 @@ use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use portcullis_e2e::program;
+use portcullis_e2e::sites::Sites;
+use portcullis_e2e::{Engine, program};
 use portcullis_fleet::ca::CertificateAuthority;
 use portcullis_proxy::{DrainingRelays, Identity};
+
+use crate::acme::dns::{hook_call, write_recording_hook};
 
 const DIRECTORY: &str = "testing/e2e/tests/e2e/stored_formats";
 
@@ -55,14 +58,58 @@ fn takeover_messages_are_read_and_written_unchanged() {
     assert_eq!(relays.into_parts().unwrap().0, stored);
 }
 
-/// The binary of 0.3.0 wrote the folder and the listing, and passes the test file.
+/// The binaries of 0.3.0 and 0.4.0 each wrote a folder and its listing, and pass its test file. The folder of version 5 has
+/// every option of `site`.
 #[test]
-fn the_sites_of_format_version_4_keep_their_settings_and_protections() {
-    let listed = fs::read_to_string(program::root().join(DIRECTORY).join("v4/sites.txt")).unwrap();
-    let folder = format!("{DIRECTORY}/v4/sites");
-    assert_eq!(output_of(&format!("site list --dir {folder}")).replace(&folder, "."), listed);
-    let summary = output_of(&format!("test {DIRECTORY}/v4/sites.test.yaml --from {folder}"));
-    assert_eq!(summary, "8 cases: 8 passed, 0 failed; 7 of 7 rules reached\n");
+fn the_sites_of_each_format_version_keep_their_settings_and_protections() {
+    for (version, expected) in [
+        ("v4", "8 cases: 8 passed, 0 failed; 7 of 7 rules reached"),
+        ("v5", "15 cases: 15 passed, 0 failed; 11 of 17 rules reached"),
+    ] {
+        let listed = fs::read_to_string(program::root().join(format!("{DIRECTORY}/{version}/sites.txt")));
+        let folder = format!("{DIRECTORY}/{version}/sites");
+        assert_eq!(output_of(&format!("site list --dir {folder}")).replace(&folder, "."), listed.unwrap());
+
+        let report = output_of(&format!("test {folder}.test.yaml --from {folder}"));
+        assert_eq!(report.lines().last(), Some(expected), "{report}");
+    }
+}
+
+#[test]
+fn the_settings_of_format_version_5_can_be_unset_and_its_sites_removed() {
+    let Some(sites) = Sites::new(Engine::Native) else { return };
+    let golden = program::root().join(DIRECTORY).join("v5");
+    sites.ok(&format!("cp -R {0}/sites gateway; cp {0}/cors.yaml .", golden.display()));
+
+    sites.ok("site unset shop.example.com --password /admin --allow --www --path /api --health-check \
+              --header X-Robots-Tag --header Server --security-headers --upload-limit --rate-limit --timeout --compress \
+              --error-pages --policy cors.yaml
+              site unset wiki.example.com --oidc
+              site unset mail.example.org --forward-auth
+              site unset files.example.org --maintenance
+              site unset nas.example.net --password
+              site trusted-proxies --none");
+    // What is left are the applications, the certificates, and the other sites' timeouts, pages and health check.
+    let left = sites.ok("site list | awk '/^ / { print $1 }' | sort -u | xargs");
+    assert_eq!(left, "acme-dns error-pages health-check timeout to wildcard\n");
+
+    sites.ok("for host in $(site list | cut -d ' ' -f 1); do site remove $host; done");
+    assert_eq!(sites.ok("ls gateway"), "class.yaml\n");
+}
+
+/// The binary of 0.4.0 got the wildcard, which is valid until 2051, and was killed while it waited for another site's record.
+/// Its CA no longer exists.
+#[test]
+fn the_wildcard_of_format_version_5_is_served_and_its_pending_record_removed() {
+    for sites in Sites::each() {
+        sites.ok(&format!("cp -R {}/v5/dns-01/. .", program::root().join(DIRECTORY).display()));
+        write_recording_hook(&sites);
+        let _gateway = sites.run("--acme-dns-program ./hook");
+
+        sites.expect("https://a.example.test", 503, "Down for maintenance");
+        let record = "_acme-challenge.b.pending.example.test. cRuHaxVFaDETNKKUStlh1PQSQ_dfma3Nhdd-2HkZWyY";
+        assert_eq!(hook_call(&sites, 0), format!("cleanup {record} example.test. key"));
+    }
 }
 
 /// The binary of 0.3.0 passes the test file.

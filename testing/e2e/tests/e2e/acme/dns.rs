@@ -1,5 +1,7 @@
 //! DNS-01 against Pebble and Knot.
 
+mod upgrade;
+
 use std::process::{Child, Command};
 
 use portcullis_e2e::sites::Sites;
@@ -83,6 +85,18 @@ impl Drop for Fixture {
     }
 }
 
+/// Writes the DNS provider `./hook`, which only records its calls.
+pub(crate) fn write_recording_hook(sites: &Sites) {
+    sites.ok(
+        r#"printf '#!/bin/sh\necho "$* $ACME_DNS_ZONE $ACME_DNS_API_KEY" >> calls\n' > hook; chmod +x hook"#,
+    );
+}
+
+/// Waits for a call of that provider, and returns its arguments, its zone and its key. The first call has the index 0.
+pub(crate) fn hook_call(sites: &Sites, index: usize) -> String {
+    wait_for("a call", || sites.read("calls").lines().nth(index).map(str::to_owned))
+}
+
 #[test]
 fn sites_share_one_wildcard_by_rfc_2136_once_the_key_is_right() {
     for fixture in Engine::ALL.into_iter().filter_map(Fixture::start) {
@@ -114,13 +128,10 @@ fn sites_share_one_wildcard_by_rfc_2136_once_the_key_is_right() {
 fn a_program_publishes_the_record_which_is_awaited_and_removed_after_a_crash_or_a_cancellation() {
     let Some(fixture) = Fixture::start(Engine::Native) else { return };
     let Fixture { sites, pebble, .. } = &fixture;
-    sites.ok(
-        r#"printf '#!/bin/sh\necho "$* $ACME_DNS_ZONE $ACME_DNS_API_KEY" >> calls\n' > hook; chmod +x hook"#,
-    );
+    write_recording_hook(sites);
     let add =
         format!("echo key | {} --acme-dns program --dns-key api-key", fixture.add("delegated.example.test"));
-    let call =
-        |index: usize| wait_for("a call", || sites.read("calls").lines().nth(index).map(str::to_owned));
+    let call = |index| hook_call(sites, index);
     let assert_removes_previous =
         |index| assert_eq!(call(index), call(index - 1).replace("present ", "cleanup "));
     sites.ok(&add);

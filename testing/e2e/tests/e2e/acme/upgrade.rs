@@ -11,7 +11,7 @@ use super::{LONG_LIFETIME, Pebble, Site};
 #[test]
 #[ignore = "needs the binaries of earlier releases"]
 fn the_certificate_of_a_release_is_served_and_its_account_gets_the_next() {
-    for commit in [releases::SECOND, releases::FOURTH] {
+    for commit in [releases::SECOND, releases::FOURTH, releases::FIFTH] {
         check_upgrade_from(commit);
     }
 }

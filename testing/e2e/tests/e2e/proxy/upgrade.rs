@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 
 use portcullis_ads::ResourceCache;
 use portcullis_e2e::{Backend, echo, http, manifests, ports, program};
@@ -9,6 +10,12 @@ use portcullis_testkit::wait_for;
 use portcullis_workspace::releases;
 
 use super::{Controller, FLEET, ProxyFiles, new_ca, responding_backend, site};
+
+/// Pairs the binaries of all releases, and then the current one, with their results. A new release must be given one.
+fn with_each_binary<T>(expected: [T; releases::ALL.len() + 1]) -> impl Iterator<Item = (PathBuf, T)> {
+    let released = releases::ALL.map(program::released);
+    released.into_iter().chain([program::binary().to_owned()]).zip(expected)
+}
 
 #[test]
 #[ignore = "needs the binaries of earlier releases"]
@@ -45,10 +52,9 @@ fn a_released_proxy_follows_the_controller_and_its_successor_starts_from_its_sta
 #[test]
 #[ignore = "needs the binaries of earlier releases"]
 fn a_protection_that_a_released_proxy_lacks_gives_500() {
-    let binaries = releases::ALL.map(program::released).into_iter().chain([program::binary().to_owned()]);
-    for (program, expected) in
-        binaries.zip([[200, 500, 500], [200, 403, 500], [200, 403, 403], [200, 403, 403], [200, 403, 403]])
-    {
+    let enforced = [200, 403, 403];
+    let expected = [[200, 500, 500], [200, 403, 500], enforced, enforced, enforced, enforced];
+    for (program, expected) in with_each_binary(expected) {
         let (ca, port, backend) = (new_ca(), ports::free(), Backend::named("app"));
         let (files, mut controller) = (ProxyFiles::of(&ca, FLEET), Controller::start(&ca));
         let open = manifests::http_gateway(port)
@@ -86,8 +92,7 @@ fn a_protection_that_a_released_proxy_lacks_gives_500() {
 #[test]
 #[ignore = "needs the binaries of earlier releases"]
 fn an_empty_list_of_response_headers_gives_500_on_a_released_proxy() {
-    let binaries = releases::ALL.map(program::released).into_iter().chain([program::binary().to_owned()]);
-    for (program, expected) in binaries.zip([500, 500, 500, 401, 401]) {
+    for (program, expected) in with_each_binary([500, 500, 500, 401, 401, 401]) {
         let (ca, port, backend) = (new_ca(), ports::free(), Backend::named("app"));
         let (files, mut controller) = (ProxyFiles::of(&ca, FLEET), Controller::start(&ca));
         let others = manifests::http_gateway(port)

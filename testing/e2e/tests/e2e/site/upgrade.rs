@@ -1,4 +1,4 @@
-//! A folder that the `site` of 0.3.0 writes, served across an upgrade and a rollback.
+//! A folder that the `site` of an earlier release writes, served across an upgrade and a rollback.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -11,7 +11,13 @@ use super::{Client, assert_blog_is_protected, run_binary_in, succeed_in};
 #[test]
 #[ignore = "needs the binaries of earlier releases"]
 fn the_sites_of_a_release_stay_protected_through_an_upgrade_an_edit_and_a_rollback() {
-    let released = program::released(releases::FOURTH);
+    for commit in [releases::FOURTH, releases::FIFTH] {
+        check_upgrade_from(commit);
+    }
+}
+
+fn check_upgrade_from(commit: &str) {
+    let released = program::released(commit);
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let app = Backend::named("hello");
@@ -24,15 +30,17 @@ fn the_sites_of_a_release_stay_protected_through_an_upgrade_an_edit_and_a_rollba
         assert_eq!(code, Some(0), "{line}: {output}");
     }
 
-    // Both sites have the same application, which the release did not warn of.
-    let warnings = ["/", "/admin"].map(|path| {
-        format!(
-            "  warning       https://app.localhost{path} bypasses the password or other protection \
-             of https://blog.localhost{path}\n"
-        )
-    });
     let (_, mut expected) = run_binary_in(&released, folder, "site list");
-    expected.insert_str(expected.find("app.localhost").unwrap(), &warnings.concat());
+    if commit == releases::FOURTH {
+        // Both sites have the same application, which that release did not warn of.
+        let warnings = ["/", "/admin"].map(|path| {
+            format!(
+                "  warning       https://app.localhost{path} bypasses the password or other protection \
+                 of https://blog.localhost{path}\n"
+            )
+        });
+        expected.insert_str(expected.find("app.localhost").unwrap(), &warnings.concat());
+    }
     assert_eq!(succeed_in(folder, "site list"), expected);
 
     let offset = ports::free_offset(&[80, 443]);

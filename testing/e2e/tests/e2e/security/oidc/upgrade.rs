@@ -12,7 +12,7 @@ use super::{Client, MockProvider, PLAIN, common_manifests, plain_settings, prote
 #[test]
 #[ignore = "needs the binaries of earlier releases"]
 fn a_session_of_a_release_stays_valid_with_its_state_directory_only() {
-    for commit in [releases::SECOND, releases::FOURTH] {
+    for commit in [releases::SECOND, releases::FOURTH, releases::FIFTH] {
         check_upgrade_from(commit);
     }
 }
