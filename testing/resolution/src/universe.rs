@@ -19,8 +19,9 @@ mod security;
 use std::fmt;
 
 use portcullis_store::Change;
+use portcullis_workspace::random;
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::{Config, RngAlgorithm, RngSeed, TestRng, TestRunner};
 use serde_json::{Value, json};
 
 use crate::given;
@@ -165,10 +166,21 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "ConfigMap/ca", make: combinations::automatic_certificate, weight: 0 },
 ];
 
-/// A runner that generates the same `cases` inputs every time.
+/// A runner for `cases` inputs. They are the same every time, except in a [full run](random).
 pub fn runner_for(cases: u32) -> TestRunner {
-    let config = Config { cases, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
-    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
+    match random::seed() {
+        Some(seed) => TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..config_for(cases) }),
+        None => fixed_runner_for(cases),
+    }
+}
+
+/// A runner that generates the same `cases` inputs every time.
+pub fn fixed_runner_for(cases: u32) -> TestRunner {
+    TestRunner::new_with_rng(config_for(cases), TestRng::deterministic_rng(RngAlgorithm::ChaCha))
+}
+
+fn config_for(cases: u32) -> Config {
+    Config { cases, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() }
 }
 
 /// A random edit.

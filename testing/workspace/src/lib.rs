@@ -1,8 +1,9 @@
 //! What tests and `cargo xtask` must agree on: the workspace's paths, how its binaries are built ([`cargo`]), the earlier
-//! [`releases`], and how a test says that it was skipped ([`skip`]).
+//! [`releases`], the size of [`random`] tests, and how a test says that it was skipped ([`skip`]).
 #![forbid(unsafe_code)]
 
 pub mod cargo;
+pub mod random;
 pub mod releases;
 pub mod skip;
 

@@ -8,9 +8,10 @@ mod settings;
 
 use std::collections::BTreeSet;
 
+use portcullis_resolution_testing::universe::runner_for;
+use portcullis_workspace::random;
 use proptest::prelude::*;
 use proptest::sample::select;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value, json};
 
 use super::*;
@@ -635,7 +636,6 @@ fn no_changed_request_is_missed_and_every_sample_differs() {
     let routes = |count| prop::collection::vec(any_route(), count);
     let edits =
         (any_gateway(), prop::option::weighted(0.2, any_gateway()), routes(1..6), routes(0..3), 0..8_usize);
-    let config = Config { cases: 120, failure_persistence: None, ..Config::default() };
     let changed = std::cell::Cell::new(0);
     let check = |(old_gateway, new_gateway, routes, edited, removed): (
         Value,
@@ -679,8 +679,7 @@ fn no_changed_request_is_missed_and_every_sample_differs() {
         }
         Ok(())
     };
-    TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
-        .run(&edits, check)
-        .unwrap();
-    assert!(changed.get() > 5000, "only {} requests changed", changed.get());
+    let cases = random::cases(120);
+    runner_for(cases).run(&edits, check).unwrap();
+    assert!(changed.get() > 42 * cases as usize, "only {} requests changed", changed.get());
 }

@@ -5,6 +5,7 @@ use portcullis_resolution_testing::universe::runner_for;
 use portcullis_resolution_testing::{given, invariants};
 use portcullis_resolve::{Engine, resolve};
 use portcullis_store::Store;
+use portcullis_workspace::random;
 use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
@@ -229,7 +230,7 @@ fn reachable_by_reuse(model: &Model, host: &str, is_permitted: impl Fn(&str) -> 
 #[test]
 fn a_listed_host_is_served_as_if_only_its_namespaces_had_objects() {
     let inputs = (prop::collection::vec(choices(), 1..12), any::<bool>());
-    let result = runner_for(RUNS).run(&inputs, |(all, shares_hosts)| {
+    let result = runner_for(random::cases(RUNS)).run(&inputs, |(all, shares_hosts)| {
         let objects = |is_kept: &dyn Fn(&str) -> bool| {
             let kept = all.iter().enumerate().filter(|(_, choices)| is_kept(choices.namespace));
             kept.flat_map(|(number, choices)| choices.objects(number)).collect::<Vec<_>>().into_iter()

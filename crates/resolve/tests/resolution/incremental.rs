@@ -5,24 +5,40 @@ use std::sync::Arc;
 
 use portcullis_model::UpstreamScope;
 use portcullis_resolution_testing::agreement;
-use portcullis_resolution_testing::universe::{self, Edit, runner_for};
+use portcullis_resolution_testing::universe::{self, Edit};
 use portcullis_resolve::{CAUSES, Engine, MeshOptions, Placement, Resolver};
 use portcullis_store::{Change, Store};
+use portcullis_workspace::random;
 use proptest::prelude::*;
-use proptest::test_runner::TestError;
+use proptest::test_runner::{TestError, TestRunner};
 
 use crate::reached::Coverage;
 
-/// The number of edit sequences and their length. `RESOLVE_RUNS` overrides the number.
+/// The number of edit sequences of a full run, and their length. `RESOLVE_RUNS` overrides the number.
 const RUNS: u32 = 240;
 const EDITS: usize = 40;
 const ACME_EDITS: usize = 12;
 
 /// [`Resolver::update`] gives the same model, statuses and findings as [`resolve`], and keeps the allocation of an
-/// unchanged model. The edits reach every cause, condition and tie-break.
+/// unchanged model.
 #[test]
 fn an_update_equals_a_rebuild() {
-    let runs = std::env::var("RESOLVE_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS);
+    let runs = std::env::var("RESOLVE_RUNS").ok().and_then(|runs| runs.parse().ok());
+    check_sequences(runs.unwrap_or_else(|| random::cases(RUNS)), universe::runner_for);
+}
+
+/// Some causes are so rare that only these fixed sequences are known to reach them.
+#[test]
+#[ignore = "takes minutes: run `cargo xtask test --only random`"]
+fn the_edits_reach_every_cause_condition_and_tie_break() {
+    let reached = check_sequences(RUNS, universe::fixed_runner_for);
+    println!("{reached}");
+    let missed = reached.missed();
+    assert!(missed.is_empty(), "never reached: {missed:?}");
+}
+
+/// Compares each update of `runs` sequences, and of fewer for each special subject, with a rebuild.
+fn check_sequences(runs: u32, runner_for: fn(u32) -> TestRunner) -> Coverage {
     let reached = std::cell::RefCell::new(Coverage::default());
     let edits = prop::collection::vec(universe::edit(), 1..EDITS);
     let kind = prop::sample::select(vec![0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 3, 4, 5]);
@@ -68,10 +84,7 @@ fn an_update_equals_a_rebuild() {
         Err(TestError::Fail(why, (edits, _))) => panic!("{why}\nafter\n{}", describe(&edits)),
         Err(TestError::Abort(why)) => panic!("{why}"),
     }
-    let reached = reached.into_inner();
-    println!("{reached}");
-    let missed = reached.missed();
-    assert!(missed.is_empty(), "never reached: {missed:?}");
+    reached.into_inner()
 }
 
 /// The engine for a cluster, where some backend addresses are blocked.

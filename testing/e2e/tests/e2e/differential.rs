@@ -37,13 +37,14 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use portcullis_e2e::{Portcullis, files};
+use portcullis_workspace::random;
 
 use client::Client;
 use expected::ResolvedRound;
 use resources::Fixture;
 
-/// Resource sets, and requests per set: about 30,000 cases, of which the oracle checks over 20,000.
-const ROUNDS: u64 = 150;
+/// Resource sets of a full run, and requests per set: about 30,000 cases, of which the oracle checks over 20,000.
+const ROUNDS: u32 = 150;
 const REQUESTS: usize = 200;
 
 /// Each engine's address. The ports are equal, because redirects include them.
@@ -68,7 +69,7 @@ fn engines(directory: &Path, envoy: &Path, arguments: &[&str]) -> [Portcullis; 2
 #[test]
 fn both_engines_behave_identically() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let seed = setting("PORTCULLIS_SEED", 7);
+    let seed = random::seed().unwrap_or(7);
     let end = Instant::now() + Duration::from_secs(setting("PORTCULLIS_SECONDS", 0));
     let mut random = Rng::with_seed(seed);
     let directory = tempfile::tempdir().unwrap();
@@ -77,7 +78,7 @@ fn both_engines_behave_identically() {
     fs::write(&file, fixture.generate(&mut random, 0).0).unwrap();
     let _engines = engines(directory.path(), &envoy, &["--log", "error"]);
     let (mut statuses, mut checked) = (BTreeMap::<u16, usize>::new(), 0);
-    let rounds = usize::try_from(setting("PORTCULLIS_ROUNDS", ROUNDS)).unwrap();
+    let rounds = usize::try_from(setting("PORTCULLIS_ROUNDS", random::cases(ROUNDS).into())).unwrap();
     for round in (1..).take_while(|round| *round <= rounds || Instant::now() < end) {
         let (resources, policies) = fixture.generate(&mut random, round);
         files::replace(&file, &resources);

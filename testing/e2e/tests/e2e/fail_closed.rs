@@ -15,21 +15,25 @@ mod world;
 
 use std::collections::BTreeMap;
 
+use portcullis_workspace::random;
+
 use corruption::{Corruption, Mistake};
 use model::Resolution;
 use world::{GUARDS, Scenario, SharedFixture};
 
-/// Corrupted configurations, unless `FAIL_CLOSED_CASES` asks for more.
-const CASES: u64 = 4_400;
+/// Corrupted configurations of a full run, unless `FAIL_CLOSED_CASES` asks for more.
+const CASES: u32 = 4_400;
 
 /// The corrupted object has no last good version here, as when it is new or in a cluster.
 #[test]
 fn no_single_corruption_leaves_a_covered_request_unprotected() {
-    let cases = std::env::var("FAIL_CLOSED_CASES").map_or(CASES, |cases| cases.parse().unwrap());
+    let cases =
+        std::env::var("FAIL_CLOSED_CASES").map_or(random::cases(CASES), |cases| cases.parse().unwrap());
     let site = SharedFixture::new();
     let mut reached: BTreeMap<(String, String), BTreeMap<&str, u32>> = BTreeMap::new();
     let mut leaks = BTreeMap::new();
-    for seed in 0..cases {
+    let first_seed = random::seed().unwrap_or(0);
+    for seed in (0..cases).map(|case| first_seed.wrapping_add(case.into())) {
         let scenario = Scenario::random(&site, seed, [8080, 8443]);
         let corruption = Corruption::random(&scenario, seed);
         let resolution = Resolution::of(&corruption.text);

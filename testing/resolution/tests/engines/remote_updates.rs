@@ -12,6 +12,7 @@ use portcullis_resolution_testing::universe::{self, Edit, runner_for};
 use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::Store;
 use portcullis_wire::{ModelAssembler, NativeTranslator};
+use portcullis_workspace::random;
 use proptest::prelude::*;
 
 /// The number of edit sequences and their length.
@@ -201,7 +202,7 @@ fn incremental_updates_of_ingresses_equal_a_fresh_translation() {
 
 fn check_edits(edit: impl Strategy<Value = Edit>, runs: u32) {
     let steps = prop::collection::vec((edit, topology(), delivery()), 1..EDITS);
-    let result = runner_for(runs).run(&(any::<bool>(), steps), |(has_fleets, steps)| {
+    let result = runner_for(random::cases(runs)).run(&(any::<bool>(), steps), |(has_fleets, steps)| {
         match has_fleets {
             true => check(Engine::native_fleets(UpstreamScope::Anywhere), steps),
             false => check(Engine::native_from_files(), steps),
