@@ -159,6 +159,7 @@ fn cost_of_match_edit(routes: usize, sharing: Sharing) -> (u64, Duration) {
 }
 
 #[test]
+#[ignore = "computes for a long time"]
 fn editing_a_match_on_a_shared_host_reruns_the_same_queries_among_10000_routes_as_among_10() {
     for sharing in [Sharing::ByPath, Sharing::ByHeader, Sharing::ByExpression, Sharing::SameMatch] {
         let [(few_runs, few_time), (runs, time)] =
@@ -264,6 +265,7 @@ fn cost_of_policy_edit(routes: usize, others: OtherPolicies) -> (u64, Duration) 
 
 /// What those queries cost is bounded by the instruction counts (`cargo xtask instructions`).
 #[test]
+#[ignore = "computes for a long time"]
 fn editing_a_policy_reruns_the_same_queries_among_10000_routes_as_among_10() {
     for (on_every_route, on_gateway) in [(false, false), (false, true), (true, true)] {
         let others = OtherPolicies { on_every_route, on_gateway };

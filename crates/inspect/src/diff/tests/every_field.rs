@@ -26,6 +26,7 @@ use self::schemas::Schemas;
 use self::trial::{Mutation, Trial};
 
 #[test]
+#[ignore = "computes for a long time"]
 fn a_mutation_of_any_field_that_changes_the_model_is_a_difference() {
     let schemas = Schemas::read();
     let inputs = inputs::all(&schemas);

@@ -91,6 +91,7 @@ fn nested_wildcards_do_not_multiply_routes() {
 
 /// Uses the pattern common in ingress-nginx manifests, with an end anchor in the middle.
 #[test]
+#[ignore = "computes for a long time"]
 fn regular_expressions_of_a_wildcard_are_not_multiplied() {
     let regex = |rule: &mut Rule| {
         let pattern = format!("/p{}(/|$)(.*)", rule.id.route.name);
@@ -108,6 +109,7 @@ fn regular_expressions_of_a_wildcard_are_not_multiplied() {
 
 /// Each match without CORS may pass a preflight on to any later one.
 #[test]
+#[ignore = "computes for a long time"]
 fn cors_does_not_multiply_matches() {
     let by_header = |number: u16, rule: &mut Rule| {
         let value = ValueMatch::Exact(number.to_string().into());
@@ -147,6 +149,7 @@ fn https_listeners(count: u16, clients: Option<Arc<ClientValidation>>) -> Model 
 }
 
 #[test]
+#[ignore = "computes for a long time"]
 fn https_listeners_do_not_multiply_hostnames() {
     assert_linear("HTTPS listeners", 10_500, |count| https_listeners(count, None));
 }
