@@ -23,7 +23,7 @@ use kube::{
 pub use self::{reset::Baseline, start::Additions};
 use crate::{
     Bundle, Cgroup, Error,
-    control_plane::{self, Kubernetes},
+    control_plane::Kubernetes,
     network::Network,
     processes::{Component, ProcessId},
     programs, state,
@@ -60,8 +60,8 @@ pub struct Cluster {
     network: Network,
     /// The parents of its nodes' cgroups.
     cgroups: Vec<Cgroup>,
-    /// The binary with etcd and kubectl.
-    program: PathBuf,
+    /// Provides etcd and kubectl, whichever release the other components are of.
+    default_release: Kubernetes,
     kubernetes: Kubernetes,
     components: Vec<Component>,
     remove_on_drop: bool,
@@ -77,13 +77,13 @@ impl Cluster {
         let folder = state::folder(name);
         let attach = |(name, id): (String, _)| Component::attach(name.clone(), id, log_file(&folder, &name));
         let network = record.network();
-        let program = control_plane::program()?;
+        let default_release = Kubernetes::default_release()?;
         Ok(Self {
             name: name.to_owned(),
             network,
             cgroups: record.cgroups,
-            kubernetes: Kubernetes::Built(program.clone()),
-            program,
+            kubernetes: default_release.clone(),
+            default_release,
             components: record.processes.into_iter().map(attach).collect(),
             remove_on_drop: false,
             folder,
@@ -120,8 +120,8 @@ impl Cluster {
     /// A kubectl command with the admin kubeconfig.
     #[must_use]
     pub fn kubectl(&self) -> Command {
-        let mut command = Command::new(&self.program);
-        command.arg("kubectl").env("KUBECONFIG", self.kubeconfig());
+        let mut command = Command::new("env");
+        command.args(self.default_release.command_line("kubectl")).env("KUBECONFIG", self.kubeconfig());
         command
     }
 

@@ -17,8 +17,10 @@ use portcullis_golang::Module;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
-    Cluster, Error, Options,
+    Additions, Cluster, Error, Options,
+    control_plane::Kubernetes,
     controller::{self, CLASS, ENVOY_CLASS},
+    network::Networking,
     rights::{self, Permission},
 };
 
@@ -38,6 +40,12 @@ const PARALLEL: u8 = 8;
 
 /// A documentation address (RFC 5737), which no Gateway can be assigned.
 const UNUSABLE_ADDRESS: &str = "198.51.100.1";
+
+/// Unlike the pinned release of Kubernetes, conda-forge's serves ClusterTrustBundles only with these arguments.
+const BETA_TRUST_BUNDLES: [&str; 2] = [
+    "--feature-gates=ClusterTrustBundle=true",
+    "--runtime-config=certificates.k8s.io/v1beta1/clustertrustbundles=true",
+];
 
 /// The data plane under test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -105,7 +113,7 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
     // Ignore SIGINT here, so that it stops the suite and the cluster is then removed normally.
     let _interrupts = signal(SignalKind::interrupt()).map_err(Error::file("SIGINT"))?;
     let name = format!("conformance-{}", std::process::id());
-    let mut cluster = Cluster::start(Options { name, ..Options::default() }).await?;
+    let mut cluster = start_cluster(name).await?;
     let kubeconfig = cluster.install_controller()?;
     match engine.fleets() {
         None => cluster.start_controller(CONTROLLER, &controller, &kubeconfig)?,
@@ -139,6 +147,15 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
     };
     unused.retain(|permission| !may_be_unused(permission));
     Ok(Judgement { passed, log, controller_log, report, unused })
+}
+
+async fn start_cluster(name: String) -> Result<Cluster, Error> {
+    let mut additions = Additions::default();
+    if let Kubernetes::Installed(_) = Kubernetes::default_release()? {
+        additions.apiserver_arguments = &BETA_TRUST_BUNDLES;
+    }
+    Cluster::start_with_additions(Options { name, ..Options::default() }, Networking::default(), additions)
+        .await
 }
 
 /// Installs the prerequisites of the engine's fleets, with `settings` as the class's EnvoyProxy. Does nothing in

@@ -21,6 +21,9 @@ pub const DIRECTORY_VARIABLE: &str = "PORTCULLIS_RELEASES";
 pub const HELM_VARIABLE: &str = "PORTCULLIS_HELM";
 /// The one with the directory of the programs of the oldest supported Kubernetes. That step sets it too.
 pub const OLDEST_KUBERNETES_VARIABLE: &str = "PORTCULLIS_OLDEST_KUBERNETES";
+/// The one with a directory of the programs of Kubernetes and etcd, which test clusters then run in place of the pinned
+/// release. The step `conformance` sets it.
+pub const KUBERNETES_VARIABLE: &str = "PORTCULLIS_KUBERNETES";
 
 /// The path of a release's binary in that directory.
 #[must_use]

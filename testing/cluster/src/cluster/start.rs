@@ -49,7 +49,7 @@ pub struct Additions {
     pub images: Images,
     /// More arguments for kube-apiserver, until it is restarted.
     pub apiserver_arguments: &'static [&'static str],
-    /// Another release of Kubernetes than the pinned one.
+    /// Another release of Kubernetes than the default one.
     pub kubernetes: Option<Kubernetes>,
     /// Whether it has a second node. That needs an IPv4 cluster.
     pub second_node: bool,
@@ -82,7 +82,7 @@ impl Cluster {
         additions: Additions,
     ) -> Result<Self, Error> {
         privileges::require()?;
-        let program = control_plane::program()?;
+        let default_release = Kubernetes::default_release()?;
         let node_program = node_program::build()?;
         let (network, cgroups) = state::claim(&options.name, ProcessId::current(), networking)?;
         let mut cluster = Self {
@@ -90,8 +90,8 @@ impl Cluster {
             network,
             cgroups,
             name: options.name,
-            kubernetes: additions.kubernetes.unwrap_or_else(|| Kubernetes::Built(program.clone())),
-            program,
+            kubernetes: additions.kubernetes.unwrap_or_else(|| default_release.clone()),
+            default_release,
             components: Vec::new(),
             remove_on_drop: true,
         };
@@ -144,8 +144,9 @@ impl Cluster {
     }
 
     async fn start_control_plane(&mut self, apiserver_arguments: &[&str]) -> Result<(), Error> {
-        let mut etcd = self.network.command(&self.program);
-        self.run("etcd", etcd.arg("etcd").args(control_plane::etcd(&self.folder)))?;
+        let mut etcd = self.network.command("env");
+        etcd.args(self.default_release.command_line("etcd"));
+        self.run("etcd", etcd.args(control_plane::etcd(&self.folder)))?;
         self.start_apiserver(apiserver_arguments).await?;
         self.start_component(CONTROLLER_MANAGER, control_plane::controller_manager(&self.folder))?;
         self.start_component("kube-scheduler", control_plane::scheduler(&self.folder))

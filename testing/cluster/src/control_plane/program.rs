@@ -1,8 +1,9 @@
 //! The programs of Kubernetes.
 
-use std::{fs, path::PathBuf};
+use std::{env, fs, path::PathBuf};
 
 use portcullis_golang::Module;
+use portcullis_workspace::releases::KUBERNETES_VARIABLE;
 
 use crate::Error;
 
@@ -16,6 +17,14 @@ pub enum Kubernetes {
 }
 
 impl Kubernetes {
+    /// The release that [`KUBERNETES_VARIABLE`] names, or else the pinned one.
+    pub(crate) fn default_release() -> Result<Self, Error> {
+        match env::var_os(KUBERNETES_VARIABLE) {
+            Some(folder) => Ok(Self::Installed(folder.into())),
+            None => Ok(Self::Built(program()?)),
+        }
+    }
+
     /// The program of a component, and the arguments that precede its own.
     #[must_use]
     pub fn command_line(&self, component: &str) -> Vec<PathBuf> {
