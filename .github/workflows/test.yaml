@@ -25,11 +25,11 @@ jobs:
         # The parts of `cargo xtask test --all`.
         part: >-
           ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
-          && '["default", "native-suites", "envoy-suites", "cluster", "upgrades", "extended", "release", "arm64"]'
-          || '["default"]') }}
+          && '["lints", "tests", "conformance", "random", "native-suites", "envoy-suites", "cluster", "upgrades", "extended", "release", "arm64"]'
+          || '["lints", "tests", "conformance"]') }}
     runs-on: ${{ matrix.part == 'arm64' && (vars.LARGE_ARM64_RUNNER || 'ubuntu-24.04-arm') || vars.LARGE_RUNNER || 'ubuntu-24.04' }}
-    # No job has a cache, so the other parts begin with an optimised build.
-    timeout-minutes: ${{ matrix.part == 'default' && 120 || 240 }}
+    # No job has a cache, so most of the weekly parts begin with an optimised build.
+    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 240 || 90 }}
     permissions:
       contents: read
     # The tests need root and Debian's packages.

@@ -37,7 +37,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Install the required tools and run format, lints, tests and the official conformance suite.
+    /// Install the required tools and run the lints, the tests that `cargo test` leaves out, and the official conformance suite.
     Test(test::Options),
     /// Regenerate the generated pages in docs/.
     Docs,

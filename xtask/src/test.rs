@@ -1,4 +1,4 @@
-//! `cargo xtask test`: the checks that must pass before a change lands.
+//! `cargo xtask test`: the checks that must pass before a change lands, besides plain `cargo test`.
 //!
 //! Read in this order: [`steps`] (the table of all checks), [`scope`] and [`packages`] (what a change can affect),
 //! [`lanes`] (what runs at the same time), [`suites`] (running tests), [`history`] (`--resume`), [`report`] (the closing
@@ -8,6 +8,7 @@
 //! build. `.config/nextest.toml` says which tests belong to which step.
 
 mod applications;
+mod cargo_test;
 mod git;
 mod go;
 mod history;
@@ -45,7 +46,7 @@ use scope::Scope;
 use steps::{CONFORMANCE, EDITED_CRATES, Level, Part, STEPS, Step};
 use subprocess::Invocation;
 
-/// Which checks to run.
+/// Which checks to run. Without options: all that must pass besides plain `cargo test`.
 #[derive(clap::Parser)]
 pub(crate) struct Options {
     /// Run only the tests whose names contain one of these, and no lints.
@@ -58,10 +59,10 @@ pub(crate) struct Options {
     /// Check only these crates, such as `filters` or `portcullis-e2e`.
     #[arg(short, long = "package", value_name = "CRATE", value_delimiter = ',')]
     packages: Vec<String>,
-    /// Run only Rust's lints and the tests that need no built binary.
+    /// Run only Rust's lints and the crates' own tests.
     #[arg(long)]
     quick: bool,
-    /// Also run the steps from `dist` on, and continue after a step fails.
+    /// Also run the steps from `random` on, and continue after a step fails.
     #[arg(long, conflicts_with = "quick")]
     all: bool,
     /// Run only this part of `--all`, and continue after a step fails.
@@ -83,16 +84,29 @@ fn step_names() -> PossibleValuesParser {
 }
 
 impl Options {
+    /// Whether the run is the rest of `.ci/run`, after `cargo test`. Any option that selects includes that command's tests.
+    fn follows_cargo_test(&self) -> bool {
+        let selects_tests = self.changed.is_some() || !self.packages.is_empty() || !self.names.is_empty();
+        let selects_steps = self.quick || self.all || self.part.is_some() || !self.only.is_empty();
+        !selects_tests && !selects_steps
+    }
+
+    fn chooses(&self, step: &Step) -> bool {
+        if !self.only.is_empty() {
+            return self.only.iter().any(|name| name == step.name);
+        }
+        match (self.part, step.level) {
+            (Some(Part::Default), level) => level != Level::All,
+            (Some(part), _) => part == step.part,
+            (None, Level::Quick) => true,
+            (None, Level::Default) => !self.quick,
+            (None, Level::All) => self.all,
+        }
+    }
+
     fn steps(&self, scope: &Scope) -> Result<Vec<&'static Step>, Failure> {
-        let is_chosen = |step: &Step| match step.level {
-            _ if !self.only.is_empty() => self.only.iter().any(|name| name == step.name),
-            level if self.part.is_some() => self.part == Some(level.part()),
-            Level::Quick => true,
-            Level::Default => !self.quick,
-            Level::All(_) => self.all,
-        };
         let steps: Vec<&Step> =
-            STEPS.iter().filter(|step| is_chosen(step) && (step.applies)(scope)).collect();
+            STEPS.iter().filter(|step| self.chooses(step) && (step.applies)(scope)).collect();
         // Only `--changed` may leave a requested step with nothing to check.
         let dropped = self.only.iter().find(|name| steps.iter().all(|step| step.name != *name));
         match dropped.filter(|_| self.changed.is_none()) {
@@ -132,8 +146,11 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let start = Instant::now();
     // The earlier steps leave a core idle while they download, link or wait.
     let starts_cluster = steps.iter().any(|step| step.name == CONFORMANCE) && process::is_root()?;
-    let programs = [control_plane(), conformance_suite(), echo_basic()];
-    let go_build = Mutex::new(starts_cluster.then(|| BackgroundBuilds::start(programs.into())));
+    let mut programs = vec![conformance_suite(), echo_basic()];
+    if !tools::has_micromamba() {
+        programs.push(control_plane());
+    }
+    let go_build = Mutex::new(starts_cluster.then(|| BackgroundBuilds::start(programs)));
     let keep_going = options.all || options.part.is_some();
     let mut report = lanes::run_steps(&steps, keep_going, |step, is_concurrent| {
         if step.name == CONFORMANCE {
@@ -163,7 +180,11 @@ pub(crate) fn document_libraries() -> Result<Vec<PathBuf>, Failure> {
 
 fn execute(step: &Step, scope: &Scope) -> StepResult {
     let start = Instant::now();
-    let outcome = outcome((step.run)(scope));
+    let mut outcome = outcome((step.run)(scope));
+    // A filter that has stopped matching must not pass. Only the user's own selection may be empty.
+    if outcome.has_no_tests() && !scope.is_selection() {
+        outcome = Outcome::Failed("no test matches the step's filter".to_owned());
+    }
     StepResult { outcome, seconds: seconds_since(start), resumed: Resumed::No }
 }
 
@@ -185,8 +206,12 @@ mod tests {
 
     use super::*;
 
+    fn options(arguments: &str) -> Options {
+        Options::parse_from(["test"].into_iter().chain(arguments.split_whitespace()))
+    }
+
     fn selected(arguments: &str, changed: &[&str]) -> Result<String, Failure> {
-        let options = Options::parse_from(["test"].into_iter().chain(arguments.split_whitespace()));
+        let options = options(arguments);
         let changed = options.changed.as_ref().map(|_| changed.iter().map(Into::into).collect());
         let scope = Scope::new(&options, &Workspace::read()?, changed)?;
         Ok(options.steps(&scope)?.iter().map(|step| step.name).collect::<Vec<_>>().join(" "))
@@ -196,13 +221,17 @@ mod tests {
     fn options_and_changed_files_select_the_steps() {
         let default = "format clippy rustdoc public-api go javascript python shell dependencies workflows site build tests conformance";
         let proxy: &[&str] = &["crates/proxy/src/lib.rs"];
-        let cases: [(&str, &[&str], &str); 15] = [
+        let cases: [(&str, &[&str], &str); 19] = [
             ("", &[], default),
+            ("--part default", &[], default),
+            ("--part tests", &[], "build tests"),
+            ("--part conformance", &[], "conformance"),
+            ("--part random", &[], "random"),
             ("--quick", &[], "format clippy rustdoc build tests"),
             ("--only macos,format", &[], "format macos"),
             ("-p filters", &[], "format clippy rustdoc build tests"),
             ("-p portcullis-filters csrf", &[], "build tests"),
-            ("--all -p e2e h2spec", &[], "build tests extended portable arm64 upgrade"),
+            ("--all -p e2e h2spec", &[], "build tests random extended portable arm64 upgrade"),
             ("--changed", &[], ""),
             ("--changed", proxy, "format edited-crates clippy rustdoc public-api build tests conformance"),
             ("--changed -p proxy", proxy, "format edited-crates clippy rustdoc"),
@@ -228,18 +257,57 @@ mod tests {
     }
 
     #[test]
-    fn the_weekly_workflow_runs_every_step_in_one_part() {
+    fn the_workflow_runs_the_default_steps_for_a_change_and_all_steps_weekly() {
         let workflow = std::fs::read_to_string(process::root().join(".github/workflows/test.yaml")).unwrap();
-        let parts = workflow.split_once("'[\"").unwrap().1.split_once("\"]'").unwrap().0.split("\", \"");
-        let parts: Vec<String> =
-            parts.map(|part| selected(&format!("--part {part}"), &[]).unwrap()).collect();
-        let all = selected("--all", &[]).unwrap();
+        let lists = workflow.split("'[\"").skip(1).map(|rest| rest.split_once("\"]'").unwrap().0);
+        let steps_of_jobs = lists.map(|list| {
+            let parts = list.split("\", \"").map(|part| selected(&format!("--part {part}"), &[]).unwrap());
+            sorted(&parts.collect::<Vec<_>>().join(" "))
+        });
 
-        let mut in_parts: Vec<&str> = parts.iter().flat_map(|steps| steps.split(' ')).collect();
-        let mut in_all: Vec<&str> = all.split(' ').collect();
-        in_parts.sort_unstable();
-        in_all.sort_unstable();
-        assert_eq!(in_parts, in_all);
+        let expected = ["--all", ""].map(|arguments| sorted(&selected(arguments, &[]).unwrap()));
+        assert_eq!(steps_of_jobs.collect::<Vec<_>>(), expected);
+    }
+
+    fn sorted(steps: &str) -> Vec<String> {
+        let mut steps: Vec<String> = steps.split(' ').map(str::to_owned).collect();
+        steps.sort_unstable();
+        steps
+    }
+
+    #[test]
+    fn only_a_run_without_a_selection_leaves_out_the_tests_of_cargo_test() {
+        for (arguments, expected) in [
+            ("", true),
+            ("--resume", true),
+            ("--all", false),
+            ("--quick", false),
+            ("--changed", false),
+            ("--part tests", false),
+            ("--only tests", false),
+            ("-p api", false),
+            ("csrf", false),
+        ] {
+            assert_eq!(options(arguments).follows_cargo_test(), expected, "{arguments}");
+        }
+    }
+
+    #[test]
+    fn a_step_without_tests_fails_unless_the_user_has_selected_them() {
+        let empty = Step { run: |_| Ok(Outcome::Tests(report::TestRun::default())), ..STEPS[0] };
+        for (arguments, changed, fails) in [
+            ("", None, true),
+            ("--all", None, true),
+            ("--quick", None, true),
+            ("--only upgrade", None, true),
+            ("-p api", None, false),
+            ("csrf", None, false),
+            ("--changed", Some(vec!["CHANGELOG.md".into()]), false),
+        ] {
+            let scope = Scope::new(&options(arguments), &Workspace::read().unwrap(), changed).unwrap();
+            let verdict = execute(&empty, &scope).outcome.verdict();
+            assert_eq!(verdict == report::Verdict::Failed, fails, "{arguments}");
+        }
     }
 
     #[test]

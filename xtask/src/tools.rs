@@ -168,6 +168,10 @@ pub const KUBECTL: CondaTool =
     CondaTool { program: "kubectl", package: "kubernetes-client", version: OLDEST_KUBERNETES };
 /// A patch of the oldest release that the chart accepts.
 pub const OLDEST_KUBERNETES: &str = "1.31.4";
+/// The newest release of Kubernetes that conda-forge has.
+pub const PACKAGED_KUBERNETES: &str = "1.34.3";
+/// The newest release of etcd that conda-forge has.
+const PACKAGED_ETCD: &str = "3.4.16";
 
 /// Installs those of the tools that are missing, as far as this user can.
 ///
@@ -214,12 +218,19 @@ pub fn try_install(tools: &[Tool]) -> Result<(), Failure> {
 /// if `micromamba` is missing or fails.
 #[must_use]
 pub fn conda_package(name: &str, version: &str) -> Option<PathBuf> {
-    conda_packages(name, &[name], version)
+    conda_packages(name, version, &[format!("{name}={version}")])
 }
 
-/// Like [`conda_package`], for packages of one version that share a folder. `program` is one of their programs.
+/// Like [`conda_package`], for a release of Kubernetes. Returns the directory with all its programs, and with etcd.
 #[must_use]
-pub fn conda_packages(program: &str, packages: &[&str], version: &str) -> Option<PathBuf> {
+pub fn kubernetes(version: &str) -> Option<PathBuf> {
+    let mut packages = vec![format!("etcd={PACKAGED_ETCD}")];
+    packages.extend(["client", "node", "server"].map(|part| format!("kubernetes-{part}={version}")));
+    Some(conda_packages("kube-apiserver", version, &packages)?.join("bin"))
+}
+
+/// Installs packages, each given as `NAME=VERSION`, into the folder for this version of one of their programs.
+fn conda_packages(program: &str, version: &str, packages: &[String]) -> Option<PathBuf> {
     let home = home(program, version);
     let is_installed = || home.join("bin").join(program).exists();
     if !is_installed() && has_micromamba() {
@@ -227,7 +238,7 @@ pub fn conda_packages(program: &str, packages: &[&str], version: &str) -> Option
         let create =
             ["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"];
         let mut create = process::command("micromamba", &create);
-        create.arg(&home).args(packages.iter().map(|package| format!("{package}={version}")));
+        create.arg(&home).args(packages);
         if let Err(failure) = process::run(&mut create) {
             println!("{failure}");
         }
@@ -252,7 +263,8 @@ impl CondaTool {
     /// When `micromamba` is missing or fails.
     pub fn install(&self) -> Result<PathBuf, Failure> {
         let _lock = lock_directory(&cache_folder().join("conda")).map_err(Failure::other)?;
-        match conda_packages(self.program, &[self.package], self.version) {
+        let package = format!("{}={}", self.package, self.version);
+        match conda_packages(self.program, self.version, &[package]) {
             Some(home) => Ok(home.join("bin").join(self.program)),
             None if !has_micromamba() => Err(Failure::Missing(MICROMAMBA_MISSING.to_owned())),
             None => Err(Failure::Other(format!("cannot install {} with micromamba", self.program))),

@@ -12,12 +12,17 @@ use xtask::tools::{self, Tool};
 #[derive(Deserialize)]
 pub(super) struct Workspace {
     packages: Vec<Package>,
+    /// The IDs of the crates that plain `cargo test` tests.
+    #[serde(default)]
+    workspace_default_members: Vec<String>,
     workspace_root: PathBuf,
 }
 
 /// A crate of the workspace.
 #[derive(Clone, PartialEq, Hash, Deserialize)]
 pub(super) struct Package {
+    #[serde(default)]
+    id: String,
     pub(super) name: String,
     manifest_path: PathBuf,
     dependencies: Vec<Dependency>,
@@ -106,6 +111,13 @@ impl Workspace {
         };
         let found = self.packages.iter().find(is_named);
         found.ok_or_else(|| Failure::Other(format!("the workspace has no crate `{name}`")))
+    }
+
+    /// The names of the crates that plain `cargo test` tests.
+    pub(super) fn default_members(&self) -> Vec<&str> {
+        let members =
+            self.packages.iter().filter(|package| self.workspace_default_members.contains(&package.id));
+        members.map(|package| package.name.as_str()).collect()
     }
 
     /// The product's crates that have a library.

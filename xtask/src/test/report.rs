@@ -87,6 +87,11 @@ impl Outcome {
         }
     }
 
+    /// Whether a test runner has found nothing to run.
+    pub(super) fn has_no_tests(&self) -> bool {
+        self.counts() == Some(TestCounts::default())
+    }
+
     fn counts(&self) -> Option<TestCounts> {
         match self {
             Self::Tests(run) => Some(run.counts),
@@ -107,7 +112,7 @@ impl StepResult {
     fn label(&self) -> &'static str {
         match self.outcome.verdict() {
             Verdict::Passed if self.resumed == Resumed::Wholly => "passed earlier",
-            Verdict::Passed if self.outcome.counts() == Some(TestCounts::default()) => "no tests",
+            Verdict::Passed if self.outcome.has_no_tests() => "no tests",
             Verdict::Passed => "passed",
             Verdict::PartlySkipped => "partly skipped",
             Verdict::Skipped => "skipped",

@@ -22,6 +22,8 @@ pub(super) struct Scope {
     pub(super) tested: Vec<Package>,
     /// Parts of the names of the tests to run. Empty for all.
     pub(super) names: Vec<String>,
+    /// Whether to leave out the tests that plain `cargo test` runs.
+    pub(super) follows_cargo_test: bool,
     /// `None` without `--changed`.
     changed_files: Option<Vec<PathBuf>>,
     /// A filter by crate or test name leaves out the steps that cannot apply it.
@@ -51,7 +53,20 @@ impl Scope {
             }
         }
         let is_filtered = !chosen.is_empty() || !options.names.is_empty();
-        Ok(Self { linted, tested_first, tested, names: options.names.clone(), changed_files, is_filtered })
+        Ok(Self {
+            linted,
+            tested_first,
+            tested,
+            names: options.names.clone(),
+            follows_cargo_test: options.follows_cargo_test(),
+            changed_files,
+            is_filtered,
+        })
+    }
+
+    /// Whether the user has limited the run to some crates, tests or changes.
+    pub(super) fn is_selection(&self) -> bool {
+        self.is_filtered || self.changed_files.is_some()
     }
 
     /// What is left to check after an earlier run: what the files changed since can affect, and the tests of the crates

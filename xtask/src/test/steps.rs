@@ -18,32 +18,35 @@ pub(super) const EDITED_CRATES: &str = "edited-crates";
 /// The first step that starts a cluster.
 pub(super) const CONFORMANCE: &str = "conformance";
 
+/// The crates whose tests the profile `random` of `.config/nextest.toml` selects.
+const HAVE_RANDOM_TESTS: [&str; 4] =
+    [E2E, "portcullis-inspect", "portcullis-resolution-testing", "portcullis-resolve"];
 const GO_FILES: [&str; 3] = [".go", "go.mod", "go.sum"];
 const JAVASCRIPT_FILES: [&str; 4] = [".js", "package.json", "package-lock.json", "tsconfig.json"];
 
 /// The smallest run that includes a step.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum Level {
     Quick,
     Default,
-    All(Part),
+    All,
 }
 
-impl Level {
-    pub(super) fn part(self) -> Part {
-        match self {
-            Self::Quick | Self::Default => Part::Default,
-            Self::All(part) => part,
-        }
-    }
-}
-
-/// A part of `--all`. The weekly workflow runs each on a machine of its own.
+/// A part of `--all`. The workflow runs each on a machine of its own: the first three for every change, and all weekly.
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 pub(super) enum Part {
-    /// What `cargo xtask test` runs.
+    /// The formatters and linters, and the check of the public items.
+    Lints,
+    /// The tests of `cargo test` and of `cargo xtask test`.
+    Tests,
+    /// The official Gateway API suite.
+    Conformance,
+    /// The three parts above. No step has this one.
+    #[value(hide = true)]
     Default,
-    /// Envoy Gateway's suite on the native proxy, and the official mesh tests.
+    /// The long random tests, with all their cases and a fresh seed.
+    Random,
+    /// Envoy Gateway's suite on the native proxy, the official mesh tests, and the official suite on the newest Kubernetes.
     NativeSuites,
     /// Envoy Gateway's suite on Envoy.
     EnvoySuites,
@@ -64,6 +67,7 @@ pub(super) struct Step {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
     pub(super) level: Level,
+    pub(super) part: Part,
     pub(super) lane: Lane,
     /// Whether the scope has anything for it to check.
     pub(super) applies: fn(&Scope) -> bool,
@@ -75,6 +79,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "format",
         about: "rustfmt",
         level: Level::Quick,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| !scope.linted.is_empty(),
         run: |scope| passed(rust::format(&scope.linted)),
@@ -83,6 +88,7 @@ pub(super) const STEPS: &[Step] = &[
         name: EDITED_CRATES,
         about: "With --changed, the edited crates' own tests",
         level: Level::Quick,
+        part: Part::Tests,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_first.is_empty(),
         run: |scope| suites::default(&scope.tested_first, &scope.names),
@@ -91,6 +97,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "clippy",
         about: "Clippy, on tests too",
         level: Level::Quick,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| !scope.linted.is_empty(),
         run: |scope| passed(rust::clippy(&scope.linted)),
@@ -99,6 +106,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "rustdoc",
         about: "rustdoc's lints",
         level: Level::Quick,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| !scope.linted.is_empty(),
         run: |scope| passed(rust::rustdoc(&scope.linted)),
@@ -107,10 +115,9 @@ pub(super) const STEPS: &[Step] = &[
         name: "public-api",
         about: "The crates' public items against those of the last release",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
-        applies: |scope| {
-            scope.has_files(&[".rs", "Cargo.toml", "Cargo.lock", "released.txt", "upgrading.md"])
-        },
+        applies: |scope| scope.has_files(&[".rs", "Cargo.toml", "Cargo.lock", "released.txt"]),
         run: |_| {
             public_api::check_program()?;
             passed(public_api::run(&public_api::Options::default()))
@@ -120,6 +127,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "go",
         about: "gofmt, and go vet of the modules that do not import Kubernetes",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&GO_FILES),
         run: |_| passed(go::lint()),
@@ -128,6 +136,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "javascript",
         about: "tsc and ESLint",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&JAVASCRIPT_FILES),
         run: |_| passed(javascript::lint()),
@@ -136,6 +145,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "python",
         about: "Ruff",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&[".py", "ruff.toml"]),
         run: |_| passed(python::lint()),
@@ -144,6 +154,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "shell",
         about: "ShellCheck",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&shell::FILES),
         run: |_| passed(shell::lint()),
@@ -152,6 +163,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "dependencies",
         about: "cargo-deny: licences, bans and sources",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&["Cargo.toml", "Cargo.lock", "deny.toml"]),
         run: |_| passed(rust::check_dependencies()),
@@ -160,6 +172,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "workflows",
         about: "actionlint, and that the workflows pin their actions and run only xtask",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&[".yaml", ".yml", "Cargo.toml"]),
         run: |_| passed(workflows::lint()),
@@ -168,6 +181,7 @@ pub(super) const STEPS: &[Step] = &[
         name: "site",
         about: "The links and anchors of the manual's site",
         level: Level::Default,
+        part: Part::Lints,
         lane: Lane::Exclusive,
         applies: |scope| scope.has_files(&[".md", "book.toml"]),
         run: |_| passed(site::build()),
@@ -176,30 +190,43 @@ pub(super) const STEPS: &[Step] = &[
         name: "build",
         about: "Compiles the tests",
         level: Level::Quick,
+        part: Part::Tests,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested.is_empty(),
         run: |scope| passed(rust::build(&scope.tested)),
     },
     Step {
         name: "tests",
-        about: "The crates' tests, and the end-to-end tests of both engines",
+        about: "The crates' tests, and the end-to-end tests of both engines. Without options, not those of `cargo test`",
         level: Level::Quick,
+        part: Part::Tests,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested.is_empty(),
-        run: |scope| suites::default(&scope.tested, &scope.names),
+        run: suites::tests,
     },
     Step {
         name: CONFORMANCE,
-        about: "The official Gateway API suite",
+        about: "The official Gateway API suite, on conda-forge's Kubernetes if there is micromamba",
         level: Level::Default,
+        part: Part::Conformance,
         lane: Lane::Exclusive,
         applies: |scope| scope.affects(CLUSTER),
         run: |_| suites::conformance(),
     },
     Step {
+        name: "random",
+        about: "The long random tests, with all their cases and a fresh seed, or with PORTCULLIS_SEED",
+        level: Level::All,
+        part: Part::Random,
+        lane: Lane::Exclusive,
+        applies: |scope| !scope.tested_among(&HAVE_RANDOM_TESTS).is_empty(),
+        run: |scope| suites::random(&scope.tested_among(&HAVE_RANDOM_TESTS), &scope.names),
+    },
+    Step {
         name: "dist",
         about: "The optimised, statically linked binary",
-        level: Level::All(Part::Release),
+        level: Level::All,
+        part: Part::Release,
         lane: Lane::Exclusive,
         applies: |scope| scope.affects(BINARY),
         run: |_| passed(suites::Build::Dist.binary()),
@@ -207,7 +234,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "instructions",
         about: "Instruction counts against their baseline",
-        level: Level::All(Part::Extended),
+        level: Level::All,
+        part: Part::Extended,
         lane: Lane::Exclusive,
         applies: |scope| scope.affects("portcullis-instructions"),
         run: |_| passed(instructions::run(&instructions::Options::default())),
@@ -215,7 +243,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "envoy-gateway-native",
         about: "Envoy Gateway's suite on the native proxy",
-        level: Level::All(Part::NativeSuites),
+        level: Level::All,
+        part: Part::NativeSuites,
         lane: Lane::Suite,
         applies: |scope| scope.affects(CLUSTER),
         run: |_| suites::envoy_gateway("native"),
@@ -223,7 +252,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "envoy-gateway-envoy",
         about: "Envoy Gateway's suite on Envoy",
-        level: Level::All(Part::EnvoySuites),
+        level: Level::All,
+        part: Part::EnvoySuites,
         lane: Lane::Suite,
         applies: |scope| scope.affects(CLUSTER),
         run: |_| suites::envoy_gateway("envoy"),
@@ -231,15 +261,26 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "mesh",
         about: "The official suite's mesh tests",
-        level: Level::All(Part::NativeSuites),
+        level: Level::All,
+        part: Part::NativeSuites,
         lane: Lane::Suite,
         applies: |scope| scope.affects(CLUSTER),
         run: |_| suites::mesh(),
     },
     Step {
+        name: "conformance-newest",
+        about: "The official Gateway API suite on the newest Kubernetes, which is built from source",
+        level: Level::All,
+        part: Part::NativeSuites,
+        lane: Lane::Suite,
+        applies: |scope| scope.affects(CLUSTER),
+        run: |_| suites::conformance_on_newest_kubernetes(),
+    },
+    Step {
         name: "cluster",
         about: "The controller, the chart and the image in test clusters",
-        level: Level::All(Part::Cluster),
+        level: Level::All,
+        part: Part::Cluster,
         lane: Lane::Cluster,
         applies: |scope| !scope.tested_among(&[CLUSTER]).is_empty(),
         run: |scope| suites::cluster(&scope.tested_among(&[CLUSTER]), &scope.names),
@@ -248,7 +289,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "go-kubernetes",
         about: "go vet of the modules that import Kubernetes",
-        level: Level::All(Part::Release),
+        level: Level::All,
+        part: Part::Release,
         lane: Lane::Background,
         applies: |scope| scope.has_files(&GO_FILES),
         run: |_| passed(go::vet_large_modules()),
@@ -256,7 +298,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "packages",
         about: "cargo package",
-        level: Level::All(Part::Release),
+        level: Level::All,
+        part: Part::Release,
         lane: Lane::Background,
         applies: |scope| scope.has_files(&["Cargo.toml", "Cargo.lock"]),
         run: |_| passed(rust::package()),
@@ -264,7 +307,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "macos",
         about: "Clippy for macOS",
-        level: Level::All(Part::Release),
+        level: Level::All,
+        part: Part::Release,
         lane: Lane::Background,
         applies: |scope| scope.affects(BINARY),
         run: |_| passed(portability::check_macos()),
@@ -272,7 +316,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "release",
         about: "The files of a release, with the arm64 binary, and their checks",
-        level: Level::All(Part::Release),
+        level: Level::All,
+        part: Part::Release,
         lane: Lane::Background,
         applies: |scope| scope.affects(BINARY) || scope.affects(CLUSTER),
         run: |_| {
@@ -284,7 +329,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "manual",
         about: "The manual's commands on two nodes, under traffic: install, migrate, upgrade, roll back, uninstall",
-        level: Level::All(Part::Upgrades),
+        level: Level::All,
+        part: Part::Upgrades,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_among(&[CLUSTER]).is_empty(),
         run: |scope| suites::manual(&scope.tested_among(&[CLUSTER]), &scope.names),
@@ -292,7 +338,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "extended",
         about: "Long or timing-sensitive tests, third-party clients, and admission against the API server",
-        level: Level::All(Part::Extended),
+        level: Level::All,
+        part: Part::Extended,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_among(&[E2E, REFEREE]).is_empty(),
         run: |scope| suites::extended(&scope.tested_among(&[E2E, REFEREE]), &scope.names),
@@ -300,7 +347,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "applications",
         about: "Real applications and their clients behind every feature, and the manual's WAF",
-        level: Level::All(Part::Extended),
+        level: Level::All,
+        part: Part::Extended,
         lane: Lane::Exclusive,
         applies: |scope| scope.names.is_empty() && !scope.tested_among(&[E2E]).is_empty(),
         run: |_| passed(applications::run()),
@@ -308,7 +356,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "cgroup-v2",
         about: "Socket buffers within a memory limit, on Debian's kernel under qemu",
-        level: Level::All(Part::Extended),
+        level: Level::All,
+        part: Part::Extended,
         lane: Lane::Exclusive,
         applies: |scope| scope.affects(BINARY),
         run: |_| {
@@ -319,7 +368,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "systemd",
         about: "Upgrades, rollbacks, restarts and log rotation, with Debian's systemd and dpkg under qemu",
-        level: Level::All(Part::Upgrades),
+        level: Level::All,
+        part: Part::Upgrades,
         lane: Lane::Exclusive,
         applies: |scope| scope.affects(BINARY) || scope.has_files(&systemd::FILES),
         run: |_| passed(systemd::run()),
@@ -327,7 +377,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "portable",
         about: "The fallbacks for Linux-only calls",
-        level: Level::All(Part::Extended),
+        level: Level::All,
+        part: Part::Extended,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_among(&[E2E]).is_empty(),
         run: |scope| suites::portable(&scope.tested_among(&[E2E]), &scope.names),
@@ -335,7 +386,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "publish",
         about: "Publishing to a local registry and a mock of GitHub",
-        level: Level::All(Part::Release),
+        level: Level::All,
+        part: Part::Release,
         lane: Lane::Exclusive,
         applies: |scope| scope.affects("xtask"),
         run: |_| suites::publish(),
@@ -343,7 +395,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "arm64",
         about: "The end-to-end tests against the arm64 binary: all on arm64, and a selection under qemu-user",
-        level: Level::All(Part::Arm64),
+        level: Level::All,
+        part: Part::Arm64,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_among(&[E2E]).is_empty(),
         run: |scope| suites::arm64(&scope.tested_among(&[E2E]), &scope.names),
@@ -351,7 +404,8 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "upgrade",
         about: "Upgrades from the earlier releases, whose binaries are built from git history",
-        level: Level::All(Part::Upgrades),
+        level: Level::All,
+        part: Part::Upgrades,
         lane: Lane::Exclusive,
         applies: |scope| !scope.tested_among(&[E2E]).is_empty(),
         run: |scope| suites::upgrade(&scope.tested_among(&[E2E]), &scope.names),

@@ -1,14 +1,16 @@
 //! The steps that run tests.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs, thread};
 
 use portcullis_workspace::releases::{
-    ALL, DIRECTORY_VARIABLE, FIFTH, FOURTH, HELM_VARIABLE, OLDEST_KUBERNETES_VARIABLE, THIRD,
+    ALL, DIRECTORY_VARIABLE, FIFTH, FOURTH, HELM_VARIABLE, KUBERNETES_VARIABLE, OLDEST_KUBERNETES_VARIABLE,
+    THIRD,
 };
-use portcullis_workspace::{cargo, skip};
+use portcullis_workspace::{cargo, random, skip};
 use tempfile::NamedTempFile;
 use xtask::process::{self, Failure};
 use xtask::tools::{
@@ -16,17 +18,20 @@ use xtask::tools::{
     NFT, NGINX, NGINX_DAV, NPM, OPENSSL, PIP, PROMETHEUS, PS, REDIS, SETCAP, Tool,
 };
 
-use super::packages::{Package, Program};
+use super::packages::{Package, Program, Workspace};
 use super::report::{Outcome, TestRun};
+use super::scope::Scope;
 use super::steps::{BINARY, CLUSTER, REFEREE};
-use super::{junit, libtest, portability, releases, rust};
+use super::{cargo_test, junit, libtest, portability, releases, rust};
 use crate::architecture::Architecture;
 use crate::cluster_tasks;
 
 const CARGO_NEXTEST: &str = "0.9.132";
 const THREADS_VARIABLE: &str = "NEXTEST_TEST_THREADS";
-/// `.config/nextest.toml` gives two slots to a test that does not mostly wait. A third slot only adds load.
-const SLOTS_PER_CORE: usize = 2;
+/// `.config/nextest.toml` gives two slots to a test that does not mostly wait. With three, the cores are busy.
+const SLOTS_PER_CORE: usize = 3;
+/// Keeps the printed seed short.
+const MAX_FRESH_SEED: u64 = 1_000_000_000;
 
 /// What the tests of a built binary need.
 const END_TO_END_TOOLS: [Tool; 11] = [CHROMIUM, CURL, GO, IP, tools::KNOT, NFT, NPM, OPENSSL, NC, PIP, PS];
@@ -70,15 +75,47 @@ impl Build {
     }
 }
 
-pub(super) fn default(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+/// The step `tests`.
+pub(super) fn tests(scope: &Scope) -> Result<Outcome, Failure> {
+    if !scope.follows_cargo_test {
+        return default(&scope.tested, &scope.names);
+    }
+    let mut list = nextest_subcommand("list", "default", &scope.tested)?;
+    list.args(rust::default_tests(&scope.tested));
+    let filterset = cargo_test::other_tests(&mut list, &Workspace::read()?.default_members())?;
+    default(&scope.tested, &["--filterset".to_owned(), filterset])
+}
+
+/// Runs the crates' tests, or those that nextest's arguments in `filters` select.
+pub(super) fn default(packages: &[Package], filters: &[String]) -> Result<Outcome, Failure> {
+    run_nextest("default", &mut default_command("default", packages, filters)?)
+}
+
+pub(super) fn random(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
+    // The standard library seeds each hasher from the system.
+    let seed = random::seed().unwrap_or_else(|| RandomState::new().hash_one(()) % MAX_FRESH_SEED);
+    let repeat =
+        format!("to repeat these cases: {}={seed} cargo xtask test --only random", random::SEED_VARIABLE);
+    println!("{repeat}");
+
+    let mut run = default_command("random", packages, names)?;
+    run.env(random::SEED_VARIABLE, seed.to_string()).env("PROPTEST_RNG_SEED", seed.to_string());
+    let outcome = run_nextest("random", &mut run);
+    // Again, because the end of a long log is what is read.
+    println!("{repeat}");
+    outcome
+}
+
+/// The command for a profile that selects among the tests of the default run.
+fn default_command(profile: &str, packages: &[Package], filters: &[String]) -> Result<Command, Failure> {
     // The tests that need other programs are ignored, so that plain `cargo test` leaves them out.
-    let arguments = [&rust::default_tests(packages), names, &["--run-ignored=all".to_owned()]].concat();
-    let mut run = nextest_command("default", Build::Debug, packages, &arguments)?;
+    let arguments = [&rust::default_tests(packages), filters, &["--run-ignored=all".to_owned()]].concat();
+    let mut run = nextest_command(profile, Build::Debug, packages, &arguments)?;
     if env::var_os(THREADS_VARIABLE).is_none() {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         run.env(THREADS_VARIABLE, (cores * SLOTS_PER_CORE).to_string());
     }
-    run_nextest("default", &mut run)
+    Ok(run)
 }
 
 pub(super) fn extended(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
@@ -132,13 +169,12 @@ pub(super) fn cluster(packages: &[Package], names: &[String]) -> Result<Outcome,
 pub(super) fn manual(packages: &[Package], names: &[String]) -> Result<Outcome, Failure> {
     tools::try_install(&[tools::ENVSUBST])?;
     let helm = tools::HELM.install()?;
-    let components = ["kubernetes-client", "kubernetes-node", "kubernetes-server"];
-    let kubernetes = tools::conda_packages("kubelet", &components, tools::OLDEST_KUBERNETES)
+    let kubernetes = tools::kubernetes(tools::OLDEST_KUBERNETES)
         .ok_or_else(|| Failure::other("cannot install an older Kubernetes with micromamba"))?;
     let mut test = process::cargo(&["test", "--locked"]);
     test.args(rust::select(packages)).args(rust::integration_tests(packages, Some("manual")));
     test.env(HELM_VARIABLE, helm);
-    test.env(OLDEST_KUBERNETES_VARIABLE, kubernetes.join("bin"));
+    test.env(OLDEST_KUBERNETES_VARIABLE, kubernetes);
     test.env(DIRECTORY_VARIABLE, releases::build(&[THIRD, FOURTH, FIFTH])?);
     Build::Dist.prepare_with_node(test.args(["--", "--test-threads=1"]).args(names))?;
     count_tests(&mut test, libtest::run)
@@ -152,22 +188,38 @@ pub(super) fn publish() -> Result<Outcome, Failure> {
     count_tests(test.args(["--", "--ignored", "publish::"]), libtest::run)
 }
 
+/// Building Kubernetes takes longer than the suite, so this prefers conda-forge's programs, which are of an older release.
 pub(super) fn conformance() -> Result<Outcome, Failure> {
-    upstream_suite(Build::Debug, &[])
+    let mut suite = suite_command(Build::Debug, &[])?;
+    // Only root can start a cluster, so no other user downloads anything.
+    if process::is_root()?
+        && let Some(programs) = tools::kubernetes(tools::PACKAGED_KUBERNETES)
+    {
+        suite.env(KUBERNETES_VARIABLE, programs);
+    }
+    run_suite(&mut suite)
+}
+
+pub(super) fn conformance_on_newest_kubernetes() -> Result<Outcome, Failure> {
+    run_suite(&mut suite_command(Build::Dist, &[])?)
 }
 
 pub(super) fn mesh() -> Result<Outcome, Failure> {
-    upstream_suite(Build::Dist, &["--profile", "mesh"])
+    run_suite(&mut suite_command(Build::Dist, &["--profile", "mesh"])?)
 }
 
 pub(super) fn envoy_gateway(engine: &str) -> Result<Outcome, Failure> {
-    upstream_suite(Build::Dist, &["--suite", "envoy-gateway", "--engine", engine])
+    run_suite(&mut suite_command(Build::Dist, &["--suite", "envoy-gateway", "--engine", engine])?)
 }
 
-fn upstream_suite(build: Build, arguments: &[&str]) -> Result<Outcome, Failure> {
+fn suite_command(build: Build, arguments: &[&str]) -> Result<Command, Failure> {
     let mut suite = cluster_tasks::command("conformance")?;
     build.prepare_with_node(suite.args(arguments))?;
-    let ((), skipped) = with_skip_log(&mut suite, process::run)?;
+    Ok(suite)
+}
+
+fn run_suite(suite: &mut Command) -> Result<Outcome, Failure> {
+    let ((), skipped) = with_skip_log(suite, process::run)?;
     Ok(skipped.into_values().next().map_or(Outcome::Passed, Outcome::Skipped))
 }
 
@@ -186,9 +238,9 @@ fn nextest_command(
     packages: &[Package],
     arguments: &[String],
 ) -> Result<Command, Failure> {
-    let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
-    let mut run = process::command(&nextest.to_string_lossy(), &["nextest", "run", "--locked"]);
-    run.args(["--no-tests=pass", "--profile", profile]).args(rust::select(packages)).args(arguments);
+    let mut run = nextest_subcommand("run", profile, packages)?;
+    // Whether a step may be empty is decided in `test::execute`, for `cargo test` too.
+    run.arg("--no-tests=warn").args(arguments);
     let programs: BTreeSet<Program> = packages.iter().flat_map(Package::programs).copied().collect();
     tools::try_install(&programs.into_iter().map(Program::tool).collect::<Vec<_>>())?;
     if packages.iter().any(|package| [CLUSTER, REFEREE].contains(&package.name.as_str())) {
@@ -197,6 +249,13 @@ fn nextest_command(
         build.prepare(&mut run)?;
     }
     Ok(run)
+}
+
+fn nextest_subcommand(subcommand: &str, profile: &str, packages: &[Package]) -> Result<Command, Failure> {
+    let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
+    let mut command = process::command(&nextest.to_string_lossy(), &["nextest", subcommand, "--locked"]);
+    command.args(["--profile", profile]).args(rust::select(packages));
+    Ok(command)
 }
 
 fn run_nextest(profile: &str, run: &mut Command) -> Result<Outcome, Failure> {
