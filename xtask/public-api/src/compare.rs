@@ -1,4 +1,4 @@
-//! Which changes since a release break code that used it, and which items are new.
+//! Which changes since a release break code that used it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -37,34 +37,6 @@ pub(crate) fn breaks(released: &Listing, current: &Api) -> Vec<Break> {
     breaks
 }
 
-/// The new types that are offered, and that could never gain a member.
-pub(crate) fn new_closed_types<'a>(released: &Listing, current: &'a Api) -> Vec<&'a String> {
-    let released_paths = released_paths(released, current);
-    current
-        .closed
-        .iter()
-        .filter(|path| !released_paths.contains(*path) && is_offered(current, path))
-        .collect()
-}
-
-/// What the next release promises: the items that are offered, and the hidden ones that were released before.
-pub(crate) fn promised(released: &Listing, current: &Api) -> Listing {
-    let released_paths = released_paths(released, current);
-    let mut items = current.listing.0.clone();
-    items.retain(|path, _| released_paths.contains(path) || is_offered(current, path));
-    Listing(items)
-}
-
-/// The released paths, and those to which their items have moved.
-fn released_paths(released: &Listing, current: &Api) -> BTreeSet<String> {
-    released.0.keys().flat_map(|path| with_alias_targets(current, path)).collect()
-}
-
-/// An alias of a hidden item is hidden too.
-fn is_offered(api: &Api, path: &str) -> bool {
-    with_alias_targets(api, path).all(|path| !api.hidden.contains(&path))
-}
-
 /// What holds for a path and for all to which its aliases lead. `None` if none of them exists.
 fn facts<'a>(api: &'a Api, path: &str) -> Option<Vec<&'a String>> {
     let found: Vec<_> = with_alias_targets(api, path).filter_map(|path| api.listing.0.get(&path)).collect();
@@ -72,7 +44,7 @@ fn facts<'a>(api: &'a Api, path: &str) -> Option<Vec<&'a String>> {
 }
 
 /// A path, and then those to which its aliases lead.
-fn with_alias_targets(api: &Api, path: &str) -> impl Iterator<Item = String> {
+pub(crate) fn with_alias_targets(api: &Api, path: &str) -> impl Iterator<Item = String> {
     std::iter::successors(Some(path.to_owned()), |path| follow_alias(api, path)).take(MAX_ALIASES)
 }
 
@@ -94,13 +66,13 @@ fn implies(new: &str, old: &str, renames: &BTreeSet<(&str, &str)>) -> bool {
 }
 
 /// Names, and the runs of other characters between them.
-fn words(text: &str) -> Vec<&str> {
+pub(crate) fn words(text: &str) -> Vec<&str> {
     let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     let runs = text.as_bytes().chunk_by(|one, next| is_in_name(one) == is_in_name(next));
     runs.filter_map(|run| str::from_utf8(run).ok()).collect()
 }
 
-fn last_segment(path: &str) -> &str {
+pub(crate) fn last_segment(path: &str) -> &str {
     path.rsplit("::").next().unwrap_or(path)
 }
 

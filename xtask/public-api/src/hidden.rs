@@ -9,15 +9,21 @@ pub(crate) fn has_attribute(item: &Item) -> bool {
     item.attrs.contains(&Attribute::Other("#[doc(hidden)]".to_owned()))
 }
 
-/// The paths in a crate's modules that name a hidden item or a hidden re-export.
+/// The paths in a crate's modules that name a hidden item or a hidden re-export. A module and a function may share a path,
+/// which is hidden only if both are.
 ///
 /// This follows the re-exports itself, because the library that renders the items replaces each with its target.
 pub(crate) fn module_paths(json: &Crate) -> BTreeSet<String> {
-    let mut search = Search { json, open_modules: Vec::new(), hidden_paths: BTreeSet::new() };
+    let mut search = Search {
+        json,
+        open_modules: Vec::new(),
+        hidden_paths: BTreeSet::new(),
+        offered_paths: BTreeSet::new(),
+    };
     if let Some(root) = json.index.get(&json.root) {
         search.visit_module(root, root.name.as_deref().unwrap_or_default(), false);
     }
-    search.hidden_paths
+    &search.hidden_paths - &search.offered_paths
 }
 
 struct Search<'a> {
@@ -25,6 +31,7 @@ struct Search<'a> {
     /// The modules that are being visited. Re-exports can form a cycle.
     open_modules: Vec<Id>,
     hidden_paths: BTreeSet<String>,
+    offered_paths: BTreeSet<String>,
 }
 
 impl Search<'_> {
@@ -66,6 +73,8 @@ impl Search<'_> {
         }
         if is_hidden {
             self.hidden_paths.insert(path);
+        } else {
+            self.offered_paths.insert(path);
         }
     }
 }

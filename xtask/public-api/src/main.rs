@@ -2,12 +2,13 @@
 //!
 //! The library of cargo-public-api lists and renders the items in rustdoc's JSON. Its own comparison would take a moved
 //! item for a removed one, and a new field for harmless. Read in this order: [`listing`], [`signature`], [`hidden`],
-//! [`compare`].
+//! [`compare`], [`promise`].
 #![forbid(unsafe_code)]
 
 mod compare;
 mod hidden;
 mod listing;
+mod promise;
 mod rustdoc;
 mod signature;
 
@@ -16,6 +17,7 @@ use std::process::ExitCode;
 use std::{env, fs, io};
 
 use listing::Listing;
+use promise::Promise;
 use rustdoc::Api;
 
 #[derive(Debug, thiserror::Error)]
@@ -31,10 +33,9 @@ enum Error {
     #[error("these changes break code that uses {release}; see \"Extend a public type\" in CONTRIBUTING.md")]
     Breaks { release: String },
     #[error(
-        "these new types could never gain a member; add `#[non_exhaustive]`, or `#[doc(hidden)]` if only our crates \
-         need them"
+        "make these new types `#[non_exhaustive]`, or hide the items with `#[doc(hidden)]` if only our crates need them"
     )]
-    ClosedTypes,
+    NewItems,
 }
 
 impl Error {
@@ -60,16 +61,16 @@ fn main() -> ExitCode {
 /// Replaces the listing. It checks first, because a break that is recorded is never found again.
 fn record(listing: &Path, release: &str, crates: &[PathBuf]) -> Result<(), Error> {
     let current = rustdoc::read(crates)?;
-    let released = compare_with_listing(listing, &current)?;
-    fs::write(listing, compare::promised(&released, &current).to_text(release)).map_err(Error::file(listing))
+    let promise = compare_with_listing(listing, &current)?;
+    fs::write(listing, promise.listing().to_text(release)).map_err(Error::file(listing))
 }
 
 fn check(listing: &Path, crates: &[PathBuf]) -> Result<(), Error> {
     compare_with_listing(listing, &rustdoc::read(crates)?).map(drop)
 }
 
-/// Prints the breaks and the new closed types, and fails if there are any. Returns the released items.
-fn compare_with_listing(listing: &Path, current: &Api) -> Result<Listing, Error> {
+/// Prints the breaks and the problems of new items, and fails if there are any.
+fn compare_with_listing<'a>(listing: &Path, current: &'a Api) -> Result<Promise<'a>, Error> {
     let text = fs::read_to_string(listing).map_err(Error::file(listing))?;
     let release = listing::release(&text).ok_or_else(|| Error::NoRelease { path: listing.to_owned() })?;
     let released = Listing::parse(&text);
@@ -78,17 +79,18 @@ fn compare_with_listing(listing: &Path, current: &Api) -> Result<Listing, Error>
     for item in &breaks {
         println!("{item}");
     }
-    let closed_types = compare::new_closed_types(&released, current);
-    for path in &closed_types {
-        println!("{path} is new and closed");
+    let promise = Promise::new(&released, current);
+    let problems = promise.problems();
+    for problem in &problems {
+        println!("{problem}");
     }
 
     if !breaks.is_empty() {
         return Err(Error::Breaks { release: release.to_owned() });
     }
-    if !closed_types.is_empty() {
-        return Err(Error::ClosedTypes);
+    if !problems.is_empty() {
+        return Err(Error::NewItems);
     }
     eprintln!("no change breaks code that uses {release}");
-    Ok(released)
+    Ok(promise)
 }

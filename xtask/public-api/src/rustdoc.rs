@@ -25,6 +25,10 @@ pub(crate) struct Api {
     pub(crate) hidden: BTreeSet<String>,
     /// The paths of the structs, enums and variants that cannot gain a member without a break.
     pub(crate) closed: BTreeSet<String>,
+    /// The paths of the structs, enums and traits.
+    pub(crate) types: BTreeSet<String>,
+    /// The facts of the listing that are implementations of traits.
+    pub(crate) implementations: BTreeSet<String>,
 }
 
 pub(crate) fn read(files: &[PathBuf]) -> Result<Api, Error> {
@@ -121,6 +125,9 @@ impl<'a> Reader<'a> {
         if has_only_private_tuple_fields(item) {
             signature.truncate(signature.rfind('(').unwrap_or(signature.len()));
         }
+        if matches!(item.inner, ItemEnum::Struct(_) | ItemEnum::Enum(_) | ItemEnum::Trait(_)) {
+            self.api.types.insert(path.to_owned());
+        }
         if is_closed_type(item) {
             self.api.closed.insert(path.to_owned());
         }
@@ -145,7 +152,9 @@ impl<'a> Reader<'a> {
                     self.add_members(path, owner, item.id)
                 }
                 (ItemEnum::Impl(block), _) => {
-                    self.api.listing.add(path, self.implemented_trait(owner, block, rendered))
+                    let fact = self.implemented_trait(owner, block, rendered);
+                    self.api.implementations.extend(fact.clone());
+                    self.api.listing.add(path, fact);
                 }
                 (_, Some(name)) => {
                     let member_path = format!("{path}::{name}");

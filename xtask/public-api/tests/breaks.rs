@@ -141,6 +141,8 @@ fn a_new_type_must_be_open_or_hidden() {
         ("", "#[non_exhaustive] pub struct S { pub a: u8 }", ""),
         ("", "pub struct S { pub a: u8, b: u8 } pub struct T(pub u8, u8);", ""),
         ("", "pub trait T { fn f(); }", ""),
+        ("", "#[doc(hidden)] pub struct H; pub fn f() -> H { H }", "f is new and exposes the hidden H"),
+        ("", "#[doc(hidden)] pub struct Duration; pub fn f(_: std::time::Duration) {}", ""),
         ("", "#[doc(hidden)] pub enum E { A { a: u8 } }", ""),
         ("", "#[doc(hidden)] pub mod m { pub struct S; }", ""),
         ("", "mod m { pub struct S; } #[doc(hidden)] pub use m::S;", ""),
@@ -162,6 +164,7 @@ fn a_hidden_item_is_recorded_only_if_it_was_released() {
         (["", &format!("{open} #[doc(hidden)] impl S {{ pub fn f() {{}} }}"), ""], "S"),
         (["", "mod m { pub fn f() {} #[doc(hidden)] pub fn g() {} } pub use m::*;", ""], "f"),
         (["", "mod m { pub fn f() {} } #[doc(hidden)] pub use m::*;", ""], ""),
+        (["", "#[doc(hidden)] pub mod f { pub fn g() {} } pub fn f() {}", ""], "f"),
         (["", "pub use portcullis_b::{f, g};", "pub fn f() {} #[doc(hidden)] pub fn g() {}"], "f"),
     ];
     let edits = cases.map(|(edit, _)| edit);
@@ -182,6 +185,18 @@ fn a_released_item_stays_promised_once_it_is_hidden() {
 
     document(directory.path(), "pub mod edit0 {}", "pub mod edit0 {}");
     assert_eq!(check(directory.path()), "portcullis_a::edit0::T is gone\n");
+}
+
+#[test]
+fn an_implementation_that_names_a_hidden_item_may_go_after_a_release() {
+    let offered = "#[derive(Clone)] pub struct S(u8);";
+    let internal = "#[doc(hidden)] pub trait T {} impl T for S {} \
+                    #[doc(hidden)] pub struct H; impl From<H> for S { fn from(_: H) -> S { S(0) } }";
+    let directory = released_and_edited(&[[offered, &format!("{offered} {internal}"), ""]]);
+    run(directory.path(), PROGRAM, RECORD);
+
+    document(directory.path(), "pub mod edit0 { pub struct S(u8); }", "pub mod edit0 {}");
+    assert_eq!(check(directory.path()), "portcullis_a::edit0::S has changed\n  - std::Clone\n");
 }
 
 #[test]
