@@ -103,10 +103,16 @@ impl Scope {
         takes_filters && !has_same_crates
     }
 
+    /// The crates to test, in whichever step.
+    pub(super) fn all_tested(&self) -> Vec<Package> {
+        [self.tested_first.as_slice(), &self.tested].concat()
+    }
+
     /// Those of the named crates that are to be tested.
     pub(super) fn tested_among(&self, names: &[&str]) -> Vec<Package> {
-        let tested = self.tested_first.iter().chain(&self.tested);
-        tested.filter(|package| names.contains(&package.name.as_str())).cloned().collect()
+        let mut tested = self.all_tested();
+        tested.retain(|package| names.contains(&package.name.as_str()));
+        tested
     }
 
     /// Whether to run a step that takes no filters and depends on this crate.

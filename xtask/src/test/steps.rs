@@ -18,9 +18,6 @@ pub(super) const EDITED_CRATES: &str = "edited-crates";
 /// The first step that starts a cluster.
 pub(super) const CONFORMANCE: &str = "conformance";
 
-/// The crates whose tests the profile `random` of `.config/nextest.toml` selects.
-const HAVE_RANDOM_TESTS: [&str; 4] =
-    [E2E, "portcullis-inspect", "portcullis-resolution-testing", "portcullis-resolve"];
 const GO_FILES: [&str; 3] = [".go", "go.mod", "go.sum"];
 const JAVASCRIPT_FILES: [&str; 4] = [".js", "package.json", "package-lock.json", "tsconfig.json"];
 
@@ -219,8 +216,8 @@ pub(super) const STEPS: &[Step] = &[
         level: Level::All,
         part: Part::Random,
         lane: Lane::Exclusive,
-        applies: |scope| !scope.tested_among(&HAVE_RANDOM_TESTS).is_empty(),
-        run: |scope| suites::random(&scope.tested_among(&HAVE_RANDOM_TESTS), &scope.names),
+        applies: |scope| !scope.all_tested().is_empty(),
+        run: |scope| suites::random(&scope.all_tested(), &scope.names),
     },
     Step {
         name: "dist",

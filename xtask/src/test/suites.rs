@@ -152,6 +152,9 @@ pub(super) fn arm64(packages: &[Package], names: &[String]) -> Result<Outcome, F
     let mut run = nextest_command(profile, Build::Arm64, packages, &arguments)?;
     if is_emulated {
         run.env("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER", "xtask/with-qemu.sh");
+    } else {
+        // The step `random` does not run on this architecture. With any seed, the random tests run all their cases.
+        run.env(random::SEED_VARIABLE, random::seed().unwrap_or(7).to_string());
     }
     run_nextest(profile, &mut run)
 }
