@@ -121,15 +121,29 @@ fn pick_fields(object: &Value, names: &[&str]) -> Value {
 fn listener_set(spec: &Value) -> Value {
     let mut listeners = Vec::new();
     for (index, written) in items(spec, "listeners").enumerate() {
-        let Value::Object(mut listener) = pick_fields(written, &["hostname", "port", "protocol"]) else {
-            continue;
-        };
-        listener.insert("name".to_owned(), format!("listener-{index}").into());
-        listener.insert("allowedRoutes".to_owned(), json!({"namespaces": {"from": "None"}}));
-        let listener = Value::Object(listener);
-        listeners.extend(Listener::read(listener.clone()).is_ok().then_some(listener));
+        let name = format!("listener-{index}");
+        listeners.extend(listener(&name, written));
+
+        // Either `protocol` or `tls` is the mistake, so a broader listener must take the traffic of neither protocol.
+        let is_http = written.get("protocol").is_some_and(|protocol| protocol == "HTTP");
+        if is_http && written.get("tls").is_some() {
+            let mut over_tls = pick_fields(written, &["hostname", "port"]);
+            if let Some(fields) = over_tls.as_object_mut() {
+                fields.insert("protocol".to_owned(), "HTTPS".into());
+            }
+            listeners.extend(listener(&format!("{name}-https"), &over_tls));
+        }
     }
     json!({"parentRef": spec.get("parentRef"), "listeners": listeners})
+}
+
+/// One listener of such a spec, if it decodes.
+fn listener(name: &str, written: &Value) -> Option<Value> {
+    let mut listener = pick_fields(written, &["hostname", "port", "protocol"]);
+    let fields = listener.as_object_mut()?;
+    fields.insert("name".to_owned(), name.into());
+    fields.insert("allowedRoutes".to_owned(), json!({"namespaces": {"from": "None"}}));
+    Listener::read(listener.clone()).is_ok().then_some(listener)
 }
 
 fn policy(kind: Kind, spec: &Value) -> Value {

@@ -63,6 +63,19 @@ expect:
     certificates: {gw/all: [cert]}
     listener filters: {set/listener-0: 500 filter_unresolved, gw/value: 500 filter_unresolved, gw/prefix: 500 filter_unresolved}
 ---
+name: a rejected ListenerSet's listener with tls and the protocol HTTP keeps its hostname for HTTPS too
+given:
+  - Gateway: gw
+    allowedListeners: {namespaces: {from: Same}}
+    listeners: [{name: all, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]
+  - {Secret: cert, certificate: [admin.test]}
+  - {ListenerSet: set, rejected: alone, parentRef: {name: gw}, listeners: [{name: web, port: 443, protocol: HTTP, hostname: admin.test, tls: {certificateRefs: [{name: cert}]}}]}
+expect:
+  Gateway/gw: {attachedListenerSets: 0}
+  model:
+    ports: {"10.0.0.1:443": [gw/all, set/listener-0, set/listener-0-https]}
+    certificates: {gw/all: [cert]}
+---
 name: a BackendTLSPolicy that misses its backend by a typo does not leave it in plaintext
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
