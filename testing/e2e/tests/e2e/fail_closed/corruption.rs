@@ -126,7 +126,14 @@ impl Corruption {
         let is_name = !self.pointer.contains("/target") || !matches!(steps.last(), Some(&"kind" | &"group"));
         let is_value_lost =
             matches!(self.mistake, Mistake::MissingField | Mistake::OutdentedField | Mistake::Garbage);
+        let is_path = self.pointer.ends_with("/path") || self.pointer.ends_with("/path/value");
         match self.mistake {
+            // `a/dmin` is rejected, and blocks `/a/dmin`. Like the valid `/amdin`, it says nothing about `/admin`.
+            Mistake::MisspeltValue
+                if is_path && in_scope && !self.new_value.starts_with("\"/") && !resolution.is_clean =>
+            {
+                Some("reported, and for other traffic")
+            }
             Mistake::BadValue if self.is_regex => None,
             Mistake::MisspeltField if self.kind.ends_with("Route") && self.pointer.starts_with("/spec") => {
                 None
