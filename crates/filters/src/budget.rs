@@ -1,12 +1,19 @@
 //! The memory and CPU time of a worker that requests share, and how namespaces divide them.
+//!
+//! A budget is the upper limit of one feature, such as `compression-bytes`. Whether the process has the memory is decided
+//! by the route's `MemoryAccount`, to which a reservation is charged as well.
 
+mod account;
 mod by_namespace;
 mod cpu;
 
 use std::cell::Cell;
+use std::cmp::Ordering;
 use std::rc::Rc;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use self::account::{Charge, MemoryAccount, Priority};
 pub use self::by_namespace::ByNamespace;
 pub(crate) use self::cpu::run_limited;
 pub use self::cpu::{CpuScheduler, CpuShare};
@@ -68,6 +75,7 @@ pub struct Budget {
 pub struct Reservation {
     budget: Rc<Budget>,
     reserved: usize,
+    charge: Option<Charge>,
 }
 
 impl SharedBudget {
@@ -102,7 +110,26 @@ impl Reservation {
     /// An empty reservation.
     #[inline]
     pub fn new(budget: &Rc<Budget>) -> Reservation {
-        Reservation { budget: Rc::clone(budget), reserved: 0 }
+        Reservation { budget: Rc::clone(budget), reserved: 0, charge: None }
+    }
+
+    /// Makes an empty reservation take permits for whatever it reserves.
+    #[doc(hidden)]
+    #[inline]
+    pub fn charge_to(&mut self, charge: Option<Charge>) {
+        debug_assert_eq!(self.reserved, 0);
+        self.charge = charge;
+    }
+
+    /// How much of `wanted` both the budget and the account have room for.
+    pub(crate) fn affordable(&self, wanted: usize) -> usize {
+        let wanted = wanted.min(self.available());
+        match &self.charge {
+            Some(Charge { account, priority, copies }) => {
+                account.affordable(wanted * copies, *priority) / copies
+            }
+            None => wanted,
+        }
     }
 
     /// A reservation of this amount. `None` if the budget has too little left.
@@ -132,14 +159,19 @@ impl Reservation {
         self.budget.available()
     }
 
-    /// Reserves more. Returns false if the budget has too little left.
+    /// Reserves more. Returns false if the budget has too little left, or the route may not have more memory.
     #[inline]
     pub fn grow(&mut self, amount: usize) -> bool {
-        let fits = amount <= self.available();
-        if fits {
-            self.set(self.reserved + amount);
+        if amount > self.available() {
+            return false;
         }
-        fits
+        if let Some(Charge { account, priority, copies }) = &self.charge
+            && !account.try_acquire(amount * copies, *priority)
+        {
+            return false;
+        }
+        self.count(self.reserved + amount);
+        true
     }
 
     /// Releases part of the reservation.
@@ -153,6 +185,18 @@ impl Reservation {
     /// Records what is in use, even if that exceeds the budget.
     #[inline]
     pub(crate) fn set(&mut self, amount: usize) {
+        if let Some(Charge { account, priority, copies }) = &self.charge {
+            match amount.cmp(&self.reserved) {
+                Ordering::Greater => account.acquire((amount - self.reserved) * copies, *priority),
+                Ordering::Less => account.release((self.reserved - amount) * copies, *priority),
+                Ordering::Equal => {}
+            }
+        }
+        self.count(amount);
+    }
+
+    #[inline]
+    fn count(&mut self, amount: usize) {
         for used in [&self.budget.used, &self.budget.pool.used] {
             used.set(used.get() - self.reserved + amount);
         }

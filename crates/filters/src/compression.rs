@@ -13,6 +13,7 @@ use portcullis_http1::{Fields, Framing, Known};
 use portcullis_model::{Compression, ContentCoding, Reason};
 
 use self::body_encoder::BodyEncoder;
+pub use self::encoder::free_idle_encoders;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
@@ -69,8 +70,8 @@ impl HttpFilter for CompressionFilter {
         }
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
-        let body = selected
-            .map(|it| Box::new(BodyEncoder::new(it.coding, it.options, host.budgets(), &self.namespace)));
+        let body =
+            selected.map(|it| Box::new(BodyEncoder::new(it.coding, it.options, host, &self.namespace)));
         Ok(Next::ContinueWith(Compressor {
             body,
             min_length: min_length.into(),

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
 use portcullis_model::{FilterKind, FormatString, Origin, Reason};
 
-use crate::budget::{CpuShare, FilterBudgets};
+use crate::budget::{CpuShare, FilterBudgets, MemoryAccount};
 use crate::{
     BodyChunk, BodyFilter, BodySource, DynamicMetadata, FilterOutcomes, SkippedFilters, Stop, TrustedHeaders,
 };
@@ -156,6 +156,18 @@ pub trait Host: BodySource {
     /// The worker's budgets for everything but bodies. By default nothing is limited.
     fn budgets(&self) -> &FilterBudgets {
         FilterBudgets::unlimited()
+    }
+
+    /// The account of the request's route. `None` if the host does not limit its memory.
+    #[doc(hidden)]
+    fn route_account(&self) -> Option<Rc<dyn MemoryAccount>> {
+        None
+    }
+
+    /// The account for a namespace's scripts, which outlive requests and may serve many routes.
+    #[doc(hidden)]
+    fn script_account(&self, _namespace: &str) -> Option<Rc<dyn MemoryAccount>> {
+        None
     }
 
     /// The share of the worker's time that the route's namespace has.

@@ -71,6 +71,8 @@ pub use active::ActiveFilters;
 pub use background::{BackgroundFetch, FetchSettings};
 pub use body::{BodyBuffer, BodyFilter, BodyFilters, BodySource};
 pub use chain::{Chain, CompileError};
+#[doc(hidden)]
+pub use compression::free_idle_encoders;
 pub use context::ChainScope;
 pub use custom_response::CompiledResponse;
 pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};

@@ -98,7 +98,8 @@ impl LuaFilter {
     fn shares(&self, host: &impl Host) -> (CpuShare, ScriptBudget) {
         let budgets = host.budgets();
         let memory = budgets.scripts.share(self.script.namespace());
-        (budgets.cpu.share(&self.namespace), ScriptBudget { memory, time: budgets.script_time })
+        let account = host.script_account(self.script.namespace());
+        (budgets.cpu.share(&self.namespace), ScriptBudget { memory, account, time: budgets.script_time })
     }
 
     async fn run_on_request(

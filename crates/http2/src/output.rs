@@ -36,6 +36,11 @@ impl Output {
         self.buffer.get(self.written..).unwrap_or_default()
     }
 
+    /// The memory that it takes, in bytes.
+    pub(crate) fn capacity(&self) -> usize {
+        self.buffer.capacity()
+    }
+
     /// Drops bytes that have been written.
     pub(crate) fn advance(&mut self, bytes: usize) {
         self.written = self.buffer.len().min(self.written + bytes);

@@ -46,6 +46,21 @@ impl Stream {
         self.connection.borrow_mut().poll_body(self.id, cx, max)
     }
 
+    /// The bytes of the body that have arrived and were not read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unread_bytes(&self) -> usize {
+        self.connection.borrow().streams.get(&self.id).map_or(0, StreamState::buffered)
+    }
+
+    /// An equal part of the memory that the connection's unwritten output takes, in bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn output_bytes(&self) -> usize {
+        let connection = self.connection.borrow();
+        connection.output.capacity().div_ceil(connection.streams.len().max(1))
+    }
+
     /// Whether the peer has not ended its message.
     #[must_use]
     pub fn is_receiving(&self) -> bool {

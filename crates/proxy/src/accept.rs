@@ -11,19 +11,18 @@ use tokio::sync::watch;
 
 use crate::connection::{self, Counts};
 use crate::listen::acceptor::Acceptor;
-use crate::listen::{AcceptedConnection, OpenPort, balance};
-use crate::overload::{CountedSocket, ReceiveBuffer};
-use crate::platform::tcp;
+use crate::listen::{AcceptedConnection, ConnectionSlot, OpenPort, balance};
+use crate::overload::CountedSocket;
 use crate::reason::Reason;
 use crate::shared::outcomes::OutcomeSource;
 use crate::shared::{ClosingLimit, ProxyState};
 use crate::worker::Worker;
 
-/// How long accepting pauses near a limit of the process. Closing connections soon make room.
+/// How long accepting pauses near a limit. Evicting connections soon makes room.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
-/// What the kernel may buffer for a new client while connections to endpoints get small buffers. In bytes.
-const MIN_UNSENT_BYTES: u32 = 16 << 10;
+/// How often a connection checks for room on a port that has its limit.
+const PORT_ROOM_CHECKS: usize = 200;
 
 /// Accepts on one socket until `closing` is set.
 pub(crate) async fn accept(
@@ -41,7 +40,10 @@ pub(crate) async fn accept(
             accepted = accept_with_room(&worker, &mut acceptor) => accepted,
         };
         match accepted {
-            Ok((stream, peer)) => start(&worker, stream, peer, &port),
+            Ok((stream, peer)) => {
+                let slot = wait_for_slot(&worker, &port).await;
+                start(&worker, stream, peer, &port, slot);
+            }
             Err(error) => after_error(&worker, &error).await,
         }
         batch = u32::saturating_add(batch, 1);
@@ -50,7 +52,9 @@ pub(crate) async fn accept(
             tokio::task::yield_now().await;
         }
     }
-    if let Err(error) = drain_backlog(&acceptor, |stream, peer| start(&worker, stream, peer, &port)) {
+    let limit = worker.shared.options.limits.connections_per_port;
+    let start = |stream, peer| start(&worker, stream, peer, &port, port.admit(limit));
+    if let Err(error) = drain_backlog(&acceptor, start) {
         tracing::warn!(address = %port.local, %error, "cannot drain the backlog of a closing port");
     }
 }
@@ -71,11 +75,29 @@ fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
     worker.config().port(&port.address)?.clients.socket.max_accepts_per_event.filter(|limit| *limit > 0)
 }
 
-fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<OpenPort>) {
-    if !worker.overload.admits_client(peer.ip()) {
-        return worker.refuse_connection(port.address, Reason::Overloaded);
+/// A place within the port's limit. If that is reached, a connection without a request makes room.
+async fn wait_for_slot(worker: &Worker, port: &Arc<OpenPort>) -> Option<ConnectionSlot> {
+    let limit = worker.shared.options.limits.connections_per_port;
+    for _ in 0..PORT_ROOM_CHECKS {
+        if let Some(slot) = port.admit(limit) {
+            return Some(slot);
+        }
+        if !worker.overload.make_room_on(&port.address, limit) {
+            return None;
+        }
+        tokio::time::sleep(OVERLOAD_PAUSE).await;
     }
-    let Some(slot) = port.admit(worker.shared.options.limits.connections_per_port) else {
+    None
+}
+
+fn start(
+    worker: &Rc<Worker>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    port: &OpenPort,
+    slot: Option<ConnectionSlot>,
+) {
+    let Some(slot) = slot else {
         worker.count_outcome(OutcomeSource::Connection(port.address), Reason::ConnectionLimit);
         return worker.report_limit(ClosingLimit::ConnectionsPerPort, peer);
     };
@@ -97,10 +119,7 @@ pub(crate) fn serve(
     let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
         return worker.refuse_connection(slot.port().address, Reason::OutOfDescriptors); // epoll registration failed
     };
-    worker.overload.tick();
-    if ReceiveBuffer::affordable() == ReceiveBuffer::Small {
-        tcp::limit_unsent(&stream, MIN_UNSENT_BYTES);
-    }
+    worker.overload.on_new_connection();
     let counts = Counts { slot, _assignment: assignment, _open: worker.open_connection(), _socket: counted };
     tokio::task::spawn_local(connection::serve(worker, stream, peer, counts));
 }

@@ -1,7 +1,7 @@
 //! Connection buffers. They come from the worker's pool and return to it when empty, so that an idle connection
 //! holds none.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -26,8 +26,6 @@ pub(crate) struct Buffers {
     read: RefCell<Vec<Box<[u8]>>>,
     bulk: RefCell<Vec<Box<[u8]>>>,
     write: RefCell<Vec<Vec<u8>>>,
-    /// Bulk transfers use small buffers too.
-    pub(crate) is_short_of_memory: Cell<bool>,
 }
 
 /// A read buffer: bytes that were received and not yet consumed.
@@ -89,9 +87,14 @@ impl InBuf {
         InBuf { buffers: Rc::clone(buffers), data: Box::default(), start: 0, end: 0, large: false }
     }
 
-    /// Uses a [`BULK_BUFFER_BYTES`] buffer for the next read, unless data is buffered or memory is short.
+    /// Uses a [`BULK_BUFFER_BYTES`] buffer for the next read, unless data is buffered.
     pub(crate) fn expect_bulk(&mut self) {
-        self.large = !self.buffers.is_short_of_memory.get();
+        self.large = true;
+    }
+
+    /// The memory that it takes, in bytes.
+    pub(crate) fn capacity(&self) -> usize {
+        self.data.len()
     }
 
     /// The unconsumed bytes.
@@ -217,6 +220,11 @@ impl OutBuf {
             self.data = pool;
         }
         &mut self.data
+    }
+
+    /// The memory that it takes, in bytes.
+    pub(crate) fn capacity(&self) -> usize {
+        self.data.capacity()
     }
 
     /// How many bytes are still to be written.

@@ -21,7 +21,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, SocketOptions, Transport};
+use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, SocketOptions};
 use portcullis_routing::Scheme;
 use portcullis_telemetry::Outcome;
 use tokio::net::TcpStream;
@@ -62,7 +62,7 @@ type Serving = Pin<Box<dyn Future<Output = ()>>>;
 impl Connection {
     fn new(worker: &Rc<Worker>, peer: SocketAddr, port: &OpenPort) -> Connection {
         let timer = worker.timer();
-        timer.identify_client(peer.ip(), Transport::Tcp);
+        timer.identify_client(peer.ip(), &port.address);
         timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
         let client =
             Client { destination: port.local, ..Client::new(peer, worker.shared.options.trusts(peer.ip())) };
@@ -190,8 +190,10 @@ impl Connection {
         let stream = PrefixedStream::new(input.take(), stream);
         let on_unknown_name = |name: &str| self.count_unknown_name(served, name);
         let on_end = |name, outcome| self.count_handshake(name, outcome);
-        let handshake = Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name, on_end));
-        let established = with_timeout(&self.timer, handshake).await;
+        let mut handshake =
+            Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name, on_end));
+        let established = with_timeout(&self.timer, self.worker.turns.handshake(handshake.as_mut())).await;
+        drop(handshake);
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
         self.worker.metrics.tls_handshakes.add(1);
         self.timer.set_for_client(ClientWait::Head, self.worker.shared.options.limits.head_timeout);
@@ -248,7 +250,7 @@ impl Connection {
                     if let Some(Addresses { source, destination }) = addresses
                         && peers.is_none_or(|peers| peers.contains(self.client.address.ip()))
                     {
-                        self.timer.identify_client(source.ip(), Transport::Tcp);
+                        self.timer.identify_client(source.ip(), &self.address);
                         let trusted = self.worker.shared.options.trusts(source.ip());
                         self.client =
                             Client { peer: self.client.peer, destination, ..Client::new(source, trusted) };

@@ -63,7 +63,7 @@ impl ProxyError {
     /// The namespace's share of the memory for bodies is used up.
     pub(crate) const BUFFER_OVERFLOW: ProxyError = ProxyError::configuration(Reason::BufferOverflow);
 
-    /// The process is near a limit, and the route is among its heaviest users.
+    /// The route was refused a permit for memory, a descriptor or a port's connection.
     pub(crate) const OVERLOADED: ProxyError = ProxyError::configuration(Reason::Overloaded);
 
     pub(crate) const fn downstream(stage: Stage, reason: Reason) -> ProxyError {

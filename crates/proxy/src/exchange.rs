@@ -4,7 +4,7 @@
 //! to avoid allocations.
 //!
 //! Read in this order: [`identity`] (the client), [`preparation`] (forwarding headers), [`client_options`] (the listener's settings),
-//! [`route`] (route matching), [`admission`] (load shedding),
+//! [`route`] (route matching), [`admission`] (permits),
 //! [`filters`] (the request hooks), [`reroute`] (recomputed routes), [`endpoint_picker`] (InferencePools),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests), [`progress`] and
@@ -44,12 +44,12 @@ pub(crate) mod websocket;
 
 use std::future::poll_fn;
 use std::ops::ControlFlow;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use portcullis_http1::{Fields, Framing, Method, ResponseHead, TargetForm};
+use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
 use portcullis_model::{CpuLimit, SecretParameters};
 
 pub(crate) use call::{call, send};
@@ -62,7 +62,7 @@ use self::route::{RouteMatch, RouteNamespace};
 use crate::budget::Budget;
 use crate::error::{ProxyError, Stage};
 use crate::outgoing::Outgoing;
-use crate::overload::{Admission, ClientSocket, cancellable};
+use crate::overload::{Account, Admission, ClientConnection};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::{Backend, CompiledAction, CompiledTarget, DirectResponse, WeightedBackends};
@@ -77,13 +77,26 @@ pub(crate) trait Downstream {
     /// Moves received request body bytes into `into`. Ready when some bytes, or the end, were moved.
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>>;
 
-    /// Ready when the client has disconnected. Polled while the request waits for the endpoint.
+    /// Ready when the client has disconnected, or has sent more ahead than its route may hold. Polled while the request waits for the endpoint.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
 
-    /// How the request holds the descriptor of its connection.
-    fn client_socket(&self) -> ClientSocket {
-        ClientSocket::None
+    /// The connection that the request has arrived on.
+    fn client_connection(&self) -> ClientConnection<'_> {
+        ClientConnection::None
     }
+
+    /// Says whose permits cover what the connection holds of the request's body. Fails if the route may not have them.
+    fn on_admitted(&mut self, _: &Rc<Account>, _: &RequestHead) -> Result<(), ProxyError> {
+        Ok(())
+    }
+
+    /// The memory of its buffers, in bytes.
+    fn held_bytes(&self) -> usize {
+        0
+    }
+
+    /// Makes the kernel buffer little for the client from now on.
+    fn limit_socket_buffers(&self) {}
 
     /// The request is shed. A connection that carries no other closes after the response.
     fn on_shed(&mut self) {}
@@ -234,7 +247,7 @@ struct Exchange<'a, D> {
     namespace: RouteNamespace,
     /// Whether its rule has pages for browsers.
     has_error_pages: bool,
-    /// Its entry in the account of its route, or of its listener before there is one.
+    /// Its permits, which are its route's, or its listener's before there is a route.
     admission: Option<Admission>,
 }
 
@@ -329,7 +342,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 replacement.with_router(router)
             }
         };
-        cancellable(self.cancelled(), pin!(self.send_local(local))).await?;
+        self.send_local(local).await?;
         Ok(ExchangeOutcome::Responded)
     }
 

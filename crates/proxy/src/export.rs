@@ -47,7 +47,7 @@ async fn send(worker: Rc<Worker>, batch: Batch<ExportChannel>) {
     let (collector, count) = (Arc::clone(&batch.collector), batch.count());
     let request = (collector.channel.head.clone(), grpc::frame(&batch.encode()));
     let timeout = worker.shared.options.limits.telemetry_timeout;
-    match exchange::call(&worker, &collector.channel.backend, request, timeout).await {
+    match exchange::call(&worker, None, &collector.channel.backend, request, timeout).await {
         Ok(response) => worker.metrics.telemetry_lost.add(collector.report_response(&response)),
         Err(cause) => {
             worker.metrics.telemetry_lost.add(count);

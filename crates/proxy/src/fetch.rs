@@ -65,7 +65,8 @@ async fn fetch_once(
     let settings = fetch.settings();
     let request = (settings.head.clone(), Bytes::new());
     let cpu = worker.filter_budgets.cpu.share(fetch.namespace());
-    let response = cpu.in_turns(pin!(exchange::send(worker, route, request, settings.max_bytes))).await?;
+    let response =
+        cpu.in_turns(pin!(exchange::send(worker, None, route, request, settings.max_bytes))).await?;
     match response.head.status() {
         200 if response.body.is_empty() => {
             Err(format!("the body is empty or over {} bytes", settings.max_bytes))

@@ -11,7 +11,7 @@
 //! module imports only from its own layer and lower ones, without cycles (checked by `xtask/tests/layers.rs`):
 //!
 //! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`, `start_error`
-//! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `spool`, `stream`, `tasks`, `timer`, `tunnel`, `window`
+//! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `spool`, `stream`, `tasks`, `timer`, `tunnel`, `turns`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
 //! 5. One request and the worker state that it uses: `exchange`, `export`, `fetch`, `outgoing`, `scratch`, `telemetry`, `worker`
@@ -58,6 +58,7 @@ mod telemetry;
 mod timer;
 mod tls;
 mod tunnel;
+mod turns;
 mod upstream;
 mod view;
 mod window;

@@ -257,9 +257,10 @@ fn read<T: Quantity>(
 
 // Each entry: `field: Type = default, [in RANGE,] "name for --limit", "documentation";`
 limits! {
-    connections_per_port: usize = 50_000, "connections-per-port",
-        "Open client connections per address and port. Further ones are closed immediately. Keeps one port from \
-         using every file descriptor.";
+    connections_per_port: usize = 0, "connections-per-port",
+        "Open client connections per address and port. At the limit, the oldest connection without a request is closed \
+         for a new one, or else the new one. When this is off, only [memory and file descriptors](../tasks/overload.md) \
+         limit them.";
     pod_connections: usize = 4096, "pod-connections",
         "Open connections of one client pod to a mesh proxy. Further ones are closed immediately. Keeps one pod from \
          using every file descriptor of its node's proxy.";
@@ -380,8 +381,7 @@ limits! {
          closed and its requests fail.";
     mirror_requests: usize = 1_000, "mirror-requests",
         "Concurrent mirrored requests per worker, [shared by namespaces](#namespaces). Further requests are not \
-         mirrored. Keeps slow mirrors from using every connection. All workers together use at most an eighth of \
-         the file descriptors for one namespace.";
+         mirrored. Keeps slow mirrors from using every connection.";
     mirror_bytes: Bytes = Bytes(256 << 10), "mirror-bytes",
         "Body bytes buffered for a mirror. If it falls further behind, the mirrored request is dropped, so that it \
          never slows the original.";
@@ -473,7 +473,7 @@ limits! {
          finish; new ones are not accepted. The same for a WebSocket that \
          [has lost its access](../tasks/require-protections.md#open-websockets).";
     memory_bytes: Bytes = Bytes(0), "memory-bytes",
-        "Resident memory of the process, near which it [sheds load](../tasks/overload.md). When this is off, the \
+        "Resident memory of the process, which [routes share](../tasks/overload.md). When this is off, the \
          lowest limit of its cgroup, the process and the machine applies. Set it if the proxy shares those with others.";
     accept_pause: Duration = Duration::from_millis(100), "accept-pause",
         "Pause before accepting again after the system ran out of file descriptors or memory.";

@@ -44,11 +44,11 @@ impl OpenPort {
         OpenPort { address, local, proxy_protocol, connections: AtomicUsize::new(0) }
     }
 
-    /// Reserves a connection, unless the port has `limit` already.
+    /// Reserves a connection, unless the port has `limit` already. Zero is no limit.
     pub(crate) fn admit(self: &std::sync::Arc<OpenPort>, limit: usize) -> Option<ConnectionSlot> {
         let slot = ConnectionSlot(std::sync::Arc::clone(self));
         let before = self.connections.fetch_add(1, Ordering::Relaxed);
-        (before < limit).then_some(slot)
+        (limit == 0 || before < limit).then_some(slot)
     }
 }
 

@@ -28,6 +28,7 @@ use crate::budget::Budget;
 use crate::buffers::{Buffers, InBuf, OutBuf, READ_BUFFER_BYTES};
 use crate::error::{ProxyError, Stage};
 use crate::limits::Limits;
+use crate::overload::Account;
 use crate::reason::Reason;
 
 /// The part of a request that has been received and not yet sent to the endpoint.
@@ -55,6 +56,8 @@ pub(crate) struct Outgoing {
     /// Body bytes received from the client so far.
     body: u64,
     body_limit: u64,
+    /// The request's route may fill large buffers.
+    pub(crate) allows_bulk_reads: bool,
 }
 
 /// An endpoint's protocol.
@@ -79,6 +82,7 @@ impl Outgoing {
             buffered: false,
             holds_whole_request: true,
             body: 0,
+            allows_bulk_reads: false,
             body_limit: if limits.body_bytes.0 == 0 { u64::MAX } else { limits.body_bytes.0 as u64 },
         }
     }
@@ -196,6 +200,11 @@ impl Outgoing {
         self.replay.use_budget(budget);
     }
 
+    /// Takes permits of this account for what is kept of the body.
+    pub(crate) fn charge_to(&mut self, account: &Rc<Account>) {
+        self.replay.charge_to(account);
+    }
+
     /// Rewinds the request for an endpoint. False if its start is no longer available.
     pub(crate) fn rewind(&mut self, head: &RequestHead, wire: Wire) -> bool {
         if !self.can_rewind() {
@@ -242,9 +251,11 @@ impl Outgoing {
         self.body
     }
 
-    /// Bytes of the body that are kept for a retry.
-    pub(crate) fn replay_bytes(&self) -> usize {
-        self.replay.len()
+    /// The memory of what waits for the endpoint, in bytes. The replay buffer has permits of its own.
+    pub(crate) fn held_bytes(&self) -> usize {
+        // Frames share their memory with the replay buffer.
+        let frames = if self.replay.is_replayable() { 0 } else { self.frames.pending() };
+        self.out.capacity() + self.uncopied.capacity() + frames
     }
 
     /// Changes whenever the endpoint accepts something: the body bytes so far, and the bytes pending.
@@ -271,7 +282,7 @@ impl Outgoing {
 
     /// Whether the body has turned out to be large, and nothing retains its chunks.
     pub(crate) fn wants_bulk_reads(&self) -> bool {
-        self.body >= READ_BUFFER_BYTES as u64 / 2 && !self.is_shared()
+        self.allows_bulk_reads && self.body >= READ_BUFFER_BYTES as u64 / 2 && !self.is_shared()
     }
 
     /// Whether body chunks are retained, by HTTP/2 frames, the replay buffer or a mirror, and so must be `Bytes`.

@@ -1,104 +1,150 @@
-//! Load shedding: keeps the process within its limits of memory and file descriptors, at the cost of their heaviest
-//! users.
+//! Keeps the process within its limits of memory and file descriptors, and any one route from using them up.
 //!
-//! [`descriptors`] and [`memory`] measure the process, and [`pressure`] turns that into levels. Each worker's
-//! [`manager`] keeps the open requests of each route in [`accounts`]. Near a limit the workers add these up in the
-//! [`ledger`], which says whose requests to reject or cancel. Connections without a request belong to no route, so
-//! [`idle`] ranks them by client address and age. [`socket_buffers`] reserves what the kernel may take at any moment.
+//! Both are [`pools`]. A request takes permits for its route before it uses either: its [`admission`] has them, at the
+//! [`costs`] of what it holds. The [`allocator`] has the rule that grants or refuses a permit, and no permit is ever
+//! revoked. Each worker keeps the permits of a route in one of its [`accounts`], which far from a limit share nothing with
+//! other workers.
 //!
-//! Far from the limits, a request only enters and leaves its route's account, and notes its [`progress`] there.
+//! Connections without a request belong to no route. They are [`idle`], and each worker's [`manager`] evicts them when
+//! their room is needed. [`descriptors`] and [`memory`] measure the process, which sizes the pools.
 
 mod accounts;
+mod actions;
+mod admission;
+mod allocator;
+pub(crate) mod costs;
 mod descriptors;
 mod idle;
-mod ledger;
 mod manager;
 mod memory;
+mod pools;
+mod port_slots;
 mod pressure;
 mod progress;
+mod shared_connection;
 mod socket_buffers;
+mod unrouted;
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use hashbrown::HashMap;
+pub(crate) use portcullis_filters::budget::Priority;
 use portcullis_io::MemoryMeter;
-use portcullis_model::Origin;
-use portcullis_telemetry::{MetricFamily, OverloadAction, OverloadReport, Resource};
-use tokio::sync::Notify;
+use portcullis_model::BindAddress;
+use portcullis_telemetry::{MetricFamily, OverloadReport, Resource};
 
-pub(crate) use self::accounts::{Admission, Backlog, ClientSocket, RequestCost, SocketShare, cancellable};
+pub(crate) use self::accounts::{Account, Permit};
+pub(crate) use self::admission::{Admission, Backlog, ClientConnection, RequestCost};
 pub(crate) use self::descriptors::{CountedSocket, Descriptors};
-use self::ledger::Ledger;
 pub(crate) use self::manager::OverloadManager;
 use self::memory::{MemoryMonitor, MemorySample};
+pub(crate) use self::pools::Amount;
+use self::pools::SharedPools;
+pub(crate) use self::port_slots::LimitedPort;
+use self::pressure::{GRANTED_DESCRIPTORS, Level, MEMORY, share};
 pub(crate) use self::progress::{Activity, RequestDetails, RequestProgress, Wait};
+pub(crate) use self::shared_connection::SharedConnection;
 pub(crate) use self::socket_buffers::ReceiveBuffer;
+pub(crate) use self::unrouted::UnroutedRequest;
 
 /// How often the limits are read again: a pod can be resized. Shedding has ended after this long without an action.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How often memory is measured, unless new connections cause that sooner.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The same while the pools are contended.
+const CONTENDED_SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A port that has its limit evicts this fraction of it at a time, so that not each new connection has to wait.
+const PORT_ROOM_DIVISOR: usize = 32;
+/// A port stops evicting this long after a connection last waited for it.
+const PORT_ROOM_TIME: Duration = Duration::from_millis(100);
+
 /// What the workers' managers share.
 pub(crate) struct OverloadState {
-    workers: usize,
+    pools: Arc<SharedPools>,
     memory: Mutex<MemoryMonitor>,
-    ledger: Mutex<Ledger>,
-    /// Notified when a worker finds the process near a limit, so that the others add their requests to the ledger.
-    pressure_began: Notify,
-    actions: [[AtomicU64; OverloadAction::ALL.len()]; Resource::ALL.len()],
-    /// The start of shedding has been logged, and its end has not.
-    is_shedding: AtomicBool,
+    /// The ports at which a new connection waits for another to be evicted.
+    full_ports: Mutex<HashMap<BindAddress, WantedRoom>>,
+}
+
+struct WantedRoom {
+    connections: usize,
+    until: Instant,
 }
 
 impl OverloadState {
     /// `memory_limit` is in bytes. Without one, the limits of the cgroup and the process apply.
     pub(crate) fn new(workers: usize, memory_limit: Option<usize>) -> OverloadState {
         let state = OverloadState {
-            workers: workers.max(1),
-            memory: Mutex::new(MemoryMonitor::new(memory_limit, workers)),
-            ledger: Mutex::default(),
-            pressure_began: Notify::new(),
-            actions: Default::default(),
-            is_shedding: AtomicBool::new(false),
+            pools: Arc::new(SharedPools::new(workers)),
+            memory: Mutex::new(MemoryMonitor::new(memory_limit)),
+            full_ports: Mutex::default(),
         };
         state.read_limits();
+        state.sample_memory(Instant::now());
         state
     }
 
-    /// Follows changes of the limits, and logs the end of shedding. Never completes.
+    /// Follows the limits and the measured memory, and logs the end of shedding. Never completes.
     pub(crate) async fn monitor(&self) {
-        let mut actions = 0;
+        tokio::join!(self.follow_limits(), self.follow_memory());
+    }
+
+    async fn follow_limits(&self) {
         loop {
             self.read_limits();
+            let earlier_actions = self.pools.actions.counts();
             tokio::time::sleep(REFRESH_INTERVAL).await;
-            let earlier_actions = actions;
-            actions = self.actions.as_flattened().iter().map(|count| count.load(Ordering::Relaxed)).sum();
-            if actions == earlier_actions && self.is_shedding.swap(false, Ordering::Relaxed) {
-                tracing::info!("load shedding has ended");
+            if self.pools.actions.counts() == earlier_actions {
+                self.pools.actions.end_shedding();
             }
+        }
+    }
+
+    async fn follow_memory(&self) {
+        let mut earlier_level = Level::Normal;
+        loop {
+            let level = self.memory_level(Instant::now());
+            if level > Level::Normal || earlier_level > Level::Normal {
+                self.pools.wake_workers();
+            }
+            earlier_level = level;
+
+            let is_contended = self.pools.lock().is_contended();
+            tokio::time::sleep(if is_contended { CONTENDED_SAMPLE_INTERVAL } else { SAMPLE_INTERVAL }).await;
         }
     }
 
     pub(crate) fn metrics(&self) -> Vec<MetricFamily> {
         let descriptors = Descriptors::now();
         let memory = self.sample_memory(Instant::now());
-        let counts = |counts: &[AtomicU64; _]| counts.each_ref().map(|count| count.load(Ordering::Relaxed));
         let report = OverloadReport {
             memory_used: memory.map(|memory| memory.used),
             memory_limit: memory.map(|memory| memory.limit),
             descriptors_used: descriptors.open(),
             descriptors_limit: descriptors.limit,
-            actions: self.actions.each_ref().map(counts),
+            actions: self.pools.actions.counts(),
         };
         let mut families = report.families();
         if let Some(memory) = memory {
-            families.push(MetricFamily::reserved_memory(memory.committed - memory.used));
+            families.push(MetricFamily::reserved_memory(memory.reserved));
         }
+
+        let granted = self.pools.lock().granted();
+        families.extend(MetricFamily::permits(
+            granted.bytes,
+            granted.descriptors,
+            self.pools.actions.degraded(),
+        ));
         families
     }
 
     fn read_limits(&self) {
         descriptors::refresh();
+        self.pools.resize(Resource::Descriptors, share(Descriptors::now().capacity(), GRANTED_DESCRIPTORS));
+
         // Not under the lock, for which workers would wait.
         let configured = lock(&self.memory).configured_limit;
         // After a failure the previous limit stays in force.
@@ -108,22 +154,40 @@ impl OverloadState {
     }
 
     fn sample_memory(&self, now: Instant) -> Option<MemorySample> {
-        lock(&self.memory).sample(now)
+        lock(&self.memory).sample(&self.pools, now)
     }
 
-    /// Counts an action against a route, or against connections without a request. The first one is logged.
-    fn record(&self, resource: Resource, action: OverloadAction, route: Option<&Origin>) {
-        let counter = self.actions.get(resource as usize).and_then(|actions| actions.get(action as usize));
-        if let Some(counter) = counter {
-            counter.fetch_add(1, Ordering::Relaxed);
+    fn memory_level(&self, now: Instant) -> Level {
+        self.sample_memory(now).map_or(Level::Normal, |memory| MEMORY.level(memory.used, memory.limit))
+    }
+
+    /// Asks the workers to evict connections of a port that has its `limit`.
+    fn want_room_on(&self, address: &BindAddress, limit: usize) {
+        let until = Instant::now() + PORT_ROOM_TIME;
+        let mut ports = lock(&self.full_ports);
+        if let Some(wanted) = ports.get_mut(address) {
+            wanted.until = until;
+            return;
         }
-        if !self.is_shedding.swap(true, Ordering::Relaxed) {
-            tracing::warn!(
-                resource = resource.as_str(),
-                action = action.as_str(),
-                route = route.map(tracing::field::display),
-                "near a limit of the process; shedding load"
-            );
+        ports.insert(*address, WantedRoom { connections: limit.div_ceil(PORT_ROOM_DIVISOR), until });
+        self.pools.wake_workers();
+    }
+
+    fn wants_port_room(&self) -> bool {
+        !lock(&self.full_ports).is_empty()
+    }
+
+    /// The ports that are to evict connections, and how many.
+    fn wanted_port_room(&self) -> Vec<(BindAddress, usize)> {
+        let now = Instant::now();
+        let mut ports = lock(&self.full_ports);
+        ports.retain(|_, wanted| wanted.connections > 0 && now < wanted.until);
+        ports.iter().map(|(address, wanted)| (*address, wanted.connections)).collect()
+    }
+
+    fn on_port_room(&self, address: &BindAddress, evicted: usize) {
+        if let Some(wanted) = lock(&self.full_ports).get_mut(address) {
+            wanted.connections = wanted.connections.saturating_sub(evicted);
         }
     }
 }

@@ -215,14 +215,14 @@ async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
     }
 }
 
-/// Keeps the overload manager's decisions current, also when no request makes progress, and gives up what is spare.
+/// Runs the overload manager near a limit, and gives up what is spare meanwhile.
 async fn manage_overload(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         worker.overload.wait().await;
-        // First, so that the evaluation does not measure spare buffers as used. It ends the next wait at once, so the
-        // buffers follow its result too.
+        if !worker.overload.evaluate() {
+            continue;
+        }
         worker.adapt_buffers();
-        worker.overload.evaluate_if_due();
         if worker.overload.is_short_of_connections() {
             worker.pools.close_idle(SHORT_UPSTREAM_IDLE_TIMEOUT);
             pods.for_each(|pod| pod.pools.close_idle(SHORT_UPSTREAM_IDLE_TIMEOUT));

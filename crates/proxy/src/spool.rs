@@ -9,6 +9,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll, ready};
@@ -21,11 +22,12 @@ use portcullis_telemetry::MetricFamily;
 use tokio::sync::Semaphore;
 
 use self::budget::{DiskBudget, DiskReservation};
-use crate::overload::CountedSocket;
+use crate::overload::{Account, Amount, CountedSocket, Permit, Priority};
 use crate::reason::Reason;
 
 /// The most bytes of one read.
 const READ_BYTES: usize = 256 << 10;
+const THREADS_PER_WORKER: usize = 2;
 /// A fifth of a file system stays free for others, or else this many bytes.
 const ENOUGH_FREE_BYTES: u64 = 2 << 30;
 /// An upload that could not be spooled stays a problem for this long.
@@ -33,11 +35,14 @@ const PROBLEM_TIME: Duration = Duration::from_secs(60);
 
 static OPTIONS: OnceLock<SpoolOptions> = OnceLock::new();
 static BUDGET: DiskBudget = DiskBudget::new();
-/// Limits the threads that read and write.
-static THREADS: Semaphore = Semaphore::const_new(4);
 static FAILURES: AtomicU64 = AtomicU64::new(0);
 /// With the time of the last failure.
 static PROBLEM: Mutex<Option<(Retry, Instant)>> = Mutex::new(None);
+
+thread_local! {
+    /// Limits the threads that read and write for one worker. A busy worker thus holds up no other's uploads.
+    static THREADS: Arc<Semaphore> = Arc::new(Semaphore::new(THREADS_PER_WORKER));
+}
 
 /// Where uploads of unknown length wait, and how much room they get.
 #[derive(Clone, Debug)]
@@ -85,6 +90,8 @@ pub(crate) struct Spool {
     file: Option<Arc<Mutex<SpoolFile>>>,
     writing: Option<DiskOperation<()>>,
     reading: Option<DiskOperation<Bytes>>,
+    /// For the file's descriptor, and the buffer of one read.
+    _permit: Permit,
 }
 
 struct SpoolFile {
@@ -97,9 +104,18 @@ struct SpoolFile {
 }
 
 impl Spool {
-    pub(crate) fn new(namespace: Arc<str>) -> Spool {
+    /// `None` if the route may not have another file.
+    pub(crate) fn new(namespace: Arc<str>, account: &Rc<Account>) -> Option<Spool> {
+        let mut permit = Permit::new(account, Priority::Optional);
+        permit.resize(Amount { bytes: READ_BYTES, descriptors: 1 }).ok()?;
         let file = SpoolFile { file: None, reservation: BUDGET.reservation(&namespace), written: 0, read: 0 };
-        Spool { namespace, file: Some(Arc::new(Mutex::new(file))), writing: None, reading: None }
+        Some(Spool {
+            namespace,
+            file: Some(Arc::new(Mutex::new(file))),
+            writing: None,
+            reading: None,
+            _permit: permit,
+        })
     }
 
     fn report(&self, error: &SpoolError) {
@@ -154,9 +170,10 @@ fn start<T: Send + 'static>(
     operation: impl FnOnce(&mut SpoolFile) -> Result<T, SpoolError> + Send + 'static,
 ) -> DiskOperation<T> {
     // A task of its own waits for a thread, so that a request that is not being polled holds up no other.
+    let threads = THREADS.with(Arc::clone);
     let task = tokio::spawn(async move {
         let file = file.ok_or(io::Error::from(io::ErrorKind::NotFound))?;
-        let _thread = THREADS.acquire().await;
+        let _thread = threads.acquire().await;
         let run = move || operation(&mut file.lock().unwrap_or_else(PoisonError::into_inner));
         tokio::task::spawn_blocking(run).await.map_err(io::Error::from)?
     });

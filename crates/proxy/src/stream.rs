@@ -8,6 +8,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use crate::overload::costs::{MIN_UNSENT_BYTES, TLS_BACKLOG_BYTES};
+use crate::platform::tcp;
 use crate::tunnel::{self, TunnelStream};
 
 const SMALL_RECEIVE_BUFFER_BYTES: usize = 64 << 10;
@@ -71,6 +73,17 @@ impl TunnelStream for Stream {
 
     fn discard_unsent(&self) {
         self.reset();
+    }
+
+    fn held_bytes(&self) -> usize {
+        match self {
+            Stream::Tls(stream) if stream.get_ref().1.wants_write() => TLS_BACKLOG_BYTES,
+            Stream::Tls(_) | Stream::Plaintext(_) => 0,
+        }
+    }
+
+    fn limit_buffers(&self) {
+        tcp::limit_unsent(self.socket(), MIN_UNSENT_BYTES);
     }
 }
 

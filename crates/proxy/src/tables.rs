@@ -87,9 +87,24 @@ pub(crate) struct ServedPort {
     representatives: Port,
     secret_names: SecretNames,
     sole_gateway: OnceLock<Option<Origin>>,
+    has_several_routes: OnceLock<bool>,
 }
 
 impl ServedPort {
+    /// Whether its listeners have more than one route together.
+    pub(crate) fn has_several_routes(&self) -> bool {
+        *self.has_several_routes.get_or_init(|| {
+            let mut origins = Vec::new();
+            for table in self.table.listeners() {
+                let listener = table.listener();
+                let http_routes = listener.routes.iter().chain(listener.grpc_routes.iter());
+                origins.extend(http_routes.map(|route| &route.origin).take(2));
+                origins.extend(listener.protocol.l4_routes().iter().map(|route| &route.origin).take(2));
+            }
+            origins.iter().any(|origin| Some(origin) != origins.first())
+        })
+    }
+
     /// The Gateway of its listeners, unless they have several.
     pub(crate) fn sole_gateway(&self) -> Option<&Origin> {
         let find = || {

@@ -21,12 +21,25 @@ use portcullis_telemetry::WorkerMetrics;
 use tokio::io::{AsyncRead, AsyncWrite, Interest};
 use tokio::net::TcpStream;
 
-pub(crate) use self::splice::Splicer;
+use self::splice::Splicer;
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf, READ_BUFFER_BYTES};
 use crate::overload::{Admission, Backlog};
 use crate::platform::tcp;
 use crate::reason::Reason;
 use crate::timer::Timer;
+use crate::turns::{TransferTurn, Turns};
+
+/// What the tunnels of a worker share.
+pub(crate) struct Tunnels {
+    splicer: Splicer,
+    turns: Turns,
+}
+
+impl Tunnels {
+    pub(crate) fn new(turns: &Turns) -> Tunnels {
+        Tunnels { splicer: Splicer::default(), turns: turns.clone() }
+    }
+}
 
 /// One of a tunnel's two connections.
 pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
@@ -37,6 +50,14 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
 
     /// Makes closing it free what the kernel has not sent, if it has a TCP socket of its own.
     fn discard_unsent(&self) {}
+
+    /// The memory of what it has received and not been asked for, or been given and not sent. In bytes.
+    fn held_bytes(&self) -> usize {
+        0
+    }
+
+    /// Makes the kernel buffer little for it from now on, if it has a TCP socket of its own.
+    fn limit_buffers(&self) {}
 }
 
 /// Bytes received from and sent to the client.
@@ -86,10 +107,13 @@ pub(crate) enum End {
 
 /// One direction of a tunnel.
 struct Pipe<'w> {
-    splicer: &'w Splicer,
+    tunnels: &'w Tunnels,
     buffer: InBuf,
     /// The last read from the source was large.
     bulk: bool,
+    /// Its route may fill large buffers.
+    may_be_bulk: bool,
+    turn: TransferTurn,
     source: SourceState,
     shut_down: bool,
     transferred: u64,
@@ -110,8 +134,17 @@ enum BrokenEnd {
 }
 
 impl Pipe<'_> {
-    fn new(splicer: &Splicer, buffer: InBuf) -> Pipe<'_> {
-        Pipe { splicer, buffer, bulk: false, source: SourceState::Open, shut_down: false, transferred: 0 }
+    fn new(tunnels: &Tunnels, buffer: InBuf) -> Pipe<'_> {
+        Pipe {
+            tunnels,
+            buffer,
+            bulk: false,
+            may_be_bulk: false,
+            turn: TransferTurn::default(),
+            source: SourceState::Open,
+            shut_down: false,
+            transferred: 0,
+        }
     }
 
     /// Relays with `splice` if possible, and returns whether any bytes were moved.
@@ -121,13 +154,15 @@ impl Pipe<'_> {
         from: &impl TunnelStream,
         to: &impl TunnelStream,
     ) -> Result<bool, BrokenEnd> {
-        let (true, Some(from), Some(to)) = (self.bulk, from.raw_socket(), to.raw_socket()) else {
+        let (true, Some(from), Some(to)) =
+            (self.bulk && self.may_be_bulk, from.raw_socket(), to.raw_socket())
+        else {
             return Ok(false);
         };
         if from.poll_read_ready(cx).is_pending() {
             return Ok(false); // also when the task has to yield
         }
-        let read_len = self.splicer.transfer(from, to, &mut self.buffer)?;
+        let read_len = self.tunnels.splicer.transfer(from, to, &mut self.buffer)?;
         self.transferred += (read_len - self.buffer.filled().len()) as u64;
         self.bulk = !(1..READ_BUFFER_BYTES).contains(&read_len);
         Ok(read_len > 0)
@@ -152,6 +187,9 @@ impl Pipe<'_> {
             }
             match self.source {
                 SourceState::Open => {
+                    if self.bulk {
+                        ready!(self.turn.poll(cx, &self.tunnels.turns, self.transferred));
+                    }
                     if self.splice(cx, from, to)? {
                         continue;
                     }
@@ -179,7 +217,7 @@ impl Pipe<'_> {
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream) -> Poll<()> {
-        if self.bulk {
+        if self.bulk && self.may_be_bulk {
             self.buffer.expect_bulk();
         }
         self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES).map(|read| match read {
@@ -212,7 +250,7 @@ pub(crate) fn is_read_closed(socket: &TcpStream) -> bool {
 
 /// Relays an upgraded connection until it closes, and counts it. Returns the bytes from and to the client.
 pub(crate) async fn upgraded(
-    splicer: &Splicer,
+    tunnels: &Tunnels,
     metrics: &WorkerMetrics,
     client: &mut impl TunnelStream,
     from_client: InBuf,
@@ -220,7 +258,7 @@ pub(crate) async fn upgraded(
     TunnelStart { from_endpoint, timeouts, terms }: TunnelStart,
 ) -> (u64, u64) {
     metrics.tunnels.add(1);
-    let TunnelTerms { admission, revoked } = *terms;
+    let TunnelTerms { mut admission, revoked } = *terms;
     let idle = timeouts.as_ref().map(|timeouts| (&timeouts.timer, timeouts.idle));
     let expired = async {
         match timeouts.as_ref().and_then(|timeouts| timeouts.deadline) {
@@ -237,11 +275,11 @@ pub(crate) async fn upgraded(
         }
     };
     let (transferred, _) = run_until(
-        splicer,
+        tunnels,
         (client, from_client),
         (endpoint, from_endpoint),
         idle,
-        admission.as_ref(),
+        admission.as_mut(),
         interrupted,
     )
     .await;
@@ -250,28 +288,31 @@ pub(crate) async fn upgraded(
     (transferred.received, transferred.sent)
 }
 
-/// Relays in both directions until both close, the admission is cancelled, or `interrupted` completes. `idle` is an
-/// optional timeout for inactivity in both directions.
+/// Relays in both directions until both close, the route may not hold what waits for a receiver, or `interrupted`
+/// completes. `idle` is an optional timeout for inactivity in both directions.
 pub(crate) async fn run_until(
-    splicer: &Splicer,
+    tunnels: &Tunnels,
     (client, from_client): (&mut impl TunnelStream, InBuf),
     (endpoint, from_endpoint): (&mut impl TunnelStream, InBuf),
     idle: Option<(&Timer, Duration)>,
-    admission: Option<&Admission>,
+    mut admission: Option<&mut Admission>,
     interrupted: impl Future<Output = Reason>,
 ) -> (BytesRelayed, End) {
     let mut interrupted = pin!(interrupted);
-    let (mut up, mut down) = (Pipe::new(splicer, from_client), Pipe::new(splicer, from_endpoint));
+    let (mut up, mut down) = (Pipe::new(tunnels, from_client), Pipe::new(tunnels, from_endpoint));
     let mut last_progress = None;
     let end = poll_fn(|cx| {
         if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {
             return Poll::Ready(End::Interrupted(reason));
         }
-        if let Some(admission) = admission
-            && let Err(overloaded) = ready!(admission.poll_turn(cx))
-        {
-            return Poll::Ready(End::Interrupted(overloaded.reason));
-        }
+        up.may_be_bulk = admission.as_mut().is_none_or(|admission| {
+            admission.allows_large_buffers(|| {
+                client.limit_buffers();
+                endpoint.limit_buffers();
+            })
+        });
+        down.may_be_bulk = up.may_be_bulk;
+
         let upward = up.poll(cx, client, endpoint, down.shut_down);
         let downward = down.poll(cx, endpoint, client, up.shut_down);
         // An error in one direction closes both; a broken connection cannot be half-closed.
@@ -284,9 +325,14 @@ pub(crate) async fn run_until(
                 End::EndpointError
             }
             _ => {
-                let is_flowing = up.buffer.is_empty() && down.buffer.is_empty();
-                let backlog = Backlog { is_stalled: !is_flowing, replay_bytes: 0 };
-                if admission.is_some_and(|admission| admission.poll_cancelled(cx, backlog).is_ready()) {
+                let backlog = Backlog {
+                    bytes: up.buffer.capacity()
+                        + down.buffer.capacity()
+                        + client.held_bytes()
+                        + endpoint.held_bytes(),
+                    is_stalled: !up.buffer.is_empty() || !down.buffer.is_empty(),
+                };
+                if admission.as_mut().is_some_and(|admission| admission.hold(backlog).is_err()) {
                     return Poll::Ready(End::Interrupted(Reason::Overloaded));
                 }
                 let Some((timer, after)) = idle else { return Poll::Pending };
@@ -329,9 +375,10 @@ mod tests {
 
     /// Runs a tunnel and closes its connections.
     async fn relay(mut client: Stream, mut endpoint: Stream) -> (BytesRelayed, End) {
-        let (splicer, buffers) = (Splicer::default(), Rc::default());
+        let tunnels = Tunnels::new(&Turns::unlimited());
+        let buffers = Rc::default();
         let (client, endpoint) = ((&mut client, InBuf::new(&buffers)), (&mut endpoint, InBuf::new(&buffers)));
-        run_until(&splicer, client, endpoint, None, None, pending()).await
+        run_until(&tunnels, client, endpoint, None, None, pending()).await
     }
 
     fn received(mut peer: &net::TcpStream) -> String {

@@ -20,14 +20,15 @@ use crate::budget::{Budget, ConcurrencyLimit, SharedBudget, Throttle};
 use crate::buffers::Buffers;
 use crate::error::ProxyError;
 use crate::limits::TaskLimit;
-use crate::overload::{Descriptors, OverloadManager};
+use crate::overload::{LimitedPort, OverloadManager};
 use crate::scratch::Scratches;
 use crate::shared::{ClosingLimit, Phase, ProxyState};
 use crate::tables::ExportChannel;
 use crate::tasks::Tasks;
 use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
-use crate::tunnel::Splicer;
+use crate::tunnel::Tunnels;
+use crate::turns::Turns;
 use crate::upstream::{
     EndpointPicker, LocalTarget, Pools, Preconnection, ProtocolRequirement, ReceiveMemory,
 };
@@ -37,10 +38,6 @@ use crate::window::WindowBudget;
 /// How many of a worker's HTTP/1 connections may keep the state of an exchange between requests. The others allocate
 /// it for each request.
 const ACTIVE_CONNECTIONS: usize = 256;
-
-/// Mirrors of one namespace may hold one in this many descriptors. They belong to no route's account, so that a mirror
-/// that hangs never makes its route heavy.
-const DESCRIPTORS_PER_MIRROR: usize = 8;
 
 /// Stands for a namespace in the budgets, for route matching and for bodies that no route asks to keep.
 const NO_NAMESPACE: &str = "";
@@ -52,7 +49,8 @@ pub(crate) struct Worker {
     pub(crate) metrics: Arc<WorkerMetrics>,
     pub(crate) buffers: Rc<Buffers>,
     pub(crate) scratches: Rc<Scratches>,
-    pub(crate) splicer: Rc<Splicer>,
+    pub(crate) tunnels: Rc<Tunnels>,
+    pub(crate) turns: Turns,
     pub(crate) pools: Pools,
     /// The memory budget for bodies buffered for retries, mirrors and filters.
     bodies: Rc<SharedBudget>,
@@ -97,25 +95,24 @@ impl Worker {
         let bodies = Rc::new(SharedBudget::new(shared.options.limits.copied_bytes.0));
         let window_budget = WindowBudget::new(&shared.options.limits, &metrics);
         let wheel = Wheel::new();
-        let overload = OverloadManager::new(&shared.overload, &wheel);
-        let mirror_sockets =
-            Descriptors::now().capacity() / DESCRIPTORS_PER_MIRROR / shared.options.workers.max(1);
-        let mirror_requests = shared.options.limits.mirror_requests.min(mirror_sockets.max(1));
+        let overload = OverloadManager::new(&shared.overload, index, &wheel);
+        let filter_budgets = Rc::new(FilterBudgets {
+            encoders: SharedBudget::new(shared.options.limits.compression_bytes.0),
+            scripts: SharedBudget::new(shared.options.limits.lua_bytes.0),
+            script_time: shared.options.limits.lua_time,
+            cpu: CpuScheduler::default(),
+        });
+        let turns = Turns::new(&filter_budgets);
         Worker {
             index,
             metrics,
             scratches: Rc::new(Scratches::new(&buffers, &bodies.share(NO_NAMESPACE), &shared.options.limits)),
             buffers,
-            mirror_limit: Rc::new(SharedBudget::new(mirror_requests)),
+            mirror_limit: Rc::new(SharedBudget::new(shared.options.limits.mirror_requests)),
             fetches: Rc::new(Throttle::new(TaskLimit::FETCHES)),
             parsers: Rc::new(Throttle::new(TaskLimit::PARSERS)),
             bodies,
-            filter_budgets: Rc::new(FilterBudgets {
-                encoders: SharedBudget::new(shared.options.limits.compression_bytes.0),
-                scripts: SharedBudget::new(shared.options.limits.lua_bytes.0),
-                script_time: shared.options.limits.lua_time,
-                cpu: CpuScheduler::default(),
-            }),
+            filter_budgets,
             pools: Pools::new(
                 &shared.options.limits,
                 Arc::clone(&shared.upstream),
@@ -124,7 +121,8 @@ impl Worker {
             ),
             window_budget,
             active_connections: ConcurrencyLimit::new(ACTIVE_CONNECTIONS),
-            splicer: Rc::default(),
+            tunnels: Rc::new(Tunnels::new(&turns)),
+            turns,
             exports: Rc::default(),
             refreshed: Rc::default(),
             view: View::default(),
@@ -144,6 +142,18 @@ impl Worker {
     /// A namespace's share of the memory for bodies.
     pub(crate) fn body_budget(&self, namespace: Option<&Arc<str>>) -> Rc<Budget> {
         self.bodies.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
+    }
+
+    /// A port as its requests take slots of it. `None` unless `connections-per-port` is set. A client pod's connections
+    /// have a limit of their own.
+    #[inline]
+    pub(crate) fn limited_port(&self, address: &BindAddress) -> Option<LimitedPort> {
+        let limit = self.shared.options.limits.connections_per_port;
+        if limit == 0 || self.pod.is_some() {
+            return None;
+        }
+        let is_shared = self.config().port(address).is_some_and(|served| served.has_several_routes());
+        Some(LimitedPort { address: *address, limit, is_shared })
     }
 
     /// A namespace's share of the worker's time.

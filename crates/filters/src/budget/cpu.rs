@@ -153,7 +153,8 @@ impl Queue {
 
 impl CpuShare {
     /// Ready when the request may [`run`](CpuShare::run) something.
-    pub(crate) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    #[doc(hidden)]
+    pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let queue = &*self.queue;
         let has_queued = self.position.is_some() || self.admitted_in == Some(queue.round.get());
         if queue.is_throttled.get() && !(has_queued && queue.has_time()) {
@@ -238,12 +239,18 @@ impl CpuShare {
     }
 
     fn charge(&self, time: Duration) {
-        if time < LONG_WORK {
-            self.queue.used.set(self.queue.used.get() + time);
-        } else {
-            self.queue.used.set(CpuScheduler::TIME_SLICE);
+        if time >= LONG_WORK {
             self.queue.paused_until.set(Some(Instant::now() + PAUSE));
+            self.queue.used.set(Duration::ZERO);
+            return self.count(CpuScheduler::TIME_SLICE);
         }
+        self.count(time);
+    }
+
+    /// Counts work against the namespace, which is not paused however long that took.
+    #[doc(hidden)]
+    pub fn count(&self, time: Duration) {
+        self.queue.used.set(self.queue.used.get() + time);
         if !self.queue.has_time() && !self.throttled.is_disabled && !self.queue.is_throttled.replace(true) {
             self.throttled.queues.borrow_mut().push(Rc::clone(&self.queue));
             self.throttled.added.notify_one();

@@ -5,8 +5,9 @@ use std::task::{Context, Poll, ready};
 use portcullis_model::{ContentCoding, EncoderOptions};
 
 use super::encoder::Encoder;
-use crate::budget::{CpuShare, FilterBudgets, Reservation};
+use crate::budget::{Charge, CpuShare, Priority, Reservation};
 use crate::filter::BodyChunk;
+use crate::host::Host;
 use crate::limits::MAX_COMPRESSION_STEP_BYTES;
 
 pub(super) struct BodyEncoder {
@@ -27,11 +28,13 @@ impl BodyEncoder {
     pub(super) fn new(
         coding: ContentCoding,
         options: EncoderOptions,
-        budgets: &FilterBudgets,
+        host: &impl Host,
         namespace: &str,
     ) -> BodyEncoder {
-        let (cpu, memory) =
-            (budgets.cpu.share(namespace), Reservation::new(&budgets.encoders.share(namespace)));
+        let budgets = host.budgets();
+        let cpu = budgets.cpu.share(namespace);
+        let mut memory = Reservation::new(&budgets.encoders.share(namespace));
+        memory.charge_to(host.route_account().map(|account| Charge::new(account, Priority::Optional)));
         BodyEncoder { coding, options, cpu, memory, length: None, encoder: None, output: Vec::new() }
     }
 

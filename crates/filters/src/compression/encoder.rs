@@ -134,6 +134,13 @@ impl Encoder {
     }
 }
 
+/// Frees the encoders that this thread keeps for later responses. No permit covers them.
+#[doc(hidden)]
+pub fn free_idle_encoders() {
+    IDLE_GZIP.take();
+    IDLE_ZSTD.take();
+}
+
 fn keep<T>(idle: &mut Vec<T>, encoder: T) {
     if idle.len() < MAX_IDLE_ENCODERS {
         idle.push(encoder);

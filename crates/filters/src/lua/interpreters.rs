@@ -13,7 +13,7 @@ use portcullis_lua::{Call, Interpreter, Limits, Phase, Progress, ScriptError, St
 use portcullis_model::{LuaScript, Reason};
 
 use super::suspension::Suspension;
-use crate::budget::{Budget, Reservation};
+use crate::budget::{Budget, Charge, MemoryAccount, Priority, Reservation};
 use crate::filter::Stop;
 use crate::limits::MIN_SCRIPT_BYTES;
 use crate::state::{SharedState, StateKey, StateRegistry};
@@ -51,8 +51,18 @@ impl StateKey for ScriptKey {
 pub(super) struct ScriptBudget {
     /// Its namespace's.
     pub(super) memory: Rc<Budget>,
+    pub(super) account: Option<Rc<dyn MemoryAccount>>,
     /// For each call.
     pub(super) time: Duration,
+}
+
+impl ScriptBudget {
+    /// An empty reservation for an interpreter.
+    fn reservation(&self) -> Reservation {
+        let mut memory = Reservation::new(&self.memory);
+        memory.charge_to(self.account.clone().map(|account| Charge::new(account, Priority::Required)));
+        memory
+    }
 }
 
 /// An interpreter, and its part of the namespace's memory.
@@ -99,7 +109,7 @@ impl SharedScript {
     /// Also frees the interpreters of scripts that are no longer configured.
     fn load(&self, budget: &ScriptBudget) -> Result<Rc<LoadedScript>, Stop> {
         INTERPRETERS.with_borrow_mut(|all| all.retain(|_, (owner, _)| owner.strong_count() > 0));
-        if budget.memory.available() < MIN_SCRIPT_BYTES {
+        if budget.reservation().affordable(MIN_SCRIPT_BYTES) < MIN_SCRIPT_BYTES {
             return Err(OVERFLOW);
         }
         let loaded = LoadedScript::new(&self.0.key().0, budget).map_err(|error| self.fail_to_load(error))?;
@@ -210,10 +220,10 @@ impl ScriptCall {
 
 impl LoadedScript {
     fn new(script: &LuaScript, budget: &ScriptBudget) -> LoadResult {
-        let memory_bytes = Limits::DEFAULT.memory_bytes.min(budget.memory.available());
+        let mut memory = budget.reservation();
+        let memory_bytes = memory.affordable(Limits::DEFAULT.memory_bytes).max(1); // zero would be no limit
         let interpreter =
             Interpreter::start(script, Limits { memory_bytes, time: budget.time, ..Limits::DEFAULT })?;
-        let mut memory = Reservation::new(&budget.memory);
         memory.set(interpreter.used_memory());
         Ok(Rc::new(LoadedScript { interpreter, memory: RefCell::new(memory), running: Cell::new(None) }))
     }
@@ -221,7 +231,8 @@ impl LoadedScript {
     /// Lets the interpreter work within the namespace's memory.
     fn within_memory<T>(&self, work: impl FnOnce() -> Result<T, ScriptError>) -> Result<T, ScriptError> {
         let LoadedScript { interpreter, memory, .. } = self;
-        let limit = Limits::DEFAULT.memory_bytes.min(interpreter.used_memory() + memory.borrow().available());
+        let used = interpreter.used_memory().min(Limits::DEFAULT.memory_bytes);
+        let limit = used + memory.borrow().affordable(Limits::DEFAULT.memory_bytes - used);
         let outcome = interpreter.set_memory_limit(limit).and_then(|()| work());
         memory.borrow_mut().set(interpreter.used_memory());
         outcome

@@ -74,7 +74,7 @@ impl StreamState {
         }
     }
 
-    pub(super) fn buffered(&self) -> usize {
+    pub(crate) fn buffered(&self) -> usize {
         self.buffered
     }
 

@@ -188,7 +188,7 @@ async fn run_tunnel(
     let (mut stream, input) = http1.into_parts();
     let worker = &connection.worker;
     (record.received, record.sent) =
-        tunnel::upgraded(&worker.splicer, &worker.metrics, &mut stream, input, &mut endpoint, from_endpoint)
+        tunnel::upgraded(&worker.tunnels, &worker.metrics, &mut stream, input, &mut endpoint, from_endpoint)
             .await;
     log(connection, &record);
 }

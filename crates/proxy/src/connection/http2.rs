@@ -16,13 +16,16 @@ use super::http1::NO_TIMEOUT;
 use super::{Connection, ConnectionPolicy, linger};
 use crate::exchange::Client;
 use crate::http2::{BodyMeter, Keepalive, SEND_BUFFER, Transport, WindowTuner};
-use crate::overload::SocketShare;
+use crate::overload::{SharedConnection, UnroutedRequest, costs};
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::stream::Stream;
 use crate::timer::{ClientWait, Timer, with_timeout};
-use crate::window::{GrowingWindow, Progress, WindowExtension};
+use crate::window::{GrowingWindow, Progress};
 use crate::worker::Worker;
+
+/// How long a client has to react to the GOAWAY of an eviction: one round trip around the world.
+const EVICTED_DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// What the streams of a connection share.
 struct SharedConnectionState {
@@ -32,7 +35,7 @@ struct SharedConnectionState {
     policy: ConnectionPolicy,
     connection: codec::Connection,
     uploads: BodyMeter,
-    socket: SocketShare,
+    permits: Rc<SharedConnection>,
 }
 
 /// The state of a connection.
@@ -42,7 +45,10 @@ struct Driver {
     timer: Timer,
     keepalive: Option<Keepalive>,
     tuner: Option<Box<WindowTuner>>,
-    extension: Option<Box<WindowExtension>>,
+    /// Its requests have made the worker's unrouted ones too many, so all other connections read before it does again.
+    skips_turn: bool,
+    /// It was evicted while it was idle.
+    is_evicted: bool,
     /// The client's fault has been counted.
     is_reported: bool,
     /// A graceful GOAWAY was sent.
@@ -134,7 +140,7 @@ impl Driver {
         let interval = jittered(limits.h2_ping, &policy, worker.random());
         let keepalive = Keepalive::new(interval, limits.h2_ping_timeout, timer.new_timer());
         let uploads = BodyMeter::default();
-        let socket = SocketShare::default();
+        let permits = SharedConnection::new(costs::http2_connection(matches!(stream, Stream::Tls(_))));
         Driver {
             awaits_first_request: worker.draining() && worker.is_accepting(),
             transport: Transport::new(connection.clone(), stream),
@@ -145,12 +151,13 @@ impl Driver {
                 policy,
                 connection,
                 uploads,
-                socket,
+                permits,
             }),
             timer,
             keepalive,
             tuner: None,
-            extension: None,
+            skips_turn: false,
+            is_evicted: false,
             is_reported: false,
             draining: false,
             timer_state: RunningTimeout::Preface,
@@ -161,12 +168,7 @@ impl Driver {
     /// Starts a task for each new stream, and enforces timeouts. Ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
         ready!(self.poll_turn(cx));
-        let overload = &self.shared.worker.overload;
-        let must_yield = || {
-            overload.on_unaccounted_input();
-            overload.has_pending_tasks()
-        };
-        let is_closed = self.transport.poll_receive_in_turns(cx, &must_yield).is_ready();
+        let is_closed = self.transport.poll_receive_in_turns(cx).is_ready();
         self.start_streams();
         let mut has_failed = false;
         if self.shared.connection.error().is_some() {
@@ -193,7 +195,7 @@ impl Driver {
             self.tune_windows(cx);
         }
         let wanted_extension = self.shared.connection.wanted_window_extension();
-        if wanted_extension > 0 || self.extension.is_some() {
+        if wanted_extension > 0 {
             self.extend_window(wanted_extension);
         }
         if let Poll::Ready(ending) = self.poll_timeout(cx) {
@@ -207,14 +209,12 @@ impl Driver {
         })
     }
 
-    /// Ready when the connection may read. One read can bring megabytes of heads, which cannot be shed before their
-    /// tasks have found their routes.
-    fn poll_turn(&self, cx: &Context<'_>) -> Poll<()> {
-        let overload = &self.shared.worker.overload;
-        if overload.is_short_of_memory() {
+    /// Ready when the connection may read.
+    fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if self.shared.worker.overload.is_short_of_memory() {
             self.transport.stream.shrink_receive_buffer();
         }
-        if overload.has_pending_tasks() {
+        if std::mem::take(&mut self.skips_turn) || UnroutedRequest::are_too_many() {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -262,9 +262,14 @@ impl Driver {
 
     fn start_streams(&mut self) {
         while let Some(request) = self.shared.connection.accept() {
+            let unrouted = UnroutedRequest::new(request.head.fields().text_len());
+            self.skips_turn = UnroutedRequest::are_too_many();
             // Boxed, because spawning copies a future several times.
-            self.shared.worker.tasks.spawn(Box::pin(stream::serve(Rc::clone(&self.shared), request)));
-            self.shared.worker.overload.on_unaccounted_input();
+            self.shared.worker.tasks.spawn(Box::pin(stream::serve(
+                Rc::clone(&self.shared),
+                request,
+                unrouted,
+            )));
             self.awaits_first_request = false;
             self.shared.policy.count_request();
             if self.shared.policy.must_drain() {
@@ -296,18 +301,13 @@ impl Driver {
         }
     }
 
-    /// Keeps room in the connection window beside the bodies that are not read, as far as the budget allows.
+    /// Keeps room in the connection window beside the bodies that are not read. Their routes hold the permits for those.
     #[cold]
-    fn extend_window(&mut self, wanted: usize) {
+    fn extend_window(&self, wanted: usize) {
         let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
-        if wanted == 0 || !policy.limits(worker).growing_windows.h2 {
-            self.extension = None;
-            return;
+        if policy.limits(worker).growing_windows.h2 {
+            connection.extend_window(wanted);
         }
-        let extension =
-            self.extension.get_or_insert_with(|| Box::new(WindowExtension::new(&worker.window_budget)));
-        extension.resize(wanted);
-        connection.extend_window(extension.size());
     }
 
     /// Ready when the client fails the keepalive. Unless the listener configures that, only clients with open
@@ -348,18 +348,23 @@ impl Driver {
         let running = self.running_timeout();
         let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
         let limits = policy.limits(worker);
+        let drain_timeout = if self.is_evicted { EVICTED_DRAIN_TIMEOUT } else { limits.drain_idle_timeout };
         if std::mem::replace(&mut self.timer_state, running) != running {
             self.drained_since = (running == RunningTimeout::Draining).then(Instant::now);
-            let start = |wait, timeout: Duration| {
-                self.timer.set_for_client(wait, if timeout.is_zero() { NO_TIMEOUT } else { timeout });
-            };
+            let or_no_timeout = |timeout: Duration| if timeout.is_zero() { NO_TIMEOUT } else { timeout };
+            let start = |wait, timeout| self.timer.set_for_client(wait, or_no_timeout(timeout));
             // Never cleared: draining wakes connections through the timer wheel.
             match running {
+                // Evicting it would end the requests of other routes.
+                RunningTimeout::Head(_) if connection.has_streams() => {
+                    self.timer.set(or_no_timeout(limits.head_timeout))
+                }
                 RunningTimeout::Preface | RunningTimeout::Head(_) => {
+                    worker.overload.on_memory_without_permit();
                     start(ClientWait::Head, limits.head_timeout);
                 }
                 RunningTimeout::Idle => start(ClientWait::NextRequest, limits.idle_timeout),
-                RunningTimeout::Draining => start(ClientWait::NextRequest, limits.drain_idle_timeout),
+                RunningTimeout::Draining => start(ClientWait::NextRequest, drain_timeout),
                 RunningTimeout::Streams => self.timer.set_distant(),
             }
         }
@@ -371,13 +376,17 @@ impl Driver {
                 worker.report_limit(ClosingLimit::HeadTimeout, self.shared.client.address);
                 return Poll::Ready(Ending::Rejected);
             }
-            RunningTimeout::Idle => self.start_draining(),
+            RunningTimeout::Idle => {
+                self.is_evicted = self.timer.is_evicted();
+                self.start_draining();
+            }
             // The client may still be reading responses that are complete on our side.
             RunningTimeout::Draining
-                if connection.last_received().elapsed() < limits.drain_idle_timeout
+                if !self.timer.is_evicted()
+                    && connection.last_received().elapsed() < drain_timeout
                     && self.drained_since.is_some_and(|since| since.elapsed() < limits.body_timeout) =>
             {
-                self.timer.set(limits.drain_idle_timeout);
+                self.timer.set_for_client(ClientWait::NextRequest, drain_timeout);
             }
             // The client does not even react to the GOAWAY.
             RunningTimeout::Draining => return Poll::Ready(Ending::Dropped(None)),

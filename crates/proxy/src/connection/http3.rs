@@ -24,11 +24,12 @@ pub(crate) mod unvalidated;
 
 use std::cell::{Cell, RefCell};
 use std::future::pending;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_http2::ResetLimit;
-use portcullis_model::{BindAddress, HostTls, ListenerId, Transport};
+use portcullis_model::{BindAddress, HostTls, ListenerId};
 use portcullis_routing::Scheme;
 use quinn::{Connection, Incoming};
 use tokio::sync::Notify;
@@ -46,6 +47,7 @@ use self::unvalidated::HandshakePermit;
 use super::ConnectionPolicy;
 use crate::exchange::Client;
 use crate::limits::Limits;
+use crate::overload::{SharedConnection, costs};
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::shared::outcomes::OutcomeSource;
@@ -64,6 +66,7 @@ struct SharedConnectionState {
     /// What Ingresses had set for its server name at the handshake.
     host_settings: Vec<HostTls>,
     streams: Cell<usize>,
+    permits: Rc<SharedConnection>,
     /// Notified when a stream ends.
     changed: Notify,
     resets: RefCell<ResetLimit>,
@@ -120,9 +123,11 @@ pub(crate) async fn serve(
     handshake_permit: Option<HandshakePermit>,
 ) {
     let timer = worker.timer();
-    timer.identify_client(incoming.remote_address().ip(), Transport::Udp);
+    timer.identify_client(incoming.remote_address().ip(), &address);
     timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
-    let established = match incoming.accept() {
+    // Accepting signs the handshake.
+    let accepted = worker.turns.handshake(pin!(async { incoming.accept() })).await;
+    let established = match accepted {
         Ok(connecting) => with_timeout(&timer, establish(connecting, &timer))
             .await
             .unwrap_or(Err(Some(Reason::ClientTimeout))),
@@ -186,6 +191,7 @@ async fn run(
         policy,
         host_settings: selection.host_settings,
         streams: Cell::new(0),
+        permits: SharedConnection::new(costs::QUIC_CONNECTION),
         changed: Notify::new(),
         resets: RefCell::new(ResetLimit::new(limits.h3_resets)),
         flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),

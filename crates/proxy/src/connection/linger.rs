@@ -38,7 +38,7 @@ pub(super) enum LastRequest {
 /// response in flight (RFC 9112 §9.6).
 pub(super) async fn close(mut stream: Stream, connection: &Connection, last_request: LastRequest) {
     let is_short = last_request == LastRequest::Shed || connection.worker.overload.is_short_of_connections();
-    connection.timer.set(if is_short { SHORT_LINGER } else { LINGER });
+    connection.timer.set_for_client(ClientWait::NextRequest, if is_short { SHORT_LINGER } else { LINGER });
     let stream = &mut stream;
     let shut = with_timeout(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;
     if !matches!(shut, Some(Ok(()))) {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{BindAddress, Transport};
+use portcullis_model::BindAddress;
 use tokio::net::TcpStream;
 
 use super::tcp_route;
@@ -39,7 +39,7 @@ pub(crate) fn serve(
         return Box::pin(tcp_route::serve(connection, stream, input, Arc::clone(listener)));
     }
     connection.policy = ConnectionPolicy::of_frontend(frontend);
-    connection.timer.identify_client(peer.ip(), Transport::Tcp);
+    connection.timer.identify_client(peer.ip(), &address);
     connection.timer.set_for_client(ClientWait::Head, connection.limits().head_timeout);
     Box::pin(http1::serve(connection, stream, input, true))
 }

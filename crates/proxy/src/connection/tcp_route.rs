@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Connection;
 use crate::buffers::InBuf;
-use crate::l4::select;
+use crate::l4::select::{self, L4Client};
 use crate::reason::Reason;
 use crate::stream::Stream;
 use crate::tables::L4Listener;
@@ -23,7 +23,8 @@ pub(super) async fn serve(
     let client = &connection.client;
     let mut record = client.session_record(L4Protocol::Tcp, Arc::clone(&listener.listener));
     let worker = &connection.worker;
-    record.reason = match select::backend(&listener, None, worker, &mut record) {
+    let client = L4Client::Tcp { address: &connection.address, is_tls: false };
+    record.reason = match select::backend(&listener, None, worker, client, &mut record) {
         Ok(cluster) => {
             drop(listener); // do not keep the configuration alive for the whole connection
             match select::connect(
@@ -59,7 +60,7 @@ pub(super) async fn pass_through(connection: Connection, mut stream: Stream, inp
     let idle = Some((timer, connection.limits().tcp_idle_timeout));
     let upstream = (&mut endpoint, InBuf::new(&worker.buffers));
     let (transferred, end) =
-        tunnel::run_until(&worker.splicer, (&mut stream, input), upstream, idle, None, pending()).await;
+        tunnel::run_until(&worker.tunnels, (&mut stream, input), upstream, idle, None, pending()).await;
     let reason = close(end, &mut stream, endpoint);
     worker.metrics.session(L4Protocol::Tcp, reason, transferred.received, transferred.sent);
 }
@@ -86,11 +87,11 @@ pub(super) async fn relay(
         }
     };
     let (transferred, end) = tunnel::run_until(
-        &worker.splicer,
+        &worker.tunnels,
         (stream, input),
         (&mut endpoint, from_endpoint),
         idle,
-        record.admission.as_ref(),
+        record.admission.as_mut(),
         interrupted,
     )
     .await;

@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 use super::Connection;
 use super::tcp_route::relay;
 use crate::buffers::InBuf;
+use crate::l4::select::L4Client;
 use crate::l4::{ClientHello, ClientHelloReader, select};
 use crate::reason::Reason;
 use crate::stream::{PrefixedStream, Stream};
@@ -75,18 +76,21 @@ async fn forward(
     record: &mut SessionRecord,
 ) -> Result<Reason, Reason> {
     let Connection { worker, timer, .. } = connection;
-    let cluster = select::backend(&listener, server_name, worker, record)?;
+    let is_tls = !matches!(listener.listener.protocol, ListenerProtocol::TlsPassthrough(_));
+    let client = L4Client::Tcp { address: &connection.address, is_tls };
+    let cluster = select::backend(&listener, server_name, worker, client, record)?;
     let (mut stream, client_auth) = match listener.listener.protocol {
         ListenerProtocol::TlsPassthrough(_) => (Stream::Plaintext(stream), None),
         _ => {
             let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
-            let accepting = Box::pin(tls::accept(
+            let mut handshake = Box::pin(tls::accept(
                 &served.table,
                 &served.tls,
                 PrefixedStream::new(input.take(), stream),
                 |_| {},
                 |name, outcome| connection.count_handshake(name, outcome),
             ));
+            let accepting = worker.turns.handshake(handshake.as_mut());
             let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
             worker.metrics.tls_handshakes.add(1);
             (Stream::Tls(established.stream), established.client_auth)

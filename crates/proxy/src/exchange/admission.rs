@@ -1,35 +1,108 @@
-//! A request's part in load shedding: it enters its route's account, and ends early if it is cancelled there.
+//! The permits that a request takes for its route.
+
+use std::rc::Rc;
 
 use portcullis_http1::Framing;
 use portcullis_model::Origin;
 
 use super::{Downstream, Exchange, RequestError};
+use crate::budget::Reservation;
 use crate::error::ProxyError;
-use crate::overload::{Admission, Descriptors, RequestCost};
+use crate::overload::{
+    Account, Admission, ClientConnection, Descriptors, Priority, ReceiveBuffer, RequestCost, costs,
+};
 use crate::reason::Reason;
+use crate::upstream::{LocalTarget, UpstreamConnection};
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Counts the request against a route, in place of any earlier one. Fails if that route may not grow.
+    /// Takes the permits of a client's request, in place of any earlier ones. Fails if the route may not have them.
     #[inline]
     pub(super) fn admit(&mut self, route: &Origin) -> Result<(), ProxyError> {
+        self.admission = None;
+        let worker = self.ctx.worker;
         let request = &self.scratch.request;
         let body_bytes = match request.framing() {
             Framing::None => 0,
             Framing::Length(length) => usize::try_from(length).unwrap_or(usize::MAX),
             Framing::Chunked | Framing::UntilClose | Framing::Tunnel => usize::MAX,
         };
+        let port = self.ctx.address().and_then(|address| worker.limited_port(address));
         let cost = RequestCost {
-            head_bytes: request.fields.text_len(),
+            bytes: costs::request_bytes(request.fields.text_len()),
             body_bytes,
-            client_socket: self.down.client_socket(),
+            client: self.down.client_connection(),
+            port: port.as_ref(),
         };
-        self.admission = Some(self.ctx.worker.overload.admit(route, cost)?);
+        let admission = Admission::new(worker.overload.account(route), &cost, Priority::Required)?;
+
+        self.down.on_admitted(admission.account(), request)?;
+        if body_bytes > 0 {
+            self.scratch.outgoing.charge_to(admission.account());
+        }
+        self.admission = Some(admission);
         Ok(())
     }
 
-    /// For [`cancellable`](crate::overload::cancellable).
-    pub(super) fn cancelled(&self) -> Option<impl Future<Output = ProxyError> + Unpin + use<D>> {
-        self.admission.as_ref().map(Admission::cancelled)
+    /// Takes the permits of a request that the proxy makes for a route. Its own requests have no `account`.
+    pub(super) fn admit_for(
+        &mut self,
+        account: Option<Rc<Account>>,
+        priority: Priority,
+    ) -> Result<(), ProxyError> {
+        let Some(account) = account else { return Ok(()) };
+        let bytes = costs::request_bytes(self.scratch.request.fields.text_len());
+        let cost = RequestCost { bytes, body_bytes: 0, client: ClientConnection::None, port: None };
+        self.scratch.outgoing.charge_to(&account);
+        self.admission = Some(Admission::new(account, &cost, priority)?);
+        Ok(())
+    }
+
+    /// The account of the request's route.
+    pub(super) fn account(&self) -> Option<Rc<Account>> {
+        self.admission.as_ref().map(|admission| Rc::clone(admission.account()))
+    }
+
+    /// An empty reservation for a body that the request cannot do without.
+    pub(super) fn body_reservation(&self) -> Reservation {
+        let mut reservation = Reservation::new(&self.body_budget());
+        if let Some(admission) = &self.admission {
+            admission.account().charge_body(&mut reservation, Priority::Required);
+        }
+        reservation
+    }
+
+    /// Takes the permit for the connection that an attempt uses.
+    #[inline]
+    pub(super) fn admit_to_endpoint(&mut self, connection: &UpstreamConnection) -> Result<(), ProxyError> {
+        let Some(admission) = &mut self.admission else { return Ok(()) };
+        match connection {
+            UpstreamConnection::Http1(upstream) => {
+                admission.use_own_endpoint(upstream.stream.is_tls(), || upstream.stream.receive_buffer())
+            }
+            UpstreamConnection::Http2(slot) => admission.use_shared_endpoint(slot.connection_permits()),
+        }
+    }
+
+    /// Takes the permit for a new connection to an endpoint. Returns the receive buffer that it is to have.
+    pub(super) fn admit_to_new_connection(
+        &mut self,
+        endpoint: &LocalTarget,
+    ) -> Result<ReceiveBuffer, ProxyError> {
+        let Some(admission) = &mut self.admission else { return Ok(ReceiveBuffer::Default) };
+        let buffer = if endpoint.tolerates_small_buffer() {
+            admission.affordable_receive_buffer()
+        } else {
+            ReceiveBuffer::Default
+        };
+        admission.use_own_endpoint(endpoint.target.is_secure(), || buffer)?;
+        Ok(buffer)
+    }
+
+    /// Whether the next read of a body may fill large buffers.
+    #[inline]
+    pub(super) fn allows_large_buffers(&mut self) -> bool {
+        let Some(admission) = &mut self.admission else { return true };
+        admission.allows_large_buffers(|| self.down.limit_socket_buffers())
     }
 }
 

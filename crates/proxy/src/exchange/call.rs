@@ -1,4 +1,6 @@
 //! Requests and gRPC calls that the proxy makes itself, through the same forwarding path as clients' requests.
+//!
+//! One that is made for a route takes the permits of that route's `account`.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -10,6 +12,7 @@ use portcullis_http1::{RequestHead, Version};
 use super::subrequest_client::SubrequestClient;
 use super::{Client, ConnectionContext, Exchange};
 use crate::buffers::READ_BUFFER_BYTES;
+use crate::overload::{Account, Priority};
 use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::worker::Worker;
@@ -18,6 +21,7 @@ use crate::worker::Worker;
 /// message for the log.
 pub(crate) async fn send(
     worker: &Rc<Worker>,
+    account: Option<Rc<Account>>,
     (policy, backend): (&RoutePolicy, &Backend),
     (head, body): (RequestHead, Bytes),
     limit: usize,
@@ -29,6 +33,7 @@ pub(crate) async fn send(
     let mut caller = SubrequestClient::new(None, body, limit);
     let mut record = Record::new(client.address, Version::Http2);
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut caller, &mut record);
+    exchange.admit_for(account, Priority::Required).map_err(|error| error.reason.as_str())?;
     let forwarded = exchange.forward(policy, backend, None).await;
     forwarded.map_err(|failed| failed.error.reason.as_str())?;
     worker.scratches.give_back(scratch);
@@ -39,13 +44,14 @@ pub(crate) async fn send(
 /// message for the log.
 pub(crate) async fn call(
     worker: &Rc<Worker>,
+    account: Option<Rc<Account>>,
     backend: &Backend,
     request: (RequestHead, Bytes),
     timeout: Duration,
 ) -> Result<Vec<u8>, String> {
     let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
     let Subresponse { head, body, trailers } =
-        send(worker, (&policy, backend), request, READ_BUFFER_BYTES).await?;
+        send(worker, account, (&policy, backend), request, READ_BUFFER_BYTES).await?;
     grpc::reply(&head, &trailers, &body).map(<[u8]>::to_vec).ok_or_else(|| {
         let received = |name: &[u8]| {
             String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"))

@@ -43,6 +43,9 @@ pub(super) trait Endpoint {
     /// Increases whenever something is received from the endpoint.
     fn received(&self) -> u64;
 
+    /// The memory of what its connection has received for the request and not been asked for, or has not sent. In bytes.
+    fn held_bytes(&self) -> usize;
+
     /// Cleans up after a failed exchange.
     fn abandon(self, request_sent: bool);
 }

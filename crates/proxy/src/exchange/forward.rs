@@ -26,7 +26,7 @@ use crate::batching::{self, IoPolled};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::outgoing::Outgoing;
-use crate::overload::{Activity, Admission, Wait, cancellable};
+use crate::overload::{Activity, ReceiveBuffer, Wait};
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::timer::with_timeout;
@@ -94,8 +94,7 @@ impl<D: Downstream> Exchange<'_, D> {
                 }
                 Next::Retry => {
                     self.record_retry();
-                    let cancelled = self.cancelled();
-                    let waited = cancellable(cancelled, pin!(attempts.backoff(self.ctx, self.down))).await;
+                    let waited = attempts.backoff(self.ctx, self.down).await;
                     waited.map_err(|error| attempts.final_error(error))?;
                     self.fail_over(&mut attempts, matched);
                 }
@@ -199,11 +198,11 @@ impl<D: Downstream> Exchange<'_, D> {
             // Boxed, so that it does not enlarge the task of every connection.
             None => {
                 self.note_wait(Wait::Connection);
-                let cancelled = self.cancelled();
-                let connecting = Box::pin(connect(self.ctx, self.down, &target, attempts, &deadlines));
-                cancellable(cancelled, connecting).await?
+                let buffer = self.admit_to_new_connection(&target)?;
+                Box::pin(connect(self.ctx, self.down, (&target, buffer), attempts, &deadlines)).await?
             }
         };
+        self.admit_to_endpoint(&connected)?;
         self.record.capture().into_iter().for_each(RequestCapture::on_connected);
         self.down.note_forwarded();
         let attempt = Attempt {
@@ -281,7 +280,6 @@ impl Attempt<'_> {
                 }
             }
             UpstreamConnection::Http2(slot) => {
-                exchange.admission.iter().for_each(Admission::share_endpoint_socket);
                 let policy = self.attempts.picker.policy().cloned();
                 let endpoint =
                     Http2::new(slot, Rc::clone(&self.target), policy, limits, exchange.record.started);
@@ -310,7 +308,10 @@ impl Attempt<'_> {
     ) -> ExchangeOutcome {
         let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(exchange.ctx));
         exchange.note_activity(Activity::Running);
-        let admission = exchange.admission.take();
+        let mut admission = exchange.admission.take();
+        if let Some(admission) = &mut admission {
+            admission.become_tunnel();
+        }
         let revoked = exchange.filters.tunnel_access.take().map(|access| access.revoked().boxed_local());
         let terms = Box::new(TunnelTerms { admission, revoked });
         ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts, terms })
@@ -381,7 +382,7 @@ async fn reserve<D: Downstream>(
 async fn connect<D: Downstream>(
     ctx: &ConnectionContext<'_>,
     down: &mut D,
-    endpoint: &Rc<LocalTarget>,
+    (endpoint, buffer): (&Rc<LocalTarget>, ReceiveBuffer),
     attempts: &Attempts<'_>,
     deadlines: &Deadlines,
 ) -> Result<UpstreamConnection, ProxyError> {
@@ -397,7 +398,8 @@ async fn connect<D: Downstream>(
     let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(started));
     let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);
-    let connecting = ctx.worker.pools.connect(endpoint, attempts.requirement, permit, ctx.timer, timeout);
+    let connecting =
+        ctx.worker.pools.connect(endpoint, attempts.requirement, permit, buffer, ctx.timer, timeout);
     let connected = until_disconnected(down, pin!(connecting)).await.flatten();
 
     connected.map_err(|error| {

@@ -16,6 +16,7 @@ use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
 use crate::outgoing::Outgoing;
 use crate::outgoing::mirror_queue::{MirrorSender, Queue};
+use crate::overload::{Account, Priority};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::BoundChain;
@@ -56,7 +57,10 @@ pub(super) fn spawn_all(
         worker.metrics.mirrored.add(1);
         let limit = worker.shared.options.limits.mirror_bytes.0;
         let budget = worker.body_budget(Some(matched.namespace()));
-        let queue = Queue::new(&budget, limit, head.framing() == Framing::None);
+        let account = worker.overload.account(&matched.entry.rule().id.route);
+        let mut reservation = Reservation::new(&budget);
+        account.charge_body(&mut reservation, Priority::Optional);
+        let queue = Queue::new(reservation, limit, head.framing() == Framing::None);
         if has_body {
             scratch.outgoing.mirror(MirrorSender::new(&queue));
         }
@@ -67,14 +71,20 @@ pub(super) fn spawn_all(
         let cpu = cpu_share();
         let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
         ctx.worker.tasks.spawn(async move {
-            cpu.in_turns(pin!(send(&worker, &mirror, head, queue))).await;
+            cpu.in_turns(pin!(send(&worker, account, &mirror, head, queue))).await;
             drop(permit);
         });
     }
 }
 
 /// Sends a mirrored request and discards its response.
-async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: Rc<Queue>) {
+async fn send(
+    worker: &Rc<Worker>,
+    account: Rc<Account>,
+    mirror: &Backend,
+    head: RequestHead,
+    queue: Rc<Queue>,
+) {
     let timer = worker.timer();
     // The real client is not needed: the forwarding headers are already in the head.
     let client = Client::internal();
@@ -92,6 +102,9 @@ async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: R
     let mut record = Record::new(client.address, Version::Http11);
     let policy = RoutePolicy::default();
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut client_side, &mut record);
+    if exchange.admit_for(Some(account), Priority::Optional).is_err() {
+        return worker.metrics.mirrors_lost.add(1);
+    }
     match exchange.forward(&policy, mirror, None).await {
         Ok(_) => worker.scratches.give_back(scratch),
         Err(_) => worker.metrics.mirrors_lost.add(1),

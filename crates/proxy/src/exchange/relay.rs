@@ -21,8 +21,10 @@ use super::{Downstream, Exchange, retry_triggers, websocket};
 use crate::batching;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
+use crate::overload::costs::HEAD_COPIES;
 use crate::overload::{Activity, Backlog, Wait};
 use crate::reason::Reason;
+use crate::turns::TransferTurn;
 
 /// The transfer of an exchange's request and response, with one endpoint.
 pub(super) struct Relay<'a, 'e, D, E> {
@@ -46,6 +48,7 @@ pub(super) struct Relay<'a, 'e, D, E> {
     interim_count: usize,
     /// The request is a gRPC call. Its client may be idle indefinitely, as streaming calls are.
     is_grpc_call: bool,
+    turn: TransferTurn,
 }
 
 /// The state of the endpoint after a successful exchange.
@@ -129,6 +132,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             request_sent: false,
             interim_count: 0,
             is_grpc_call,
+            turn: TransferTurn::default(),
         }
     }
 
@@ -151,9 +155,6 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Advances both directions. Ready when the response is finished, retried or replaced, or on a failure.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        if let Some(admission) = &self.exchange.admission {
-            ready!(admission.poll_turn(cx))?;
-        }
         let sending = match self.poll_request(cx) {
             Ok(waiting) => waiting,
             Err(error) => return Poll::Ready(self.on_request_error(error)),
@@ -183,20 +184,39 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             }
             activity => self.exchange.note_activity(activity),
         }
-        let backlog = Backlog {
-            is_stalled: sending == WaitingFor::Endpoint || receiving == WaitingFor::Client,
-            replay_bytes: self.exchange.scratch.outgoing.replay_bytes(),
-        };
-        if let Some(admission) = &self.exchange.admission
-            && let Poll::Ready(overloaded) = admission.poll_cancelled(cx, backlog)
-        {
-            return Poll::Ready(Err(overloaded));
+        if let Some(admission) = &self.exchange.admission {
+            admission.register_waker(cx);
+        }
+        if self.state != State::Head || !self.exchange.scratch.outgoing.is_bodiless() {
+            self.hold_backlog(sending == WaitingFor::Endpoint || receiving == WaitingFor::Client)?;
         }
         if let Some(timeout) = self.attempts.response_head_timeout() {
             self.time_response_head(timeout);
         }
         let client = (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
         self.poll_deadlines(cx, client, sending == WaitingFor::Endpoint)
+    }
+
+    /// Takes the permit for what both directions hold while they wait. `is_stalled` if a receiver does not keep up.
+    #[inline(never)]
+    fn hold_backlog(&mut self, is_stalled: bool) -> Result<(), ProxyError> {
+        let Exchange { scratch, down, admission, .. } = self.exchange;
+        let Some(admission) = admission else { return Ok(()) };
+        let response_head = if self.state == State::Head { 0 } else { scratch.response.fields.text_len() };
+        let bytes = scratch.input.capacity()
+            + scratch.outgoing.held_bytes()
+            + down.held_bytes()
+            + self.endpoint.held_bytes()
+            + self.body.as_ref().map_or(0, |body| body.held_bytes())
+            + HEAD_COPIES * response_head;
+        admission.hold(Backlog { bytes, is_stalled })
+    }
+
+    /// Ready when more of a body may be read. Large transfers take turns.
+    #[inline]
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Exchange { ctx, record, .. } = self.exchange;
+        self.turn.poll(cx, &ctx.worker.turns, record.received + record.sent)
     }
 
     /// Runs the attempt's timeout only between the end of the request and the final response head.
@@ -259,6 +279,10 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                 self.request_sent = true;
                 break;
             }
+            if self.poll_turn(cx).is_pending() {
+                break;
+            }
+            self.exchange.scratch.outgoing.allows_bulk_reads = self.exchange.allows_large_buffers();
             if self.poll_request_body(cx)?.is_pending() {
                 if self.exchange.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client()) {
                     break;
@@ -409,8 +433,12 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Relays some of the response body. Returns what it waits for, if it is blocked.
     fn poll_body(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
+        if self.poll_turn(cx).is_pending() {
+            return Ok(Some(WaitingFor::Response));
+        }
+        let capacity = self.poll_capacity(cx)?;
         let Exchange { scratch, down, record, .. } = self.exchange;
-        let capacity = match down.poll_capacity(cx)? {
+        let capacity = match capacity {
             Poll::Ready(capacity) => capacity,
             Poll::Pending if self.endpoint.is_at_end(scratch) => 0,
             Poll::Pending => return Ok(Some(WaitingFor::Client)),
@@ -429,9 +457,25 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Ok(None)
     }
 
+    /// How many bytes of the response body may be read now. Without large buffers, that is one small buffer at a time.
+    #[inline]
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
+        if self.exchange.allows_large_buffers() {
+            return self.exchange.down.poll_capacity(cx);
+        }
+        // The head still leaves with the first part of the body.
+        if self.exchange.record.sent > 0 {
+            ready!(self.exchange.down.poll_flush(cx))?;
+        }
+        self.exchange.down.poll_capacity(cx).map_ok(|capacity| capacity.min(READ_BUFFER_BYTES))
+    }
+
     /// Like [`Self::poll_body`], for a body that passes through filters.
     #[inline(never)]
     fn poll_filtered_body(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
+        if self.poll_turn(cx).is_pending() {
+            return Ok(Some(WaitingFor::Response));
+        }
         let body = &mut **self.body.get_or_insert_default();
         if body.poll_write(cx, self.exchange)?.is_pending() {
             return if body.is_filtering() {

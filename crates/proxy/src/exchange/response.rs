@@ -141,7 +141,11 @@ impl<D: Downstream> Exchange<'_, D> {
         if body.len() <= READ_BUFFER_BYTES || !body.is_unique() {
             return Ok(None);
         }
-        Reservation::of(&self.body_budget(), body.len()).map(Some).ok_or(ProxyError::BUFFER_OVERFLOW)
+        let mut reservation = self.body_reservation();
+        if !reservation.grow(body.len()) {
+            return Err(ProxyError::BUFFER_OVERFLOW);
+        }
+        Ok(Some(reservation))
     }
 }
 
@@ -262,6 +266,11 @@ impl BodyWriter {
         active.receive_response_data(data);
         active.receive_response_end(None);
         BodyWriter::default()
+    }
+
+    /// The part of the current chunk that has not been passed on, in bytes.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.chunk.data.len()
     }
 
     /// Whether it waits for the filters rather than for the client.

@@ -19,7 +19,7 @@ use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Versio
 use super::{Client, ConnectionContext, Downstream, Exchange};
 use crate::error::ProxyError;
 use crate::outgoing::Outgoing;
-use crate::overload::Descriptors;
+use crate::overload::{Account, Descriptors, Priority};
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
@@ -36,7 +36,15 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct CallHandle {
     state: Rc<RefCell<CallState>>,
     /// What the task starts with. `None` once it has.
-    start: Option<(Rc<Worker>, Arc<Backend>, RequestHead)>,
+    start: Option<CallStart>,
+}
+
+struct CallStart {
+    worker: Rc<Worker>,
+    /// That of the request's route.
+    account: Option<Rc<Account>>,
+    backend: Arc<Backend>,
+    head: RequestHead,
 }
 
 #[derive(Default)]
@@ -84,10 +92,20 @@ fn wake(waker: &mut Option<Waker>) {
 
 impl CallHandle {
     /// A call that starts with its first message. Without a backend it has already failed.
-    pub(super) fn new(worker: &Rc<Worker>, backend: Option<&Arc<Backend>>, head: RequestHead) -> CallHandle {
+    pub(super) fn new(
+        worker: &Rc<Worker>,
+        account: Option<Rc<Account>>,
+        backend: Option<&Arc<Backend>>,
+        head: RequestHead,
+    ) -> CallHandle {
         let state =
             CallState { outcome: backend.is_none().then_some(Err(CallFailed)), ..CallState::default() };
-        let start = backend.map(|backend| (Rc::clone(worker), Arc::clone(backend), head));
+        let start = backend.map(|backend| CallStart {
+            worker: Rc::clone(worker),
+            account,
+            backend: Arc::clone(backend),
+            head,
+        });
         CallHandle { state: Rc::new(RefCell::new(state)), start }
     }
 }
@@ -108,9 +126,10 @@ impl StreamingCall for CallHandle {
             state.to_service.push(data);
             wake(&mut state.task_waker);
         }
-        if let Some((worker, backend, head)) = self.start.take() {
-            let (state, tasks) = (Rc::clone(&self.state), worker.tasks.clone());
-            tasks.spawn(async move { run(&worker, &backend, head, &state).await });
+        if let Some(start) = self.start.take() {
+            let state = Rc::clone(&self.state);
+            let tasks = start.worker.tasks.clone();
+            tasks.spawn(async move { run(start, &state).await });
         }
     }
 
@@ -148,7 +167,8 @@ impl Drop for CallHandle {
 }
 
 /// Forwards a call until it ends, is aborted, or outlasts its handle by [`CLOSE_TIMEOUT`].
-async fn run(worker: &Rc<Worker>, backend: &Backend, head: RequestHead, state: &RefCell<CallState>) {
+async fn run(start: CallStart, state: &RefCell<CallState>) {
+    let CallStart { ref worker, account, ref backend, head } = start;
     let (timer, close_timer, client) = (worker.timer(), worker.timer(), Client::internal());
     let ctx = ConnectionContext::new(worker, &timer, &client);
     let mut scratch = worker.scratches.take();
@@ -158,7 +178,10 @@ async fn run(worker: &Rc<Worker>, backend: &Backend, head: RequestHead, state: &
     let mut record = Record::new(client.address, Version::Http2);
     let policy = RoutePolicy::default();
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut caller, &mut record);
-    let is_forwarded = {
+    let is_forwarded = if exchange.admit_for(account, Priority::Required).is_err() {
+        state.borrow_mut().is_shed = true;
+        false
+    } else {
         let mut forwarding = pin!(exchange.forward(&policy, backend, None));
         let mut is_closing = false;
         let ended = poll_fn(|cx| {
@@ -218,6 +241,11 @@ impl Downstream for CallClient<'_> {
 
     fn poll_disconnected(&mut self, _: &mut Context<'_>) -> Poll<ProxyError> {
         Poll::Pending
+    }
+
+    fn held_bytes(&self) -> usize {
+        let state = self.state.borrow();
+        state.to_service.bytes + state.from_service.bytes
     }
 
     fn send_interim(&mut self, _: &ResponseHead) {}

@@ -27,7 +27,11 @@ fn broken(_: StreamError) -> io::Error {
     io::ErrorKind::ConnectionReset.into()
 }
 
-impl crate::tunnel::TunnelStream for StreamTunnel {}
+impl crate::tunnel::TunnelStream for StreamTunnel {
+    fn held_bytes(&self) -> usize {
+        self.0.unread_bytes() + self.0.output_bytes()
+    }
+}
 
 impl AsyncRead for StreamTunnel {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

@@ -11,8 +11,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The most bytes of one read.
 const READ_BYTES: usize = 64 * 1024;
-/// After this many bytes, a task asks whether it may read on.
-const LARGE_READ_BYTES: usize = 16 * 1024;
 
 thread_local! {
     /// The codec consumes all that it is given, so all connections can share this.
@@ -37,16 +35,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
 
     /// Reads what has arrived. Ready when the peer has closed the socket, or reading has failed.
     pub(crate) fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.poll_receive_in_turns(cx, &|| false)
+        self.poll_read(cx, usize::MAX)
     }
 
-    /// Like [`Self::poll_receive`], but lets other tasks run after a large read if it `must_yield`. The windows of a few
-    /// connections can hold more than the memory that is left, and only the streams' tasks account for that.
-    pub(crate) fn poll_receive_in_turns(
-        &mut self,
-        cx: &mut Context<'_>,
-        must_yield: &dyn Fn() -> bool,
-    ) -> Poll<()> {
+    /// Like [`Self::poll_receive`], but lets other tasks run after each large read. The windows of a few connections can
+    /// hold more than the memory that is left, and only the streams' tasks take permits for that.
+    pub(crate) fn poll_receive_in_turns(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.poll_read(cx, READ_BYTES)
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>, bytes_per_turn: usize) -> Poll<()> {
         self.connection.resume();
         let mut received = 0;
         READ_BUFFER.with_borrow_mut(|buffer| {
@@ -62,7 +60,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
                 }
 
                 received += input.filled().len();
-                if received >= LARGE_READ_BYTES && must_yield() {
+                if received >= bytes_per_turn {
                     cx.waker().wake_by_ref();
                     return Poll::Pending;
                 }

@@ -3,18 +3,43 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::L4Listener;
+use portcullis_model::{BindAddress, Origin};
 
+use super::L4Listener;
+use crate::error::ProxyError;
 use crate::exchange::Client;
-use crate::overload::{ClientSocket, RequestCost};
+use crate::overload::{Admission, ClientConnection, Priority, ReceiveBuffer, RequestCost, costs};
 use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
-use crate::telemetry::{L4Protocol, SessionRecord};
+use crate::telemetry::SessionRecord;
 use crate::timer::Timer;
 use crate::upstream::{
     BalancerInput, Cluster, DatagramSocket, EndpointPicker, LocalTarget, ProtocolRequirement, UpstreamStream,
 };
 use crate::worker::Worker;
+
+/// How a client has reached an L4 listener.
+#[derive(Clone, Copy)]
+pub(crate) enum L4Client<'a> {
+    /// `is_tls` if the proxy terminates TLS.
+    Tcp {
+        address: &'a BindAddress,
+        is_tls: bool,
+    },
+    Udp,
+}
+
+/// Takes the permits for a session, and for its socket to an endpoint.
+fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admission, ProxyError> {
+    let (client, port) = match client {
+        L4Client::Tcp { address, is_tls } => (ClientConnection::Own { is_tls }, worker.limited_port(address)),
+        L4Client::Udp => (ClientConnection::None, None),
+    };
+    let cost = RequestCost { bytes: costs::SESSION_BYTES, body_bytes: 0, client, port: port.as_ref() };
+    let mut admission = Admission::new(worker.overload.account(route), &cost, Priority::Required)?;
+    admission.use_own_endpoint(false, || ReceiveBuffer::Default)?;
+    Ok(admission)
+}
 
 /// Selects the route by server name and, if it allows the client and has room for it, a weighted backend. Stores both in
 /// the record.
@@ -22,6 +47,7 @@ pub(crate) fn backend(
     listener: &L4Listener,
     server_name: Option<&str>,
     worker: &Worker,
+    client: L4Client<'_>,
     record: &mut SessionRecord,
 ) -> Result<Arc<Cluster>, Reason> {
     let entry = listener.route(server_name).ok_or(Reason::NoRule)?;
@@ -29,10 +55,7 @@ pub(crate) fn backend(
     if !entry.route.allows(record.client.ip()) {
         return Err(Reason::AccessDenied);
     }
-    let client_socket =
-        if record.protocol == L4Protocol::Udp { ClientSocket::None } else { ClientSocket::Own };
-    let cost = RequestCost { head_bytes: 0, body_bytes: 0, client_socket };
-    record.admission = Some(worker.overload.admit(&entry.route.origin, cost).map_err(|error| error.reason)?);
+    record.admission = Some(admit(worker, &entry.route.origin, client).map_err(|error| error.reason)?);
     let backend = entry.compiled.next(worker.index);
     let no_backend_reason =
         if entry.route.backends.is_empty() { Reason::NoBackends } else { Reason::ZeroWeight };
@@ -94,6 +117,11 @@ pub(crate) async fn connect(
         let host = host.transpose().inspect_err(|reason| record.log_failure(*reason, worker))?;
         let endpoint = host.as_ref().unwrap_or(endpoint);
         start_attempt(&picker, endpoint, record);
+        if endpoint.target.is_secure()
+            && let Some(admission) = &mut record.admission
+        {
+            admission.use_own_endpoint(true, || ReceiveBuffer::Default).map_err(|error| error.reason)?;
+        }
         worker.metrics.upstream_connects.add(1);
         match worker.pools.dial(&picker, endpoint, (client.address, client.destination), timer).await {
             Ok(stream) => {

@@ -74,9 +74,6 @@ impl PodAcceptor {
 
     fn start(&self, stream: TcpStream, peer: SocketAddr) {
         let worker = &self.worker;
-        if !worker.overload.admits_client(peer.ip()) {
-            return worker.metrics.refused(Reason::Overloaded);
-        }
         let Some(permit) = self.connections.try_acquire() else {
             return worker.report_limit(ClosingLimit::PodConnections, peer);
         };
@@ -88,6 +85,7 @@ impl PodAcceptor {
             return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
         };
         let guards = (permit, worker.open_connection(), CountedSocket::new());
+        worker.overload.on_new_connection();
         let serving = connection::serve_redirected(worker, stream, peer, destination);
         worker.tasks.spawn(async move {
             serving.await;

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use portcullis_http1::Fields;
 
-use crate::budget::{Budget, Reservation};
+use crate::budget::Reservation;
 
 /// The part of the body that a mirror has not read yet.
 pub(crate) struct Queue(RefCell<State>);
@@ -30,10 +30,10 @@ pub(crate) struct MirrorSender(Rc<Queue>);
 
 impl Queue {
     /// An empty queue, which has already ended if the request is `bodiless`.
-    pub(crate) fn new(budget: &Rc<Budget>, limit: usize, bodiless: bool) -> Rc<Queue> {
+    pub(crate) fn new(reservation: Reservation, limit: usize, bodiless: bool) -> Rc<Queue> {
         Rc::new(Queue(RefCell::new(State {
             chunks: VecDeque::new(),
-            reservation: Reservation::new(budget),
+            reservation,
             limit,
             trailers: Fields::new(),
             ended: bodiless,

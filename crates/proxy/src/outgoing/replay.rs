@@ -6,6 +6,7 @@ use bytes::Bytes;
 use portcullis_http1::Fields;
 
 use crate::budget::{Budget, Reservation};
+use crate::overload::{Account, Priority};
 
 /// The body from its start, as long as it may be retried and fits the limit.
 pub(super) struct ReplayBuffer {
@@ -15,6 +16,10 @@ pub(super) struct ReplayBuffer {
     data: Vec<Bytes>,
     trailers: Fields,
     reservation: Reservation,
+    /// The account of the request's route.
+    account: Option<Rc<Account>>,
+    /// [`Priority::Required`] if a filter needs the body, and not only a retry.
+    priority: Priority,
     /// The default budget, while the request uses another.
     default_budget: Option<Rc<Budget>>,
     /// The default limit per request, in bytes.
@@ -32,6 +37,8 @@ impl ReplayBuffer {
             data,
             trailers,
             reservation: Reservation::new(budget),
+            account: None,
+            priority: Priority::Optional,
             default_budget: None,
             limit,
             allowed: limit,
@@ -42,6 +49,12 @@ impl ReplayBuffer {
     pub(super) fn reset(&mut self) {
         self.forget();
         (self.enabled, self.complete, self.allowed) = (false, true, self.limit);
+        self.priority = Priority::Optional;
+    }
+
+    /// Takes permits of this account for the body, unless some of it is already kept.
+    pub(super) fn charge_to(&mut self, account: &Rc<Account>) {
+        self.account = Some(Rc::clone(account));
     }
 
     /// Counts the body against another budget, unless some of it is already kept.
@@ -52,8 +65,11 @@ impl ReplayBuffer {
         }
     }
 
-    /// Undoes [`Self::use_budget`], after a reset.
+    /// Undoes [`Self::use_budget`] and [`Self::charge_to`], after a reset.
     pub(super) fn use_default_budget(&mut self) {
+        if self.account.take().is_some() {
+            self.reservation.charge_to(None);
+        }
         if let Some(budget) = self.default_budget.take() {
             self.reservation = Reservation::new(&budget);
         }
@@ -67,11 +83,7 @@ impl ReplayBuffer {
     /// Keeps the body from now on, up to this many bytes.
     pub(super) fn enable_up_to(&mut self, bytes: usize) {
         (self.enabled, self.allowed) = (true, bytes);
-    }
-
-    /// How many bytes are kept.
-    pub(super) fn len(&self) -> usize {
-        self.reservation.reserved()
+        self.priority = Priority::Required;
     }
 
     /// How many more bytes could be kept.
@@ -90,12 +102,21 @@ impl ReplayBuffer {
             self.complete &= self.enabled || data.is_empty();
         } else if self.complete
             && self.reservation.reserved() + data.len() <= self.allowed
-            && self.reservation.grow(data.len())
+            && self.reserve(data.len())
         {
             self.data.push(data);
         } else {
             self.forget();
         }
+    }
+
+    fn reserve(&mut self, bytes: usize) -> bool {
+        if self.reservation.reserved() == 0
+            && let Some(account) = &self.account
+        {
+            account.charge_body(&mut self.reservation, self.priority);
+        }
+        self.reservation.grow(bytes)
     }
 
     pub(super) fn end(&mut self, trailers: &Fields) {

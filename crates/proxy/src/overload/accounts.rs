@@ -1,318 +1,276 @@
-//! The open requests of one route on one worker. Tunnels, L4 connections and UDP flows count as requests.
+//! The permits of one route on one worker.
+//!
+//! While the pools are not contended, a worker takes a [`Batch`] from them, and its accounts take their permits from that.
+//! Otherwise the batch is empty, so that each permit goes to the shared pools, and is decided by their rule.
 
 use std::cell::{Cell, RefCell};
-use std::cmp::Reverse;
-use std::future::poll_fn;
-use std::ops::Range;
-use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::sync::Arc;
 
+use portcullis_filters::budget::{Charge, MemoryAccount, Priority, Reservation};
 use portcullis_model::Origin;
-use portcullis_telemetry::Resource;
+use portcullis_telemetry::{OverloadAction, Resource};
 use slab::Slab;
 
-use super::ledger::{Ledger, PARTS_PER_DESCRIPTOR, Usage, WeightedUsage};
-use super::manager::OverloadManager;
-use super::progress::RequestProgress;
+use super::costs::BODY_COPIES;
+use super::pools::{Amount, Pools, SharedPools, Usage};
+use super::progress::OpenRequest;
 use crate::error::ProxyError;
 
-/// The memory of a request without its head and body: its task, its state and its sockets. In bytes.
-const REQUEST_BYTES: usize = 16 << 10;
-/// A head is kept as received and as sent, in buffers that have grown by doubling.
-const HEAD_COPIES: usize = 3;
-/// What the buffers and sockets of a transfer hold when its receiver does not keep up, in bytes.
-const FULL_BACKLOG_BYTES: usize = 512 << 10;
-
-/// The cap of a route that is no longer heavy rises by one in this many requests at a time.
-const CAP_STEP: usize = 16;
-
-/// What a new request holds.
-pub(crate) struct RequestCost {
-    pub(crate) head_bytes: usize,
-    /// The body that may arrive before the endpoint is connected.
-    pub(crate) body_bytes: usize,
-    pub(crate) client_socket: ClientSocket,
+/// The permits that a worker has taken for no owner yet.
+pub(super) struct Batch {
+    pub(super) shared: Arc<SharedPools>,
+    spare: Cell<Amount>,
+    /// More than this returns to the pools.
+    max_spare: Cell<Amount>,
+    /// As of the worker's last access to the pools.
+    is_contended: Cell<bool>,
+    memory_capacity: Cell<usize>,
 }
 
-/// How a request holds the descriptor of its client's connection.
-pub(crate) enum ClientSocket {
-    /// The connection has none.
-    None,
-    /// The connection carries no other request meanwhile.
-    Own,
-    /// The connection's requests hold equal parts.
-    Shared(SocketShare),
-}
-
-/// Counts the requests of a connection. The connection has the original, and each request a clone.
-#[derive(Clone, Default)]
-pub(crate) struct SocketShare(Rc<()>);
-
-impl ClientSocket {
-    fn descriptor_parts(&self) -> usize {
-        match self {
-            ClientSocket::None => 0,
-            ClientSocket::Own => PARTS_PER_DESCRIPTOR,
-            ClientSocket::Shared(share) => {
-                let requests = Rc::strong_count(&share.0) - 1;
-                PARTS_PER_DESCRIPTOR.div_ceil(requests.max(1))
-            }
-        }
-    }
-}
-
-/// What a transfer holds of its bodies.
-#[derive(Clone, Copy)]
-pub(crate) struct Backlog {
-    /// Its receiver does not keep up, so its buffers are full.
-    pub(crate) is_stalled: bool,
-    /// The bytes that are kept for a retry.
-    pub(crate) replay_bytes: usize,
-}
-
-/// One route's requests.
-pub(super) struct Account {
-    pub(super) route: Origin,
-    requests: RefCell<Slab<OpenRequest>>,
-    /// Set once the route is heavy: a new request can then only take the place of one that has ended.
-    cap: Cell<Option<Cap>>,
-    /// What the ledger has for it.
-    published: Cell<WeightedUsage>,
-}
-
-#[derive(Clone, Copy)]
-struct Cap {
-    requests: usize,
-    /// What is short.
-    resource: Resource,
-}
-
-pub(super) struct OpenRequest {
-    /// Later requests have higher ones.
-    number: u64,
-    head_bytes: usize,
-    backlog_bytes: usize,
-    client_socket: ClientSocket,
-    has_endpoint_socket: bool,
-    is_cancelled: bool,
-    waker: Option<Waker>,
-    pub(super) progress: RequestProgress,
-}
-
-impl OpenRequest {
-    /// Wakes its task to describe it, if it waits and has not done so.
-    pub(super) fn ask_for_details(&mut self) {
-        if self.progress.ask_for_details() {
-            self.waker.iter().for_each(Waker::wake_by_ref);
-        }
-    }
-
-    fn usage(&self) -> WeightedUsage {
-        if self.is_cancelled {
-            return WeightedUsage::default(); // it ends when its task runs next
-        }
-        let endpoint_parts = if self.has_endpoint_socket { PARTS_PER_DESCRIPTOR } else { 0 };
-        let held = Usage {
-            bytes: REQUEST_BYTES + HEAD_COPIES * self.head_bytes + self.backlog_bytes,
-            descriptor_parts: self.client_socket.descriptor_parts() + endpoint_parts,
+impl Batch {
+    pub(super) fn new(shared: &Arc<SharedPools>) -> Rc<Batch> {
+        let batch = Batch {
+            shared: Arc::clone(shared),
+            spare: Cell::default(),
+            max_spare: Cell::default(),
+            is_contended: Cell::new(false),
+            memory_capacity: Cell::new(0),
         };
-        // A request without a waker has only just arrived, and has yet to say what it waits for.
-        let is_working = self.waker.is_some() && self.progress.is_running() && self.backlog_bytes == 0;
-        if is_working { WeightedUsage::working(held) } else { WeightedUsage::stalled(held) }
+        batch.give_back(&mut shared.lock(), Amount::ZERO);
+        Rc::new(batch)
     }
 
-    #[inline]
-    fn poll_cancelled(&mut self, cx: &Context<'_>) -> Poll<ProxyError> {
-        if self.is_cancelled {
-            return Poll::Ready(ProxyError::OVERLOADED);
-        }
-        if self.waker.as_ref().is_none_or(|waker| !waker.will_wake(cx.waker())) {
-            self.waker = Some(cx.waker().clone());
-        }
-        Poll::Pending
+    /// Returns the spare permits, and tells the pools what each account holds if they are contended.
+    pub(super) fn synchronize<'a>(&self, accounts: impl Iterator<Item = &'a Rc<Account>>) {
+        let mut pools = self.shared.lock();
+        self.give_back(&mut pools, Amount::ZERO);
+        accounts.for_each(|account| account.report(&mut pools));
     }
+
+    /// Returns the spare permits, and learns whether the pools are contended once `wanted` is granted.
+    fn give_back(&self, pools: &mut Pools, wanted: Amount) {
+        pools.release(self.spare.take());
+        self.max_spare.take();
+        self.is_contended.set(self.shared.update_contention(pools, wanted));
+        self.memory_capacity.set(pools.capacity().bytes);
+    }
+
+    /// Fills an empty batch, unless the pools are contended.
+    fn refill(&self, pools: &mut Pools) {
+        if self.is_contended.get() {
+            return;
+        }
+        let size = self.shared.batch_size(pools);
+        pools.grant(size);
+        self.spare.set(size);
+        self.max_spare.set(size + size);
+    }
+}
+
+/// What one route holds on one worker, and its open requests.
+pub(crate) struct Account {
+    pub(super) route: Origin,
+    pub(super) batch: Rc<Batch>,
+    held: Cell<Amount>,
+    /// The part of the held bytes with [`Priority::Buffered`].
+    buffered_bytes: Cell<usize>,
+    /// What the pools have for it.
+    reported: Cell<Usage>,
+    /// Tunnels, L4 connections and UDP flows count as requests.
+    pub(super) requests: RefCell<Slab<OpenRequest>>,
 }
 
 impl Account {
-    pub(super) fn new(route: &Origin) -> Account {
-        Account {
+    pub(super) fn new(route: &Origin, batch: &Rc<Batch>) -> Rc<Account> {
+        Rc::new(Account {
             route: route.clone(),
+            batch: Rc::clone(batch),
+            held: Cell::default(),
+            buffered_bytes: Cell::new(0),
+            reported: Cell::default(),
             requests: RefCell::default(),
-            cap: Cell::new(None),
-            published: Cell::default(),
-        }
-    }
-
-    /// The resource for lack of which the route may have no further request, if any.
-    #[inline]
-    pub(super) fn lacks(&self) -> Option<Resource> {
-        let cap = self.cap.get()?;
-        (self.requests.borrow().len() >= cap.requests).then_some(cap.resource)
-    }
-
-    /// Keeps the route from growing for lack of a resource, or lets it grow again.
-    pub(super) fn set_cap(&self, lacking: Option<Resource>) {
-        let requests = || self.requests.borrow().iter().filter(|(_, request)| !request.is_cancelled).count();
-        self.cap.set(lacking.map(|resource| Cap { requests: requests(), resource }));
-    }
-
-    /// Raises the cap, if there is one, by a step. Lifting it would admit all waiting clients at once, before their
-    /// memory shows.
-    pub(super) fn raise_cap(&self) {
-        let raised =
-            |cap: Cap| Cap { requests: cap.requests.saturating_add(cap.requests / CAP_STEP + 1), ..cap };
-        self.cap.set(self.cap.get().map(raised));
-    }
-
-    pub(super) fn usage(&self) -> WeightedUsage {
-        let mut total = WeightedUsage::default();
-        for (_, request) in self.requests.borrow().iter() {
-            total += request.usage();
-        }
-        total
-    }
-
-    /// Reports this usage in place of the previous one.
-    pub(super) fn publish(&self, ledger: &mut Ledger, usage: WeightedUsage) {
-        ledger.replace(&self.route, self.published.replace(usage), usage);
-    }
-
-    /// Cancels one in `divisor` of the requests that hold a resource: those that weigh the most, and of those the
-    /// newest, which lose the least work. Returns their number.
-    pub(super) fn cancel(&self, resource: Resource, divisor: usize) -> usize {
-        let mut requests = self.requests.borrow_mut();
-        let open = requests.iter_mut().map(|(_, request)| request);
-        let mut holders: Vec<_> = open.filter(|request| request.usage().weighted.of(resource) > 0).collect();
-        holders
-            .sort_unstable_by_key(|request| Reverse((request.usage().weighted.of(resource), request.number)));
-        holders.truncate(holders.len().div_ceil(divisor));
-        for request in &mut holders {
-            request.is_cancelled = true;
-            request.waker.take().into_iter().for_each(Waker::wake);
-        }
-        holders.len()
-    }
-
-    /// Visits the requests in a range of places. False if there are no further places.
-    pub(super) fn visit(&self, places: Range<usize>, mut visit: impl FnMut(&mut OpenRequest)) -> bool {
-        let mut requests = self.requests.borrow_mut();
-        let count = requests.capacity();
-        for place in places.start..places.end.min(count) {
-            if let Some(request) = requests.get_mut(place) {
-                visit(request);
-            }
-        }
-        places.end < count
-    }
-
-    /// Frees spare memory. Returns whether the account is still needed.
-    pub(super) fn sweep(&self) -> bool {
-        let mut requests = self.requests.borrow_mut();
-        requests.shrink_to_fit();
-        !requests.is_empty() || self.published.get() != WeightedUsage::default()
-    }
-}
-
-/// A request's entry in its route's account, which it leaves on drop.
-pub(crate) struct Admission {
-    manager: Rc<OverloadManager>,
-    account: Rc<Account>,
-    key: usize,
-}
-
-impl Admission {
-    /// A request is presumed to need a socket to its endpoint.
-    #[inline]
-    pub(super) fn new(
-        manager: &Rc<OverloadManager>,
-        account: Rc<Account>,
-        number: u64,
-        cost: RequestCost,
-    ) -> Admission {
-        let key = account.requests.borrow_mut().insert(OpenRequest {
-            number,
-            head_bytes: cost.head_bytes,
-            backlog_bytes: cost.body_bytes.min(FULL_BACKLOG_BYTES),
-            client_socket: cost.client_socket,
-            has_endpoint_socket: true,
-            is_cancelled: false,
-            waker: None,
-            progress: RequestProgress::default(),
-        });
-        Admission { manager: Rc::clone(manager), account, key }
-    }
-
-    /// Notes that the request shares its connection to the endpoint with others.
-    pub(crate) fn share_endpoint_socket(&self) {
-        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
-            request.has_endpoint_socket = false;
-        }
-    }
-
-    /// Changes what is known about the request's progress.
-    #[inline]
-    pub(crate) fn update_progress(&self, update: impl FnOnce(&mut RequestProgress)) {
-        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
-            update(&mut request.progress);
-        }
-    }
-
-    /// Ready when the request may move data. Cancelled requests free their memory only when their tasks run, and that is
-    /// after all that were ready before. So those of a heavy route let them go first, instead of filling more buffers.
-    #[inline]
-    pub(crate) fn poll_turn(&self, cx: &Context<'_>) -> Poll<Result<(), ProxyError>> {
-        if self.account.cap.get().is_none_or(|cap| cap.resource != Resource::Memory) {
-            return Poll::Ready(Ok(()));
-        }
-        if self.account.requests.borrow().get(self.key).is_some_and(|request| request.is_cancelled) {
-            return Poll::Ready(Err(ProxyError::OVERLOADED));
-        }
-        if self.manager.has_pending_cancellations() {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        Poll::Ready(Ok(()))
-    }
-
-    /// Notes the state of the request's transfer. Ready when the request must end to make room for others.
-    #[inline]
-    pub(crate) fn poll_cancelled(&self, cx: &Context<'_>, backlog: Backlog) -> Poll<ProxyError> {
-        self.manager.tick();
-        let mut requests = self.account.requests.borrow_mut();
-        let Some(request) = requests.get_mut(self.key) else { return Poll::Pending };
-        let buffered_bytes = if backlog.is_stalled { FULL_BACKLOG_BYTES } else { 0 };
-        request.backlog_bytes = buffered_bytes + backlog.replay_bytes;
-        request.poll_cancelled(cx)
-    }
-
-    /// Completes when the request must end. It does not borrow the admission, but must not outlive it.
-    pub(crate) fn cancelled(&self) -> impl Future<Output = ProxyError> + Unpin + use<> {
-        let account = Rc::clone(&self.account);
-        let key = self.key;
-        poll_fn(move |cx| {
-            let mut requests = account.requests.borrow_mut();
-            requests.get_mut(key).map_or(Poll::Pending, |request| request.poll_cancelled(cx))
         })
     }
-}
 
-impl Drop for Admission {
+    /// Takes a permit, which must be given to [`Self::put_back`]. Fails with the resource that the route may not have.
     #[inline]
-    fn drop(&mut self) {
-        self.account.requests.borrow_mut().try_remove(self.key);
-        self.manager.on_request_end();
+    pub(super) fn take(&self, wanted: Amount, priority: Priority) -> Result<(), Resource> {
+        let spare = self.batch.spare.get();
+        if !wanted.fits_into(spare) {
+            return self.take_from_pools(wanted, priority, Grant::ByRule);
+        }
+        self.batch.spare.set(spare - wanted);
+        self.count(wanted, priority);
+        Ok(())
+    }
+
+    #[cold]
+    fn take_from_pools(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
+        let mut pools = self.batch.shared.lock();
+        self.batch.give_back(&mut pools, wanted);
+        if self.batch.is_contended.get() && grant == Grant::ByRule {
+            self.report(&mut pools);
+            pools.check(&self.route, wanted, priority)?;
+        }
+        pools.grant(wanted);
+        self.count(wanted, priority);
+        self.report(&mut pools);
+        self.batch.refill(&mut pools);
+        Ok(())
+    }
+
+    #[inline]
+    fn count(&self, amount: Amount, priority: Priority) {
+        self.held.set(self.held.get() + amount);
+        if priority == Priority::Buffered {
+            self.buffered_bytes.set(self.buffered_bytes.get() + amount.bytes);
+        }
+    }
+
+    /// Returns a permit, or a part of one.
+    #[inline]
+    pub(super) fn put_back(&self, amount: Amount, priority: Priority) {
+        self.held.set(self.held.get() - amount);
+        if priority == Priority::Buffered {
+            self.buffered_bytes.set(self.buffered_bytes.get() - amount.bytes);
+        }
+        let spare = self.batch.spare.get() + amount;
+        self.batch.spare.set(spare);
+        if !spare.fits_into(self.batch.max_spare.get()) {
+            self.put_back_into_pools();
+        }
+    }
+
+    #[cold]
+    fn put_back_into_pools(&self) {
+        let mut pools = self.batch.shared.lock();
+        self.batch.give_back(&mut pools, Amount::ZERO);
+        self.report(&mut pools);
+        self.batch.refill(&mut pools);
+    }
+
+    /// Changes a permit from `held` to `wanted`. If that is refused, it stays as it is.
+    #[inline]
+    pub(super) fn resize(
+        &self,
+        held: &mut Amount,
+        wanted: Amount,
+        priority: Priority,
+    ) -> Result<(), Resource> {
+        self.take(wanted.beyond(*held), priority)?;
+        if !held.fits_into(wanted) {
+            self.put_back(held.beyond(wanted), priority);
+        }
+        *held = wanted;
+        Ok(())
+    }
+
+    fn report(&self, pools: &mut Pools) {
+        let usage = if self.batch.is_contended.get() {
+            Usage { total: self.held.get(), buffered_bytes: self.buffered_bytes.get() }
+        } else {
+            Usage::default()
+        };
+        pools.report(&self.route, self.reported.replace(usage), usage);
+    }
+
+    /// Whether a permit of this many bytes would be granted now.
+    #[inline]
+    pub(super) fn can_afford(&self, bytes: usize, priority: Priority) -> bool {
+        !self.batch.is_contended.get() || self.ask_pools(bytes, priority)
+    }
+
+    #[cold]
+    fn ask_pools(&self, bytes: usize, priority: Priority) -> bool {
+        self.batch.shared.lock().check(&self.route, Amount::memory(bytes), priority).is_ok()
+    }
+
+    /// Whether the route holds less than this fraction of the memory, if the other workers have as much of it as this one.
+    pub(super) fn holds_less_than(&self, divisor: usize) -> bool {
+        let estimate = self.held.get().bytes.saturating_mul(self.batch.shared.workers());
+        estimate < self.batch.memory_capacity.get() / divisor
+    }
+
+    /// Counts and logs that the route was refused a permit.
+    #[cold]
+    pub(super) fn refusal(&self, resource: Resource, priority: Priority) -> ProxyError {
+        let actions = &self.batch.shared.actions;
+        match priority {
+            Priority::Optional => actions.record_degraded(),
+            Priority::Required => actions.record(resource, OverloadAction::RejectRequest, Some(&self.route)),
+            Priority::Buffered => actions.record(resource, OverloadAction::CancelRequest, Some(&self.route)),
+        }
+        ProxyError::OVERLOADED
+    }
+
+    /// Makes an empty reservation take permits for a body. One that is required is a filter's, and so may be copied.
+    pub(crate) fn charge_body(self: &Rc<Account>, reservation: &mut Reservation, priority: Priority) {
+        let copies = if priority == Priority::Required { BODY_COPIES } else { 1 };
+        reservation.charge_to(Some(Charge { account: Rc::<Account>::clone(self), priority, copies }));
     }
 }
 
-/// Runs a step of a request until `cancelled`, from [`Admission::cancelled`], completes. The proxy's own requests have
-/// no admission.
-pub(crate) fn cancellable<T, E: From<ProxyError>>(
-    mut cancelled: Option<impl Future<Output = ProxyError> + Unpin>,
-    mut step: impl Future<Output = Result<T, E>> + Unpin,
-) -> impl Future<Output = Result<T, E>> {
-    poll_fn(move |cx| match (pin!(&mut step).poll(cx), &mut cancelled) {
-        (Poll::Pending, Some(cancelled)) => pin!(cancelled).poll(cx).map(|error| Err(error.into())),
-        (polled, _) => polled,
-    })
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Grant {
+    ByRule,
+    /// The memory is in use already.
+    Always,
 }
+
+impl MemoryAccount for Account {
+    fn try_acquire(&self, bytes: usize, priority: Priority) -> bool {
+        let taken = self.take(Amount::memory(bytes), priority);
+        taken.map_err(|resource| self.refusal(resource, priority)).is_ok()
+    }
+
+    fn acquire(&self, bytes: usize, priority: Priority) {
+        let amount = Amount::memory(bytes);
+        if self.take(amount, priority).is_err() {
+            let _always_granted = self.take_from_pools(amount, priority, Grant::Always);
+        }
+    }
+
+    fn release(&self, bytes: usize, priority: Priority) {
+        self.put_back(Amount::memory(bytes), priority);
+    }
+
+    fn affordable(&self, wanted: usize, priority: Priority) -> usize {
+        // At least half of the pool is free while it is not contended.
+        let mut bytes = wanted.min(self.batch.memory_capacity.get() / 4);
+        while bytes > 0 && !self.can_afford(bytes, priority) {
+            bytes /= 2;
+        }
+        bytes
+    }
+}
+
+/// A permit that returns when it is dropped.
+pub(crate) struct Permit {
+    account: Rc<Account>,
+    priority: Priority,
+    held: Amount,
+}
+
+impl Permit {
+    /// An empty permit.
+    pub(crate) fn new(account: &Rc<Account>, priority: Priority) -> Permit {
+        Permit { account: Rc::clone(account), priority, held: Amount::ZERO }
+    }
+
+    /// Grows or shrinks. Fails if the route may not have that much, and then stays as it is.
+    #[inline]
+    pub(crate) fn resize(&mut self, wanted: Amount) -> Result<(), ProxyError> {
+        let resized = self.account.resize(&mut self.held, wanted, self.priority);
+        resized.map_err(|resource| self.account.refusal(resource, self.priority))
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.account.put_back(self.held, self.priority);
+    }
+}
+
+#[cfg(test)]
+mod simulation;

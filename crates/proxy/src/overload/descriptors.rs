@@ -8,13 +8,13 @@ use rustix::process::{Resource, getrlimit};
 
 use super::lock;
 use super::pressure::{DESCRIPTORS_FOR_TRAFFIC, share};
-use super::socket_buffers::{BufferReservation, ReceiveBuffer};
+use super::socket_buffers::ReceiveBuffer;
 
 /// With more sockets than this, listing all descriptors takes too long, and the others hardly matter.
 const MAX_LISTED_SOCKETS: usize = 1024;
 
-/// How often, and how many times, a connection to an endpoint checks for a free descriptor. In that time the
-/// connections whose requests were rejected have closed.
+/// How often, and how many times, a connection to an endpoint checks for a free descriptor. In that time
+/// connections without a request have been evicted.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 const ROOM_CHECKS: usize = 100;
 
@@ -72,19 +72,14 @@ impl Descriptors {
 /// Counts a socket to a client or an endpoint until it is dropped.
 #[derive(Debug)]
 pub(crate) struct CountedSocket {
-    buffer: Option<BufferReservation>,
+    pub(crate) receive_buffer: ReceiveBuffer,
 }
 
 impl CountedSocket {
     /// Counts a socket that is open already.
     pub(crate) fn new() -> CountedSocket {
         SOCKETS.fetch_add(1, Ordering::Relaxed);
-        CountedSocket { buffer: None }
-    }
-
-    /// Also counts its receive buffer.
-    pub(crate) fn reserve_buffer(&mut self, buffer: ReceiveBuffer) {
-        self.buffer = Some(BufferReservation::new(buffer));
+        CountedSocket { receive_buffer: ReceiveBuffer::Default }
     }
 
     /// Counts a socket that is about to be opened. `None` if that would take one of the last descriptors, which are

@@ -1,91 +1,87 @@
 //! A worker's client connections that have no request: idle ones, and those in a handshake or a request head.
 //!
-//! Each waits under a timeout, so the timer wheel knows them all, and shortening that timeout closes one.
+//! They hold no permit, and so are evicted when their room is needed. Each waits under a timeout, so the timer wheel knows
+//! them all, and shortening that timeout closes one.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use portcullis_model::Transport;
-use portcullis_telemetry::Resource;
+use portcullis_model::{BindAddress, Transport};
 
+use super::pressure::Level;
 use crate::timer::{ClientHash, ClientWait, WaitingClient, Wheel};
 
-/// A connection is not closed before it has waited this long. Otherwise, in a burst, no handshake would complete.
+/// A connection is not evicted before it has waited this long, so that a distant client can complete its handshake.
 const MIN_WAIT: Duration = Duration::from_secs(1);
-
-/// A connection counts against its client's address after this long. Before, its request may only be unread.
-const COUNTED_WAIT: Duration = Duration::from_millis(250);
+/// The same when new connections would otherwise have to wait.
+const URGENT_MIN_WAIT: Duration = Duration::from_millis(100);
 
 /// The estimated memory of an idle connection with TLS, and of one with an unfinished head of the largest size. In bytes.
 const IDLE_BYTES: usize = 12 << 10;
 const HEAD_BYTES: usize = 80 << 10;
 
-/// The connections that hold a resource, at one moment.
-pub(super) struct WaitingConnections {
-    resource: Resource,
-    connections: Vec<WaitingClient>,
-    /// What each client address holds.
-    by_client: HashMap<ClientHash, usize>,
-}
-
-fn usage(connection: &WaitingClient, resource: Resource) -> usize {
-    match (resource, connection.wait) {
-        (Resource::Descriptors, _) => usize::from(connection.transport == Transport::Tcp),
-        (Resource::Memory, ClientWait::NextRequest) => IDLE_BYTES,
-        (Resource::Memory, ClientWait::Head) => HEAD_BYTES,
-    }
-}
-
-fn usage_by_client<'c>(
-    connections: impl Iterator<Item = &'c WaitingClient>,
-    resource: Resource,
-) -> HashMap<ClientHash, usize> {
-    let mut by_client = HashMap::new();
-    for connection in connections.filter(|connection| connection.waited >= COUNTED_WAIT) {
-        *by_client.entry(connection.client).or_default() += usage(connection, resource);
-    }
-    by_client
-}
+/// Connections without a request, at one moment.
+pub(super) struct WaitingConnections(Vec<WaitingClient>);
 
 impl WaitingConnections {
-    pub(super) fn find(wheel: &Wheel, resource: Resource) -> WaitingConnections {
-        let mut connections = wheel.waiting_clients();
-        connections.retain(|connection| usage(connection, resource) > 0);
-        let by_client = usage_by_client(connections.iter(), resource);
-        WaitingConnections { resource, connections, by_client }
+    pub(super) fn all(wheel: &Wheel) -> WaitingConnections {
+        WaitingConnections(wheel.waiting_clients())
+    }
+
+    /// Only those that have a descriptor.
+    pub(super) fn over_tcp(mut self) -> WaitingConnections {
+        self.0.retain(|connection| connection.transport == Transport::Tcp);
+        self
+    }
+
+    /// Only those of a port, on any of the addresses that have its number.
+    pub(super) fn on_port(mut self, address: &BindAddress) -> WaitingConnections {
+        self.0.retain(|connection| {
+            connection.transport == address.transport && connection.port == address.port
+        });
+        self
     }
 
     pub(super) fn len(&self) -> usize {
-        self.connections.len()
+        self.0.len()
     }
 
-    /// What they hold together.
-    pub(super) fn total(&self) -> usize {
-        self.connections.iter().map(|connection| usage(connection, self.resource)).sum()
+    /// About the most memory that they hold together, in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        let bytes = |connection: &WaitingClient| match connection.wait {
+            ClientWait::NextRequest => IDLE_BYTES,
+            ClientWait::Head => HEAD_BYTES,
+        };
+        self.0.iter().map(bytes).sum()
     }
 
-    /// The client addresses whose unfinished handshakes and heads hold at least this much. Idle connections do not count:
-    /// a load balancer has many, and its new ones must still be accepted.
-    pub(super) fn slow_clients_holding(&self, amount: usize) -> impl Iterator<Item = ClientHash> {
-        let unfinished = self.connections.iter().filter(|connection| connection.wait == ClientWait::Head);
-        let by_client = usage_by_client(unfinished, self.resource);
-        by_client.into_iter().filter(move |(_, held)| *held >= amount).map(|(client, _)| client)
+    /// Evicts up to `count` connections, oldest first, and returns their number.
+    ///
+    /// If most are unfinished connections of one address, as in a Slowloris attack, only those are evicted. They would
+    /// otherwise push out everybody's idle connections, which are older.
+    pub(super) fn evict(mut self, count: usize, level: Level) -> usize {
+        if let Some(client) = self.dominant_slow_client() {
+            self.0.retain(|connection| connection.client == client && connection.wait == ClientWait::Head);
+        }
+        let min_wait = if level >= Level::High { URGENT_MIN_WAIT } else { MIN_WAIT };
+        self.0.retain(|connection| connection.waited >= min_wait);
+
+        if count < self.0.len() {
+            self.0.select_nth_unstable_by_key(count, |connection| Reverse(connection.waited));
+            self.0.truncate(count);
+        }
+        self.0.iter().for_each(WaitingClient::evict);
+        self.0.len()
     }
 
-    /// Closes up to `count` connections: those of the addresses that hold the most, and of those the ones that have
-    /// waited longest. Returns their number.
-    pub(super) fn close(mut self, count: usize) -> usize {
-        // An address far below the heaviest waits for that one's connections to become old enough.
-        let heaviest = self.by_client.values().copied().max().unwrap_or(0);
-        let held = |connection: &WaitingClient| self.by_client.get(&connection.client).copied().unwrap_or(0);
-        let is_dominated = heaviest > self.total() / 2;
-        self.connections.retain(|connection| {
-            connection.waited >= MIN_WAIT && (!is_dominated || held(connection) == heaviest)
-        });
-        self.connections.sort_unstable_by_key(|connection| Reverse((held(connection), connection.waited)));
-        self.connections.truncate(count);
-        self.connections.iter().for_each(WaitingClient::expire);
-        self.connections.len()
+    /// The address whose unfinished handshakes and heads are more than half of the connections.
+    fn dominant_slow_client(&self) -> Option<ClientHash> {
+        let mut unfinished: HashMap<ClientHash, usize> = HashMap::new();
+        for connection in self.0.iter().filter(|connection| connection.wait == ClientWait::Head) {
+            *unfinished.entry(connection.client).or_default() += 1;
+        }
+        let (client, _) = unfinished.into_iter().find(|(_, count)| *count > self.0.len() / 2)?;
+        Some(client)
     }
 }

@@ -1,18 +1,19 @@
-//! Samples the memory in use, often enough to act before it runs out.
+//! Measures the memory in use. That is the backstop of the permits: what they do not explain is taken from their pool.
 
 use std::time::{Duration, Instant};
 
-use portcullis_io::{MemoryMeter, Operation, Retry};
+use portcullis_io::{MemoryMeter, MemoryUse, Operation, Retry};
+use portcullis_telemetry::Resource;
 
-use super::pressure::{EXHAUSTED_MEMORY, MEMORY, share};
-use super::socket_buffers;
+use super::pools::SharedPools;
+use super::pressure::{EXHAUSTED_MEMORY, MEMORY, MIN_MEMORY_POOL, USABLE_MEMORY, share};
 
 /// How fast one worker can fill memory, in bytes per millisecond.
 const GROWTH_PER_MILLISECOND: usize = 2 << 20;
 
-/// The shortest and the longest time between two samples.
-const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
-pub(super) const MAX_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest and the longest time for which a sample is valid.
+const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
+const MAX_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Having passed the limit stays a problem for this long, so that a scrape sees a short peak.
 const EXCESS_REPORT_TIME: Duration = Duration::from_secs(60);
@@ -21,32 +22,33 @@ const EXCESS_REPORT_TIME: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MemorySample {
     pub(super) used: usize,
-    /// What would be used if the reserved socket buffers were full.
-    pub(super) committed: usize,
+    /// What permits cover and is not in use, if socket buffers count against the limit.
+    pub(super) reserved: usize,
     pub(super) limit: usize,
     /// Until then the use cannot have become critical.
-    pub(super) valid_until: Instant,
+    valid_until: Instant,
 }
 
-/// Takes samples, more often the nearer the limit is.
+/// Takes samples when it is asked to, more often the nearer the limit is.
 pub(super) struct MemoryMonitor {
     /// `memory-bytes`, if it is set.
     pub(super) configured_limit: Option<usize>,
-    workers: usize,
     meter: Option<MemoryMeter>,
     last: Option<MemorySample>,
+    /// The bytes in use when there were last hardly any permits.
+    baseline: usize,
     /// Fails while the limit is passed.
     within_limit: Retry,
     last_excess: Option<Instant>,
 }
 
 impl MemoryMonitor {
-    pub(super) fn new(configured_limit: Option<usize>, workers: usize) -> MemoryMonitor {
+    pub(super) fn new(configured_limit: Option<usize>) -> MemoryMonitor {
         MemoryMonitor {
             configured_limit,
-            workers: workers.max(1),
             meter: None,
             last: None,
+            baseline: 0,
             within_limit: Retry::new(Operation::LimitMemory, ""),
             last_excess: None,
         }
@@ -56,24 +58,39 @@ impl MemoryMonitor {
         self.meter = Some(meter);
     }
 
-    /// A sample that is valid at this time. `None` if there is no limit, or the use cannot be read.
-    pub(super) fn sample(&mut self, now: Instant) -> Option<MemorySample> {
+    /// A sample that is valid at this time. A new one resizes the pool. `None` if the use cannot be read.
+    pub(super) fn sample(&mut self, pools: &SharedPools, now: Instant) -> Option<MemorySample> {
         if self.last.is_some_and(|last| now < last.valid_until) {
             return self.last;
         }
         let meter = self.meter.as_ref()?;
         let limit = meter.limit();
-        let measured = meter.measure().ok()?;
-        socket_buffers::set_limit(measured.socket_buffers.map(|_| limit));
+        let MemoryUse { total: used, socket_buffers, .. } = meter.measure().ok()?;
 
-        let used = measured.total;
-        let unfilled =
-            measured.socket_buffers.map(|filled| socket_buffers::reserved_bytes().saturating_sub(filled));
-        let committed = used + unfilled.unwrap_or(0);
-        let valid_until = now + sample_interval(committed, limit, self.workers);
+        let granted = pools.lock().granted().bytes;
+        let without_permit = self.bytes_without_permit(used, granted, limit);
+        let capacity = share(limit, USABLE_MEMORY).saturating_sub(without_permit);
+        pools.resize(Resource::Memory, capacity.max(share(limit, MIN_MEMORY_POOL)));
+        pools.set_counts_socket_buffers(socket_buffers.is_some());
+
         self.report_excess(used, limit, now);
-        self.last = Some(MemorySample { used, committed, limit, valid_until });
+        let reserved =
+            if socket_buffers.is_some() { (granted + without_permit).saturating_sub(used) } else { 0 };
+        let valid_until = now + sample_interval(used, limit, pools.workers());
+        self.last = Some(MemorySample { used, reserved, limit, valid_until });
         self.last
+    }
+
+    /// The memory of the configuration, idle connections, the allocator and the cgroup's other processes.
+    ///
+    /// A permit may not be used yet, which would hide that much. So the result stays at least at the baseline.
+    fn bytes_without_permit(&mut self, used: usize, granted: usize, limit: usize) -> usize {
+        let unexplained = used.saturating_sub(granted);
+        if granted <= share(limit, MIN_MEMORY_POOL) {
+            self.baseline = unexplained;
+        }
+        self.baseline = self.baseline.min(used);
+        unexplained.max(self.baseline)
     }
 
     /// Logs that the limit is passed, and makes that a problem of the process.
@@ -104,9 +121,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_are_taken_before_the_workers_could_fill_the_headroom() {
+    fn a_sample_expires_before_the_workers_could_fill_the_headroom() {
         for (used, limit, workers, milliseconds) in
-            [(50, 1000, 1, 400), (50, 1000, 4, 100), (900, 1000, 1, 5), (50, 1 << 20, 1, 1000)]
+            [(80, 1000, 1, 400), (80, 1000, 4, 100), (900, 1000, 1, 10), (50, 1 << 20, 1, 500)]
         {
             let interval = sample_interval(used << 20, limit << 20, workers);
             assert_eq!(interval, Duration::from_millis(milliseconds), "{used} of {limit} MiB");
@@ -114,8 +131,18 @@ mod tests {
     }
 
     #[test]
+    fn permits_that_are_not_used_yet_hide_no_other_memory() {
+        let mut monitor = MemoryMonitor::new(None);
+        // What is used, what is granted, and the result, for a limit of 1000.
+        let samples = [(200, 0, 200), (300, 500, 200), (800, 500, 300), (650, 500, 200), (150, 10, 140)];
+        for (used, granted, expected) in samples {
+            assert_eq!(monitor.bytes_without_permit(used, granted, 1000), expected, "{used}, {granted}");
+        }
+    }
+
+    #[test]
     fn passing_the_limit_is_a_problem_until_a_minute_after_the_last_time() {
-        let mut monitor = MemoryMonitor::new(None, 1);
+        let mut monitor = MemoryMonitor::new(None);
         let start = Instant::now();
         for (second, used, is_problem) in
             [(0, 94, false), (1, 95, true), (30, 120, true), (89, 10, true), (90, 10, false)]

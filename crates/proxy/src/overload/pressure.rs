@@ -1,15 +1,37 @@
-//! How near a resource is to its limit. docs/tasks/overload.md states these thresholds.
+//! The shares of a limit at which the proxy acts. docs/tasks/overload.md states them.
 
-/// The steps of shedding.
+/// The percentage of the descriptors that permits can be granted for. The rest is for connections without a request, and
+/// for the proxy's own.
+pub(super) const GRANTED_DESCRIPTORS: usize = 88;
+
+/// The percentage of the memory limit that the pool and everything else may take together. The program's code needs the
+/// rest.
+pub(super) const USABLE_MEMORY: usize = 90;
+
+/// The percentage of the memory limit that the pool always has, so that a proxy with a large configuration keeps serving.
+pub(super) const MIN_MEMORY_POOL: usize = 6;
+
+/// The percentage of memory from which the limit counts as passed. A cgroup would end the process before it could report
+/// more.
+pub(super) const EXHAUSTED_MEMORY: usize = 95;
+
+/// The percentage of descriptors beyond which no connection to an endpoint is opened.
+pub(super) const DESCRIPTORS_FOR_TRAFFIC: usize = 96;
+
+/// Connections that together hold less than this percentage of the memory limit are not closed. It would not help:
+/// something else, such as a large configuration or another process of the cgroup, takes the rest.
+pub(super) const WORTH_CLOSING: usize = 6;
+
+/// How urgently connections without a request must make room.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Level {
     #[default]
     Normal,
-    /// What no request needs is given up: spare buffers and idle connections.
+    /// Those that have waited for a second are closed.
     Elevated,
-    /// The heaviest users cannot grow.
+    /// So are younger ones, and connections close after their last response.
     High,
-    /// The heaviest users shrink.
+    /// New connections wait until that has made room.
     Critical,
 }
 
@@ -20,28 +42,11 @@ pub(super) struct Thresholds {
     pub(super) critical: usize,
 }
 
-/// The memory in use. The rest is for the program's code, and for what grows until shedding takes effect.
-pub(super) const MEMORY: Thresholds = Thresholds { elevated: 65, high: 75, critical: 85 };
-
-/// The percentage of memory, with the reserved socket buffers, at which heavy routes cannot grow.
-pub(super) const COMMITTED_MEMORY: usize = 80;
-
-/// The percentage of memory from which the limit counts as passed. The program's code needs the rest, and a cgroup would
-/// end the process before it could report more.
-pub(super) const EXHAUSTED_MEMORY: usize = 95;
-
-/// The descriptors that requests hold.
-pub(super) const REQUEST_DESCRIPTORS: Thresholds = Thresholds { elevated: 50, high: 70, critical: 80 };
+/// The measured memory.
+pub(super) const MEMORY: Thresholds = Thresholds { elevated: 70, high: 80, critical: 88 };
 
 /// The descriptors of all connections, with a request or without.
-pub(super) const CONNECTION_DESCRIPTORS: Thresholds = Thresholds { elevated: 80, high: 88, critical: 92 };
-
-/// The percentage of descriptors beyond which no connection to an endpoint is opened.
-pub(super) const DESCRIPTORS_FOR_TRAFFIC: usize = 96;
-
-/// Users that together hold less than this percentage of a limit are not shed. It would not help: something else,
-/// such as a large configuration or another process of the cgroup, takes the rest.
-pub(super) const WORTH_SHEDDING: usize = 6;
+pub(super) const DESCRIPTORS: Thresholds = Thresholds { elevated: 80, high: 88, critical: 92 };
 
 impl Thresholds {
     pub(super) fn level(&self, used: usize, limit: usize) -> Level {
@@ -69,7 +74,7 @@ mod tests {
     #[test]
     fn a_level_begins_at_its_threshold() {
         use Level::{Critical, Elevated, High, Normal};
-        let levels = [649, 650, 749, 750, 849, 850, 2000].map(|used| MEMORY.level(used, 1000));
+        let levels = [699, 700, 799, 800, 879, 880, 2000].map(|used| MEMORY.level(used, 1000));
         assert_eq!(levels, [Normal, Elevated, Elevated, High, High, Critical, Critical]);
         assert_eq!(MEMORY.level(1 << 40, usize::MAX), Normal);
     }

@@ -4,9 +4,35 @@
 //! them when it is asked to.
 
 use std::net::SocketAddr;
+use std::task::{Context, Waker};
 use std::time::Instant;
 
 use portcullis_telemetry::{OpenKey, RequestSummary};
+
+/// A request's entry in its route's account.
+#[derive(Default)]
+pub(super) struct OpenRequest {
+    pub(super) progress: RequestProgress,
+    waker: Option<Waker>,
+}
+
+impl OpenRequest {
+    #[inline]
+    pub(super) fn register_waker(&mut self, cx: &Context<'_>) {
+        if self.waker.as_ref().is_none_or(|waker| !waker.will_wake(cx.waker())) {
+            self.waker = Some(cx.waker().clone());
+        }
+    }
+
+    /// Wakes its task to describe it, if it waits and has not done so.
+    pub(super) fn ask_for_details(&mut self) {
+        if self.progress.ask_for_details()
+            && let Some(waker) = &self.waker
+        {
+            waker.wake_by_ref();
+        }
+    }
+}
 
 /// What a request is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -108,10 +134,6 @@ impl RequestProgress {
         self.counted.as_ref().map(|(key, _)| key)
     }
 
-    pub(super) fn is_running(&self) -> bool {
-        matches!(self.activity, Activity::Running | Activity::Downloading)
-    }
-
     /// What it waits for, and since when.
     pub(crate) fn wait(&self) -> Option<(Wait, Instant)> {
         match (self.activity, &self.counted) {
@@ -155,7 +177,7 @@ impl RequestProgress {
     }
 
     /// Asks a waiting request for its details, unless they are current. True if its task must be woken.
-    pub(super) fn ask_for_details(&mut self) -> bool {
+    fn ask_for_details(&mut self) -> bool {
         let must_ask = self.wait().is_some() && self.details_state == DetailsState::Stale;
         if must_ask {
             self.details_state = DetailsState::Wanted;

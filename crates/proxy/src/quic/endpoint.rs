@@ -150,11 +150,13 @@ impl Acceptor {
             let _ = incoming.retry();
             return;
         }
-        if !worker.overload.admits_quic_client(incoming.remote_address().ip()) {
+        if !worker.overload.admits_quic_client() {
             worker.refuse_connection(self.port.address, Reason::Overloaded);
             return incoming.refuse();
         }
         let Some(slot) = self.port.admit(limits.connections_per_port) else {
+            // QUIC has no backlog to wait in, so the room is for the next client.
+            worker.overload.make_room_on(&self.port.address, limits.connections_per_port);
             worker.count_outcome(OutcomeSource::Connection(self.port.address), Reason::ConnectionLimit);
             worker.report_limit(ClosingLimit::ConnectionsPerPort, incoming.remote_address());
             return incoming.refuse();

@@ -132,6 +132,7 @@ impl Builder {
             }),
             quic: representatives.serves_http3(),
             has_plaintext,
+            has_several_routes: OnceLock::new(),
             sole_gateway: OnceLock::new(),
             representatives,
             secret_names: previous.secret_names.update(&changes),

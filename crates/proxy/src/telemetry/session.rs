@@ -31,7 +31,7 @@ pub(crate) struct SessionRecord {
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     /// Counts the session at its endpoint, if the load balancer needs that.
     pub(crate) active: Option<ActiveRequest>,
-    /// Counts the session in its route's account.
+    /// The session's permits.
     pub(crate) admission: Option<Admission>,
     pub(crate) attempts: u32,
     pub(crate) reason: Reason,

@@ -5,9 +5,12 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use portcullis_model::Transport;
+use portcullis_model::{BindAddress, Transport};
 
 use super::{Entry, NEVER, TICK, Timer, Wheel, ticks_in};
+
+/// The deadline of a connection that must make room. Every other one is at least a tick later.
+const EVICTED: u64 = 0;
 
 /// What a connection without a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,12 +30,15 @@ pub(crate) struct ClientHash([u8; 2]);
 pub(super) struct ClientMark {
     hash: ClientHash,
     transport: Transport,
+    port: u16,
 }
 
 /// A connection without a request.
 pub(crate) struct WaitingClient {
     pub(crate) client: ClientHash,
     pub(crate) transport: Transport,
+    /// The port that it connected to, as the model has it.
+    pub(crate) port: u16,
     pub(crate) wait: ClientWait,
     pub(crate) waited: Duration,
     entry: Rc<Entry>,
@@ -40,15 +46,15 @@ pub(crate) struct WaitingClient {
 
 impl WaitingClient {
     /// Ends its timeout now.
-    pub(crate) fn expire(&self) {
-        self.entry.deadline.set(0);
+    pub(crate) fn evict(&self) {
+        self.entry.deadline.set(EVICTED);
         self.entry.wait.set(None);
         self.entry.wake();
     }
 }
 
 impl Wheel {
-    pub(crate) fn hash(&self, client: IpAddr) -> ClientHash {
+    fn hash(&self, client: IpAddr) -> ClientHash {
         let network = match client.to_canonical() {
             IpAddr::V4(address) => u128::from(address.to_bits()),
             // One host may have a whole /64 (RFC 4291 §2.5.4).
@@ -65,8 +71,8 @@ impl Wheel {
             let wait = entry.wait.get().filter(|_| entry.deadline.get() != NEVER)?;
             let began = entry.deadline.get().saturating_sub(entry.wait_ticks.get().into());
             let waited = TICK.saturating_mul(u32::try_from(now.saturating_sub(began)).unwrap_or(u32::MAX));
-            let ClientMark { hash, transport } = entry.client.get();
-            Some(WaitingClient { client: hash, transport, wait, waited, entry: Rc::clone(entry) })
+            let ClientMark { hash, transport, port } = entry.client.get();
+            Some(WaitingClient { client: hash, transport, port, wait, waited, entry: Rc::clone(entry) })
         };
         let mut clients = Vec::new();
         for (tick, entries) in self.buckets.borrow().iter() {
@@ -79,16 +85,28 @@ impl Wheel {
 }
 
 impl Timer {
-    /// Makes it the timer of a connection from this address.
-    pub(crate) fn identify_client(&self, address: IpAddr, transport: Transport) {
-        self.entry.client.set(ClientMark { hash: self.wheel.hash(address), transport });
+    /// Makes it the timer of a connection from `client` to a port.
+    pub(crate) fn identify_client(&self, client: IpAddr, address: &BindAddress) {
+        let hash = self.wheel.hash(client);
+        self.entry.client.set(ClientMark { hash, transport: address.transport, port: address.port });
     }
 
     /// Like [`Timer::set`], for a connection that has no request. It may expire early.
+    #[inline]
     pub(crate) fn set_for_client(&self, wait: ClientWait, after: Duration) {
+        self.continue_for_client(wait, Duration::ZERO, after);
+    }
+
+    /// Like [`Timer::set_for_client`], for a connection that has `waited` already.
+    pub(crate) fn continue_for_client(&self, wait: ClientWait, waited: Duration, after: Duration) {
         self.set(after);
-        let ticks = ticks_in(after);
+        let ticks = ticks_in(waited.saturating_add(after));
         self.entry.wait.set(Some(wait));
         self.entry.wait_ticks.set(u32::try_from(ticks).unwrap_or(u32::MAX));
+    }
+
+    /// Whether it has expired early, because its connection must make room for others.
+    pub(crate) fn is_evicted(&self) -> bool {
+        self.entry.deadline.get() == EVICTED
     }
 }

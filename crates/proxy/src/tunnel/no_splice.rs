@@ -6,7 +6,7 @@ use super::BrokenEnd;
 use crate::buffers::InBuf;
 
 #[derive(Default)]
-pub(crate) struct Splicer(());
+pub(super) struct Splicer(());
 
 impl Splicer {
     /// Moves nothing, so the tunnel continues with an ordinary read.

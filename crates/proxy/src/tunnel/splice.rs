@@ -17,7 +17,7 @@ use crate::buffers::{BULK_BUFFER_BYTES, InBuf};
 
 /// A worker's pipe, created on first use.
 #[derive(Default)]
-pub(crate) struct Splicer(Cell<Option<(File, OwnedFd)>>);
+pub(super) struct Splicer(Cell<Option<(File, OwnedFd)>>);
 
 impl Splicer {
     /// Moves up to [`BULK_BUFFER_BYTES`] bytes and returns how many were taken from the source. Those that the sink did not

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_model::{DnsFamily, EndpointAddress, UpstreamProtocol, UpstreamScope};
+use portcullis_model::{DnsFamily, EndpointAddress, UpstreamScope};
 use rustix::io::Errno;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{UdpSocket, UnixStream};
@@ -141,6 +141,7 @@ pub(super) struct ConnectRequest<'c> {
     pub(super) client: Option<&'c ClientAddresses>,
     /// The circuit breaker's permit, which the connection holds.
     pub(super) permit: Option<ConnectionPermit>,
+    pub(super) receive_buffer: ReceiveBuffer,
 }
 
 /// Connects to an endpoint, including the PROXY header and the TLS handshake if it needs them.
@@ -156,7 +157,7 @@ pub(super) async fn connect(
     };
     let requirement = request.requirement;
     let socket = match &target.settings {
-        None => socket(&target.address, None, receive_buffer(target), dns, policy).await,
+        None => socket(&target.address, None, request.receive_buffer, dns, policy).await,
         // Boxed, so that other connections do not pay for the size of this future.
         Some(settings) => Box::pin(managed_socket(target, settings, request, dns, policy)).await,
     };
@@ -165,15 +166,6 @@ pub(super) async fn connect(
     let host = target.requested_host.as_ref().unwrap_or(&target.health.address);
     // Boxed, so that plaintext connections do not pay for the size of this future.
     Box::pin(tls.connect(socket, host, requirement)).await.map(UpstreamStream::Tls).map_err(record_error)
-}
-
-/// HTTP/2 connections are few, and carry many requests each.
-fn receive_buffer(target: &Target) -> ReceiveBuffer {
-    if target.protocol == UpstreamProtocol::Http1 {
-        ReceiveBuffer::affordable()
-    } else {
-        ReceiveBuffer::Default
-    }
 }
 
 /// A socket under a cluster's connection settings. It holds the permit, and has sent the PROXY header if one is due.
@@ -188,7 +180,7 @@ async fn managed_socket(
     let socket = socket(
         &target.address,
         Some(settings),
-        receive_buffer(target),
+        request.receive_buffer,
         dns,
         restricted.as_ref().unwrap_or(policy),
     )
@@ -305,7 +297,7 @@ pub(super) async fn tcp(
     let mut counted = CountedSocket::reserve().await.ok_or(Reason::Overloaded)?;
     let stream = match &policy.source {
         SocketSource::Process => {
-            counted.reserve_buffer(buffer);
+            counted.receive_buffer = buffer;
             platform::tcp::connect(address, buffer.socket_option()).await?
         }
         // Boxed, so that a Gateway's connections do not pay for the size of this future.

@@ -13,6 +13,8 @@ use super::http2::UpstreamTunnel;
 use super::socket::{ManagedSocket, Socket};
 use super::tls::{self, TlsStream};
 use crate::batching::IoPolled;
+use crate::overload::ReceiveBuffer;
+use crate::overload::costs::{MIN_UNSENT_BYTES, TLS_BACKLOG_BYTES};
 use crate::platform;
 use crate::tunnel::TunnelStream;
 
@@ -90,6 +92,15 @@ impl UpstreamStream {
         }
     }
 
+    /// The size of its socket's receive buffer.
+    pub(crate) fn receive_buffer(&self) -> ReceiveBuffer {
+        match self {
+            UpstreamStream::Plaintext(socket) => socket.receive_buffer(),
+            UpstreamStream::Tls(stream) => stream.get_ref().0.receive_buffer(),
+            UpstreamStream::Tunnel(_) => ReceiveBuffer::Default,
+        }
+    }
+
     fn tcp(&self) -> Option<&TcpStream> {
         match self {
             UpstreamStream::Plaintext(socket) => socket.tcp(),
@@ -136,6 +147,18 @@ impl TunnelStream for UpstreamStream {
             UpstreamStream::Tls(stream) => stream.get_ref().0.end_with_reset(),
             UpstreamStream::Tunnel(_) => {}
         }
+    }
+
+    fn held_bytes(&self) -> usize {
+        match self {
+            UpstreamStream::Tls(stream) if stream.get_ref().1.wants_write() => TLS_BACKLOG_BYTES,
+            UpstreamStream::Tls(_) | UpstreamStream::Plaintext(_) => 0,
+            UpstreamStream::Tunnel(tunnel) => tunnel.stream.held_bytes(),
+        }
+    }
+
+    fn limit_buffers(&self) {
+        self.limit_unsent(MIN_UNSENT_BYTES);
     }
 }
 

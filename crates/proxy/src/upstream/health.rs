@@ -62,6 +62,19 @@ impl HealthPolicy {
     }
 }
 
+/// A gauge that every request writes, on a cache line of its own. Its neighbours are read by every request.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+pub(super) struct ContendedGauge(Gauge);
+
+impl std::ops::Deref for ContendedGauge {
+    type Target = Gauge;
+
+    fn deref(&self) -> &Gauge {
+        &self.0
+    }
+}
+
 /// The health of an endpoint.
 #[derive(Debug)]
 pub(crate) struct Health {
@@ -85,7 +98,7 @@ pub(crate) struct Health {
     detection: ArcSwapOption<OutlierDetection>,
     outliers: OutlierCounters,
     /// Its requests on all workers, if anything reads that.
-    pub(super) active: Gauge,
+    pub(super) active: ContendedGauge,
     /// Its connections on all workers, if a circuit breaker counts them.
     pub(super) connections: Gauge,
     pub(super) load: ReportedLoad,
@@ -114,7 +127,7 @@ impl Health {
             slow_start: AtomicU64::new(policy.slow_start),
             detection: ArcSwapOption::empty(),
             outliers: OutlierCounters::default(),
-            active: Gauge::default(),
+            active: ContendedGauge::default(),
             connections: Gauge::default(),
             load: ReportedLoad::default(),
             durations: RecentDurations::default(),

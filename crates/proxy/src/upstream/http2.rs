@@ -24,7 +24,7 @@ use super::settings::{ConnectionSettings, is_exhausted};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::http2::{BodyMeter, SEND_BUFFER, Transport};
 use crate::limits::Limits;
-use crate::overload::OverloadManager;
+use crate::overload::{OverloadManager, SharedConnection, costs};
 use crate::reason::Reason;
 use crate::tasks::Tasks;
 use crate::timer::Timer;
@@ -38,7 +38,7 @@ const UNMEASURED_RESPONSE_BYTES: u64 = (4 << 20) + UNMEASURED_BYTES;
 /// Many servers return credit only for what is read, so a few uploads that they do not read block all other bodies.
 const MAX_CREDIT_WAIT: Duration = Duration::from_millis(100);
 
-/// What limits the responses that a worker's connections hold.
+/// What limits a worker's connections, and the responses that they hold.
 #[derive(Clone)]
 pub(crate) struct ReceiveMemory {
     pub(crate) window_budget: Rc<WindowBudget>,
@@ -77,6 +77,7 @@ pub(super) struct Http2Pool {
 /// One HTTP/2 connection.
 pub(crate) struct Http2Connection {
     connection: Connection,
+    permits: Rc<SharedConnection>,
     /// Ends when the endpoint's SETTINGS arrive, or the connection closes.
     settings_arrival: Rc<PendingConnection>,
     /// Our limit on concurrent streams. The endpoint may set a lower one, and so does a grown window.
@@ -277,6 +278,8 @@ impl Http2Pool {
         stream.limit_unacknowledged_time(settings.ack_timeout);
         let lease = stream.managed().and_then(|managed| managed.lease.clone());
 
+        let permits = SharedConnection::new(costs::http2_connection(stream.is_tls()));
+
         let config = settings.codec_config(self.endpoint_max_streams());
         let connection = Connection::new(Role::Client, &config, Instant::now());
         let mut transport = Transport::new(connection.clone(), stream);
@@ -285,6 +288,7 @@ impl Http2Pool {
         }
         let conn = Rc::new(Http2Connection {
             connection,
+            permits,
             settings_arrival: Rc::default(),
             limit: Cell::new(settings.config.max_streams),
             streams: Cell::new(0),
@@ -300,7 +304,7 @@ impl Http2Pool {
             Rc::downgrade(&conn),
             AwaitedSettings(Rc::clone(&conn.settings_arrival)),
             settings,
-            memory.clone(),
+            Rc::clone(&memory.window_budget),
             timer,
         ));
         let slot = conn.slot();
@@ -400,6 +404,11 @@ impl Drop for Http2Connection {
 }
 
 impl StreamSlot {
+    /// What the routes that use its connection hold for that.
+    pub(crate) fn connection_permits(&self) -> &Rc<SharedConnection> {
+        &self.conn.permits
+    }
+
     /// Sends a request head. That fails if the connection has closed since the slot was reserved, or the endpoint has
     /// lowered its limit.
     pub(crate) fn send<'f>(

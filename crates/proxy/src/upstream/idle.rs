@@ -95,9 +95,10 @@ impl IdleList {
         self.lock().retain_mut(|connection| connection.is_usable(now, timeout));
     }
 
-    /// The most recently used connection of those that have been idle for `min_idle_time`.
+    /// The most recently used connection of those that have been idle for `min_idle_time`. `None` also while another
+    /// worker is using the list.
     fn lend(&self, now: Instant, min_idle_time: Duration) -> Option<IdleConnection> {
-        let mut idle = self.lock();
+        let mut idle = self.0.try_lock().ok()?;
         let position =
             idle.iter().rposition(|connection| now.duration_since(connection.since) >= min_idle_time)?;
         Some(idle.remove(position))
@@ -112,12 +113,20 @@ impl IdleLists {
         lists.push(Arc::downgrade(list));
     }
 
-    /// Moves a connection that has not expired to the calling worker.
-    pub(super) fn take(&self, min_idle_time: Duration, timeout: Duration) -> Option<UpstreamStream> {
+    /// Moves a connection that has not expired to the calling worker. `start` is a random number.
+    pub(super) fn take(
+        &self,
+        start: usize,
+        min_idle_time: Duration,
+        timeout: Duration,
+    ) -> Option<UpstreamStream> {
         let now = Instant::now();
         loop {
             let lists = self.0.read().unwrap_or_else(PoisonError::into_inner);
-            let mut connection = lists.iter().find_map(|list| list.upgrade()?.lend(now, min_idle_time))?;
+            // Each search starts elsewhere, so that the workers do not all queue at the first list.
+            let (before, after) = lists.split_at_checked(start.checked_rem(lists.len())?)?;
+            let mut connection =
+                after.iter().chain(before).find_map(|list| list.upgrade()?.lend(now, min_idle_time))?;
             drop(lists);
             if connection.is_usable(now, timeout) {
                 connection.stream.socket().register_here().ok()?;

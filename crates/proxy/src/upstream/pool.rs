@@ -14,7 +14,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portcullis_model::UpstreamProtocol;
+use portcullis_model::{EndpointAddress, UpstreamProtocol};
 
 pub(crate) use self::limits::{ConnectionSlot, Reuse};
 use self::local_cluster::PoolIndex;
@@ -139,6 +139,13 @@ impl LocalTarget {
         let pool = LocalTarget { is_shared: true, ..LocalTarget::new(target) };
         pool.target.idle_lists.register(&pool.idle);
         pool
+    }
+
+    /// Whether a small receive buffer is enough. A name may be of a distant host, which needs a large window, and HTTP/2
+    /// connections carry many requests each.
+    pub(crate) fn tolerates_small_buffer(&self) -> bool {
+        self.target.protocol == UpstreamProtocol::Http1
+            && matches!(self.target.address, EndpointAddress::Socket(_))
     }
 
     /// The protocol for a request.
@@ -352,8 +359,11 @@ impl Pools {
             return None;
         }
         loop {
-            let mut stream =
-                endpoint.target.idle_lists.take(min_idle_time, endpoint.idle_timeout(self.idle_timeout))?;
+            let mut stream = endpoint.target.idle_lists.take(
+                self.random.index(),
+                min_idle_time,
+                endpoint.idle_timeout(self.idle_timeout),
+            )?;
             if stream.is_idle(None) {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
@@ -366,11 +376,13 @@ impl Pools {
         endpoint: &LocalTarget,
         requirement: ProtocolRequirement,
         permit: Option<ConnectionPermit>,
+        receive_buffer: ReceiveBuffer,
         timer: &Timer,
         timeout: Duration,
     ) -> Result<UpstreamConnection, ProxyError> {
         timer.set(timeout);
-        let request = ConnectRequest { requirement, client: endpoint.client.as_ref(), permit };
+        let request =
+            ConnectRequest { requirement, client: endpoint.client.as_ref(), permit, receive_buffer };
         let connected = if endpoint.needs_extended_connect(requirement) {
             with_timeout(timer, Box::pin(self.connect_tunnel(endpoint, request, timer))).await
         } else if endpoint.is_multiplexed(requirement) {
@@ -397,7 +409,12 @@ impl Pools {
         }
         let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref))?;
         let client = Some(&ClientAddresses { source, destination });
-        let request = ConnectRequest { requirement: ProtocolRequirement::Any, client, permit };
+        let request = ConnectRequest {
+            requirement: ProtocolRequirement::Any,
+            client,
+            permit,
+            receive_buffer: ReceiveBuffer::Default,
+        };
         timer.set(self.connect_timeout(picker));
         let opened = with_timeout(timer, self.open(endpoint, request)).await;
         timer.clear();
@@ -435,6 +452,7 @@ impl Pools {
         endpoint: &LocalTarget,
         request: ConnectRequest<'_>,
     ) -> Result<UpstreamStream, ProxyError> {
+        self.memory.overload.on_new_connection();
         connect::connect(&endpoint.target, request, &self.services.dns, &self.addresses).await
     }
 
@@ -571,8 +589,6 @@ mod tests {
     use std::io::{Read, Write};
     use std::net::TcpListener;
 
-    use portcullis_model::EndpointAddress;
-
     use super::*;
     use crate::options::ProxyOptions;
     use crate::overload::{OverloadManager, OverloadState};
@@ -592,7 +608,7 @@ mod tests {
         let services = Arc::new(UpstreamServices::new(&ProxyOptions::default()));
         let window_budget = WindowBudget::new(&Limits::default(), &Arc::default());
         let overload =
-            OverloadManager::new(&Arc::new(OverloadState::new(1, None)), &crate::timer::Wheel::new());
+            OverloadManager::new(&Arc::new(OverloadState::new(1, None)), 0, &crate::timer::Wheel::new());
         let pools = Pools::new(
             &Limits::default(),
             services,
@@ -601,7 +617,14 @@ mod tests {
         );
         let timer = crate::timer::Wheel::new().timer();
         let connected = pools
-            .connect(&endpoint, ProtocolRequirement::Any, None, &timer, Duration::from_secs(5))
+            .connect(
+                &endpoint,
+                ProtocolRequirement::Any,
+                None,
+                ReceiveBuffer::Default,
+                &timer,
+                Duration::from_secs(5),
+            )
             .await
             .unwrap();
         let UpstreamConnection::Http1(upstream) = connected else { panic!("not HTTP/1") };

@@ -15,11 +15,10 @@ use super::dns::AddressLease;
 use super::pod_network::PodStream;
 use super::policy::ConnectionPermit;
 use super::settings::{ConnectionSettings, is_exhausted};
-use crate::overload::CountedSocket;
+use crate::overload::{CountedSocket, ReceiveBuffer};
 
 /// A socket connected to an endpoint.
 #[derive(Debug)]
-#[expect(dead_code, reason = "a `CountedSocket` is only held")]
 pub(crate) enum Socket {
     Tcp(TcpStream, CountedSocket),
     Unix(UnixStream, CountedSocket),
@@ -122,6 +121,15 @@ impl Socket {
             Socket::Pod(pod, _) => Some(&pod.stream),
             Socket::Unix(..) => None,
             Socket::Managed(managed) => managed.socket.tcp(),
+        }
+    }
+
+    pub(super) fn receive_buffer(&self) -> ReceiveBuffer {
+        match self {
+            Socket::Tcp(_, counted) | Socket::Unix(_, counted) | Socket::Pod(_, counted) => {
+                counted.receive_buffer
+            }
+            Socket::Managed(managed) => managed.socket.receive_buffer(),
         }
     }
 

@@ -6,16 +6,14 @@ use super::Worker;
 const MIN_SPARE: usize = 8;
 
 impl Worker {
-    /// Frees half of the spare buffers. A busy worker soon has them again.
+    /// Frees half of the spare buffers, and the idle encoders. A busy worker soon has them again.
     pub(crate) fn trim_spare_buffers(&self) {
         self.trim(|spare| (spare / 2).max(MIN_SPARE));
     }
 
     /// Follows the overload manager's view of memory.
     pub(crate) fn adapt_buffers(&self) {
-        let is_short = self.overload.is_short_of_memory();
-        self.buffers.is_short_of_memory.set(is_short);
-        self.window_budget.is_short_of_memory.set(is_short);
+        self.window_budget.is_short_of_memory.set(self.overload.is_short_of_memory());
         if self.overload.needs_spare_memory() {
             self.free_spare_memory();
         }
@@ -32,5 +30,6 @@ impl Worker {
         self.scratches.trim(kept);
         self.buffers.trim(kept);
         portcullis_http2::trim_pools(kept);
+        portcullis_filters::free_idle_encoders();
     }
 }

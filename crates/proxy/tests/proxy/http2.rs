@@ -550,7 +550,7 @@ fn only_websockets_become_tunnels() {
     });
 }
 
-/// No account has a stream whose request has ended, so nothing else could shed it.
+/// A stream whose request has ended holds no permit.
 #[test]
 fn a_rejected_upload_is_reset_with_its_response_while_memory_is_short() {
     let backend = Backend::named("web");

@@ -252,14 +252,27 @@ fn a_body_over_the_limit_is_413() {
 }
 
 #[test]
-fn connections_over_the_limit_are_closed() {
+fn at_the_limit_of_a_port_an_idle_connection_makes_room_for_a_new_one() {
     let backend = Backend::named("web");
     let running =
         TestProxy::with_limits(&Gateway::to(backend.address), |limits| limits.connections_per_port = 1);
     let mut first = running.client();
     assert_eq!(first.get("a", "/").status, 200);
+    assert_eq!(running.client().get("a", "/").status, 200);
+    assert_eq!(first.read_rest(), "");
+}
+
+#[test]
+fn at_the_limit_of_a_port_a_new_connection_is_closed_if_all_have_a_request() {
+    let (backend, release) = Backend::late();
+    let running =
+        TestProxy::with_limits(&Gateway::to(backend.address), |limits| limits.connections_per_port = 1);
+    let mut first = running.client();
+    first.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    backend.head();
     assert_eq!(running.client().read_rest(), "");
-    assert_eq!(first.get("a", "/").status, 200);
+    release.send(()).unwrap();
+    assert_eq!(first.read_response().status, 200);
 }
 
 #[test]

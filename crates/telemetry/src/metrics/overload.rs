@@ -111,6 +111,26 @@ impl MetricFamily {
         MetricFamily::gauge("memory_reserved_bytes", help, bytes as u64)
     }
 
+    /// The bytes and descriptors that are granted as permits, and how many optional permits were refused.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn permits(bytes: usize, descriptors: usize, refused: u64) -> [MetricFamily; 3] {
+        let refused = MetricValue::Counter(vec![series(&[], refused)]);
+        [
+            MetricFamily::gauge("memory_granted_bytes", "Memory that routes hold permits for.", bytes as u64),
+            MetricFamily::gauge(
+                "descriptors_granted",
+                "File descriptors that routes hold permits for.",
+                descriptors as u64,
+            ),
+            MetricFamily::new(
+                "overload_degraded",
+                "Encoders, mirrors and copies for retries that a route was refused.",
+                refused,
+            ),
+        ]
+    }
+
     /// The bytes of uploads that are on the disk, and how many uploads found no room there.
     #[must_use]
     pub fn spool(bytes: u64, failures: u64) -> [MetricFamily; 2] {

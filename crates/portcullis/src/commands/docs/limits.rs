@@ -71,7 +71,7 @@ fn envoy() -> String {
 
 fn value(value: LimitValue) -> String {
     match value {
-        LimitValue::Time(Duration::ZERO) | LimitValue::Bytes(0) => "off".to_owned(),
+        LimitValue::Time(Duration::ZERO) | LimitValue::Bytes(0) | LimitValue::Count(0) => "off".to_owned(),
         LimitValue::Time(time) if time.subsec_millis() == 0 => format!("{} s", time.as_secs()),
         LimitValue::Time(time) => format!("{} ms", time.as_millis()),
         LimitValue::Bytes(bytes) if bytes % (1 << 20) == 0 => format!("{} MiB", bytes >> 20),

@@ -17,10 +17,11 @@ use crate::connection::{Connection, ConnectionPolicy};
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{Downstream, has_body};
 use crate::outgoing::Outgoing;
-use crate::overload::ClientSocket;
+use crate::overload::ClientConnection;
 use crate::reason::Reason;
 use crate::stream::Stream;
 use crate::tls::ClientAuth;
+use crate::tunnel::TunnelStream;
 use crate::worker::Worker;
 
 /// Backpressure: by default no more is read from the endpoint while this many bytes wait for the client.
@@ -242,8 +243,16 @@ impl Downstream for Http1 {
         self.poll_disconnected_without_reading(cx).map(|()| client_closed(Stage::RelayResponse))
     }
 
-    fn client_socket(&self) -> ClientSocket {
-        ClientSocket::Own
+    fn client_connection(&self) -> ClientConnection<'_> {
+        ClientConnection::Own { is_tls: matches!(self.stream, Stream::Tls(_)) }
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.input.capacity() + self.out.capacity() + self.stream.held_bytes()
+    }
+
+    fn limit_socket_buffers(&self) {
+        self.stream.limit_buffers();
     }
 
     fn on_shed(&mut self) {

@@ -58,11 +58,9 @@ impl HeadWait {
     pub(super) fn after_request(connection: &Connection, may_stay_active: bool) -> HeadWait {
         let timeout = idle_timeout(connection);
         let is_active = may_stay_active && timeout > ACTIVE_PERIOD;
-        if is_active {
-            connection.timer.set(ACTIVE_PERIOD);
-        } else {
-            connection.timer.set_for_client(ClientWait::NextRequest, timeout);
-        }
+        connection
+            .timer
+            .set_for_client(ClientWait::NextRequest, if is_active { ACTIVE_PERIOD } else { timeout });
         HeadWait { is_active, ..HeadWait::default() }
     }
 }
@@ -159,15 +157,18 @@ impl HeadReader<'_> {
             (wait.noticed_drain, wait.is_active) = (true, false);
             timer.set(limits.drain_idle_timeout);
         }
-        if wait.is_active {
+        if wait.is_active && !timer.is_evicted() {
             std::task::ready!(timer.poll_expired(cx));
             wait.is_active = false;
             let rest = idle_timeout(self.connection).saturating_sub(ACTIVE_PERIOD);
-            timer.set_for_client(ClientWait::NextRequest, rest);
+            timer.continue_for_client(ClientWait::NextRequest, ACTIVE_PERIOD, rest);
         }
         match (timer.poll_expired(cx), http1.input.is_empty()) {
             (Poll::Pending, true) => Poll::Ready(Next::Idle),
-            (Poll::Pending, false) => Poll::Pending,
+            (Poll::Pending, false) => {
+                self.connection.worker.overload.on_memory_without_permit();
+                Poll::Pending
+            }
             (Poll::Ready(()), true) => Poll::Ready(Next::End),
             (Poll::Ready(()), false) => Poll::Ready(Next::Rejected(Rejection::TIMED_OUT)),
         }

@@ -1,6 +1,7 @@
 //! The client's side of an exchange over an HTTP/2 stream.
 
-use std::task::{Context, Poll, ready};
+use std::rc::Rc;
+use std::task::{Context, Poll};
 
 use portcullis_http1::{Fields, Framing, KnownSet, Method, RequestHead, ResponseHead};
 use portcullis_http2::{Body, ErrorCode, Stream, StreamError};
@@ -11,7 +12,7 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, has_body};
 use crate::http2::{self, BodyMeter};
 use crate::outgoing::Outgoing;
-use crate::overload::{ClientSocket, SocketShare};
+use crate::overload::{Account, Amount, ClientConnection, Permit, Priority, SharedConnection};
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
 
@@ -36,7 +37,9 @@ pub(super) struct Http2<'c> {
     bytes_transferred: u64,
     /// The connection's count of large request bodies.
     uploads: &'c BodyMeter,
-    socket: &'c SocketShare,
+    connection_permits: &'c Rc<SharedConnection>,
+    /// For the part of the request body that has arrived and was not read.
+    unread_permit: Option<Permit>,
 }
 
 fn client_closed(_: StreamError) -> ProxyError {
@@ -52,7 +55,7 @@ impl<'c> Http2<'c> {
         stream: Stream,
         head: &RequestHead,
         uploads: &'c BodyMeter,
-        socket: &'c SocketShare,
+        connection_permits: &'c Rc<SharedConnection>,
     ) -> Http2<'c> {
         Http2 {
             stream,
@@ -64,7 +67,8 @@ impl<'c> Http2<'c> {
             upload_bytes: if let Framing::Length(length) = head.framing() { length } else { 0 },
             bytes_transferred: 0,
             uploads,
-            socket,
+            connection_permits,
+            unread_permit: None,
         }
     }
 
@@ -80,6 +84,15 @@ impl<'c> Http2<'c> {
     /// What is left to send of a complete response.
     pub(super) fn take_deferred_end(&mut self) -> Option<Box<DeferredEnd>> {
         self.deferred_end.take().filter(|_| self.ended)
+    }
+
+    /// Takes the permit for what the client has sent ahead. Its window allowed that before the request had a route.
+    #[inline]
+    fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
+        match &mut self.unread_permit {
+            Some(permit) => permit.resize(Amount::memory(self.stream.unread_bytes())),
+            None => Ok(()),
+        }
     }
 
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
@@ -114,7 +127,11 @@ impl Downstream for Http2<'_> {
             StreamError::Malformed => ProxyError::downstream(Stage::ReceiveBody, Reason::BadRequest),
             _ => ProxyError::downstream(Stage::ReceiveBody, Reason::ClientClosed),
         };
-        match ready!(self.stream.poll_body(cx, usize::MAX)).map_err(failed)? {
+        let Poll::Ready(body) = self.stream.poll_body(cx, usize::MAX) else {
+            self.hold_unread_body()?;
+            return Poll::Pending;
+        };
+        match body.map_err(failed)? {
             Body::Data(data) => {
                 self.bytes_transferred += data.len() as u64;
                 let is_large = self.upload_bytes > UNMEASURED_BYTES;
@@ -138,6 +155,9 @@ impl Downstream for Http2<'_> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+        if let Err(overloaded) = self.hold_unread_body() {
+            return Poll::Ready(overloaded);
+        }
         if self.ended { Poll::Pending } else { self.stream.poll_error(cx).map(client_closed) }
     }
 
@@ -145,8 +165,19 @@ impl Downstream for Http2<'_> {
         self.stream.note_forwarded();
     }
 
-    fn client_socket(&self) -> ClientSocket {
-        ClientSocket::Shared(self.socket.clone())
+    fn client_connection(&self) -> ClientConnection<'_> {
+        ClientConnection::Shared(self.connection_permits)
+    }
+
+    fn on_admitted(&mut self, account: &Rc<Account>, head: &RequestHead) -> Result<(), ProxyError> {
+        if head.framing() != Framing::None || self.connect {
+            self.unread_permit = Some(Permit::new(account, Priority::Buffered));
+        }
+        Ok(())
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.stream.output_bytes()
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {

@@ -70,7 +70,7 @@ impl DeferredEnd {
 
 /// Discards the rest of the upload, and then sends `end`.
 ///
-/// No route's account has such a stream, so it cannot be shed. It therefore moves to a small task, which frees the
+/// Such a stream holds no permit. It therefore moves to a small task, which frees the
 /// request's, and does not wait for the upload while memory is short.
 #[cold]
 pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<DeferredEnd>>, timer: Timer) {

@@ -14,6 +14,7 @@ use crate::connection::rejection::Rejection;
 use crate::exchange::websocket::{self, WEBSOCKET};
 use crate::exchange::{ConnectionContext, ExchangeOutcome, run};
 use crate::http2::{StreamTunnel, encode_target};
+use crate::overload::UnroutedRequest;
 use crate::reason::Reason;
 use crate::telemetry::Record;
 use crate::tunnel;
@@ -21,12 +22,17 @@ use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
 
 /// Serves one stream.
-pub(super) async fn serve(shared: Rc<SharedConnectionState>, request: IncomingRequest) {
+pub(super) async fn serve(
+    shared: Rc<SharedConnectionState>,
+    request: IncomingRequest,
+    unrouted: UnroutedRequest,
+) {
+    drop(unrouted);
     let worker = &shared.worker;
     let mut scratch = worker.scratches.take();
     let mut record = Record::new(shared.client.address, Version::Http2);
     let read = read_head(&shared, request.head, request.is_ended, &mut scratch.request);
-    let mut http2 = Http2::new(request.stream, &scratch.request, &shared.uploads, &shared.socket);
+    let mut http2 = Http2::new(request.stream, &scratch.request, &shared.uploads, &shared.permits);
     if let Err(rejection) = read {
         return reject(&shared, &mut http2, rejection, &mut record);
     }
@@ -105,5 +111,5 @@ async fn run_tunnel(
     let mut stream = StreamTunnel(http2.into_stream());
     let input = InBuf::new(&worker.buffers);
     (record.received, record.sent) =
-        tunnel::upgraded(&worker.splicer, &worker.metrics, &mut stream, input, &mut endpoint, received).await;
+        tunnel::upgraded(&worker.tunnels, &worker.metrics, &mut stream, input, &mut endpoint, received).await;
 }

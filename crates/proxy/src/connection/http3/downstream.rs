@@ -5,6 +5,7 @@ mod tunnel;
 use std::collections::VecDeque;
 use std::future::Future as _;
 use std::pin::pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -18,11 +19,13 @@ use super::SharedConnectionState;
 use super::control::Stopped;
 use super::frame::{Code, kind, write_header};
 use super::receive::{Part, ReceiveError, RequestReceiver};
+use super::receive_window::most_unread_bytes;
 use super::section::{self, SectionError};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, has_body};
 use crate::outgoing::Outgoing;
+use crate::overload::{Account, Amount, ClientConnection, Permit, Priority};
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
 
@@ -55,6 +58,10 @@ pub(super) struct Http3<'s> {
     connection_error: Option<Code>,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
+    /// For all of the request body that quinn may hold, since it does not say how much that is.
+    unread_permit: Option<Permit>,
+    /// For a complete response that has not been acknowledged.
+    delivery_permit: Option<Permit>,
 }
 
 fn client_closed(stage: Stage) -> ProxyError {
@@ -93,6 +100,8 @@ impl<'s> Http3<'s> {
             remaining_body,
             connection_error: None,
             bytes_transferred: 0,
+            unread_permit: None,
+            delivery_permit: None,
         }
     }
 
@@ -140,11 +149,27 @@ impl<'s> Http3<'s> {
     /// rest of the request (RFC 9114 §4.1).
     pub(super) async fn delivered(&mut self) {
         self.receiver.stop(Code::NoError);
+        self.unread_permit = None;
+        let unacknowledged = Amount::memory(self.most_unacknowledged_bytes());
+        if unacknowledged.bytes > READ_BUFFER_BYTES
+            && self.delivery_permit.as_mut().is_some_and(|permit| permit.resize(unacknowledged).is_err())
+        {
+            // It does not matter if the client has disconnected.
+            let _ = self.send.reset(Code::ExcessiveLoad.into());
+            return;
+        }
+
         let written = std::future::poll_fn(|cx| self.poll_flush(cx)).await;
         if written.is_ok() && !self.client_closed && !self.was_reset {
             // Either way the stream has ended.
             let _ = self.stopped.as_mut().await;
         }
+    }
+
+    /// Its part of what quinn may keep for the connection until the client acknowledges it.
+    fn most_unacknowledged_bytes(&self) -> usize {
+        let part = self.shared.send_window.size(&self.shared.worker) / self.shared.streams.get().max(1);
+        part.min(usize::try_from(self.bytes_transferred).unwrap_or(usize::MAX))
     }
 
     /// A section that exceeds the client's limit is not sent (RFC 9114 §4.2.2).
@@ -234,6 +259,23 @@ impl Downstream for Http3<'_> {
             self.client_closed = true;
         }
         if self.client_closed { Poll::Ready(client_closed(Stage::RelayResponse)) } else { Poll::Pending }
+    }
+
+    fn client_connection(&self) -> ClientConnection<'_> {
+        ClientConnection::Shared(&self.shared.permits)
+    }
+
+    fn on_admitted(&mut self, account: &Rc<Account>, head: &RequestHead) -> Result<(), ProxyError> {
+        self.delivery_permit = Some(Permit::new(account, Priority::Buffered));
+        let Some(bytes) = most_unread_bytes(self.shared, head) else { return Ok(()) };
+        self.unread_permit.insert(Permit::new(account, Priority::Required)).resize(Amount::memory(bytes))
+    }
+
+    fn held_bytes(&self) -> usize {
+        if self.out.is_empty() {
+            return 0;
+        }
+        self.out.iter().map(Bytes::len).sum::<usize>() + self.most_unacknowledged_bytes()
     }
 
     fn note_forwarded(&self) {

@@ -50,15 +50,20 @@ impl ReceiveWindow {
     }
 }
 
+/// How much of a request's body quinn may hold. `None` if it has none.
+pub(super) fn most_unread_bytes(shared: &SharedConnectionState, head: &RequestHead) -> Option<usize> {
+    let stream_window = shared.limits().h3_window_bytes.0;
+    match head.framing() {
+        Framing::None if head.upgrade().is_none() => None,
+        Framing::Length(length) => Some(stream_window.min(usize::try_from(length).unwrap_or(usize::MAX))),
+        _ => Some(stream_window),
+    }
+}
+
 impl WindowClaim<'_> {
     /// Makes room for the body of a request, if it has one.
     pub(super) fn new<'w>(shared: &'w SharedConnectionState, head: &RequestHead) -> Option<WindowClaim<'w>> {
-        let stream_window = shared.limits().h3_window_bytes.0;
-        let bytes = match head.framing() {
-            Framing::None if head.upgrade().is_none() => return None,
-            Framing::Length(length) => stream_window.min(usize::try_from(length).unwrap_or(usize::MAX)),
-            _ => stream_window,
-        };
+        let bytes = most_unread_bytes(shared, head)?;
         let window = &shared.receive_window;
         window.claimed.set(window.claimed.get().saturating_add(bytes));
         window.cover_claims(shared);

@@ -31,6 +31,11 @@ impl SendWindow {
         });
     }
 
+    /// In bytes.
+    pub(super) fn size(&self, worker: &Worker) -> usize {
+        self.0.borrow().as_ref().map_or(worker.shared.options.limits.h3_send_bytes.0, |window| window.size())
+    }
+
     /// Restores the initial window. Returns the grown one, which must be kept while unacknowledged data may fill it.
     pub(super) fn reset(&self, quic: &Connection, worker: &Worker) -> Option<Box<GrowingWindow>> {
         let window = self.0.take().filter(|window| window.has_grown())?;

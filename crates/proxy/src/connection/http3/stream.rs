@@ -125,7 +125,7 @@ async fn run_tunnel(
     if let Some(mut tunnel) = Tunnel::new(http3) {
         let from_client = InBuf::new(&worker.buffers);
         let moved = tunnel::upgraded(
-            &worker.splicer,
+            &worker.tunnels,
             &worker.metrics,
             &mut tunnel,
             from_client,

@@ -14,6 +14,7 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
+use crate::tunnel::TunnelStream;
 use crate::upstream::Upstream;
 
 /// How much of an HTTP/2 upload may wait in the kernel. It would otherwise take megabytes at once, so that the client's
@@ -148,6 +149,10 @@ impl Endpoint for Http1 {
 
     fn received(&self) -> u64 {
         self.received
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.upstream.stream.held_bytes()
     }
 
     /// A reset keeps the endpoint from taking a partial request as complete, and makes the kernel drop unsent data.

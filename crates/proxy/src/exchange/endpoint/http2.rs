@@ -231,5 +231,9 @@ impl Endpoint for Http2 {
         self.received
     }
 
+    fn held_bytes(&self) -> usize {
+        self.stream.as_ref().map_or(0, |stream| stream.unread_bytes() + stream.output_bytes())
+    }
+
     fn abandon(self, _: bool) {}
 }

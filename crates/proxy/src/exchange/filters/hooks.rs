@@ -12,7 +12,6 @@ use crate::exchange::client_options::{receive_deadline, receive_timeout, until};
 use crate::exchange::response::LocalResponse;
 use crate::exchange::route::RouteMatch;
 use crate::exchange::{ConnectionContext, Downstream, Exchange, RequestError};
-use crate::overload::cancellable;
 use crate::tables::BoundChain;
 
 /// A chain, and what its request hooks need to know about the route.
@@ -86,15 +85,10 @@ impl<D: Downstream> Exchange<'_, D> {
         let deadline = receive_deadline(ctx, self.record);
         // Taken out, because the chain adds to it while the host borrows the exchange.
         let mut active = std::mem::take(&mut self.filters.active);
-        let cancelled = self.cancelled();
         let mut host = FilterHost::new(self, hooks);
-        let outcome = {
-            let mut hooks = pin!(chain.on_request(&mut host, &mut active));
-            let running = pin!(async { Ok::<_, ProxyError>(until(ctx, deadline, hooks.as_mut()).await) });
-            cancellable(cancelled, running).await
-        };
+        let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut active))).await;
         host.exchange.filters.active = active;
-        let Some(outcome) = outcome? else { return Err(receive_timeout(self.scratch).into()) };
+        let Some(outcome) = outcome else { return Err(receive_timeout(self.scratch).into()) };
         match outcome {
             Ok(()) => match host.route {
                 RouteState::Changed(matched) => Ok(HooksOutcome::Rerouted(matched)),

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portcullis_filters::budget::{CpuShare, FilterBudgets};
+use portcullis_filters::budget::{CpuShare, FilterBudgets, MemoryAccount};
 use portcullis_filters::{
     BodyChunk, BodyFilter, BodySpool, ConnectionIdentities, ConnectionInfo, DeferredSubrequest,
     DynamicMetadata, FilterOutcomes, Host, PickedEndpoints, PresentedCertificate, ServiceId, SkippedFilters,
@@ -18,7 +18,6 @@ use portcullis_http1::RequestHead;
 use portcullis_model::{Filter, FilterKind, Origin, Rule};
 
 use super::{RequestHooks, body, subrequest};
-use crate::budget::Reservation;
 use crate::error::ProxyError;
 use crate::exchange::reroute::rematch;
 use crate::exchange::route::RouteMatch;
@@ -222,11 +221,20 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn reservation(&self) -> Box<dyn portcullis_filters::Reservation> {
-        Box::new(Reservation::new(&self.exchange.body_budget()))
+        Box::new(self.exchange.body_reservation())
     }
 
     fn spool(&self) -> Option<Box<dyn BodySpool>> {
-        Some(Box::new(Spool::new(self.exchange.namespace.get()?.clone())))
+        let namespace = self.exchange.namespace.get()?.clone();
+        Some(Box::new(Spool::new(namespace, &self.exchange.account()?)?))
+    }
+
+    fn route_account(&self) -> Option<Rc<dyn MemoryAccount>> {
+        Some(self.exchange.account()?)
+    }
+
+    fn script_account(&self, namespace: &str) -> Option<Rc<dyn MemoryAccount>> {
+        Some(self.exchange.ctx.worker.overload.script_account(namespace))
     }
 
     fn budgets(&self) -> &FilterBudgets {
@@ -245,7 +253,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn streaming_call(&self, service: ServiceId, head: RequestHead) -> Box<dyn StreamingCall> {
-        Box::new(CallHandle::new(self.exchange.ctx.worker, self.hooks.bound.service(service), head))
+        let backend = self.hooks.bound.service(service);
+        Box::new(CallHandle::new(self.exchange.ctx.worker, self.exchange.account(), backend, head))
     }
 
     fn picker_timeout(&self) -> Option<Duration> {
@@ -273,11 +282,12 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn sender(&self, service: ServiceId, timeout: Duration, limit: usize) -> Option<SubrequestSender> {
-        Some(subrequest::sender(self.exchange.ctx.worker, self.hooks.bound.service(service)?, timeout, limit))
+        let backend = self.hooks.bound.service(service)?;
+        Some(subrequest::sender(self.exchange.ctx.worker, self.exchange.account(), backend, timeout, limit))
     }
 
     fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest {
-        subrequest::defer(self.exchange.ctx.worker, self.hooks.bound, subrequest)
+        subrequest::defer(self.exchange.ctx.worker, self.exchange.account(), self.hooks.bound, subrequest)
     }
 }
 

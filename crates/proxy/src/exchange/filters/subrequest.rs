@@ -11,6 +11,7 @@ use super::host::FilterHost;
 use crate::error::{ProxyError, Stage};
 use crate::exchange::subrequest_client::SubrequestClient;
 use crate::exchange::{ConnectionContext, Downstream, Exchange, RequestError, call, send};
+use crate::overload::{Account, Priority};
 use crate::tables::BoundChain;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
@@ -28,6 +29,7 @@ pub(super) async fn forward<D: Downstream>(
     let limits = &worker.shared.options.limits;
     let mut scratch = worker.scratches.take();
     scratch.request = head;
+    let account = host.exchange.account();
     let mut client = SubrequestClient::new(Some(host.exchange.down), body, limits.auth_answer_bytes.0);
     let (timer, deadline) = (worker.timer(), worker.timer());
     let ctx = ConnectionContext::new(worker, &timer, host.exchange.ctx.client);
@@ -39,6 +41,7 @@ pub(super) async fn forward<D: Downstream>(
     let retry = host.hooks.bound.chain.retry(service).cloned().map(Box::new);
     let policy = RoutePolicy { request_timeout, retry, ..RoutePolicy::default() };
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut client, &mut record);
+    exchange.admit_for(account, Priority::Required)?;
     deadline.set(timeout.unwrap_or(limits.auth_timeout));
     let forwarding = exchange.forward(&policy, backend, None);
     let Some(forwarded) = with_timeout(&deadline, forwarding).await else {
@@ -54,14 +57,19 @@ pub(super) async fn forward<D: Downstream>(
 }
 
 /// Prepares a gRPC call that runs in its own task, so that it can outlive the request.
-pub(super) fn defer(worker: &Rc<Worker>, bound: &BoundChain, subrequest: Subrequest) -> DeferredSubrequest {
+pub(super) fn defer(
+    worker: &Rc<Worker>,
+    account: Option<Rc<Account>>,
+    bound: &BoundChain,
+    subrequest: Subrequest,
+) -> DeferredSubrequest {
     let Subrequest { service, head, timeout, failure_reason, .. } = subrequest;
     let (worker, backend) = (Rc::clone(worker), bound.service(service).cloned());
     let timeout = timeout.unwrap_or(worker.shared.options.limits.auth_timeout);
     let tasks = worker.tasks.clone();
     let send = move |body| async move {
         let Some(backend) = backend else { return };
-        if let Err(error) = call(&worker, &backend, (head, body), timeout).await {
+        if let Err(error) = call(&worker, account, &backend, (head, body), timeout).await {
             tracing::debug!(reason = failure_reason.as_str(), error, "a call after the response failed");
         }
     };
@@ -71,6 +79,7 @@ pub(super) fn defer(worker: &Rc<Worker>, bound: &BoundChain, subrequest: Subrequ
 /// Prepares a request that does not borrow the exchange, so that a response hook can wait for it.
 pub(super) fn sender(
     worker: &Rc<Worker>,
+    account: Option<Rc<Account>>,
     backend: &Arc<Backend>,
     timeout: Duration,
     limit: usize,
@@ -78,6 +87,6 @@ pub(super) fn sender(
     let (worker, backend) = (Rc::clone(worker), Arc::clone(backend));
     Box::new(move |head, body| {
         let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
-        Box::pin(async move { send(&worker, (&policy, &backend), (head, body), limit).await.ok() })
+        Box::pin(async move { send(&worker, account, (&policy, &backend), (head, body), limit).await.ok() })
     })
 }

@@ -6,11 +6,9 @@
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use futures::FutureExt;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
@@ -18,9 +16,8 @@ use super::batch::{self, Batch, GroDetector};
 use super::probe::Probe;
 use super::socket::Peer;
 use super::{Flows, READS_PER_YIELD};
-use crate::error::ProxyError;
 use crate::l4::{L4Listener, select};
-use crate::overload::{Admission, CountedSocket, cancellable};
+use crate::overload::CountedSocket;
 use crate::reason::Reason;
 use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::Timer;
@@ -219,7 +216,7 @@ async fn serve(
     record: &mut SessionRecord,
 ) -> Reason {
     let worker = &flows.worker;
-    let cluster = select::backend(&listener, None, worker, record);
+    let cluster = select::backend(&listener, None, worker, select::L4Client::Udp, record);
     drop(listener); // do not keep the configuration alive for the whole flow
     let opened = match cluster {
         Ok(cluster) => select::datagrams(worker, &cluster, record).await.map(|opened| (opened, cluster)),
@@ -228,6 +225,7 @@ async fn serve(
     match opened {
         Ok(((DatagramSocket { socket, alternatives }, target), cluster)) => {
             let _counted = CountedSocket::new();
+            worker.overload.on_new_connection();
             let mut socket = Rc::new(socket);
             // The runtime must first learn that the new socket is writable.
             if socket.writable().await.is_err() {
@@ -239,9 +237,7 @@ async fn serve(
                 socket = replying;
             }
             flow.open(flows, &socket, cluster, target);
-            let relaying = pin!(relay_replies(flows, peer, flow, &socket).map(Ok));
-            let relayed = cancellable(record.admission.as_ref().map(Admission::cancelled), relaying).await;
-            relayed.unwrap_or_else(|error: ProxyError| error.reason)
+            relay_replies(flows, peer, flow, &socket).await
         }
         Err(Reason::Overloaded) => Reason::Overloaded, // the next datagram may find room
         Err(reason) => {

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::opening::AwaitedSettings;
-use super::{Http2Connection, ReceiveMemory, Settings};
+use super::{Http2Connection, Settings};
 use crate::error::ProxyError;
 use crate::http2::{Keepalive, Transport, WindowTuner};
 use crate::reason::Reason;
@@ -34,19 +34,14 @@ pub(super) async fn drive(
     conn: Weak<Http2Connection>,
     awaited_settings: AwaitedSettings,
     settings: Settings,
-    memory: ReceiveMemory,
+    budget: Rc<WindowBudget>,
     timer: Timer,
 ) {
     let mut keepalive = Keepalive::new(settings.ping, settings.ping_timeout, timer.new_timer());
     let mut tuner = None;
     let mut awaited_settings = Some(awaited_settings);
-    let ReceiveMemory { window_budget: budget, overload } = memory;
-    let must_yield = || {
-        overload.tick();
-        overload.is_short_of_memory()
-    };
     let is_finished = poll_fn(|cx| {
-        if transport.poll_receive_in_turns(cx, &must_yield).is_ready() {
+        if transport.poll_receive_in_turns(cx).is_ready() {
             return Poll::Ready(false);
         }
         awaited_settings.take_if(|_| transport.connection.has_settings());

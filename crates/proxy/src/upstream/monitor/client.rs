@@ -14,6 +14,7 @@ use portcullis_model::Hostname;
 use super::shared_probe::SharedProbes;
 use crate::budget::Throttle;
 use crate::http2::Transport;
+use crate::overload::ReceiveBuffer;
 use crate::reason::Reason;
 use crate::upstream::cluster::Target;
 use crate::upstream::connect::{self, AddressPolicy, ConnectRequest};
@@ -73,7 +74,12 @@ impl ProbeClient {
         target: &Target,
         requirement: ProtocolRequirement,
     ) -> Result<UpstreamStream, ProbeError> {
-        let request = ConnectRequest { requirement, client: None, permit: None };
+        let request = ConnectRequest {
+            requirement,
+            client: None,
+            permit: None,
+            receive_buffer: ReceiveBuffer::Default,
+        };
         let connected = connect::connect(target, request, &self.dns, &self.addresses).await;
         connected.map_err(|error| ProbeError::Connect(error.reason))
     }

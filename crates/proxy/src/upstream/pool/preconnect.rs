@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
 use crate::budget::Reservation;
+use crate::overload::ReceiveBuffer;
 use crate::timer::Timer;
 use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
@@ -87,7 +88,8 @@ impl Pools {
         timeout: Duration,
     ) {
         let (permit, endpoint) = (planned.permit.take(), &planned.endpoint);
-        let connected = self.connect(endpoint, requirement, permit, timer, timeout).await;
+        let connected =
+            self.connect(endpoint, requirement, permit, ReceiveBuffer::Default, timer, timeout).await;
         match connected {
             Ok(UpstreamConnection::Http1(upstream)) => {
                 endpoint.idle.push(upstream.stream, Instant::now(), self.max_idle);

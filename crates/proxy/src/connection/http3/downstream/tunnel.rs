@@ -37,7 +37,11 @@ impl<'h, 's> Tunnel<'h, 's> {
     }
 }
 
-impl crate::tunnel::TunnelStream for Tunnel<'_, '_> {}
+impl crate::tunnel::TunnelStream for Tunnel<'_, '_> {
+    fn held_bytes(&self) -> usize {
+        self.http3.held_bytes()
+    }
+}
 
 impl AsyncRead for Tunnel<'_, '_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

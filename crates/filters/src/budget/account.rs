@@ -1,0 +1,49 @@
+//! How a reservation of memory is charged to the pool of the whole process, which the proxy keeps.
+
+use std::rc::Rc;
+
+/// What a permit is for. An owner is refused the optional ones first.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    /// The request is served without it too: an encoder, a large buffer, a mirror, the copy of a body for a retry.
+    Optional,
+    /// The request gets 503 without it.
+    Required,
+    /// Data that waits for a receiver that does not keep up. The transfer ends without it.
+    Buffered,
+}
+
+/// The memory permits of one route. All amounts are in bytes.
+#[doc(hidden)]
+pub trait MemoryAccount {
+    /// Takes a permit. False if the route may not have that much more.
+    fn try_acquire(&self, bytes: usize, priority: Priority) -> bool;
+
+    /// Takes a permit for memory that is in use already, and that [`affordable`](Self::affordable) has limited.
+    fn acquire(&self, bytes: usize, priority: Priority);
+
+    /// Returns a permit, or a part of one.
+    fn release(&self, bytes: usize, priority: Priority);
+
+    /// About the largest permit up to `wanted` that would be granted now.
+    fn affordable(&self, wanted: usize, priority: Priority) -> usize;
+}
+
+/// The permits that a reservation takes.
+#[doc(hidden)]
+pub struct Charge {
+    /// Whose they are.
+    pub account: Rc<dyn MemoryAccount>,
+    /// What they are for.
+    pub priority: Priority,
+    /// The bytes of memory for each reserved byte.
+    pub copies: usize,
+}
+
+impl Charge {
+    /// For memory that is not copied.
+    pub(crate) fn new(account: Rc<dyn MemoryAccount>, priority: Priority) -> Charge {
+        Charge { account, priority, copies: 1 }
+    }
+}

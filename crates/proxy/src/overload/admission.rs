@@ -1,0 +1,231 @@
+//! The permits of one request. Tunnels, L4 connections, UDP flows and the calls of filters count as requests.
+
+use std::rc::Rc;
+use std::task::Context;
+
+use portcullis_filters::budget::Priority;
+
+use super::accounts::Account;
+use super::costs::{self, LARGE_BUFFERS_BYTES, SMALL_SOCKET_BACKLOG_BYTES, SOCKET_BACKLOG_BYTES};
+use super::pools::Amount;
+use super::port_slots::LimitedPort;
+use super::progress::{OpenRequest, RequestProgress};
+use super::shared_connection::SharedConnection;
+use super::socket_buffers::ReceiveBuffer;
+use crate::error::ProxyError;
+
+/// A route's new connections get the kernel's receive buffer until it holds this fraction of the memory.
+const DEFAULT_BUFFERS_DIVISOR: usize = 8;
+
+/// What a new request holds.
+pub(crate) struct RequestCost<'c> {
+    /// Its state and its head.
+    pub(crate) bytes: usize,
+    /// The length of its body, or `usize::MAX` if that is unknown.
+    pub(crate) body_bytes: usize,
+    pub(crate) client: ClientConnection<'c>,
+    pub(crate) port: Option<&'c LimitedPort>,
+}
+
+/// The connection that a request has arrived on.
+#[derive(Clone, Copy)]
+pub(crate) enum ClientConnection<'c> {
+    /// A UDP flow has none, and neither has a request that the proxy makes for a route.
+    None,
+    /// It carries no other request meanwhile.
+    Own {
+        is_tls: bool,
+    },
+    Shared(&'c Rc<SharedConnection>),
+}
+
+/// What a transfer holds while it waits.
+#[derive(Clone, Copy)]
+pub(crate) struct Backlog {
+    /// The memory of its buffers.
+    pub(crate) bytes: usize,
+    /// Its receiver does not keep up, so the kernel's buffers are full too.
+    pub(crate) is_stalled: bool,
+}
+
+/// A request's permits, and its entry in its route's account. Both end on drop.
+pub(crate) struct Admission {
+    account: Rc<Account>,
+    key: usize,
+    /// [`Priority::Optional`] for a mirrored request.
+    priority: Priority,
+    /// The route was last refused large buffers for it.
+    has_small_buffers: bool,
+    /// The request itself, and a client connection of its own.
+    held: Amount,
+    /// The part of `held` that is not for that connection, in bytes.
+    request_bytes: usize,
+    /// A connection of its own to an endpoint.
+    endpoint: Amount,
+    buffered_bytes: usize,
+    /// Set if it holds a slot of that port.
+    port: Option<Box<LimitedPort>>,
+    shared_client: Option<Rc<SharedConnection>>,
+    shared_endpoint: Option<Rc<SharedConnection>>,
+}
+
+impl Admission {
+    /// Takes the permits for a new request. Fails if its route may not have them.
+    #[inline]
+    pub(crate) fn new(
+        account: Rc<Account>,
+        cost: &RequestCost<'_>,
+        priority: Priority,
+    ) -> Result<Admission, ProxyError> {
+        let mut held = Amount::memory(cost.bytes);
+        let mut own_port = None;
+        if let ClientConnection::Own { is_tls } = cost.client {
+            held = held + costs::tcp_connection(is_tls);
+            own_port = cost.port;
+            if cost.body_bytes > 0 && account.batch.shared.counts_socket_buffers() {
+                held.bytes += cost.body_bytes.min(ReceiveBuffer::Default.bytes());
+            }
+        }
+        let port = account.take_connection(held, priority, own_port)?;
+
+        let key = account.requests.borrow_mut().insert(OpenRequest::default());
+        let mut admission = Admission {
+            account,
+            key,
+            priority,
+            has_small_buffers: false,
+            held,
+            request_bytes: cost.bytes,
+            endpoint: Amount::ZERO,
+            buffered_bytes: 0,
+            port,
+            shared_client: None,
+            shared_endpoint: None,
+        };
+        if let ClientConnection::Shared(connection) = cost.client {
+            connection.enter(&admission.account, priority, cost.port)?;
+            admission.shared_client = Some(Rc::clone(connection));
+        }
+        Ok(admission)
+    }
+
+    pub(crate) fn account(&self) -> &Rc<Account> {
+        &self.account
+    }
+
+    /// The receive buffer for a new connection to an endpoint nearby.
+    pub(crate) fn affordable_receive_buffer(&self) -> ReceiveBuffer {
+        if !self.account.batch.shared.counts_socket_buffers() {
+            return ReceiveBuffer::Default;
+        }
+        let is_affordable = self.account.holds_less_than(DEFAULT_BUFFERS_DIVISOR)
+            && self.account.can_afford(ReceiveBuffer::Default.bytes(), Priority::Optional);
+        if is_affordable { ReceiveBuffer::Default } else { ReceiveBuffer::Small }
+    }
+
+    /// Takes the permit for a connection of its own to an endpoint, in place of any earlier one.
+    #[inline]
+    pub(crate) fn use_own_endpoint(
+        &mut self,
+        is_tls: bool,
+        receive_buffer: impl FnOnce() -> ReceiveBuffer,
+    ) -> Result<(), ProxyError> {
+        self.leave_shared_endpoint();
+        let mut cost = costs::tcp_connection(is_tls);
+        if self.account.batch.shared.counts_socket_buffers() {
+            cost.bytes += receive_buffer().bytes();
+        }
+        let resized = self.account.resize(&mut self.endpoint, cost, self.priority);
+        resized.map_err(|resource| self.account.refusal(resource, self.priority))
+    }
+
+    /// Takes the permit for an HTTP/2 connection to an endpoint, in place of any earlier one.
+    pub(crate) fn use_shared_endpoint(
+        &mut self,
+        connection: &Rc<SharedConnection>,
+    ) -> Result<(), ProxyError> {
+        self.leave_shared_endpoint();
+        if self.endpoint != Amount::ZERO {
+            self.account.put_back(std::mem::take(&mut self.endpoint), self.priority);
+        }
+        connection.enter(&self.account, self.priority, None)?;
+        self.shared_endpoint = Some(Rc::clone(connection));
+        Ok(())
+    }
+
+    #[inline]
+    fn leave_shared_endpoint(&mut self) {
+        if let Some(connection) = self.shared_endpoint.take() {
+            connection.leave(&self.account);
+        }
+    }
+
+    /// Returns the permit for the head of a request that has become a tunnel.
+    pub(crate) fn become_tunnel(&mut self) {
+        let freed = Amount::memory(self.request_bytes.saturating_sub(costs::request_bytes(0)));
+        self.request_bytes -= freed.bytes;
+        self.held = self.held - freed;
+        self.account.put_back(freed, self.priority);
+    }
+
+    /// Whether the next read of a body may fill large buffers. `limit_sockets` is called when that ends, if the kernel's
+    /// buffers count too.
+    #[inline]
+    pub(crate) fn allows_large_buffers(&mut self, limit_sockets: impl FnOnce()) -> bool {
+        let had_small_buffers = self.has_small_buffers;
+        self.has_small_buffers = !self.account.can_afford(LARGE_BUFFERS_BYTES, Priority::Optional);
+        if self.has_small_buffers && !had_small_buffers && self.account.batch.shared.counts_socket_buffers() {
+            limit_sockets();
+        }
+        !self.has_small_buffers
+    }
+
+    /// Takes the permit for what a transfer holds while it waits. Fails if its route has too much such data already: the
+    /// transfer must then end.
+    #[inline]
+    pub(crate) fn hold(&mut self, backlog: Backlog) -> Result<(), ProxyError> {
+        let mut bytes = backlog.bytes;
+        if backlog.is_stalled && self.account.batch.shared.counts_socket_buffers() {
+            bytes += if self.has_small_buffers { SMALL_SOCKET_BACKLOG_BYTES } else { SOCKET_BACKLOG_BYTES };
+        }
+        if bytes == self.buffered_bytes {
+            return Ok(());
+        }
+
+        let mut held = Amount::memory(self.buffered_bytes);
+        let resized = self.account.resize(&mut held, Amount::memory(bytes), Priority::Buffered);
+        self.buffered_bytes = held.bytes;
+        resized.map_err(|resource| self.account.refusal(resource, Priority::Buffered))
+    }
+
+    /// Changes what is known about the request's progress.
+    #[inline]
+    pub(crate) fn update_progress(&self, update: impl FnOnce(&mut RequestProgress)) {
+        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
+            update(&mut request.progress);
+        }
+    }
+
+    /// Lets a survey wake the request's task for its details.
+    #[inline]
+    pub(crate) fn register_waker(&self, cx: &Context<'_>) {
+        if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {
+            request.register_waker(cx);
+        }
+    }
+}
+
+impl Drop for Admission {
+    #[inline]
+    fn drop(&mut self) {
+        self.account.requests.borrow_mut().try_remove(self.key);
+        self.leave_shared_endpoint();
+        if let Some(connection) = &self.shared_client {
+            connection.leave(&self.account);
+        }
+        if self.buffered_bytes > 0 {
+            self.account.put_back(Amount::memory(self.buffered_bytes), Priority::Buffered);
+        }
+        self.account.put_back_connection(self.held + self.endpoint, self.port.take());
+    }
+}

@@ -1,0 +1,50 @@
+//! The memory that permits stand for, in bytes. `tests/permits` compares these with what is really allocated.
+
+use super::pools::Amount;
+
+/// A request without its head and body: its task and its state.
+const REQUEST_BYTES: usize = 9 << 10;
+/// A head is kept as received and as sent, in buffers that have grown by doubling. Filters may keep copies.
+pub(crate) const HEAD_COPIES: usize = 5;
+/// A body that a filter buffers is kept in parts, joined, and encoded for a service.
+pub(crate) const BODY_COPIES: usize = 3;
+/// The state of an L4 connection or a UDP flow.
+pub(crate) const SESSION_BYTES: usize = 4 << 10;
+
+const SOCKET_BYTES: usize = 1 << 10;
+/// The keys of a TLS connection, and its buffer for one record.
+const TLS_BYTES: usize = 12 << 10;
+/// The HPACK tables of an HTTP/2 connection, and its buffer for one frame.
+const HTTP2_BYTES: usize = 8 << 10;
+const QUIC_BYTES: usize = 64 << 10;
+
+/// What TLS keeps for a socket that is full. It is the default buffer limit of rustls, and one record.
+pub(crate) const TLS_BACKLOG_BYTES: usize = 80 << 10;
+
+/// About the most that the large buffers of one transfer hold, with those of its sockets.
+pub(super) const LARGE_BUFFERS_BYTES: usize = 512 << 10;
+
+/// What the kernel holds for a receiver that does not keep up: data that is unsent, and data in flight.
+pub(super) const SOCKET_BACKLOG_BYTES: usize = 256 << 10;
+/// The same once the socket takes only [`MIN_UNSENT_BYTES`].
+pub(super) const SMALL_SOCKET_BACKLOG_BYTES: usize = 32 << 10;
+/// What the kernel may buffer for a client whose route may not have large buffers.
+pub(crate) const MIN_UNSENT_BYTES: u32 = 16 << 10;
+
+/// A request whose head has this many bytes.
+pub(crate) const fn request_bytes(head_bytes: usize) -> usize {
+    REQUEST_BYTES + HEAD_COPIES * head_bytes
+}
+
+/// A TCP connection, without the kernel's buffers.
+pub(crate) const fn tcp_connection(is_tls: bool) -> Amount {
+    Amount { bytes: if is_tls { SOCKET_BYTES + TLS_BYTES } else { SOCKET_BYTES }, descriptors: 1 }
+}
+
+/// An HTTP/2 connection, without its streams and the kernel's buffers.
+pub(crate) const fn http2_connection(is_tls: bool) -> Amount {
+    Amount { bytes: tcp_connection(is_tls).bytes + HTTP2_BYTES, descriptors: 1 }
+}
+
+/// A QUIC connection, without its streams.
+pub(crate) const QUIC_CONNECTION: Amount = Amount::memory(QUIC_BYTES);

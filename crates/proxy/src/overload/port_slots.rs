@@ -1,0 +1,57 @@
+//! The pools of ports, if `connections-per-port` is set. A connection holds a slot for as long as it has a request.
+
+use std::sync::Mutex;
+
+use hashbrown::HashMap;
+use portcullis_filters::budget::Priority;
+use portcullis_model::{BindAddress, Origin};
+
+use super::allocator::{Allocator, Holding};
+use super::lock;
+
+const ONE_SLOT: Holding = Holding { total: 1, buffered: 0 };
+
+/// The port of a request, and its limit.
+#[derive(Clone, Copy)]
+pub(crate) struct LimitedPort {
+    pub(crate) address: BindAddress,
+    /// In connections.
+    pub(crate) limit: usize,
+    /// It has several routes. An only route need not leave room for others.
+    pub(crate) is_shared: bool,
+}
+
+/// The pools of the ports that have a request.
+#[derive(Default)]
+pub(super) struct PortSlots {
+    pools: Mutex<HashMap<BindAddress, Allocator>>,
+}
+
+impl PortSlots {
+    /// Takes a slot, unless the route may have no more.
+    pub(super) fn try_acquire(&self, port: LimitedPort, route: &Origin) -> bool {
+        let mut pools = lock(&self.pools);
+        let pool = pools.entry(port.address).or_insert_with(|| Allocator::new(port.limit));
+        if port.is_shared && !pool.may_grant(route, 1, Priority::Required) {
+            return false;
+        }
+        pool.grant(1);
+        pool.report(route, Holding::default(), ONE_SLOT);
+        true
+    }
+
+    pub(super) fn release(&self, address: &BindAddress, route: &Origin) {
+        let mut pools = lock(&self.pools);
+        let Some(pool) = pools.get_mut(address) else { return };
+        pool.release(1);
+        pool.report(route, ONE_SLOT, Holding::default());
+        if pool.granted() == 0 {
+            pools.remove(address);
+        }
+    }
+
+    /// How many of a port's connections have a request, at most.
+    pub(super) fn granted(&self, address: &BindAddress) -> usize {
+        lock(&self.pools).get(address).map_or(0, Allocator::granted)
+    }
+}
