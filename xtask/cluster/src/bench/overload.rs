@@ -13,6 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use clap::builder::RangedU64ValueParser;
 use xtask::process::{self, Failure};
 
 use super::harness::{Core, Harness, local, write};
@@ -20,7 +21,7 @@ use super::server::Server;
 use super::{baselines, record, suite};
 use cgroup::OwnedCgroup;
 use loads::Load;
-use outcome::Outcome;
+use outcome::{FIRST_ROUND, Outcome};
 use report::Results;
 use tenants::{Target, Tenants, Timing};
 
@@ -35,6 +36,9 @@ pub(crate) struct Options {
     /// Print the names of the cases, and run none.
     #[arg(long)]
     list: bool,
+    /// How often each case runs on its proxy. Memory is judged from the second round on.
+    #[arg(long, default_value_t = 2, value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
+    rounds: usize,
     #[command(flatten)]
     timing: Timing,
     /// Also run each case with `portcullis run --envoy`. Its verdicts do not affect the exit code.
@@ -44,7 +48,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FOLDER")]
     output: Option<PathBuf>,
     /// Replace testing/bench/overload.json, and write the performance page.
-    #[arg(long, conflicts_with_all = ["case", "list", "recovery"])]
+    #[arg(long, conflicts_with_all = ["case", "list", "recovery", "rounds"])]
     record: bool,
     /// Print every command and keep the configurations, to repeat a case by hand.
     #[arg(long)]
@@ -68,11 +72,11 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
         command: suite::command_line(),
         ..Results::default()
     };
-    let run = Run { harness: &harness, timing: options.timing, output: &output };
+    let run = Run { harness: &harness, rounds: options.rounds, timing: options.timing, output: &output };
     for load in loads {
-        results.native.push(run.measure(load, None)?);
+        results.native.extend(run.measure(load, None)?);
         if let Some(envoy) = &envoy {
-            results.envoy.push(run.measure(load, Some(envoy))?);
+            results.envoy.extend(run.measure(load, Some(envoy))?);
         }
     }
     println!("{}\nThe proxy's logs are in {}.", results.tables(), output.display());
@@ -81,19 +85,20 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
     }
     match results.native.iter().filter(|outcome| !outcome.problems().is_empty()).count() {
         0 => Ok(()),
-        cases => Err(Failure::Other(format!("cases that failed: {cases}"))),
+        rounds => Err(Failure::Other(format!("rounds that failed: {rounds}"))),
     }
 }
 
 struct Run<'a> {
     harness: &'a Harness,
+    rounds: usize,
     timing: Timing,
     output: &'a Path,
 }
 
 impl Run<'_> {
-    /// Each case has a new proxy in a new cgroup.
-    fn measure(&self, load: &Load, envoy: Option<&Path>) -> Result<Outcome, Failure> {
+    /// Each case has a new proxy in a new cgroup, for all of its rounds.
+    fn measure(&self, load: &Load, envoy: Option<&Path>) -> Result<Vec<Outcome>, Failure> {
         let cgroup = OwnedCgroup::create()?;
         let slot = self.harness.slot()?;
         let admin = self.harness.port()?;
@@ -115,8 +120,15 @@ impl Run<'_> {
         let mut proxy = Server::start(self.harness.log_command(&mut command), slot, Some(admin))?;
 
         let mut target = Target { proxy: &mut proxy, cgroup: &cgroup, listener, admin: local(admin) };
-        let outcome = tenants.overload(&mut target, load, self.timing)?;
-        println!("{engine}: {}", report::details(&outcome));
-        Ok(outcome)
+        let mut outcomes = Vec::new();
+        for round in FIRST_ROUND..=self.rounds {
+            let outcome = tenants.overload(&mut target, load, round, self.timing)?;
+            println!("{engine}: {}", report::details(&outcome));
+            outcomes.push(outcome);
+            if target.proxy.exit_status().is_some() {
+                break;
+            }
+        }
+        Ok(outcomes)
     }
 }

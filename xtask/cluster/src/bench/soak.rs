@@ -50,7 +50,8 @@ pub(crate) struct Options {
     #[arg(value_parser = value_parser!(u32).range(1..=100))]
     changes: u32,
     /// How often each case of `bench overload` runs at the end (with Envoy, the default is 0). They need a cgroup.
-    #[arg(long, value_name = "ROUNDS", default_value_t = 1, default_value_if("engine", "envoy", "0"))]
+    /// Memory is judged from the second round on.
+    #[arg(long, value_name = "ROUNDS", default_value_t = 2, default_value_if("engine", "envoy", "0"))]
     overloads: usize,
     /// Run only the overloads whose name contains this text (repeatable).
     #[arg(long, value_name = "TEXT")]
@@ -85,8 +86,10 @@ impl Options {
         Duration::from_secs(60) * self.minutes
     }
 
+    /// The loads of one round.
     fn loads(&self) -> Result<Vec<&'static Load>, Failure> {
-        Ok(loads::select(&self.case)?.repeat(self.overloads))
+        let loads = loads::select(&self.case)?;
+        Ok(if self.overloads == 0 { Vec::new() } else { loads })
     }
 }
 

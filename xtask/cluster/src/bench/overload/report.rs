@@ -39,11 +39,12 @@ pub(in crate::bench) fn section(results: &Results) -> String {
     format!("{INTRODUCTION}\n{date}, {machine}, `{command}`\n\n{}", results.tables())
 }
 
-/// A row for each case.
+/// A row for each case and round.
 pub(in crate::bench) fn summary(outcomes: &[Outcome]) -> String {
     let header = [
         "case",
         "verdict",
+        "round",
         "noisy requests at once",
         "quiet failures",
         "quiet p99, ms",
@@ -68,10 +69,11 @@ fn row(outcome: &Outcome) -> Vec<String> {
     } else {
         "**failed**"
     };
-    let has_recovered = outcome.exit.is_none() && outcome.end.excess(&outcome.start).is_empty();
+    let has_recovered = outcome.exit.is_none() && outcome.excess().is_empty();
     vec![
         outcome.name.clone(),
         verdict.to_owned(),
+        outcome.round.to_string(),
         thousands(outcome.requests as i64),
         failed_of(&quiet.failures, quiet.requests),
         number(quiet.p99),
@@ -85,14 +87,13 @@ fn row(outcome: &Outcome) -> Vec<String> {
 }
 
 pub(in crate::bench) fn problem_line(outcome: &Outcome) -> String {
-    format!("{}: {}", outcome.name, outcome.problems().join("; "))
+    format!("{}, round {}: {}", outcome.name, outcome.round, outcome.problems().join("; "))
 }
 
 /// A line for each failed case, but one for all that only did not recover: in one process, each inherits what the
 /// previous ones left behind.
 pub(in crate::bench) fn problem_summary<'a>(failed: impl Iterator<Item = &'a Outcome>) -> Vec<String> {
-    let (unrecovered, others): (Vec<_>, Vec<_>) =
-        failed.partition(|it| it.problems() == it.end.excess(&it.start));
+    let (unrecovered, others): (Vec<_>, Vec<_>) = failed.partition(|it| it.problems() == it.excess());
     let mut lines: Vec<String> = others.into_iter().map(problem_line).collect();
     if let Some(largest) =
         unrecovered.iter().max_by(|one, other| one.end.resident.total_cmp(&other.end.resident))
@@ -113,7 +114,7 @@ pub(in crate::bench) fn details(outcome: &Outcome) -> String {
     let mut noisy = outcome.noisy.clone();
     let sent = noisy.remove(SENT).unwrap_or_default();
     let lines = [
-        format!("{}: {verdict}", outcome.name),
+        format!("{}, round {}: {verdict}", outcome.name, outcome.round),
         format!("process: {}, {} OOM kills", outcome.exit.as_deref().unwrap_or("running"), outcome.oom_kills),
         format!(
             "quiet: {} failed{}, p99 {} ms, {} reconnects",
@@ -162,6 +163,6 @@ fn kinds(counts: &Counts) -> String {
 
 /// A figure at the start, at its peak and at the end.
 fn course(outcome: &Outcome, figure: fn(&Usage) -> f64) -> String {
-    let usages = [&outcome.start, &outcome.peak, &outcome.end];
+    let usages = [&outcome.baseline.start, &outcome.peak, &outcome.end];
     usages.map(|usage| thousands(figure(usage).round() as i64)).join(" / ")
 }

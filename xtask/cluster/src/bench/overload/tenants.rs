@@ -13,7 +13,7 @@ use xtask::process::{self, Failure};
 
 use super::cgroup::Cgroup;
 use super::loads::Load;
-use super::outcome::{Outcome, Usage};
+use super::outcome::{Baseline, Outcome, Usage};
 use crate::bench::harness::{Core, Harness, source, write};
 use crate::bench::server::{self, Server};
 use crate::bench::template;
@@ -26,6 +26,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 const QUIET_TIMEOUT: &str = "-patience=5s";
 /// Longer than `body-timeout` and `upstream-h2-idle-timeout`.
 const RECOVERY_SECONDS: u64 = 70;
+/// The proxy frees all spare memory every 10 s, and its allocator then releases the pages.
+const RELEASE_TIME: Duration = Duration::from_secs(12);
 
 /// The phases of a case.
 #[derive(Clone, Copy, clap::Args)]
@@ -33,7 +35,7 @@ pub(in crate::bench) struct Timing {
     /// The length of each overload.
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u64).range(4..))]
     seconds: u64,
-    /// The longest wait for memory and descriptors to return after an overload.
+    /// The longest wait for descriptors to return after an overload.
     #[arg(long, value_name = "SECONDS", default_value_t = RECOVERY_SECONDS)]
     recovery: u64,
 }
@@ -55,8 +57,8 @@ pub(in crate::bench) struct Tenants<'a> {
     /// Read once, so that editing the sources does not affect a run.
     quiet_template: String,
     version: usize,
-    /// Before the first load. Later loads are compared with it too, so that small leaks add up.
-    start: Option<Usage>,
+    /// Set by the first load, and shared by all, so that small leaks add up.
+    baseline: Option<Baseline>,
 }
 
 /// A verb of `testing/bench/load` that runs until its input ends, and then prints a report.
@@ -84,7 +86,7 @@ impl<'a> Tenants<'a> {
             manifests: manifests.to_owned(),
             quiet_template: manifest("quiet.yaml", &values)?,
             version: 0,
-            start: None,
+            baseline: None,
         };
         tenants.edit()?;
         Ok(tenants)
@@ -95,6 +97,7 @@ impl<'a> Tenants<'a> {
         &mut self,
         target: &mut Target<'_>,
         load: &Load,
+        round: usize,
         timing: Timing,
     ) -> Result<Outcome, Failure> {
         let oom_kills_before = target.cgroup.oom_kills()?;
@@ -102,9 +105,9 @@ impl<'a> Tenants<'a> {
         let quiet_flags = [format!("-admin={}", target.admin), QUIET_TIMEOUT.to_owned()];
         let mut quiet = self.client("quiet", target, &quiet_flags)?;
         std::thread::sleep(WARM_UP);
-        let start = *self.start.get_or_insert(target.usage()?);
+        let mut peak = target.usage()?;
+        let mut baseline = self.baseline.unwrap_or(Baseline::new(peak));
 
-        let mut peak = start;
         let half = Duration::from_secs(timing.seconds) / 2;
         quiet.announce("load")?;
         let noisy = self.client("overload", target, &load.flags())?;
@@ -115,19 +118,27 @@ impl<'a> Tenants<'a> {
         quiet.announce("recovery")?;
         let noisy = noisy.finish()?;
 
+        // Open connections hold memory, so its time begins when they are closed. Every round gets the same time.
         let clock = Instant::now();
-        let has_returned = |usage: &Usage| usage.excess(&start).is_empty();
-        let end = target.watch(Duration::from_secs(timing.recovery), &mut peak, has_returned)?;
+        let recovery = Duration::from_secs(timing.recovery);
+        target.watch(recovery, &mut peak, |usage| baseline.descriptors_have_returned(usage))?;
+        let end = target.watch(RELEASE_TIME, &mut peak, |usage| {
+            baseline.descriptors_have_returned(usage) && baseline.has_settled(round, usage)
+        })?;
         let recovery_seconds = clock.elapsed().as_secs_f64();
+        baseline.record(round, &end);
+        self.baseline = Some(baseline);
+
         Ok(Outcome {
             name: load.name.to_owned(),
+            round,
             requests: load.requests(),
             quiet: quiet.finish()?,
             exit: target.proxy.exit_status().map(|status| status.to_string()),
             oom_kills: target.cgroup.oom_kills()? - oom_kills_before,
             noisy,
             forwarded: if load.reaches_backend() { Some(self.forwarded()? - forwarded_before) } else { None },
-            start,
+            baseline,
             peak,
             end,
             recovery_seconds,

@@ -16,7 +16,7 @@ use super::{Options, isolation, probes};
 use crate::bench::guards::{self, AUDIENCE, ISSUER};
 use crate::bench::harness::{Core, Harness, ServerSlot, local, write};
 use crate::bench::overload::cgroup::Cgroup;
-use crate::bench::overload::outcome::Outcome;
+use crate::bench::overload::outcome::{FIRST_ROUND, Outcome};
 use crate::bench::overload::report;
 use crate::bench::overload::tenants::{Target, Tenants};
 use crate::bench::server::{self, Server};
@@ -121,20 +121,22 @@ fn announce_overloads(client: &mut Child) -> Result<(), Failure> {
     writeln!(input, "overloads").map_err(Failure::other)
 }
 
-/// Runs the loads in turn, until the proxy ends.
+/// Runs all loads in each round, until the proxy ends.
 fn overload(
     options: &Options,
     tenants: &mut Tenants<'_>,
     target: &mut Target<'_>,
 ) -> Result<Vec<Outcome>, Failure> {
     let mut outcomes = Vec::new();
-    for load in options.loads()? {
-        let outcome = tenants.overload(target, load, options.timing)?;
-        println!("{}", report::details(&outcome));
-        let has_ended = outcome.exit.is_some();
-        outcomes.push(outcome);
-        if has_ended {
-            break;
+    for round in FIRST_ROUND..=options.overloads {
+        for load in options.loads()? {
+            let outcome = tenants.overload(target, load, round, options.timing)?;
+            println!("{}", report::details(&outcome));
+            let has_ended = outcome.exit.is_some();
+            outcomes.push(outcome);
+            if has_ended {
+                return Ok(outcomes);
+            }
         }
     }
     Ok(outcomes)
