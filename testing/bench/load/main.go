@@ -53,7 +53,7 @@ var (
 	cookie      = flag.Int("cookie", 1, "bytes of a noisy client's cookie")
 	pause       = flag.Bool("pause", false, "a noisy client never sends the last byte of its upload")
 	unread      = flag.Bool("unread", false, "a noisy client never reads its response's body")
-	behaviour   = flag.String("behaviour", waits, "of overloading clients: wait, leave, read-slowly, write-slowly or unfinished-head")
+	behaviour   = flag.String("behaviour", waits, "of overloading clients: wait, idle, leave, read-slowly, write-slowly or unfinished-head")
 	source      = flag.String("source", "", "the IP address of overloading clients")
 	admin       = flag.String("admin", "", "where the proxy's admin endpoint is")
 	cgroup      = flag.String("cgroup", "", "the folder of the proxy's cgroup")

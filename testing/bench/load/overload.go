@@ -24,6 +24,7 @@ import (
 // The values of -behaviour.
 const (
 	waits         = "wait"
+	idles         = "idle"
 	leaves        = "leave"
 	readsSlowly   = "read-slowly"
 	writesSlowly  = "write-slowly"
@@ -39,6 +40,8 @@ const (
 	slowBodyBytes = 1 << 20
 	// leaveAfter is how long a client that leaves waits for its response.
 	leaveAfter = 500 * time.Millisecond
+	// Idle clients arrive and return within visitorSpread. In a second, their requests would be the load.
+	visitorSpread = 4 * time.Second
 )
 
 // The events that are not outcomes. The last two are gauges.
@@ -51,7 +54,7 @@ const (
 // overload runs a noisy tenant's clients until standard input ends, and prints what became of their requests.
 func overload() {
 	debug.SetGCPercent(100)
-	if !slices.Contains([]string{waits, leaves, readsSlowly, writesSlowly, neverEndsHead}, *behaviour) {
+	if !slices.Contains([]string{waits, idles, leaves, readsSlowly, writesSlowly, neverEndsHead}, *behaviour) {
 		log.Fatalf("unknown behaviour %q", *behaviour)
 	}
 	for range *connections {
@@ -70,9 +73,8 @@ func overloadClient() {
 	} else if *protocol == "http2" {
 		use = new(http2Client).use
 	}
-	// The clients arrive within a second.
-	time.Sleep(rand.N(time.Second))
-	for ; ; time.Sleep(retryPause()) {
+	time.Sleep(arrivalDelay())
+	for ; ; time.Sleep(reconnectPause()) {
 		add(connecting, 1)
 		connection, err := noisyDialer().Dial("tcp", *address)
 		add(connecting, -1)
@@ -82,6 +84,21 @@ func overloadClient() {
 		}
 		use(connection)
 	}
+}
+
+// arrivalDelay spreads the clients' first connections.
+func arrivalDelay() time.Duration {
+	if *behaviour == idles {
+		return rand.N(visitorSpread)
+	}
+	return rand.N(time.Second)
+}
+
+func reconnectPause() time.Duration {
+	if *behaviour == idles {
+		return rand.N(visitorSpread)
+	}
+	return retryPause()
 }
 
 // retryPause is random, so that the retries do not come in waves.
@@ -121,6 +138,18 @@ func endRequest(outcome string) {
 // plainCookie has a letter that HPACK's Huffman code does not shorten, so that it costs memory rather than CPU time.
 func plainCookie() string { return strings.Repeat("X", *cookie) }
 
+// acceptEncoding is the header line for -encoding, if that is set.
+func acceptEncoding() string {
+	if *encoding == "" {
+		return ""
+	}
+	return "Accept-Encoding: " + *encoding + "\r\n"
+}
+
+func isCompressed(response *http.Response) bool {
+	return *encoding != "" && response.Header.Get("Content-Encoding") == *encoding
+}
+
 func method() string {
 	if *upload > 0 {
 		return http.MethodPost
@@ -130,7 +159,7 @@ func method() string {
 
 // overloadRequest is what an HTTP/1.1 client sends at once.
 var overloadRequest = sync.OnceValue(func() []byte {
-	head := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\nCookie: %s", method(), *prefix, noisyHost, plainCookie())
+	head := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\n%sCookie: %s", method(), *prefix, noisyHost, acceptEncoding(), plainCookie())
 	length := *upload
 	switch *behaviour {
 	case neverEndsHead:
@@ -145,6 +174,11 @@ func overloadHTTP1(connection net.Conn) {
 	defer connection.Close()
 	reader := bufio.NewReaderSize(connection, slowReadBytes)
 	for exchangeHTTP1(connection, reader) {
+		if *behaviour == idles {
+			reader.Peek(1) // returns when the proxy closes the connection
+			count("closed while idle")
+			return
+		}
 		time.Sleep(retryPause())
 	}
 }
@@ -172,6 +206,9 @@ func exchangeHTTP1(connection net.Conn, reader *bufio.Reader) bool {
 		return false
 	}
 	endRequest(fmt.Sprint(response.StatusCode))
+	if isCompressed(response) {
+		count("compressed")
+	}
 	if *behaviour == readsSlowly && response.StatusCode == http.StatusOK {
 		readSlowly(response.Body)
 		return false

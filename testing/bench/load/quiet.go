@@ -55,8 +55,8 @@ type quietTenant struct {
 	group         sync.WaitGroup
 }
 
-// quiet sends the requests of the tenant beside an overload, and probes -admin, until standard input ends. It never
-// retries. The input's lines announce "load", "edit VERSION" and "recovery".
+// quiet sends the requests of the tenant beside an overload, and probes -admin if it is set, until standard input ends.
+// It never retries. The input's lines announce "load", "edit VERSION" and "recovery".
 func quiet() {
 	ended, end := context.WithCancel(context.Background())
 	q := &quietTenant{ended: ended, report: quietReport{Failures: map[string]int{}, ProbeFailures: map[string]int{}}}
@@ -67,7 +67,9 @@ func quiet() {
 		q.group.Go(func() { q.keepAlive("kept-alive HTTP/2", transportFor((*http.Protocols).SetUnencryptedHTTP2)) })
 	}
 	q.group.Go(func() { q.every(newConnectionInterval, func() { q.group.Go(q.askOnNewConnection) }) })
-	q.group.Go(func() { q.every(probeInterval, func() { q.group.Go(q.probe) }) })
+	if *admin != "" {
+		q.group.Go(func() { q.every(probeInterval, func() { q.group.Go(q.probe) }) })
+	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		q.enter(lines.Text())
 	}

@@ -25,6 +25,23 @@ spec:
       externalAuth: {protocol: GRPC, grpc: {}, backendRef: {group: gateway.envoyproxy.io, kind: Backend, name: http2}}
     backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: http2}]
 ---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {namespace: noisy, name: pages}
+spec:
+  parentRefs: [{namespace: default, name: @GATEWAY@, sectionName: http}]
+  hostnames: [noisy.overload.test]
+  rules:
+  - matches: [{path: {value: /http1/compressed}}]
+    backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: http1}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {namespace: noisy, name: pages}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: pages}]
+  compressor: [{type: Brotli, brotli: {}}, {type: Zstd, zstd: {}}]
+---
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: Backend
 metadata: {namespace: noisy, name: http1}

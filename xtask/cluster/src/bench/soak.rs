@@ -22,6 +22,7 @@ use xtask::process::{self, Failure};
 
 use super::harness::{Harness, write};
 use super::overload::cgroup::OwnedCgroup;
+use super::overload::limits::Limits;
 use super::overload::loads::{self, Load};
 use super::overload::tenants::Timing;
 use super::provenance::Provenance;
@@ -88,7 +89,7 @@ impl Options {
 
     /// The loads of one round.
     fn loads(&self) -> Result<Vec<&'static Load>, Failure> {
-        let loads = loads::select(&self.case)?;
+        let loads = loads::select_for(Limits::SMALL, &self.case)?;
         Ok(if self.overloads == 0 { Vec::new() } else { loads })
     }
 }
@@ -101,7 +102,8 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let envoy = envoy.transpose().map_err(Failure::other)?;
     if !isolation::is_inside() {
         // Created outside, because the namespaces may end without cleaning up.
-        let cgroup = if options.loads()?.is_empty() { None } else { Some(OwnedCgroup::create()?) };
+        let cgroup =
+            if options.loads()?.is_empty() { None } else { Some(OwnedCgroup::create(Limits::SMALL)?) };
         return isolation::rerun(&harness.portcullis, cgroup.as_deref());
     }
     let default = || process::target_directory().join("soak").join(options.engine.name());

@@ -7,10 +7,9 @@ use std::process::Command;
 
 use xtask::process::Failure;
 
+use super::limits::Limits;
 use crate::bench::harness::Core;
 
-pub(super) const MEMORY_BYTES: usize = 256 << 20;
-pub(super) const OPEN_FILES: usize = 1024;
 /// Followed by the task's process ID.
 const PREFIX: &str = "portcullis-overload-";
 /// cgroup v1 counts socket memory only once it has a limit of its own. This one is never reached.
@@ -51,12 +50,12 @@ pub(super) struct Memory {
 }
 
 impl OwnedCgroup {
-    pub(in crate::bench) fn create() -> Result<OwnedCgroup, Failure> {
-        OwnedCgroup::try_create()
+    pub(in crate::bench) fn create(limits: Limits) -> Result<OwnedCgroup, Failure> {
+        OwnedCgroup::try_create(limits)
             .map_err(|cause| Failure::Other(format!("cannot create a memory cgroup: {cause}. {ADVICE}.")))
     }
 
-    fn try_create() -> Result<OwnedCgroup, Failure> {
+    fn try_create(limits: Limits) -> Result<OwnedCgroup, Failure> {
         let proc = Path::new("/proc/self");
         let (parent, version) = own_cgroup(&read(proc, "cgroup")?, &read(proc, "mountinfo")?)
             .ok_or_else(|| Failure::other("no memory controller is mounted"))?;
@@ -69,7 +68,7 @@ impl OwnedCgroup {
         let folder = parent.join(name);
         fs::create_dir(&folder).map_err(Failure::file(&folder))?;
         let owned = OwnedCgroup { cgroup: Cgroup { folder, version }, _task: task };
-        owned.limit()?;
+        owned.limit(limits)?;
         Ok(owned)
     }
 }
@@ -117,13 +116,17 @@ impl Cgroup {
         Cgroup { folder, version }
     }
 
-    fn limit(&self) -> Result<(), Failure> {
-        let bytes = MEMORY_BYTES.to_string();
+    fn limit(&self, limits: Limits) -> Result<(), Failure> {
+        if self.version == Version::V1 {
+            set(&self.folder, "memory.kmem.tcp.limit_in_bytes", &V1_SOCKET_BYTES.to_string())?;
+        }
+        let Some(bytes) = limits.memory_bytes else { return Ok(()) };
+
+        let bytes = bytes.to_string();
         let (swap_file, swap_limit) = match self.version {
             Version::V1 => {
                 set(&self.folder, "memory.limit_in_bytes", &bytes)?;
                 set(&self.folder, "memory.swappiness", "0")?;
-                set(&self.folder, "memory.kmem.tcp.limit_in_bytes", &V1_SOCKET_BYTES.to_string())?;
                 ("memory.memsw.limit_in_bytes", bytes.as_str())
             }
             Version::V2 => {
@@ -139,10 +142,10 @@ impl Cgroup {
     }
 
     /// A command that runs in this cgroup, and cannot raise its limit of open files.
-    pub(in crate::bench) fn confine(&self, core: Core, program: &Path) -> Command {
+    pub(in crate::bench) fn confine(&self, core: Core, program: &Path, limits: Limits) -> Command {
         let mut command = core.command("sh");
         command.args(["-c", JOIN]).arg(&self.folder);
-        command.arg("prlimit").arg(format!("--nofile={OPEN_FILES}:{OPEN_FILES}")).arg(program);
+        command.arg("prlimit").arg(format!("--nofile={0}:{0}", limits.open_files)).arg(program);
         command
     }
 

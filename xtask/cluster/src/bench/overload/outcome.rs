@@ -12,6 +12,8 @@ const DESCRIPTOR_MARGIN: usize = 10;
 pub(in crate::bench) const FIRST_ROUND: usize = 1;
 /// The noisy clients' count of their requests.
 pub(super) const SENT: &str = "sent";
+/// The noisy clients' count of the responses in the coding that they accept.
+const COMPRESSED: &str = "compressed";
 /// These would mean that the noisy tenant's requests are wrong, and no load.
 const WRONG_STATUSES: [&str; 3] = ["400", "404", "431"];
 
@@ -25,6 +27,10 @@ pub(in crate::bench) struct Outcome {
     pub(super) round: usize,
     /// How many requests the noisy clients tried to have open at once.
     pub(super) requests: usize,
+    /// Whether the proxy is a third party's, which is neither probed nor edited.
+    pub(super) is_peer: bool,
+    /// Whether the load is only the intended one if some responses were compressed.
+    pub(super) needs_compression: bool,
     /// How the proxy ended, if it did.
     pub(in crate::bench) exit: Option<String>,
     pub(super) oom_kills: u64,
@@ -152,7 +158,7 @@ impl Outcome {
                 problems.push(format!("{what} failed"));
             }
         }
-        if self.quiet.edit_delay.is_none() {
+        if !self.is_peer && self.quiet.edit_delay.is_none() {
             problems.push("the edit was not served".to_owned());
         }
         problems.extend(self.excess());
@@ -165,6 +171,7 @@ impl Outcome {
     fn shows_load(&self) -> bool {
         self.noisy.contains_key(SENT)
             && self.forwarded != Some(0)
+            && (!self.needs_compression || self.noisy.contains_key(COMPRESSED))
             && !WRONG_STATUSES.iter().any(|status| self.noisy.contains_key(*status))
     }
 }
@@ -201,7 +208,7 @@ mod tests {
 
     #[test]
     fn each_broken_rule_fails_a_case() {
-        let cases: [(Edit, &str); 11] = [
+        let cases: [(Edit, &str); 12] = [
             (|_| {}, ""),
             (|it| it.oom_kills = 1, "killed for lack of memory"),
             (|it| it.exit = Some("signal: 6".to_owned()), "the proxy ended with signal: 6"),
@@ -211,6 +218,7 @@ mod tests {
             (|it| it.end.resident += 1.0, "RSS stayed 17 MB higher than in the first round"),
             (|it| it.end.cgroup += 1.0, "cgroup memory stayed 17 MB higher than in the first round"),
             (|it| it.end.descriptors += 1, "11 more descriptors stayed open"),
+            (|it| it.needs_compression = true, "the noisy requests were not the intended load"),
             (|it| it.forwarded = Some(0), "the noisy requests were not the intended load"),
             (|it| it.noisy.extend(one("404")), "the noisy requests were not the intended load"),
         ];
@@ -219,6 +227,12 @@ mod tests {
             edit(&mut outcome);
             assert_eq!(outcome.problems().concat(), expected);
         }
+    }
+
+    #[test]
+    fn a_peer_need_not_serve_the_edit() {
+        let outcome = Outcome { is_peer: true, quiet: QuietReport::default(), ..passing() };
+        assert!(outcome.problems().is_empty());
     }
 
     fn memory(megabytes: f64) -> Usage {

@@ -7,10 +7,12 @@ use crate::bench::table::{number, table, thousands};
 
 const INTRODUCTION: &str = "## overload
 
-A quiet tenant sends 200 requests per second, while a [noisy one](benchmarks.md#overload) sends ten times what fits into
-256 MiB and 1,024 file descriptors. Memory and descriptors are given at the start, at their peak and after the recovery.
+A quiet tenant sends 200 requests per second, while a [noisy one](benchmarks.md#overload) sends up to ten times what fits into
+the proxy's limits. Memory and descriptors are given at the start, at their peak and after the recovery.
 [overload.json](../../testing/bench/overload.json) has every figure.
 ";
+
+const NOT_APPLICABLE: &str = "n/a";
 
 /// A run of the benchmark.
 #[derive(Default, Deserialize, Serialize)]
@@ -19,7 +21,46 @@ pub(in crate::bench) struct Results {
     pub(in crate::bench) machine: String,
     pub(super) command: String,
     pub(super) native: Vec<Outcome>,
+    /// The outcomes of `portcullis run --envoy`.
     pub(super) envoy: Vec<Outcome>,
+    pub(super) peers: Vec<PeerResults>,
+}
+
+/// The cases of a third party's proxy.
+#[derive(Deserialize, Serialize)]
+pub(super) struct PeerResults {
+    title: String,
+    pub(super) outcomes: Vec<Outcome>,
+    pub(super) inapplicable: Vec<InapplicableCase>,
+}
+
+/// A case that a peer cannot serve.
+#[derive(Deserialize, Serialize)]
+pub(super) struct InapplicableCase {
+    pub(super) name: String,
+    pub(super) missing_feature: String,
+}
+
+impl PeerResults {
+    pub(super) fn new(title: &str) -> PeerResults {
+        PeerResults { title: title.to_owned(), outcomes: Vec::new(), inapplicable: Vec::new() }
+    }
+
+    fn render(&self) -> String {
+        let mut text = format!("\n{}:\n", self.title);
+        if !self.outcomes.is_empty() {
+            text += &format!("\n{}", summary(&self.outcomes));
+        }
+
+        if !self.inapplicable.is_empty() {
+            let mut rows = vec![["case", "verdict", "the proxy lacks"].map(String::from).to_vec()];
+            for InapplicableCase { name, missing_feature } in &self.inapplicable {
+                rows.push(vec![name.clone(), NOT_APPLICABLE.to_owned(), missing_feature.clone()]);
+            }
+            text += &format!("\n{}", table(&rows, 3));
+        }
+        text
+    }
 }
 
 impl Results {
@@ -29,6 +70,7 @@ impl Results {
             text +=
                 &format!("\nWith Envoy, which has no budgets for namespaces:\n\n{}", summary(&self.envoy));
         }
+        text.extend(self.peers.iter().map(PeerResults::render));
         text
     }
 }
@@ -77,8 +119,8 @@ fn row(outcome: &Outcome) -> Vec<String> {
         thousands(outcome.requests as i64),
         failed_of(&quiet.failures, quiet.requests),
         number(quiet.p99),
-        failed_of(&quiet.probe_failures, quiet.probes),
-        quiet.edit_delay.map_or_else(|| "–".to_owned(), number),
+        unless_peer(outcome, failed_of(&quiet.probe_failures, quiet.probes)),
+        unless_peer(outcome, quiet.edit_delay.map_or_else(|| "–".to_owned(), number)),
         course(outcome, |usage| usage.resident),
         course(outcome, |usage| usage.cgroup),
         course(outcome, |usage| usage.descriptors as f64),
@@ -113,6 +155,13 @@ pub(in crate::bench) fn details(outcome: &Outcome) -> String {
         if problems.is_empty() { "passed".to_owned() } else { format!("FAILED: {}", problems.join("; ")) };
     let mut noisy = outcome.noisy.clone();
     let sent = noisy.remove(SENT).unwrap_or_default();
+    let probes =
+        format!("{} failed{}", failed_of(&quiet.probe_failures, quiet.probes), kinds(&quiet.probe_failures));
+    let edit = match quiet.edit_delay {
+        Some(delay) => format!("served after {} ms", number(delay)),
+        None => "not served during the load".to_owned(),
+    };
+
     let lines = [
         format!("{}, round {}: {verdict}", outcome.name, outcome.round),
         format!("process: {}, {} OOM kills", outcome.exit.as_deref().unwrap_or("running"), outcome.oom_kills),
@@ -123,15 +172,8 @@ pub(in crate::bench) fn details(outcome: &Outcome) -> String {
             number(quiet.p99),
             quiet.reconnects
         ),
-        format!(
-            "probes: {} failed{}",
-            failed_of(&quiet.probe_failures, quiet.probes),
-            kinds(&quiet.probe_failures)
-        ),
-        match quiet.edit_delay {
-            Some(delay) => format!("edit: served after {} ms", number(delay)),
-            None => "edit: not served during the load".to_owned(),
-        },
+        format!("probes: {}", unless_peer(outcome, probes)),
+        format!("edit: {}", unless_peer(outcome, edit)),
         format!(
             "noisy: {} at once, {sent} sent, {} forwarded{}",
             outcome.requests,
@@ -148,6 +190,11 @@ pub(in crate::bench) fn details(outcome: &Outcome) -> String {
         ),
     ];
     lines.join("\n- ") + "\n"
+}
+
+/// A figure of the probes or of the edit, which a peer does not have.
+fn unless_peer(outcome: &Outcome, figure: String) -> String {
+    if outcome.is_peer { NOT_APPLICABLE.to_owned() } else { figure }
 }
 
 fn failed_of(failures: &Counts, all: u64) -> String {

@@ -45,51 +45,60 @@ pub(in crate::bench) struct Target<'a> {
     pub(in crate::bench) proxy: &'a mut Server,
     pub(in crate::bench) cgroup: &'a Cgroup,
     pub(in crate::bench) listener: SocketAddr,
-    pub(in crate::bench) admin: SocketAddr,
+    /// A peer has no admin endpoint.
+    pub(in crate::bench) admin: Option<SocketAddr>,
 }
 
 /// Both tenants' backends and manifests, for one proxy.
 pub(in crate::bench) struct Tenants<'a> {
     harness: &'a Harness,
-    _quiet_backend: Server,
+    quiet_backend: Server,
     noisy_backend: Server,
-    manifests: PathBuf,
-    /// Read once, so that editing the sources does not affect a run.
-    quiet_template: String,
-    version: usize,
+    /// A peer has no manifests.
+    quiet_route: Option<QuietRoute>,
     /// Set by the first load, and shared by all, so that small leaks add up.
     baseline: Option<Baseline>,
+}
+
+/// The manifest that is edited during each load.
+struct QuietRoute {
+    manifests: PathBuf,
+    /// Read once, so that editing the sources does not affect a run.
+    template: String,
+    version: usize,
 }
 
 /// A verb of `testing/bench/load` that runs until its input ends, and then prints a report.
 struct Client(Child);
 
 impl<'a> Tenants<'a> {
-    /// Starts the backends, and adds routes for the listener `http` of a Gateway to a folder of manifests.
-    pub(in crate::bench) fn start(
-        harness: &'a Harness,
-        manifests: &Path,
-        gateway: &str,
-    ) -> Result<Tenants<'a>, Failure> {
-        let quiet_backend = backend(harness, "serve")?;
-        let noisy_backend = backend(harness, "overload-backend")?;
-        let values = [
-            ("GATEWAY", gateway.to_owned()),
-            ("QUIET_PORT", quiet_backend.slot.port.to_string()),
-            ("NOISY_PORT", noisy_backend.slot.port.to_string()),
-        ];
-        write(manifests.join("noisy.yaml"), manifest("noisy.yaml", &values)?)?;
-        let mut tenants = Tenants {
+    /// Starts the backends.
+    pub(in crate::bench) fn start(harness: &'a Harness) -> Result<Tenants<'a>, Failure> {
+        Ok(Tenants {
             harness,
-            _quiet_backend: quiet_backend,
-            noisy_backend,
-            manifests: manifests.to_owned(),
-            quiet_template: manifest("quiet.yaml", &values)?,
-            version: 0,
+            quiet_backend: backend(harness, "serve")?,
+            noisy_backend: backend(harness, "overload-backend")?,
+            quiet_route: None,
             baseline: None,
-        };
-        tenants.edit()?;
-        Ok(tenants)
+        })
+    }
+
+    /// The backends' ports, as values for a configuration.
+    pub(super) fn ports(&self) -> Vec<(&'static str, String)> {
+        vec![
+            ("QUIET_PORT", self.quiet_backend.slot.port.to_string()),
+            ("NOISY_PORT", self.noisy_backend.slot.port.to_string()),
+        ]
+    }
+
+    /// Adds routes for the listener `http` of a Gateway to a folder of manifests.
+    pub(in crate::bench) fn add_routes(&mut self, manifests: &Path, gateway: &str) -> Result<(), Failure> {
+        let mut values = self.ports();
+        values.push(("GATEWAY", gateway.to_owned()));
+        write(manifests.join("noisy.yaml"), configuration("noisy.yaml", &[], &values)?)?;
+
+        let template = configuration("quiet.yaml", &[], &values)?;
+        self.quiet_route.insert(QuietRoute { manifests: manifests.to_owned(), template, version: 0 }).edit()
     }
 
     /// Runs a load, edits the quiet tenant's route halfway through, and waits for the proxy to recover.
@@ -102,7 +111,10 @@ impl<'a> Tenants<'a> {
     ) -> Result<Outcome, Failure> {
         let oom_kills_before = target.cgroup.oom_kills()?;
         let forwarded_before = self.forwarded()?;
-        let quiet_flags = [format!("-admin={}", target.admin), QUIET_TIMEOUT.to_owned()];
+        let mut quiet_flags = vec![QUIET_TIMEOUT.to_owned()];
+        if let Some(admin) = target.admin {
+            quiet_flags.push(format!("-admin={admin}"));
+        }
         let mut quiet = self.client("quiet", target, &quiet_flags)?;
         std::thread::sleep(WARM_UP);
         let mut peak = target.usage()?;
@@ -112,8 +124,10 @@ impl<'a> Tenants<'a> {
         quiet.announce("load")?;
         let noisy = self.client("overload", target, &load.flags())?;
         target.watch(half, &mut peak, |_| false)?;
-        quiet.announce(&format!("edit {}", self.version + 1))?;
-        self.edit()?;
+        if let Some(route) = &mut self.quiet_route {
+            quiet.announce(&format!("edit {}", route.version + 1))?;
+            route.edit()?;
+        }
         target.watch(half, &mut peak, |_| false)?;
         quiet.announce("recovery")?;
         let noisy = noisy.finish()?;
@@ -133,6 +147,8 @@ impl<'a> Tenants<'a> {
             name: load.name.to_owned(),
             round,
             requests: load.requests(),
+            is_peer: self.quiet_route.is_none(),
+            needs_compression: load.encoding.is_some(),
             quiet: quiet.finish()?,
             exit: target.proxy.exit_status().map(|status| status.to_string()),
             oom_kills: target.cgroup.oom_kills()? - oom_kills_before,
@@ -143,15 +159,6 @@ impl<'a> Tenants<'a> {
             end,
             recovery_seconds,
         })
-    }
-
-    /// Writes the next version of the quiet tenant's route.
-    fn edit(&mut self) -> Result<(), Failure> {
-        self.version += 1;
-        let text = template::fill(&self.quiet_template, &[], &[("VERSION", self.version.to_string())]);
-        let next = write(self.manifests.with_file_name("quiet.next"), text)?;
-        let path = self.manifests.join("quiet.yaml");
-        fs::rename(next, &path).map_err(Failure::file(&path))
     }
 
     /// How many requests the noisy tenant's backends and authorizers have got.
@@ -165,6 +172,17 @@ impl<'a> Tenants<'a> {
         command.arg(verb).arg(format!("-address={}", target.listener)).args(flags);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         process::spawn(self.harness.log_command(&mut command)).map(Client)
+    }
+}
+
+impl QuietRoute {
+    /// Writes the next version of the route.
+    fn edit(&mut self) -> Result<(), Failure> {
+        self.version += 1;
+        let text = template::fill(&self.template, &[], &[("VERSION", self.version.to_string())]);
+        let next = write(self.manifests.with_file_name("quiet.next"), text)?;
+        let path = self.manifests.join("quiet.yaml");
+        fs::rename(next, &path).map_err(Failure::file(&path))
     }
 }
 
@@ -218,9 +236,13 @@ fn backend(harness: &Harness, verb: &str) -> Result<Server, Failure> {
     Server::start(harness.log_command(&mut command), slot, None)
 }
 
-/// A file of `testing/bench/overload`, with these values.
-pub(super) fn manifest(name: &str, values: &[(&str, String)]) -> Result<String, Failure> {
+/// A file of `testing/bench/overload`, with these flags and values.
+pub(super) fn configuration(
+    name: &str,
+    flags: &[&str],
+    values: &[(&str, String)],
+) -> Result<String, Failure> {
     let path = source("overload").join(name);
     let text = fs::read_to_string(&path).map_err(Failure::file(&path))?;
-    Ok(template::fill(&text, &[], values))
+    Ok(template::fill(&text, flags, values))
 }

@@ -16,6 +16,7 @@ use super::{Options, isolation, probes};
 use crate::bench::guards::{self, AUDIENCE, ISSUER};
 use crate::bench::harness::{Core, Harness, ServerSlot, local, write};
 use crate::bench::overload::cgroup::Cgroup;
+use crate::bench::overload::limits::Limits;
 use crate::bench::overload::outcome::{FIRST_ROUND, Outcome};
 use crate::bench::overload::report;
 use crate::bench::overload::tenants::{Target, Tenants};
@@ -75,7 +76,8 @@ pub(super) fn record(
     let journal = output.join("traffic.jsonl");
     let mut command = client(harness, options, &changes)?;
     command.stdin(Stdio::piped()).stdout(File::create(&journal).map_err(Failure::file(&journal))?);
-    let mut tenants = Tenants::start(harness, &changes.folder, GATEWAY)?;
+    let mut tenants = Tenants::start(harness)?;
+    tenants.add_routes(&changes.folder, GATEWAY)?;
     let cgroup = isolation::cgroup();
     // The slot's own folder ends with the namespaces.
     slot.keep_log_in(&output.join("proxy.log"))?;
@@ -103,7 +105,7 @@ pub(super) fn record(
     if let Some(cgroup) = &cgroup {
         announce_overloads(&mut client)?;
         let mut target =
-            Target { proxy: &mut proxy, cgroup, listener: local(HTTP_PORT), admin: local(ADMIN_PORT) };
+            Target { proxy: &mut proxy, cgroup, listener: local(HTTP_PORT), admin: Some(local(ADMIN_PORT)) };
         overloads = while_repeating(advance, || overload(options, &mut tenants, &mut target))?;
     }
     let outages = dependencies.finish()?;
@@ -165,7 +167,7 @@ fn proxy(
     cgroup: Option<&Cgroup>,
 ) -> Result<Server, Failure> {
     let mut command = match cgroup {
-        Some(cgroup) => cgroup.confine(Core::Both, &harness.portcullis),
+        Some(cgroup) => cgroup.confine(Core::Both, &harness.portcullis, Limits::SMALL),
         None => Command::new(&harness.portcullis),
     };
     command.arg("run").arg(manifests).args(["--bind=127.0.0.1", "--drain-timeout=1s"]);
