@@ -20,13 +20,13 @@ ulimit -n 65536
 export TERM=dumb
 mv /site.yaml /site
 
-min_admitted=2000
-
-# Runs a proxy with 256 MiB and $1 clients.
+# Runs a proxy with 256 MiB and $1 clients, of which it must admit $2. Further arguments are flags of `load stall`.
 run_case() {
   clients=$1
-  cgroup=/sys/fs/cgroup/$clients
-  mkdir "$cgroup"
+  min_admitted=$2
+  shift 2
+  echo "$clients clients $*"
+  cgroup=$(mktemp -d -p /sys/fs/cgroup)
   echo 256M > "$cgroup/memory.max"
   (
     echo 0 > "$cgroup/cgroup.procs"
@@ -39,7 +39,7 @@ run_case() {
   done
 
   status=0
-  /load stall -address=127.0.0.1:80 -connections="$clients" -cgroup="$cgroup" -duration=20s > /admitted || status=$?
+  /load stall -address=127.0.0.1:80 -connections="$clients" -cgroup="$cgroup" -duration=20s "$@" > /admitted || status=$?
   echo "$(cat /admitted), peak $(($(cat "$cgroup/memory.peak") >> 20)) MiB, $(xargs < "$cgroup/memory.events")"
   test "$status" = 0
   test "$(cut -d ' ' -f 2 /admitted)" -ge "$min_admitted"
@@ -48,6 +48,9 @@ run_case() {
   wait "$proxy" 2> /dev/null || true
 }
 
-run_case 2500
-run_case 6000
+run_case 2500 2000
+run_case 6000 2000
+# An encoder for each client would take several times the limit.
+run_case 600 500 -prefix=/compressed -encoding=br
+run_case 600 500 -prefix=/compressed -encoding=zstd
 echo 'cgroup-v2: passed'

@@ -19,6 +19,21 @@ spec:
   hostnames: [noisy.overload.test]
   rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: site}]}]
 ---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {namespace: noisy, name: pages}
+spec:
+  parentRefs: [{namespace: default, name: web}]
+  hostnames: [noisy.overload.test]
+  rules: [{matches: [{path: {value: /compressed}}], backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: site}]}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {namespace: noisy, name: pages}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: pages}]
+  compressor: [{type: Brotli, brotli: {}}, {type: Zstd, zstd: {}}]
+---
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: Backend
 metadata: {namespace: noisy, name: site}

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,8 +27,11 @@ const (
 	clientsAtOnce = 100
 )
 
+var compressedResponses atomic.Int64
+
 // stall has -connections clients that never read wait for a backend, which then sends to all of them at once. It fails
-// unless a quiet tenant is served during the following -duration.
+// unless a quiet tenant is served during the following -duration. With -encoding the backend sends a part of a page, which
+// the proxy must compress for at least one client, and stalls again.
 func stall() {
 	go http.Serve(must(net.Listen("tcp", quietBackend)), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	clients, forwarded := connectUntilStalled()
@@ -38,7 +41,7 @@ func stall() {
 	// Backends on other machines do not wait for the proxy to get a turn.
 	freezer := filepath.Join(*cgroup, "cgroup.freeze")
 	check(os.WriteFile(freezer, []byte("1"), 0))
-	burst := append([]byte("HTTP/1.1 200 OK\r\n\r\n"), body(burstBytes)...)
+	burst := responseBurst()
 	for _, connection := range forwarded {
 		check(connection.SetWriteBuffer(burstBytes))
 		connection.Write(burst) // its request may have been cancelled
@@ -46,16 +49,38 @@ func stall() {
 	check(os.WriteFile(freezer, []byte("0"), 0))
 
 	for _, connection := range forwarded {
-		go func() {
-			for _, err := connection.Write(burst); err == nil; _, err = connection.Write(burst) {
-			}
-		}()
+		go continueResponse(connection, burst)
 	}
 	for end := time.Now().Add(*duration); time.Now().Before(end); time.Sleep(probeInterval) {
 		check(askQuietTenant())
 	}
 	for _, client := range clients {
 		client.Close()
+	}
+
+	if *encoding != "" {
+		log.Printf("compressed %d", compressedResponses.Load())
+		if compressedResponses.Load() == 0 {
+			log.Fatal("the responses were not the intended load")
+		}
+	}
+}
+
+// responseBurst is the start of a response without a length.
+func responseBurst() []byte {
+	if *encoding != "" {
+		return append([]byte("HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n\r\n"), stalledPage()[:burstBytes]...)
+	}
+	return append([]byte("HTTP/1.1 200 OK\r\n\r\n"), body(burstBytes)...)
+}
+
+// continueResponse sends what follows the burst. An endless page would test the emulated processor, not the memory.
+func continueResponse(connection net.Conn, burst []byte) {
+	if *encoding != "" {
+		connection.Write(stalledPage()[burstBytes:])
+		return
+	}
+	for _, err := connection.Write(burst); err == nil; _, err = connection.Write(burst) {
 	}
 }
 
@@ -66,7 +91,7 @@ func connectUntilStalled() (clients []net.Conn, forwarded []*net.TCPConn) {
 	var lock sync.Mutex
 	go http.Serve(must(net.Listen("tcp", stalledBackend)), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var number int
-		must(fmt.Sscanf(r.URL.Path, "/%d", &number))
+		must(fmt.Sscanf(r.URL.Path, *prefix+"/%d", &number))
 		connection, _, err := http.NewResponseController(w).Hijack()
 		check(err)
 		decided[number].Do(func() {
@@ -81,12 +106,18 @@ func connectUntilStalled() (clients []net.Conn, forwarded []*net.TCPConn) {
 		undecided.Add(1)
 		client := must(noisyDialer().Dial("tcp", *address))
 		clients = append(clients, client)
-		must(fmt.Fprintf(client, "GET /%d HTTP/1.1\r\nHost: %s\r\n\r\n", number, noisyHost))
+		must(fmt.Fprintf(client, "GET %s/%d HTTP/1.1\r\nHost: %s\r\n%s\r\n", *prefix, number, noisyHost, acceptEncoding()))
 		go func() {
-			status, _ := bufio.NewReaderSize(client, slowReadBytes).ReadString('\n')
+			response, err := http.ReadResponse(bufio.NewReaderSize(client, slowReadBytes), nil)
+			if err == nil && isCompressed(response) {
+				compressedResponses.Add(1)
+			}
 			decided[number].Do(func() {
-				if !strings.HasPrefix(status, "HTTP/1.1 503") {
-					log.Fatalf("neither forwarded nor rejected: %q", status)
+				if err != nil {
+					log.Fatalf("neither forwarded nor rejected: %v", err)
+				}
+				if response.StatusCode != http.StatusServiceUnavailable {
+					log.Fatalf("neither forwarded nor rejected: %s", response.Status)
 				}
 				undecided.Done()
 			})

@@ -64,7 +64,7 @@ pub(crate) struct Options {
 enum Separate {
     /// Check that a quiet tenant is served while another overloads a proxy with little memory and few descriptors.
     Overload(overload::Options),
-    /// Check under qemu that socket buffers do not get a proxy killed in a cgroup of version 2.
+    /// Check under qemu that socket buffers and encoders do not get a proxy killed in a cgroup of version 2.
     CgroupV2,
     /// Compare with nginx, HAProxy and Envoy at 16 workers, 1,000 TLS hosts and 5,000 routes: about 9 minutes.
     Edge(edge::Options),
