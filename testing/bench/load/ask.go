@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bufio"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 )
@@ -20,6 +22,9 @@ func ask() {
 	}
 	if *announce {
 		fmt.Println("started")
+	}
+	if *await {
+		must(bufio.NewReader(os.Stdin).ReadString('\n'))
 	}
 	var group sync.WaitGroup
 	start, next := time.Now(), closedLoop()

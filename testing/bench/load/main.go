@@ -13,6 +13,9 @@
 //	load stall FLAGS     is slow readers and their backend, which stalls and then resumes
 //	load edge FLAGS      sends uneven traffic to a thousand TLS hosts, with open streams
 //	load edge-backend    is their endpoints
+//	load downloads FLAGS  downloads as fast as it can, until standard input ends
+//	load handshakes FLAGS  opens many TLS connections at once
+//	load ping FLAGS      times requests on one connection, until standard input ends
 //	load soak FLAGS      sends the mixed traffic of a -plan until standard input ends, for `cargo xtask soak`
 //	load soak-backend    serves that traffic
 //
@@ -48,6 +51,7 @@ var (
 	template    = flag.String("template", "", "what is written there, with a rising number for @VERSION@")
 	patience    = flag.Duration("patience", time.Minute, "how long after the end of a run a response may still arrive")
 	announce    = flag.Bool("announce", false, "print a line when the measurement starts")
+	await       = flag.Bool("await", false, "after connecting, start the measurement only at a line of standard input")
 	planFile    = flag.String("plan", "", "file with the probes of a soak test, in JSON")
 	prefix      = flag.String("prefix", "", "a noisy client's path, before its number if it has one")
 	cookie      = flag.Int("cookie", 1, "bytes of a noisy client's cookie")
@@ -67,9 +71,10 @@ func main() {
 		"ask": ask, "follow": follow, "hold": hold, "transfer": transfer, "serve": serve, "noisy": noisy,
 		"overload": overload, "overload-backend": overloadBackend, "quiet": quiet, "soak": soak, "soak-backend": soakBackend,
 		"stall": stall, "edge": edge, "edge-backend": edgeBackend,
+		"downloads": downloads, "handshakes": handshakeBurst, "ping": ping,
 	}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|overload|overload-backend|quiet|stall|edge|edge-backend|soak|soak-backend FLAGS")
+		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|overload|overload-backend|quiet|stall|edge|edge-backend|downloads|handshakes|ping|soak|soak-backend FLAGS")
 	}
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	commands[os.Args[1]]()

@@ -7,7 +7,8 @@
 //!
 //! `docs/internals/benchmarks.md` describes the method. [`control_plane`], [`cluster`], [`fleet`], [`mesh`] and
 //! [`inference`] are separate benchmarks in a cluster, [`overload`] is one in a cgroup, [`cgroup_v2`] one in a virtual machine,
-//! and [`edge`] one at the size of production. [`soak`] is a long run with the same harness, and [`pgo`] trains the compiler on the scenarios.
+//! [`edge`] one at the size of production, and [`turns`] one of fairness on a worker.
+//! [`soak`] is a long run with the same harness, and [`pgo`] trains the compiler on the scenarios.
 
 mod baselines;
 mod builds;
@@ -44,6 +45,7 @@ mod statistics;
 mod suite;
 mod table;
 mod template;
+mod turns;
 mod workload;
 
 pub(crate) use record::write_page;
@@ -68,6 +70,8 @@ enum Separate {
     CgroupV2,
     /// Compare with nginx, HAProxy and Envoy at 16 workers, 1,000 TLS hosts and 5,000 routes: about 9 minutes.
     Edge(edge::Options),
+    /// Measure how long a small request waits for a worker that is busy with downloads or TLS handshakes: about 2 minutes.
+    Turns(turns::Options),
     /// Measure the controller and a fleet by the method of gateway-api-bench: about 10 minutes.
     ControlPlane(control_plane::Options),
     /// Measure how long a change takes to reach traffic in a cluster.
@@ -91,6 +95,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         Some(Separate::Overload(options)) => overload::run(options),
         Some(Separate::CgroupV2) => cgroup_v2::run(),
         Some(Separate::Edge(options)) => edge::run(options),
+        Some(Separate::Turns(options)) => turns::run(options),
         Some(Separate::ControlPlane(options)) => control_plane::run(options),
         Some(Separate::Propagation(options)) => cluster::propagation(options),
         Some(Separate::Settling(options)) => cluster::settling(options),
