@@ -1,6 +1,9 @@
-//! Near its limit of descriptors or memory, the native proxy sheds the load of the heaviest users and serves the others.
+//! Near its limit of descriptors, memory or connections, the native proxy refuses the route that holds too much, and serves
+//! the others.
 
 mod fail_open;
+mod memory;
+mod port_limit;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -12,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use portcullis_e2e::files::{replace, wait_for_line};
 use portcullis_e2e::http::{self, Connection};
-use portcullis_e2e::manifests::{gateway, prefix, service};
+use portcullis_e2e::manifests::{gateway, policy, prefix, service};
 use portcullis_e2e::{Backend, Portcullis, ports, program};
 use portcullis_testkit::{backend, wait_for};
 use tempfile::TempDir;
@@ -22,6 +25,8 @@ const DESCRIPTORS: usize = 256;
 const FEW_DESCRIPTORS: &str = "--nofile=256";
 /// The requests that a route may hold alone. Each takes two descriptors.
 const SHARE: Range<usize> = DESCRIPTORS / 4..DESCRIPTORS * 4 / 10;
+
+const COMPRESSION: &str = "compressor: [{type: Brotli, brotli: {}}, {type: Gzip, gzip: {}}]";
 
 /// A backend that never responds.
 struct Hanging {
@@ -53,8 +58,21 @@ fn in_namespace(namespace: &str, manifests: &str) -> String {
     moved.replace("parentRefs: [{name: web", "parentRefs: [{namespace: default, name: web")
 }
 
+/// A backend that sends the start of a page, and no more.
+fn stalling_pages() -> SocketAddr {
+    // Enough that an encoder uses all of its memory.
+    let text: String = (0..40_000u64).map(|number| format!("{:x} ", number.pow(3))).collect();
+    let start =
+        format!("HTTP/1.1 200 OK\r\ncontent-type: text/html\r\ncontent-length: 9000000\r\n\r\n{text}");
+    backend::spawn(move |mut stream| {
+        stream.set_read_timeout(None).unwrap();
+        let _ = stream.read(&mut [0; 1024]).and_then(|_| stream.write_all(start.as_bytes()));
+        let _ = std::io::copy(&mut stream, &mut std::io::sink());
+    })
+}
+
 /// A proxy with the routes `/first` and `/second` of two namespaces, which hang, `/neighbour` in the first of them, and
-/// `/quiet` in a third. Its TCP listener leads to the first backend.
+/// `/quiet` in a third. `/pages` in the second compresses [`stalling_pages`]. Its TCP listener leads to the first backend.
 struct Site {
     process: Portcullis,
     address: SocketAddr,
@@ -68,6 +86,10 @@ struct Site {
 impl Site {
     /// `limit` is an option of prlimit(1).
     fn start(limit: &str, options: &[&str]) -> Site {
+        Site::start_with("", limit, options)
+    }
+
+    fn start_with(further_manifests: &str, limit: &str, options: &[&str]) -> Site {
         let first = Hanging::start();
         let second = Hanging::start();
         let app = Backend::named("app");
@@ -84,14 +106,20 @@ impl Site {
             in_namespace("one", &prefix("first", "/first", first.port)),
             in_namespace("one", &prefix("neighbour", "/neighbour", app.address.port())),
             in_namespace("two", &prefix("second", "/second", second.port)),
+            in_namespace("two", &prefix("pages", "/pages", stalling_pages().port())),
+            in_namespace("two", &policy("BackendTrafficPolicy", "HTTPRoute", "pages", COMPRESSION)),
             in_namespace("three", &prefix("quiet", "/quiet", app.address.port())),
+            further_manifests.to_owned(),
         ];
         let folder = tempfile::tempdir().unwrap();
         let served = folder.path().join("served");
         std::fs::create_dir(&served).unwrap();
         replace(&served.join("site.yaml"), &manifests.concat());
         let run = [limit, program::binary().to_str().unwrap(), "run", served.to_str().unwrap()];
-        let arguments = [&run[..], &["--bind=127.0.0.1", "--workers=2"], options].concat();
+        let mut arguments = [&run[..], &["--bind=127.0.0.1"], options].concat();
+        if !options.iter().any(|option| option.starts_with("--workers=")) {
+            arguments.push("--workers=2");
+        }
         let mut process =
             Portcullis::begin_binary(Path::new("prlimit"), &folder.path().join("log"), arguments);
         process.wait_until_ready();
@@ -179,8 +207,7 @@ fn wait_for_outcomes(clients: &[TcpStream], backend: &Hanging) -> usize {
     })
 }
 
-/// Waits until a route holds its [`SHARE`], and the rest of `total` has been shed. The sum alone can be right by chance,
-/// while the backend still counts a cancelled request and another is unread.
+/// Waits until a route holds its [`SHARE`], and the rest of `total` has been shed.
 #[track_caller]
 fn wait_for_share(backend: &Hanging, total: usize, count_shed: impl Fn() -> Vec<usize>) -> usize {
     wait_for("the route holds its share, and the rest is shed", || {
@@ -207,13 +234,34 @@ fn a_hanging_route_cuts_no_tunnel_of_a_namespace_that_holds_more() {
 }
 
 #[test]
+fn a_large_namespace_still_grows_beside_a_smaller_one_that_hangs() {
+    let site = Site::start(FEW_DESCRIPTORS, &[]);
+    let mut tunnels: Vec<_> = (0..DESCRIPTORS / 6).map(|_| TcpStream::connect(site.tcp).unwrap()).collect();
+    let clients = site.send(DESCRIPTORS / 8, "/second");
+    assert_eq!(wait_for_outcomes(&clients, &site.second), clients.len());
+
+    tunnels.extend((0..4).map(|_| TcpStream::connect(site.tcp).unwrap()));
+    wait_for("all tunnels are open", || site.first.connections() == tunnels.len());
+}
+
+/// As behind NAT or a CDN.
+#[test]
+fn a_client_is_served_although_it_shares_its_address_with_heads_that_never_end() {
+    let site = Site::start(FEW_DESCRIPTORS, &["--limit=head-timeout=10m"]);
+    let unfinished = |_| sent(TcpStream::connect(site.address).unwrap(), "GET /first HTTP/1.1\r\n");
+    let _clients: Vec<_> = (0..DESCRIPTORS * 2).map(unfinished).collect();
+    site.assert_others_are_served();
+    assert_eq!(site.actions("descriptors", "reject_connection"), 0);
+}
+
+#[test]
 fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_are_served() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
     let clients = site.send(DESCRIPTORS * 2, "/first");
     let count_shed = || {
         vec![
             rejected(&clients),
-            site.actions("descriptors", "reject_request") + site.actions("descriptors", "cancel_request"),
+            site.actions("descriptors", "reject_request"),
             site.metric("portcullis_requests_total{reason=\"overloaded\"}"),
         ]
     };
@@ -224,16 +272,15 @@ fn a_hanging_route_gets_503_beyond_its_share_of_the_descriptors_and_the_others_a
     wait_for_line(&site.log(), &["WARN", "shedding load", "resource=\"descriptors\""]);
 
     drop(clients);
-    // A worker that held few of the requests raises its cap gradually.
-    wait_for("the route is served again", || {
-        wait_for("the clients that left are released", || site.first.connections() == 0);
-        wait_for_outcomes(&site.send(10, "/first"), &site.first) == 10
-    });
+    wait_for("all permits have returned", || site.metric("portcullis_descriptors_granted") == 0);
+    assert_eq!(site.metric("portcullis_memory_granted_bytes"), 0);
+    wait_for("the backend has noticed", || site.first.connections() == 0);
+    assert_eq!(wait_for_outcomes(&site.send(10, "/first"), &site.first), 10);
     wait_for_line(&site.log(), &["load shedding has ended"]);
 }
 
 #[test]
-fn a_second_hanging_namespace_gets_its_share_from_the_first() {
+fn a_second_hanging_namespace_gets_a_share_of_the_rest_and_the_first_keeps_its_requests() {
     let site = Site::start(FEW_DESCRIPTORS, &[]);
     let first = site.send(DESCRIPTORS, "/first");
     let alone = wait_for_share(&site.first, first.len(), || vec![rejected(&first)]);
@@ -242,8 +289,9 @@ fn a_second_hanging_namespace_gets_its_share_from_the_first() {
         second.extend(site.send(4, "/second"));
         wait_for_outcomes(&second, &site.second);
     }
-    let held = [wait_for_outcomes(&first, &site.first), wait_for_outcomes(&second, &site.second)];
-    assert!(held.iter().all(|held| (alone / 3..alone * 3 / 4).contains(held)), "{held:?} after {alone}");
+    assert_eq!(wait_for_outcomes(&first, &site.first), alone);
+    let later = wait_for_outcomes(&second, &site.second);
+    assert!((alone / 10..alone / 6).contains(&later), "{later} after {alone}");
     site.assert_others_are_served();
 }
 
@@ -307,7 +355,6 @@ fn the_longest_idle_connections_make_room_for_new_ones() {
     assert_eq!(site.metric("portcullis_requests_total{reason=\"overloaded\"}"), 0);
 }
 
-/// The burst has an address of its own, which is heavy until its heads have been read.
 #[tokio::test]
 async fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_limit() {
     let large = format!("GET /first HTTP/1.1\r\nHost: a.test\r\nCookie: {}\r\n\r\n", "c".repeat(60_000));
@@ -315,15 +362,12 @@ async fn waiting_requests_with_large_headers_stay_within_each_kind_of_memory_lim
     for (limit, options) in [("--core=0", &["--limit=memory-bytes=64Mi"][..]), ("--data=268435456", &[])] {
         let site = Site::start(limit, options);
         let clients = site.send_from_elsewhere(900, &large).await;
-        // A burst may be admitted as a whole, and then be cancelled in part.
-        let shed = || site.actions("memory", "reject_request") + site.actions("memory", "cancel_request");
-        wait_for("requests are shed", || shed() > 0);
+        wait_for("requests are rejected", || site.actions("memory", "reject_request") > 0);
         site.assert_others_are_served();
         // The clients still wait. Without shedding, their requests would hold more than the limit.
         let allowed = site.metric("portcullis_memory_limit_bytes");
-        wait_for("the cancelled requests are freed", || {
-            site.metric("portcullis_memory_used_bytes") < allowed
-        });
+        wait_for("the rejected requests are freed", || site.metric("portcullis_memory_used_bytes") < allowed);
+        assert_eq!(site.actions("memory", "cancel_request"), 0);
         drop(clients);
         wait_for("the requests are released", || site.first.connections() == 0);
         wait_for("the memory is freed", || site.metric("portcullis_memory_used_bytes") < allowed / 2);
@@ -348,28 +392,22 @@ fn a_process_beyond_its_memory_limit_says_so_and_keeps_serving() {
     assert_eq!(http::get(site.address, "a.test", "/quiet").unwrap().status, 200);
 }
 
-/// The estimates by which routes and clients are ranked.
+/// The estimate that decides whether evicting connections is worth it. The proxy's tests of permits cover requests.
 #[tokio::test]
-async fn waiting_requests_and_unfinished_heads_take_about_their_estimated_memory() {
+async fn unfinished_heads_take_about_their_estimated_memory() {
     // So many that a megabyte freed after startup does not decide.
     const CLIENTS: usize = 900;
-    let head = |cookie| format!("GET /first HTTP/1.1\r\nHost: a.test\r\nCookie: {}\r\n", "c".repeat(cookie));
-    for (text, forwarded, estimate) in [
-        (head(1) + "\r\n", CLIENTS, 16 << 10),
-        (head(60_000) + "\r\n", CLIENTS, (16 << 10) + 3 * 60_000),
-        (head(60_000), 0, 80 << 10),
-    ] {
-        let site = Site::start("--core=0", &["--limit=memory-bytes=1Gi", "--limit=head-timeout=10m"]);
-        site.assert_others_are_served();
-        let before = site.metric("portcullis_memory_used_bytes");
-        let _clients = site.send_from_elsewhere(CLIENTS, &text).await;
-        wait_for("the requests are forwarded", || site.first.connections() == forwarded);
-        // Connections are accepted in order, so the heads have been read after this.
-        site.assert_others_are_served();
-        wait_for("what the burst has freed is released", || {
-            let each = site.metric("portcullis_memory_used_bytes").saturating_sub(before) / CLIENTS;
-            println!("{each} bytes for an estimate of {estimate}");
-            (estimate / 4..estimate * 3 / 2).contains(&each)
-        });
-    }
+    const ESTIMATE: usize = 80 << 10;
+    let head = format!("GET /first HTTP/1.1\r\nHost: a.test\r\nCookie: {}\r\n", "c".repeat(60_000));
+    let site = Site::start("--core=0", &["--limit=memory-bytes=1Gi", "--limit=head-timeout=10m"]);
+    site.assert_others_are_served();
+    let before = site.metric("portcullis_memory_used_bytes");
+    let _clients = site.send_from_elsewhere(CLIENTS, &head).await;
+    // Connections are accepted in order, so the heads have been read after this.
+    site.assert_others_are_served();
+    wait_for("what the burst has freed is released", || {
+        let each = site.metric("portcullis_memory_used_bytes").saturating_sub(before) / CLIENTS;
+        println!("{each} bytes for an estimate of {ESTIMATE}");
+        (ESTIMATE / 4..ESTIMATE * 3 / 2).contains(&each)
+    });
 }

@@ -1,0 +1,37 @@
+//! With `connections-per-port`, a port's connections are one more pool.
+
+use portcullis_e2e::http::Connection;
+
+use super::{Site, wait_for_outcomes};
+
+const LIMIT: usize = 100;
+
+fn site() -> Site {
+    Site::start("--core=0", &[&format!("--limit=connections-per-port={LIMIT}")])
+}
+
+#[test]
+fn a_hanging_route_leaves_some_of_a_ports_connections_to_the_others() {
+    let site = site();
+    let mut clients = Vec::new();
+    for _ in 0..2 * LIMIT / 10 {
+        clients.extend(site.send(10, "/first"));
+        wait_for_outcomes(&clients, &site.first);
+    }
+    assert_eq!(site.first.connections(), 84);
+    site.assert_others_are_served();
+}
+
+#[test]
+fn idle_visitors_make_room_for_new_ones_oldest_first() {
+    let site = site();
+    let mut visitors = Vec::new();
+    for _ in 0..2 * LIMIT {
+        let mut visitor = Connection::open(site.address).unwrap();
+        assert_eq!(visitor.get("a.test", "/quiet").unwrap().status, 200);
+        visitors.push(visitor);
+    }
+    assert_eq!(visitors.pop().unwrap().get("a.test", "/quiet").unwrap().status, 200);
+    assert_eq!(visitors.remove(0).rest().unwrap(), b"");
+    assert_eq!(site.metric("portcullis_refused_total{reason=\"connection_limit\"}"), 0);
+}
