@@ -13,7 +13,7 @@ use portcullis_http1::{Fields, Framing, Known};
 use portcullis_model::{Compression, ContentCoding, Reason};
 
 use self::body_encoder::BodyEncoder;
-pub use self::encoder::free_idle_encoders;
+pub(crate) use self::encoder::free_idle_encoders;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};

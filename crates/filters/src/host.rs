@@ -164,6 +164,15 @@ pub trait Host: BodySource {
         None
     }
 
+    /// Takes a permit for bytes that the request keeps until it ends.
+    ///
+    /// # Errors
+    /// When its route may not have that much more memory.
+    #[doc(hidden)]
+    fn hold_memory(&mut self, _bytes: usize) -> Result<(), Stop> {
+        Ok(())
+    }
+
     /// The account for a namespace's scripts, which outlive requests and may serve many routes.
     #[doc(hidden)]
     fn script_account(&self, _namespace: &str) -> Option<Rc<dyn MemoryAccount>> {

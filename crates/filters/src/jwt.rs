@@ -80,6 +80,9 @@ impl HttpFilter for JwtFilter {
         {
             outcome = run_limited(host, &self.namespace, authenticate).await?;
         }
+        if let Ok((_, token)) = &outcome {
+            host.hold_memory(token.claims_bytes)?;
+        }
         let outcome = outcome
             .map_err(TokenError::most_specific)
             .and_then(|(provider, token)| publish(host, provider, &token));

@@ -71,8 +71,6 @@ pub use active::ActiveFilters;
 pub use background::{BackgroundFetch, FetchSettings};
 pub use body::{BodyBuffer, BodyFilter, BodyFilters, BodySource};
 pub use chain::{Chain, CompileError};
-#[doc(hidden)]
-pub use compression::free_idle_encoders;
 pub use context::ChainScope;
 pub use custom_response::CompiledResponse;
 pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
@@ -95,3 +93,11 @@ pub use revocation::keeps_credential;
 pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rewritten};
 pub use sealing::SealingKey;
 pub use state::{SharedState, StateKey, StateRegistry};
+
+/// Frees what this thread keeps for later requests and may not need again: idle encoders, and the interpreters of scripts
+/// that were removed.
+#[doc(hidden)]
+pub fn free_idle_state() {
+    compression::free_idle_encoders();
+    lua::free_unused_interpreters();
+}

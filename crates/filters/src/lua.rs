@@ -25,6 +25,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
+pub(crate) use interpreters::free_unused_interpreters;
 use interpreters::{ScriptBudget, ScriptCall, SharedScript};
 
 #[derive(Debug)]

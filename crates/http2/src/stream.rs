@@ -53,12 +53,17 @@ impl Stream {
         self.connection.borrow().streams.get(&self.id).map_or(0, StreamState::buffered)
     }
 
-    /// An equal part of the memory that the connection's unwritten output takes, in bytes.
+    /// An equal part of the memory that the connection's unwritten output takes, in bytes. `transport_bytes` is what the
+    /// transport holds when it is full.
     #[doc(hidden)]
     #[must_use]
-    pub fn output_bytes(&self) -> usize {
+    pub fn output_bytes(&self, transport_bytes: usize) -> usize {
         let connection = self.connection.borrow();
-        connection.output.capacity().div_ceil(connection.streams.len().max(1))
+        let mut bytes = connection.output.capacity();
+        if connection.output.is_blocked {
+            bytes += transport_bytes;
+        }
+        bytes.div_ceil(connection.streams.len().max(1))
     }
 
     /// Whether the peer has not ended its message.

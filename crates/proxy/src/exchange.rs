@@ -85,10 +85,8 @@ pub(crate) trait Downstream {
         ClientConnection::None
     }
 
-    /// Says whose permits cover what the connection holds of the request's body. Fails if the route may not have them.
-    fn on_admitted(&mut self, _: &Rc<Account>, _: &RequestHead) -> Result<(), ProxyError> {
-        Ok(())
-    }
+    /// Says whose permits cover what the connection holds of the request's body.
+    fn on_admitted(&mut self, _: &Rc<Account>, _: &RequestHead) {}
 
     /// The memory of its buffers, in bytes.
     fn held_bytes(&self) -> usize {

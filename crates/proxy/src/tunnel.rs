@@ -187,13 +187,12 @@ impl Pipe<'_> {
             }
             match self.source {
                 SourceState::Open => {
-                    if self.bulk {
-                        ready!(self.turn.poll(cx, &self.tunnels.turns, self.transferred));
-                    }
+                    ready!(self.turn.poll(cx, &self.tunnels.turns, self.transferred));
                     if self.splice(cx, from, to)? {
                         continue;
                     }
                     if self.poll_read(cx, from).is_pending() {
+                        self.turn.note_idle();
                         ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
                         return Poll::Pending;
                     }

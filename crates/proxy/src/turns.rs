@@ -18,6 +18,9 @@ const HANDSHAKES: &str = "(handshakes)";
 /// A transfer takes turns once it has moved this many bytes, so that an ordinary page never waits.
 const MIN_TRANSFER_BYTES: u64 = 256 << 10;
 
+/// After it has run out of data, it may move this much without a turn, so that the messages of a long stream never wait.
+const MESSAGE_BYTES: u64 = 16 << 10;
+
 /// The bytes that count as one time slice. Counting them is cheaper than reading the clock.
 const BYTES_PER_SLICE: u32 = 1 << 20;
 
@@ -65,6 +68,9 @@ struct LargeTransfer {
     share: CpuShare,
     /// Its bytes that have been counted.
     counted: u64,
+    /// Its bytes when it last ran out of data.
+    idle_at: u64,
+    is_waiting: bool,
 }
 
 impl TransferTurn {
@@ -79,12 +85,34 @@ impl TransferTurn {
 
     #[inline(never)]
     fn poll_large(&mut self, cx: &mut Context<'_>, turns: &Turns, moved: u64) -> Poll<()> {
-        let start = || Box::new(LargeTransfer { share: turns.0.cpu.share(TRANSFERS), counted: moved });
+        let start = || {
+            Box::new(LargeTransfer {
+                share: turns.0.cpu.share(TRANSFERS),
+                counted: moved,
+                idle_at: 0,
+                is_waiting: false,
+            })
+        };
         let transfer = self.0.get_or_insert_with(start);
 
         let bytes = moved.saturating_sub(transfer.counted).min(BYTES_PER_SLICE.into()) as u32;
         transfer.counted = moved;
         transfer.share.count(CpuScheduler::TIME_SLICE * bytes / BYTES_PER_SLICE);
-        transfer.share.poll_ready(cx)
+        if moved.saturating_sub(transfer.idle_at) < MESSAGE_BYTES {
+            return Poll::Ready(());
+        }
+        let turn = transfer.share.poll_ready(cx);
+        transfer.is_waiting = turn.is_pending();
+        turn
+    }
+
+    /// Notes that the transfer waits for no receiver. Unless it waits for its turn, it has run out of data.
+    #[inline]
+    pub(crate) fn note_idle(&mut self) {
+        if let Some(transfer) = &mut self.0
+            && !transfer.is_waiting
+        {
+            transfer.idle_at = transfer.counted;
+        }
     }
 }

@@ -135,8 +135,7 @@ impl Encoder {
 }
 
 /// Frees the encoders that this thread keeps for later responses. No permit covers them.
-#[doc(hidden)]
-pub fn free_idle_encoders() {
+pub(crate) fn free_idle_encoders() {
     IDLE_GZIP.take();
     IDLE_ZSTD.take();
 }

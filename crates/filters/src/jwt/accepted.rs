@@ -26,6 +26,8 @@ pub(super) struct AcceptedToken {
     pub(super) headers: Result<Box<[Option<HeaderValue>]>, TokenError>,
     /// Its claims, for dynamic metadata.
     pub(super) claims: Rc<MetadataEntry>,
+    /// The memory of those claims, in bytes. It can be a hundred times as large as their text.
+    pub(super) claims_bytes: usize,
 }
 
 impl AcceptedToken {
@@ -36,14 +38,14 @@ impl AcceptedToken {
             bytes += value.as_ref().map_or(0, |value| value.as_bytes().len());
             (bytes <= MAX_CLAIM_HEADER_BYTES).then_some(value).ok_or(TokenError::InvalidClaimHeader)
         };
+        let validity = claims.validity();
+        let headers = claim_headers.iter().map(header).collect();
+        let value = claims.into_metadata();
         AcceptedToken {
-            validity: claims.validity(),
-            headers: claim_headers.iter().map(header).collect(),
-            claims: Rc::new(MetadataEntry {
-                namespace: JWT_METADATA_NAMESPACE,
-                key: provider.into(),
-                value: claims.into_metadata(),
-            }),
+            validity,
+            headers,
+            claims_bytes: heap_bytes(&value),
+            claims: Rc::new(MetadataEntry { namespace: JWT_METADATA_NAMESPACE, key: provider.into(), value }),
         }
     }
 
@@ -51,7 +53,7 @@ impl AcceptedToken {
         self.claims.value.get("iss")?.as_str()
     }
 
-    /// The memory that it takes. Parsed claims can be a hundred times as large as their text.
+    /// The memory that it takes.
     pub(super) fn estimated_bytes(&self) -> usize {
         let header = |value: &Option<HeaderValue>| {
             size_of_val(value)
@@ -59,7 +61,7 @@ impl AcceptedToken {
         };
         let headers: usize = self.headers.iter().flatten().map(header).sum();
         let fixed = size_of::<AcceptedToken>() + size_of::<MetadataEntry>() + 3 * ALLOCATION_OVERHEAD;
-        fixed + headers + self.claims.key.len() + heap_bytes(&self.claims.value)
+        fixed + headers + self.claims.key.len() + self.claims_bytes
     }
 }
 

@@ -80,6 +80,11 @@ pub(super) struct ScriptCall {
     loaded: Rc<LoadedScript>,
 }
 
+/// Frees this thread's interpreters of scripts that are no longer configured.
+pub(crate) fn free_unused_interpreters() {
+    INTERPRETERS.with_borrow_mut(|all| all.retain(|_, (owner, _)| owner.strong_count() > 0));
+}
+
 impl SharedScript {
     pub(super) fn new(script: &Arc<LuaScript>, registry: &StateRegistry) -> SharedScript {
         SharedScript(registry.get_or_insert(ScriptKey(Arc::clone(script)), Suspension::default))
@@ -106,9 +111,8 @@ impl SharedScript {
         Ok(Some(loaded).filter(|it| !it.interpreter.is_busy() && !it.interpreter.has_exceeded_limit()))
     }
 
-    /// Also frees the interpreters of scripts that are no longer configured.
     fn load(&self, budget: &ScriptBudget) -> Result<Rc<LoadedScript>, Stop> {
-        INTERPRETERS.with_borrow_mut(|all| all.retain(|_, (owner, _)| owner.strong_count() > 0));
+        free_unused_interpreters();
         if budget.reservation().affordable(MIN_SCRIPT_BYTES) < MIN_SCRIPT_BYTES {
             return Err(OVERFLOW);
         }

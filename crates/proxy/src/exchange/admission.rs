@@ -35,7 +35,7 @@ impl<D: Downstream> Exchange<'_, D> {
         };
         let admission = Admission::new(worker.overload.account(route), &cost, Priority::Required)?;
 
-        self.down.on_admitted(admission.account(), request)?;
+        self.down.on_admitted(admission.account(), request);
         if body_bytes > 0 {
             self.scratch.outgoing.charge_to(admission.account());
         }

@@ -63,6 +63,9 @@ impl<D: Downstream> Exchange<'_, D> {
             };
             modified.map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
         }
+        if let Some(admission) = &mut self.admission {
+            admission.cover_head(self.scratch.request.fields.text_len())?;
+        }
         if !self.scratch.outgoing.is_buffered() {
             self.scratch.outgoing.start(&self.scratch.request)?;
         }

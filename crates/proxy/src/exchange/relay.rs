@@ -188,7 +188,11 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             admission.register_waker(cx);
         }
         if self.state != State::Head || !self.exchange.scratch.outgoing.is_bodiless() {
-            self.hold_backlog(sending == WaitingFor::Endpoint || receiving == WaitingFor::Client)?;
+            let is_stalled = sending == WaitingFor::Endpoint || receiving == WaitingFor::Client;
+            self.hold_backlog(is_stalled)?;
+            if !is_stalled {
+                self.turn.note_idle();
+            }
         }
         if let Some(timeout) = self.attempts.response_head_timeout() {
             self.time_response_head(timeout);
@@ -200,10 +204,13 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     /// Takes the permit for what both directions hold while they wait. `is_stalled` if a receiver does not keep up.
     #[inline(never)]
     fn hold_backlog(&mut self, is_stalled: bool) -> Result<(), ProxyError> {
-        let Exchange { scratch, down, admission, .. } = self.exchange;
+        let Exchange { scratch, down, admission, filters, .. } = self.exchange;
         let Some(admission) = admission else { return Ok(()) };
         let response_head = if self.state == State::Head { 0 } else { scratch.response.fields.text_len() };
+        let has_filtered_body = self.body.is_some() || filters.request_body.is_some();
+        let chunk_in_filters = if has_filtered_body { READ_BUFFER_BYTES } else { 0 };
         let bytes = scratch.input.capacity()
+            + chunk_in_filters
             + scratch.outgoing.held_bytes()
             + down.held_bytes()
             + self.endpoint.held_bytes()

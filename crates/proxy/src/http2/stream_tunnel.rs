@@ -7,6 +7,8 @@ use std::task::{Context, Poll, ready};
 use portcullis_http2::{Body, ErrorCode, Stream, StreamError};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::overload::costs::TLS_BACKLOG_BYTES;
+
 /// An HTTP/2 stream as a byte stream.
 pub(crate) struct StreamTunnel(pub(crate) Stream);
 
@@ -29,7 +31,7 @@ fn broken(_: StreamError) -> io::Error {
 
 impl crate::tunnel::TunnelStream for StreamTunnel {
     fn held_bytes(&self) -> usize {
-        self.0.unread_bytes() + self.0.output_bytes()
+        self.0.unread_bytes() + self.0.output_bytes(TLS_BACKLOG_BYTES)
     }
 }
 

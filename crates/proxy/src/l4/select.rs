@@ -29,14 +29,22 @@ pub(crate) enum L4Client<'a> {
     Udp,
 }
 
-/// Takes the permits for a session, and for its socket to an endpoint.
+/// Takes the permits for a session and its sockets.
 fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admission, ProxyError> {
-    let (client, port) = match client {
-        L4Client::Tcp { address, is_tls } => (ClientConnection::Own { is_tls }, worker.limited_port(address)),
-        L4Client::Udp => (ClientConnection::None, None),
+    let account = worker.overload.account(route);
+    let cost = |is_tls, port| RequestCost {
+        bytes: costs::SESSION_BYTES,
+        body_bytes: 0,
+        client: ClientConnection::Own { is_tls },
+        port,
     };
-    let cost = RequestCost { bytes: costs::SESSION_BYTES, body_bytes: 0, client, port: port.as_ref() };
-    let mut admission = Admission::new(worker.overload.account(route), &cost, Priority::Required)?;
+    let L4Client::Tcp { address, is_tls } = client else {
+        // A flow's only socket is that to its endpoint. The proxy always reads it, so its buffer stays empty.
+        return Admission::new(account, &cost(false, None), Priority::Required);
+    };
+
+    let port = worker.limited_port(address);
+    let mut admission = Admission::new(account, &cost(is_tls, port.as_ref()), Priority::Required)?;
     admission.use_own_endpoint(false, || ReceiveBuffer::Default)?;
     Ok(admission)
 }

@@ -6,7 +6,10 @@ use std::task::Context;
 use portcullis_filters::budget::Priority;
 
 use super::accounts::Account;
-use super::costs::{self, LARGE_BUFFERS_BYTES, SMALL_SOCKET_BACKLOG_BYTES, SOCKET_BACKLOG_BYTES};
+use super::costs::{
+    self, LARGE_BUFFERS_BYTES, READ_AHEAD_BYTES, SMALL_SOCKET_BACKLOG_BYTES, SOCKET_BACKLOG_BYTES,
+    STALLED_BYTES,
+};
 use super::pools::Amount;
 use super::port_slots::LimitedPort;
 use super::progress::{OpenRequest, RequestProgress};
@@ -30,7 +33,7 @@ pub(crate) struct RequestCost<'c> {
 /// The connection that a request has arrived on.
 #[derive(Clone, Copy)]
 pub(crate) enum ClientConnection<'c> {
-    /// A UDP flow has none, and neither has a request that the proxy makes for a route.
+    /// A request that the proxy makes for a route has none.
     None,
     /// It carries no other request meanwhile.
     Own {
@@ -58,7 +61,7 @@ pub(crate) struct Admission {
     has_small_buffers: bool,
     /// The request itself, and a client connection of its own.
     held: Amount,
-    /// The part of `held` that is not for that connection, in bytes.
+    /// The part of `held` that is for the head and the usual state, in bytes.
     request_bytes: usize,
     /// A connection of its own to an endpoint.
     endpoint: Amount,
@@ -82,8 +85,10 @@ impl Admission {
         if let ClientConnection::Own { is_tls } = cost.client {
             held = held + costs::tcp_connection(is_tls);
             own_port = cost.port;
-            if cost.body_bytes > 0 && account.batch.shared.counts_socket_buffers() {
-                held.bytes += cost.body_bytes.min(ReceiveBuffer::Default.bytes());
+            if cost.body_bytes > 0 {
+                let counts_kernel = account.batch.shared.counts_socket_buffers();
+                let kernel_bytes = if counts_kernel { ReceiveBuffer::Default.bytes() } else { 0 };
+                held.bytes += cost.body_bytes.min(READ_AHEAD_BYTES + kernel_bytes);
             }
         }
         let port = account.take_connection(held, priority, own_port)?;
@@ -111,6 +116,27 @@ impl Admission {
 
     pub(crate) fn account(&self) -> &Rc<Account> {
         &self.account
+    }
+
+    /// Takes the permit for more of the request's state.
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), ProxyError> {
+        let more = Amount::memory(bytes);
+        self.account
+            .take(more, self.priority)
+            .map_err(|resource| self.account.refusal(resource, self.priority))?;
+        self.held = self.held + more;
+        Ok(())
+    }
+
+    /// Takes the permit for what filters have added to the head, which now has this many bytes.
+    #[inline]
+    pub(crate) fn cover_head(&mut self, head_bytes: usize) -> Result<(), ProxyError> {
+        let request_bytes = costs::request_bytes(head_bytes);
+        if request_bytes > self.request_bytes {
+            self.grow(request_bytes - self.request_bytes)?;
+            self.request_bytes = request_bytes;
+        }
+        Ok(())
     }
 
     /// The receive buffer for a new connection to an endpoint nearby.
@@ -185,6 +211,9 @@ impl Admission {
     #[inline]
     pub(crate) fn hold(&mut self, backlog: Backlog) -> Result<(), ProxyError> {
         let mut bytes = backlog.bytes;
+        if backlog.is_stalled {
+            bytes += STALLED_BYTES;
+        }
         if backlog.is_stalled && self.account.batch.shared.counts_socket_buffers() {
             bytes += if self.has_small_buffers { SMALL_SOCKET_BACKLOG_BYTES } else { SOCKET_BACKLOG_BYTES };
         }

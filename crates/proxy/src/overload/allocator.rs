@@ -42,7 +42,7 @@ impl Holding {
 /// The allowance as a share of the pool is this factor times the square of the free share.
 const fn allowance_factor(priority: Priority) -> u128 {
     match priority {
-        Priority::Optional => 2, // a lone owner gets half of the pool
+        Priority::Optional => 2,                       // a lone owner gets half of the pool
         Priority::Required | Priority::Buffered => 32, // 84 %
     }
 }

@@ -21,6 +21,15 @@ const QUIC_BYTES: usize = 64 << 10;
 /// What TLS keeps for a socket that is full. It is the default buffer limit of rustls, and one record.
 pub(crate) const TLS_BACKLOG_BYTES: usize = 80 << 10;
 
+/// What is read of an HTTP/1 request's body while it waits for a filter or a connection.
+pub(super) const READ_AHEAD_BYTES: usize = 16 << 10;
+
+/// What a stalled transfer holds besides its buffers: TLS records that were received, and a chunk in the filters.
+pub(super) const STALLED_BYTES: usize = 40 << 10;
+
+/// Data that quinn has received keeps its datagrams allocated, until those are this many times as large.
+pub(crate) const QUIC_DATA_COPIES: usize = 3;
+
 /// About the most that the large buffers of one transfer hold, with those of its sockets.
 pub(super) const LARGE_BUFFERS_BYTES: usize = 512 << 10;
 

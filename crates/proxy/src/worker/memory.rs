@@ -30,6 +30,6 @@ impl Worker {
         self.scratches.trim(kept);
         self.buffers.trim(kept);
         portcullis_http2::trim_pools(kept);
-        portcullis_filters::free_idle_encoders();
+        portcullis_filters::free_idle_state();
     }
 }

@@ -12,6 +12,7 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, has_body};
 use crate::http2::{self, BodyMeter};
 use crate::outgoing::Outgoing;
+use crate::overload::costs::TLS_BACKLOG_BYTES;
 use crate::overload::{Account, Amount, ClientConnection, Permit, Priority, SharedConnection};
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
@@ -169,15 +170,14 @@ impl Downstream for Http2<'_> {
         ClientConnection::Shared(self.connection_permits)
     }
 
-    fn on_admitted(&mut self, account: &Rc<Account>, head: &RequestHead) -> Result<(), ProxyError> {
+    fn on_admitted(&mut self, account: &Rc<Account>, head: &RequestHead) {
         if head.framing() != Framing::None || self.connect {
             self.unread_permit = Some(Permit::new(account, Priority::Buffered));
         }
-        Ok(())
     }
 
     fn held_bytes(&self) -> usize {
-        self.stream.output_bytes()
+        self.stream.output_bytes(TLS_BACKLOG_BYTES)
     }
 
     fn send_interim(&mut self, head: &ResponseHead) {

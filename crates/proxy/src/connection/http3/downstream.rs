@@ -25,6 +25,7 @@ use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, has_body};
 use crate::outgoing::Outgoing;
+use crate::overload::costs::QUIC_DATA_COPIES;
 use crate::overload::{Account, Amount, ClientConnection, Permit, Priority};
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
@@ -58,10 +59,12 @@ pub(super) struct Http3<'s> {
     connection_error: Option<Code>,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
-    /// For all of the request body that quinn may hold, since it does not say how much that is.
-    unread_permit: Option<Permit>,
-    /// For a complete response that has not been acknowledged.
-    delivery_permit: Option<Permit>,
+    /// The most that quinn holds of the request body while that is not read, in bytes. It does not say how much it does.
+    most_unread_bytes: usize,
+    /// The last read of the request body found no more data, or its end.
+    is_drained: bool,
+    /// For a request body that is not read, and later for a complete response that has not been acknowledged.
+    permit: Option<Permit>,
 }
 
 fn client_closed(stage: Stage) -> ProxyError {
@@ -100,8 +103,9 @@ impl<'s> Http3<'s> {
             remaining_body,
             connection_error: None,
             bytes_transferred: 0,
-            unread_permit: None,
-            delivery_permit: None,
+            most_unread_bytes: QUIC_DATA_COPIES * most_unread_bytes(shared, head).unwrap_or(0),
+            is_drained: false,
+            permit: None,
         }
     }
 
@@ -149,11 +153,8 @@ impl<'s> Http3<'s> {
     /// rest of the request (RFC 9114 §4.1).
     pub(super) async fn delivered(&mut self) {
         self.receiver.stop(Code::NoError);
-        self.unread_permit = None;
-        let unacknowledged = Amount::memory(self.most_unacknowledged_bytes());
-        if unacknowledged.bytes > READ_BUFFER_BYTES
-            && self.delivery_permit.as_mut().is_some_and(|permit| permit.resize(unacknowledged).is_err())
-        {
+        let unacknowledged = self.most_unacknowledged_bytes();
+        if self.hold(if unacknowledged > READ_BUFFER_BYTES { unacknowledged } else { 0 }).is_err() {
             // It does not matter if the client has disconnected.
             let _ = self.send.reset(Code::ExcessiveLoad.into());
             return;
@@ -164,6 +165,25 @@ impl<'s> Http3<'s> {
             // Either way the stream has ended.
             let _ = self.stopped.as_mut().await;
         }
+    }
+
+    fn hold(&mut self, bytes: usize) -> Result<(), ProxyError> {
+        match &mut self.permit {
+            Some(permit) => permit.resize(Amount::memory(bytes)),
+            None => Ok(()),
+        }
+    }
+
+    /// Takes the permit for what the client may have sent ahead. Its window allowed that before the request had a route.
+    fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
+        self.hold(if self.is_drained { 0 } else { self.most_unread_bytes })
+    }
+
+    /// The next part of the request body.
+    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, ReceiveError>> {
+        let part = self.receiver.poll_part(cx);
+        self.is_drained = !matches!(part, Poll::Ready(Ok(Some(_))));
+        part
     }
 
     /// Its part of what quinn may keep for the connection until the client acknowledges it.
@@ -236,7 +256,11 @@ impl<'s> Http3<'s> {
 impl Downstream for Http3<'_> {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         loop {
-            match ready!(self.receiver.poll_part(cx)).map_err(|error| self.failed(error))? {
+            let part = self.poll_part(cx);
+            if self.is_drained {
+                self.hold_unread_body()?;
+            }
+            match ready!(part).map_err(|error| self.failed(error))? {
                 Some(Part::Data(data)) => {
                     let data = self.receiver.gather(data).map_err(|error| self.failed(error))?;
                     return Poll::Ready(self.accept_data(data, into));
@@ -254,6 +278,9 @@ impl Downstream for Http3<'_> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+        if let Err(overloaded) = self.hold_unread_body() {
+            return Poll::Ready(overloaded);
+        }
         if !self.client_closed && !self.finished {
             let _ = ready!(self.stopped.as_mut().poll(cx));
             self.client_closed = true;
@@ -265,10 +292,8 @@ impl Downstream for Http3<'_> {
         ClientConnection::Shared(&self.shared.permits)
     }
 
-    fn on_admitted(&mut self, account: &Rc<Account>, head: &RequestHead) -> Result<(), ProxyError> {
-        self.delivery_permit = Some(Permit::new(account, Priority::Buffered));
-        let Some(bytes) = most_unread_bytes(self.shared, head) else { return Ok(()) };
-        self.unread_permit.insert(Permit::new(account, Priority::Required)).resize(Amount::memory(bytes))
+    fn on_admitted(&mut self, account: &Rc<Account>, _: &RequestHead) {
+        self.permit = Some(Permit::new(account, Priority::Buffered));
     }
 
     fn held_bytes(&self) -> usize {

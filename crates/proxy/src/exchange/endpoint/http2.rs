@@ -20,6 +20,7 @@ use crate::exchange::{grpc_timeout, websocket};
 use crate::http2;
 use crate::limits::Limits;
 use crate::outgoing::Outgoing;
+use crate::overload::costs::TLS_BACKLOG_BYTES;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::upstream::{LocalTarget, PolicyRequest, StreamSlot, UpstreamStream, UpstreamTunnel};
@@ -232,7 +233,9 @@ impl Endpoint for Http2 {
     }
 
     fn held_bytes(&self) -> usize {
-        self.stream.as_ref().map_or(0, |stream| stream.unread_bytes() + stream.output_bytes())
+        self.stream
+            .as_ref()
+            .map_or(0, |stream| stream.unread_bytes() + stream.output_bytes(TLS_BACKLOG_BYTES))
     }
 
     fn abandon(self, _: bool) {}

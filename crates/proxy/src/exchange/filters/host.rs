@@ -233,6 +233,11 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         Some(self.exchange.account()?)
     }
 
+    fn hold_memory(&mut self, bytes: usize) -> Result<(), Stop> {
+        let Some(admission) = &mut self.exchange.admission else { return Ok(()) };
+        admission.grow(bytes).map_err(|error| self.client_failed(error))
+    }
+
     fn script_account(&self, namespace: &str) -> Option<Rc<dyn MemoryAccount>> {
         Some(self.exchange.ctx.worker.overload.script_account(namespace))
     }

@@ -28,7 +28,10 @@ impl<'h, 's> Tunnel<'h, 's> {
     /// `None` if the client has already sent frames that a tunnel does not allow.
     pub(in super::super) fn new(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
         match http3.receiver.become_tunnel() {
-            Ok(()) => Some(Tunnel { http3, buffered: Bytes::new() }),
+            Ok(()) => {
+                http3.permit = None; // the tunnel's own permit covers what it holds
+                Some(Tunnel { http3, buffered: Bytes::new() })
+            }
             Err(error) => {
                 http3.failed(error);
                 None
@@ -39,7 +42,8 @@ impl<'h, 's> Tunnel<'h, 's> {
 
 impl crate::tunnel::TunnelStream for Tunnel<'_, '_> {
     fn held_bytes(&self) -> usize {
-        self.http3.held_bytes()
+        let unread = if self.http3.is_drained { 0 } else { self.http3.most_unread_bytes };
+        unread + self.http3.held_bytes()
     }
 }
 
@@ -47,7 +51,7 @@ impl AsyncRead for Tunnel<'_, '_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         while this.buffered.is_empty() {
-            let error = match ready!(this.http3.receiver.poll_part(cx)) {
+            let error = match ready!(this.http3.poll_part(cx)) {
                 Ok(Some(Part::Data(data))) => {
                     this.buffered = data;
                     continue;
