@@ -357,7 +357,7 @@ impl Driver {
             match running {
                 // Evicting it would end the requests of other routes.
                 RunningTimeout::Head(_) if connection.has_streams() => {
-                    self.timer.set(or_no_timeout(limits.head_timeout))
+                    self.timer.set(or_no_timeout(limits.head_timeout));
                 }
                 RunningTimeout::Preface | RunningTimeout::Head(_) => {
                     worker.overload.on_memory_without_permit();
