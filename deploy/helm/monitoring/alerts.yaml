@@ -144,7 +144,7 @@ groups:
         annotations:
           summary: A proxy is near a limit and sheds load.
           description: >-
-            {{ $labels.instance }} is short of {{ $labels.resource }}. Its log names the heaviest route. Repair that
+            {{ $labels.instance }} is short of {{ $labels.resource }}. Its log names the route. Repair that
             route's backend, raise the limit or add replicas.
       - alert: PortcullisEnvoyOverloaded
         expr: |

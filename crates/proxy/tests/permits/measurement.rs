@@ -26,6 +26,8 @@ const MAX_GRANT_FACTOR: usize = 8;
 const CONCURRENT_CASES: usize = 24;
 /// A worker returns its unused permits, and frees spare buffers, once a second.
 const SETTLING_TIME: Duration = Duration::from_millis(1200);
+/// Less than one batch of a worker's permits under the cases' memory limit, and more than any case holds.
+const BATCH_BYTES: usize = 108 << 20;
 /// By how much the allocated bytes of a settled proxy vary: its timers and the scrape of its metrics allocate too.
 const JITTER_BYTES: usize = 16 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -248,7 +250,9 @@ impl Fixture {
 
             let now = Instant::now();
             let sample = self.sample(requests);
-            if !sample.is_like(&earlier) {
+            // On a busy machine, the return can come later than the settling time.
+            let may_have_batch = sample.granted >= BATCH_BYTES;
+            if may_have_batch || !sample.is_like(&earlier) {
                 earlier = sample;
                 unchanged_since = Instant::now();
             } else if now - unchanged_since >= settling_time {

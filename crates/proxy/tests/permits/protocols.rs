@@ -39,8 +39,6 @@ fn http_states(case: &Case) -> [Case; 7] {
     let streaming = Case { held_at: HeldAt::ReadResponse, ..state("idle response") };
     let mut uploaded = state("hanging backend after an upload").upload(Body::Whole(300 << 10));
     uploaded.backend.behavior = Behavior::ReadAndHang;
-    // quinn does not say how much of a body it holds, so a request pays for its whole window.
-    uploaded.is_granted_in_advance = case.client == Http3;
     [
         state("hanging backend"),
         state("hanging backend").large_head(),
@@ -55,8 +53,7 @@ fn http_states(case: &Case) -> [Case; 7] {
 fn websocket_states(case: &Case) -> [Case; 2] {
     let websocket = Case { is_websocket: true, held_at: HeldAt::UnreadResponse, ..case.clone() };
     let websocket = websocket.header("sec-websocket-version", "13");
-    let idle =
-        Case { is_granted_in_advance: case.client == Http3, ..websocket.clone() }.named("idle WebSocket");
+    let idle = websocket.clone().named("idle WebSocket");
     let stalled = websocket.named("stalled WebSocket").upload(Body::Endless);
     [idle.responding(101, Message::new(Body::None)), stalled.responding(101, Message::new(Body::Endless))]
 }

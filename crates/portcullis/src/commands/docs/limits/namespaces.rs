@@ -22,6 +22,7 @@ fn budgets() -> String {
          both leave 16 MiB to a third. All together stay below twice the limit. A request counts against its route's namespace,\n\
          and a script's memory against its policy's. Bodies that are kept without a route asking for it, as for HTTP/2\n\
          endpoints, count as one more namespace.\n\n\
+         These are upper limits. Whether the process has room is decided by the route's [permits](../tasks/overload.md#the-rule).\n\n\
          Compression, Lua, CEL, JWT verification, the regular expressions of filters, buffering bodies, mirrors, fetching key sets,\n\
          and decoding an external processor's large messages get {} per namespace in each iteration of a worker's event loop.\n\
          The namespace's further requests wait while the worker serves others. A script is interrupted for that. It also has\n\
