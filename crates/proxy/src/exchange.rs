@@ -51,6 +51,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
 use portcullis_model::{CpuLimit, SecretParameters};
+use tokio::net::TcpStream;
 
 pub(crate) use call::{call, send};
 pub(crate) use context::ConnectionContext;
@@ -93,8 +94,10 @@ pub(crate) trait Downstream {
         0
     }
 
-    /// Makes the kernel buffer little for the client from now on.
-    fn limit_socket_buffers(&self) {}
+    /// The client's TCP socket, unless the request shares that with others.
+    fn own_socket(&self) -> Option<&TcpStream> {
+        None
+    }
 
     /// The request is shed. A connection that carries no other closes after the response.
     fn on_shed(&mut self) {}

@@ -78,7 +78,7 @@ impl OverloadState {
     /// `memory_limit` is in bytes. Without one, the limits of the cgroup and the process apply.
     pub(crate) fn new(workers: usize, memory_limit: Option<usize>) -> OverloadState {
         let state = OverloadState {
-            pools: Arc::new(SharedPools::new(workers)),
+            pools: Arc::new(SharedPools::new(workers, memory_limit.is_none())),
             memory: Mutex::new(MemoryMonitor::new(memory_limit)),
             full_ports: Mutex::default(),
         };
@@ -143,7 +143,11 @@ impl OverloadState {
 
     fn read_limits(&self) {
         descriptors::refresh();
-        self.pools.resize(Resource::Descriptors, share(Descriptors::now().capacity(), GRANTED_DESCRIPTORS));
+        self.pools.resize(
+            Resource::Descriptors,
+            share(Descriptors::now().capacity(), GRANTED_DESCRIPTORS),
+            0,
+        );
 
         // Not under the lock, for which workers would wait.
         let configured = lock(&self.memory).configured_limit;

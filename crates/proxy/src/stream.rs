@@ -5,11 +5,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use rustix::net::RecvFlags;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use crate::overload::costs::{MIN_UNSENT_BYTES, TLS_BACKLOG_BYTES};
-use crate::platform::tcp;
+use crate::overload::costs::TLS_BACKLOG_BYTES;
 use crate::tunnel::{self, TunnelStream};
 
 const SMALL_RECEIVE_BUFFER_BYTES: usize = 64 << 10;
@@ -55,6 +55,13 @@ impl Stream {
         }
     }
 
+    /// Whether the kernel has data for it, even if the reactor has not seen that yet.
+    #[cold]
+    pub(crate) fn has_unread_data(&self) -> bool {
+        let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+        matches!(rustix::net::recv(self.socket(), &mut [0u8; 1][..], flags), Ok((_, 1..)))
+    }
+
     /// Whether the client's FIN has arrived, even if earlier data is unread.
     pub(crate) fn is_read_closed(&self) -> bool {
         tunnel::is_read_closed(self.socket())
@@ -82,8 +89,8 @@ impl TunnelStream for Stream {
         }
     }
 
-    fn limit_buffers(&self) {
-        tcp::limit_unsent(self.socket(), MIN_UNSENT_BYTES);
+    fn own_socket(&self) -> Option<&TcpStream> {
+        Some(self.socket())
     }
 }
 

@@ -56,8 +56,10 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
         0
     }
 
-    /// Makes the kernel buffer little for it from now on, if it has a TCP socket of its own.
-    fn limit_buffers(&self) {}
+    /// Its TCP socket, with or without TLS, unless it shares that with other streams.
+    fn own_socket(&self) -> Option<&TcpStream> {
+        None
+    }
 }
 
 /// Bytes received from and sent to the client.
@@ -304,12 +306,8 @@ pub(crate) async fn run_until(
         if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {
             return Poll::Ready(End::Interrupted(reason));
         }
-        up.may_be_bulk = admission.as_mut().is_none_or(|admission| {
-            admission.allows_large_buffers(|| {
-                client.limit_buffers();
-                endpoint.limit_buffers();
-            })
-        });
+        let sockets = || [client.own_socket(), endpoint.own_socket()];
+        up.may_be_bulk = admission.as_mut().is_none_or(|admission| admission.allows_large_buffers(sockets));
         down.may_be_bulk = up.may_be_bulk;
 
         let upward = up.poll(cx, client, endpoint, down.shut_down);
@@ -330,6 +328,7 @@ pub(crate) async fn run_until(
                         + client.held_bytes()
                         + endpoint.held_bytes(),
                     is_stalled: !up.buffer.is_empty() || !down.buffer.is_empty(),
+                    sockets: [client.own_socket(), endpoint.own_socket()],
                 };
                 if admission.as_mut().is_some_and(|admission| admission.hold(backlog).is_err()) {
                     return Poll::Ready(End::Interrupted(Reason::Overloaded));

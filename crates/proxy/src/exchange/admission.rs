@@ -71,6 +71,13 @@ impl<D: Downstream> Exchange<'_, D> {
         reservation
     }
 
+    /// Takes the permit for what filters have added to the head.
+    #[inline]
+    pub(super) fn admit_final_head(&mut self) -> Result<(), ProxyError> {
+        let Some(admission) = &mut self.admission else { return Ok(()) };
+        admission.cover_head(self.scratch.request.fields.text_len())
+    }
+
     /// Takes the permit for the connection that an attempt uses.
     #[inline]
     pub(super) fn admit_to_endpoint(&mut self, connection: &UpstreamConnection) -> Result<(), ProxyError> {
@@ -96,13 +103,6 @@ impl<D: Downstream> Exchange<'_, D> {
         };
         admission.use_own_endpoint(endpoint.target.is_secure(), || buffer)?;
         Ok(buffer)
-    }
-
-    /// Whether the next read of a body may fill large buffers.
-    #[inline]
-    pub(super) fn allows_large_buffers(&mut self) -> bool {
-        let Some(admission) = &mut self.admission else { return true };
-        admission.allows_large_buffers(|| self.down.limit_socket_buffers())
     }
 }
 

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use portcullis_http1::{Fields, Framing};
+use tokio::net::TcpStream;
 
 pub(super) use self::http1::Http1;
 pub(super) use self::http2::Http2;
@@ -45,6 +46,11 @@ pub(super) trait Endpoint {
 
     /// The memory of what its connection has received for the request and not been asked for, or has not sent. In bytes.
     fn held_bytes(&self) -> usize;
+
+    /// Its TCP socket, unless the request shares that with others.
+    fn own_socket(&self) -> Option<&TcpStream> {
+        None
+    }
 
     /// Cleans up after a failed exchange.
     fn abandon(self, request_sent: bool);

@@ -63,9 +63,7 @@ impl<D: Downstream> Exchange<'_, D> {
             };
             modified.map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
         }
-        if let Some(admission) = &mut self.admission {
-            admission.cover_head(self.scratch.request.fields.text_len())?;
-        }
+        self.admit_final_head()?;
         if !self.scratch.outgoing.is_buffered() {
             self.scratch.outgoing.start(&self.scratch.request)?;
         }

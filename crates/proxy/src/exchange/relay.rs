@@ -216,7 +216,16 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             + self.endpoint.held_bytes()
             + self.body.as_ref().map_or(0, |body| body.held_bytes())
             + HEAD_COPIES * response_head;
-        admission.hold(Backlog { bytes, is_stalled })
+        let sockets = [down.own_socket(), self.endpoint.own_socket()];
+        admission.hold(Backlog { bytes, is_stalled, sockets })
+    }
+
+    /// Whether the next read of a body may fill large buffers.
+    #[inline]
+    fn allows_large_buffers(&mut self) -> bool {
+        let Exchange { down, admission, .. } = self.exchange;
+        let Some(admission) = admission else { return true };
+        admission.allows_large_buffers(|| [down.own_socket(), self.endpoint.own_socket()])
     }
 
     /// Ready when more of a body may be read. Large transfers take turns.
@@ -289,7 +298,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             if self.poll_turn(cx).is_pending() {
                 break;
             }
-            self.exchange.scratch.outgoing.allows_bulk_reads = self.exchange.allows_large_buffers();
+            self.exchange.scratch.outgoing.allows_bulk_reads = self.allows_large_buffers();
             if self.poll_request_body(cx)?.is_pending() {
                 if self.exchange.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client()) {
                     break;
@@ -467,7 +476,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     /// How many bytes of the response body may be read now. Without large buffers, that is one small buffer at a time.
     #[inline]
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        if self.exchange.allows_large_buffers() {
+        if self.allows_large_buffers() {
             return self.exchange.down.poll_capacity(cx);
         }
         // The head still leaves with the first part of the body.
@@ -483,6 +492,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         if self.poll_turn(cx).is_pending() {
             return Ok(Some(WaitingFor::Response));
         }
+        self.allows_large_buffers(); // its chunks are small anyway, but the kernel's buffers are not
         let body = &mut **self.body.get_or_insert_default();
         if body.poll_write(cx, self.exchange)?.is_pending() {
             return if body.is_filtering() {

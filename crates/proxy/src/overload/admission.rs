@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::task::Context;
 
 use portcullis_filters::budget::Priority;
+use tokio::net::TcpStream;
 
 use super::accounts::Account;
 use super::costs::{
@@ -14,7 +15,7 @@ use super::pools::Amount;
 use super::port_slots::LimitedPort;
 use super::progress::{OpenRequest, RequestProgress};
 use super::shared_connection::SharedConnection;
-use super::socket_buffers::ReceiveBuffer;
+use super::socket_buffers::{ReceiveBuffer, limit_socket_buffers, receive_buffer_growth};
 use crate::error::ProxyError;
 
 /// A route's new connections get the kernel's receive buffer until it holds this fraction of the memory.
@@ -44,11 +45,13 @@ pub(crate) enum ClientConnection<'c> {
 
 /// What a transfer holds while it waits.
 #[derive(Clone, Copy)]
-pub(crate) struct Backlog {
+pub(crate) struct Backlog<'s> {
     /// The memory of its buffers.
     pub(crate) bytes: usize,
     /// Its receiver does not keep up, so the kernel's buffers are full too.
     pub(crate) is_stalled: bool,
+    /// The sockets that it has to itself.
+    pub(crate) sockets: [Option<&'s TcpStream>; 2],
 }
 
 /// A request's permits, and its entry in its route's account. Both end on drop.
@@ -86,8 +89,8 @@ impl Admission {
             held = held + costs::tcp_connection(is_tls);
             own_port = cost.port;
             if cost.body_bytes > 0 {
-                let counts_kernel = account.batch.shared.counts_socket_buffers();
-                let kernel_bytes = if counts_kernel { ReceiveBuffer::Default.bytes() } else { 0 };
+                let reserves_kernel = account.batch.shared.reserves_socket_buffers();
+                let kernel_bytes = if reserves_kernel { ReceiveBuffer::Default.bytes() } else { 0 };
                 held.bytes += cost.body_bytes.min(READ_AHEAD_BYTES + kernel_bytes);
             }
         }
@@ -141,7 +144,7 @@ impl Admission {
 
     /// The receive buffer for a new connection to an endpoint nearby.
     pub(crate) fn affordable_receive_buffer(&self) -> ReceiveBuffer {
-        if !self.account.batch.shared.counts_socket_buffers() {
+        if !self.account.batch.shared.reserves_socket_buffers() {
             return ReceiveBuffer::Default;
         }
         let is_affordable = self.account.holds_less_than(DEFAULT_BUFFERS_DIVISOR)
@@ -158,7 +161,7 @@ impl Admission {
     ) -> Result<(), ProxyError> {
         self.leave_shared_endpoint();
         let mut cost = costs::tcp_connection(is_tls);
-        if self.account.batch.shared.counts_socket_buffers() {
+        if self.account.batch.shared.reserves_socket_buffers() {
             cost.bytes += receive_buffer().bytes();
         }
         let resized = self.account.resize(&mut self.endpoint, cost, self.priority);
@@ -194,14 +197,17 @@ impl Admission {
         self.account.put_back(freed, self.priority);
     }
 
-    /// Whether the next read of a body may fill large buffers. `limit_sockets` is called when that ends, if the kernel's
-    /// buffers count too.
+    /// Whether the next read of a body may fill large buffers. When that ends, so does the growth of the kernel's buffers
+    /// for the transfer's own `sockets`, if those count too.
     #[inline]
-    pub(crate) fn allows_large_buffers(&mut self, limit_sockets: impl FnOnce()) -> bool {
+    pub(crate) fn allows_large_buffers<'s>(
+        &mut self,
+        sockets: impl FnOnce() -> [Option<&'s TcpStream>; 2],
+    ) -> bool {
         let had_small_buffers = self.has_small_buffers;
         self.has_small_buffers = !self.account.can_afford(LARGE_BUFFERS_BYTES, Priority::Optional);
-        if self.has_small_buffers && !had_small_buffers && self.account.batch.shared.counts_socket_buffers() {
-            limit_sockets();
+        if self.has_small_buffers && !had_small_buffers && self.account.batch.shared.counts_socket_backlog {
+            sockets().into_iter().flatten().for_each(limit_socket_buffers);
         }
         !self.has_small_buffers
     }
@@ -209,13 +215,14 @@ impl Admission {
     /// Takes the permit for what a transfer holds while it waits. Fails if its route has too much such data already: the
     /// transfer must then end.
     #[inline]
-    pub(crate) fn hold(&mut self, backlog: Backlog) -> Result<(), ProxyError> {
+    pub(crate) fn hold(&mut self, backlog: Backlog<'_>) -> Result<(), ProxyError> {
         let mut bytes = backlog.bytes;
         if backlog.is_stalled {
             bytes += STALLED_BYTES;
         }
-        if backlog.is_stalled && self.account.batch.shared.counts_socket_buffers() {
+        if backlog.is_stalled && self.account.batch.shared.counts_socket_backlog {
             bytes += if self.has_small_buffers { SMALL_SOCKET_BACKLOG_BYTES } else { SOCKET_BACKLOG_BYTES };
+            bytes += backlog.sockets.into_iter().flatten().map(receive_buffer_growth).sum::<usize>();
         }
         if bytes == self.buffered_bytes {
             return Ok(());

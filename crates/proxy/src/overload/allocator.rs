@@ -39,13 +39,11 @@ impl Holding {
     }
 }
 
-/// The allowance as a share of the pool is this factor times the square of the free share.
-const fn allowance_factor(priority: Priority) -> u128 {
-    match priority {
-        Priority::Optional => 2,                       // a lone owner gets half of the pool
-        Priority::Required | Priority::Buffered => 32, // 84 %
-    }
-}
+/// The allowance as a share of the pool is this factor times the square of the free share. A lone owner thus gets 84 %.
+const ALLOWANCE_FACTOR: u128 = 32;
+
+/// An owner gets what is optional only within this fraction of its allowance, and within half of the pool.
+const OPTIONAL_DIVISOR: u128 = 4;
 
 #[derive(Debug, Default)]
 struct NamespaceHoldings {
@@ -78,9 +76,10 @@ impl Allocator {
         self.granted
     }
 
-    /// Follows a limit. No permit is revoked, so the pool shrinks only as fast as permits return.
-    pub(super) fn resize(&mut self, capacity: usize) {
-        let needed = self.granted.saturating_add(self.granted / KEPT_FREE_DIVISOR);
+    /// Follows a limit. No permit is revoked, so the pool shrinks only as fast as permits return. Meanwhile at least
+    /// `min_free` stays free, if it was.
+    pub(super) fn resize(&mut self, capacity: usize, min_free: usize) {
+        let needed = self.granted.saturating_add(min_free.max(self.granted / KEPT_FREE_DIVISOR));
         self.capacity = capacity.max(needed.min(self.capacity));
     }
 
@@ -91,13 +90,22 @@ impl Allocator {
         }
         let Some(left) = self.capacity.saturating_sub(self.granted).checked_sub(wanted) else { return false };
 
-        // One more, so that a pool of a few units can be used up.
-        let free = left as u128 + 1;
-        let allowance = (free * free).saturating_mul(allowance_factor(priority)) / self.capacity as u128;
-
+        let allowance = self.allowance(left, priority);
         let (namespace_holds, route_holds) = self.holdings(route);
         let after = |holding: Holding| holding.relevant_to(priority) as u128 + wanted as u128;
         after(namespace_holds) <= allowance || after(route_holds) * SMALL_ROUTE_DIVISOR <= allowance
+    }
+
+    /// The most that a namespace may hold if that leaves this much free.
+    fn allowance(&self, free: usize, priority: Priority) -> u128 {
+        // One more, so that a pool of a few units can be used up.
+        let free = free as u128 + 1;
+        let capacity = self.capacity as u128;
+        let allowance = (free * free).saturating_mul(ALLOWANCE_FACTOR) / capacity;
+        match priority {
+            Priority::Optional => (allowance / OPTIONAL_DIVISOR).min(capacity / 2),
+            Priority::Required | Priority::Buffered => allowance,
+        }
     }
 
     /// What the route's namespace holds, and what the route does.
@@ -192,11 +200,11 @@ pub(super) mod tests {
     fn a_pool_that_shrinks_stops_a_large_route_and_still_serves_a_small_one() {
         let mut allocator = Allocator::new(10_000);
         take_all(&mut allocator, "a/1", Priority::Optional);
-        allocator.resize(100);
+        allocator.resize(100, 0);
         assert_eq!(allocator.capacity(), 5312);
         assert_eq!(["a/1", "b/1"].map(|path| take_all(&mut allocator, path, Priority::Required)), [0, 153]);
 
-        allocator.resize(100);
+        allocator.resize(100, 0);
         assert_eq!(allocator.capacity(), 5312, "what small routes take does not raise it");
     }
 }

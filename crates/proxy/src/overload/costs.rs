@@ -33,12 +33,13 @@ pub(crate) const QUIC_DATA_COPIES: usize = 3;
 /// About the most that the large buffers of one transfer hold, with those of its sockets.
 pub(super) const LARGE_BUFFERS_BYTES: usize = 512 << 10;
 
-/// What the kernel holds for a receiver that does not keep up: data that is unsent, and data in flight.
-pub(super) const SOCKET_BACKLOG_BYTES: usize = 256 << 10;
+/// What the kernel holds for a receiver that does not keep up: data that is unsent or in flight, and the sender's
+/// receive buffer at its first size.
+pub(super) const SOCKET_BACKLOG_BYTES: usize = 384 << 10;
 /// The same once the socket takes only [`MIN_UNSENT_BYTES`].
 pub(super) const SMALL_SOCKET_BACKLOG_BYTES: usize = 32 << 10;
 /// What the kernel may buffer for a client whose route may not have large buffers.
-pub(crate) const MIN_UNSENT_BYTES: u32 = 16 << 10;
+pub(super) const MIN_UNSENT_BYTES: u32 = 16 << 10;
 
 /// A request whose head has this many bytes.
 pub(crate) const fn request_bytes(head_bytes: usize) -> usize {

@@ -70,8 +70,9 @@ impl MemoryMonitor {
         let granted = pools.lock().granted().bytes;
         let without_permit = self.bytes_without_permit(used, granted, limit);
         let capacity = share(limit, USABLE_MEMORY).saturating_sub(without_permit);
-        pools.resize(Resource::Memory, capacity.max(share(limit, MIN_MEMORY_POOL)));
-        pools.set_counts_socket_buffers(socket_buffers.is_some());
+        let min_pool = share(limit, MIN_MEMORY_POOL);
+        pools.resize(Resource::Memory, capacity.max(min_pool), min_pool / 2);
+        pools.set_reserves_socket_buffers(socket_buffers.is_some());
 
         self.report_excess(used, limit, now);
         let reserved =

@@ -93,8 +93,10 @@ pub(super) struct SharedPools {
     pools: Mutex<Pools>,
     pub(super) ports: PortSlots,
     pub(super) actions: ActionCounts,
-    /// Socket buffers count against the memory limit, and so need permits.
-    counts_socket_buffers: AtomicBool,
+    /// Socket buffers can get the process killed, so even empty ones need permits.
+    reserves_socket_buffers: AtomicBool,
+    /// The limit is not that of the process's own memory, so socket buffers need permits once they are full.
+    pub(super) counts_socket_backlog: bool,
     /// One for each worker's manager.
     wakeups: Box<[Notify]>,
 }
@@ -109,13 +111,14 @@ pub(super) struct Pools {
 
 impl SharedPools {
     /// Pools without a limit.
-    pub(super) fn new(workers: usize) -> SharedPools {
+    pub(super) fn new(workers: usize, counts_socket_backlog: bool) -> SharedPools {
         let unlimited = || Allocator::new(usize::MAX / 2);
         SharedPools {
             pools: Mutex::new(Pools { memory: unlimited(), descriptors: unlimited(), is_contended: false }),
             ports: PortSlots::default(),
             actions: ActionCounts::default(),
-            counts_socket_buffers: AtomicBool::new(false),
+            reserves_socket_buffers: AtomicBool::new(false),
+            counts_socket_backlog,
             wakeups: (0..workers.max(1)).map(|_| Notify::new()).collect(),
         }
     }
@@ -128,12 +131,12 @@ impl SharedPools {
         lock(&self.pools)
     }
 
-    /// Follows a limit. A pool that is left half full by that becomes contended.
-    pub(super) fn resize(&self, resource: Resource, capacity: usize) {
+    /// Follows a limit. A pool that is left half full by that becomes contended. See [`Allocator::resize`].
+    pub(super) fn resize(&self, resource: Resource, capacity: usize, min_free: usize) {
         let mut pools = self.lock();
         match resource {
-            Resource::Memory => pools.memory.resize(capacity),
-            Resource::Descriptors => pools.descriptors.resize(capacity),
+            Resource::Memory => pools.memory.resize(capacity, min_free),
+            Resource::Descriptors => pools.descriptors.resize(capacity, min_free),
         }
         self.update_contention(&mut pools, Amount::ZERO);
     }
@@ -163,14 +166,14 @@ impl SharedPools {
     }
 
     #[inline]
-    pub(super) fn counts_socket_buffers(&self) -> bool {
-        self.counts_socket_buffers.load(Ordering::Relaxed)
+    pub(super) fn reserves_socket_buffers(&self) -> bool {
+        self.reserves_socket_buffers.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_counts_socket_buffers(&self, counts: bool) {
+    pub(super) fn set_reserves_socket_buffers(&self, reserves: bool) {
         // Requests read it, so it is written only when it changes.
-        if counts != self.counts_socket_buffers() {
-            self.counts_socket_buffers.store(counts, Ordering::Relaxed);
+        if reserves != self.reserves_socket_buffers() {
+            self.reserves_socket_buffers.store(reserves, Ordering::Relaxed);
         }
     }
 

@@ -1,7 +1,14 @@
 //! The receive buffers of connections to endpoints.
 //!
 //! The kernel fills them without the proxy, and all at once when a stalled backend resumes. So where they count against
-//! the memory limit, a request's permit covers the whole buffer from the start.
+//! the memory limit, a request's permit covers the whole buffer from the start. What the kernel adds to it later is
+//! read from the socket when the transfer stalls.
+
+use socket2::SockRef;
+use tokio::net::TcpStream;
+
+use super::costs::MIN_UNSENT_BYTES;
+use crate::platform::tcp;
 
 /// The size of a socket's receive buffer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,5 +32,25 @@ impl ReceiveBuffer {
     /// The value for `SO_RCVBUF`, which Linux doubles (socket(7)).
     pub(crate) fn socket_option(self) -> Option<usize> {
         (self == ReceiveBuffer::Small).then_some(self.bytes() / 2)
+    }
+}
+
+/// The bytes by which the kernel has enlarged a socket's receive buffer. It fills them while the proxy does not read.
+pub(super) fn receive_buffer_growth(socket: &TcpStream) -> usize {
+    let bytes = SockRef::from(socket).recv_buffer_size().unwrap_or(0);
+    bytes.saturating_sub(ReceiveBuffer::Default.bytes())
+}
+
+/// Makes the kernel buffer little for a socket from now on: few unsent bytes, and no larger receive buffer.
+pub(super) fn limit_socket_buffers(socket: &TcpStream) {
+    tcp::limit_unsent(socket, MIN_UNSENT_BYTES);
+
+    // One that has grown may be full. If it were made smaller, nothing would show how much it holds.
+    let socket = SockRef::from(socket);
+    if let Ok(bytes) = socket.recv_buffer_size()
+        && bytes <= ReceiveBuffer::Default.bytes()
+    {
+        // Linux doubles the size that is set. On failure the kernel only buffers more.
+        let _ = socket.set_recv_buffer_size(bytes / 2);
     }
 }

@@ -14,7 +14,7 @@ use super::socket::{ManagedSocket, Socket};
 use super::tls::{self, TlsStream};
 use crate::batching::IoPolled;
 use crate::overload::ReceiveBuffer;
-use crate::overload::costs::{MIN_UNSENT_BYTES, TLS_BACKLOG_BYTES};
+use crate::overload::costs::TLS_BACKLOG_BYTES;
 use crate::platform;
 use crate::tunnel::TunnelStream;
 
@@ -157,8 +157,8 @@ impl TunnelStream for UpstreamStream {
         }
     }
 
-    fn limit_buffers(&self) {
-        self.limit_unsent(MIN_UNSENT_BYTES);
+    fn own_socket(&self) -> Option<&TcpStream> {
+        self.tcp()
     }
 }
 

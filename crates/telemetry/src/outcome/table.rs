@@ -78,7 +78,7 @@ table! {
     Logged(BasicAuthOverflow | BufferOverflow | LuaOverflow | CpuLimit) => Refused,
         "find the clients that cause it, or raise the limit that the reason code names";
     Logged(Overloaded | OutOfDescriptors) => Refused,
-        "the proxy is short of memory or file descriptors, and its log names the heaviest route";
+        "the proxy is short of memory or file descriptors, and its log names the route that holds too much";
 
     CertificateRejected => Failed,
         "clients do not trust the certificate, so check that tls.crt has its intermediates and the host's name, and has not expired";

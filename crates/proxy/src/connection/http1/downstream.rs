@@ -8,6 +8,7 @@ use portcullis_http1::{
     BodyDecoder, ChunkLimits, ConnectionField, Fields, Framing, HeadLimits, Method, Piece, RequestHead,
     ResponseHead, Version, write_chunk, write_last_chunk, write_response,
 };
+use tokio::net::TcpStream;
 
 use super::client_closed;
 use super::disconnect::{ClientState, DisconnectWatch};
@@ -124,6 +125,11 @@ impl Http1 {
     /// Whether nothing followed the request, and no TLS close_notify has to be exchanged.
     pub(super) fn can_close_without_lingering(&self) -> bool {
         self.input.is_empty() && matches!(self.stream, Stream::Plaintext(_))
+    }
+
+    /// Whether a request has begun to arrive, and nothing of it was read.
+    pub(super) fn has_unread_request(&self) -> bool {
+        self.input.is_empty() && self.stream.has_unread_data()
     }
 
     pub(super) fn into_stream(self) -> Stream {
@@ -251,8 +257,8 @@ impl Downstream for Http1 {
         self.input.capacity() + self.out.capacity() + self.stream.held_bytes()
     }
 
-    fn limit_socket_buffers(&self) {
-        self.stream.limit_buffers();
+    fn own_socket(&self) -> Option<&TcpStream> {
+        self.stream.own_socket()
     }
 
     fn on_shed(&mut self) {

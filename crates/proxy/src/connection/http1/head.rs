@@ -157,6 +157,9 @@ impl HeadReader<'_> {
             (wait.noticed_drain, wait.is_active) = (true, false);
             timer.set(limits.drain_idle_timeout);
         }
+        if timer.is_evicted() && http1.has_unread_request() {
+            timer.set_for_client(ClientWait::Head, self.connection.limits().head_timeout);
+        }
         if wait.is_active && !timer.is_evicted() {
             std::task::ready!(timer.poll_expired(cx));
             wait.is_active = false;

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::task::{Context, Poll, ready};
 
 use portcullis_http1::{Exchange, Framing, Piece, Version};
+use tokio::net::TcpStream;
 
 use super::{BodyProgress, BodySink, Endpoint, Wire};
 use crate::buffers::{BULK_BUFFER_BYTES, READ_BUFFER_BYTES};
@@ -153,6 +154,10 @@ impl Endpoint for Http1 {
 
     fn held_bytes(&self) -> usize {
         self.upstream.stream.held_bytes()
+    }
+
+    fn own_socket(&self) -> Option<&TcpStream> {
+        self.upstream.stream.own_socket()
     }
 
     /// A reset keeps the endpoint from taking a partial request as complete, and makes the kernel drop unsent data.

@@ -72,9 +72,9 @@ fn steps(priorities: &'static [Priority], resizes: u32) -> impl Strategy<Value =
 
 impl Simulation {
     fn new(workers: usize) -> Simulation {
-        let pools = Arc::new(SharedPools::new(workers));
-        pools.resize(Resource::Memory, CAPACITY.bytes);
-        pools.resize(Resource::Descriptors, CAPACITY.descriptors);
+        let pools = Arc::new(SharedPools::new(workers, false));
+        pools.resize(Resource::Memory, CAPACITY.bytes, 0);
+        pools.resize(Resource::Descriptors, CAPACITY.descriptors, 0);
         let worker = |_| {
             let batch = Batch::new(&pools);
             let paths = ROUTES.iter().chain(&SMALL_ROUTES);
@@ -107,7 +107,9 @@ impl Simulation {
                 self.permits.retain(|_| numbers.next().unwrap() % n != 0);
             }
             Step::Synchronize { worker } => self.synchronize(worker % self.workers.len()),
-            Step::Resize { percent } => self.pools.resize(Resource::Memory, CAPACITY.bytes / 100 * percent),
+            Step::Resize { percent } => {
+                self.pools.resize(Resource::Memory, CAPACITY.bytes / 100 * percent, 0);
+            }
         }
     }
 
