@@ -248,7 +248,7 @@ struct Exchange<'a, D> {
     namespace: RouteNamespace,
     /// Whether its rule has pages for browsers.
     has_error_pages: bool,
-    /// Its permits, which are its route's, or its listener's before there is a route.
+    /// The request's permits. They count against its route, or against its Gateway before it has a route.
     admission: Option<Admission>,
 }
 

@@ -300,7 +300,8 @@ pub(crate) async fn run_until(
     interrupted: impl Future<Output = Reason>,
 ) -> (BytesRelayed, End) {
     let mut interrupted = pin!(interrupted);
-    let (mut up, mut down) = (Pipe::new(tunnels, from_client), Pipe::new(tunnels, from_endpoint));
+    let mut up = Pipe::new(tunnels, from_client);
+    let mut down = Pipe::new(tunnels, from_endpoint);
     let mut last_progress = None;
     let end = poll_fn(|cx| {
         if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {

@@ -152,8 +152,12 @@ impl Worker {
         if limit == 0 || self.pod.is_some() {
             return None;
         }
-        let is_shared = self.config().port(address).is_some_and(|served| served.has_several_routes());
-        Some(LimitedPort { address: *address, limit, is_shared })
+        Some(LimitedPort { address: *address, limit, is_shared: self.has_several_routes(address) })
+    }
+
+    #[cold]
+    fn has_several_routes(&self, address: &BindAddress) -> bool {
+        self.config().port(address).is_some_and(|served| served.has_several_routes())
     }
 
     /// A namespace's share of the worker's time.

@@ -45,7 +45,7 @@ struct Driver {
     timer: Timer,
     keepalive: Option<Keepalive>,
     tuner: Option<Box<WindowTuner>>,
-    /// Its requests have made the worker's unrouted ones too many, so all other connections read before it does again.
+    /// This connection's last read reached the worker's limit of unrouted requests, so all others read before it does again.
     skips_turn: bool,
     /// It was evicted while it was idle.
     is_evicted: bool,

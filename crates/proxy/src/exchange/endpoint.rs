@@ -47,7 +47,7 @@ pub(super) trait Endpoint {
     /// The memory of what its connection has received for the request and not been asked for, or has not sent. In bytes.
     fn held_bytes(&self) -> usize;
 
-    /// Its TCP socket, unless the request shares that with others.
+    /// The TCP socket to the endpoint, unless the request shares that with others.
     fn own_socket(&self) -> Option<&TcpStream> {
         None
     }

@@ -41,7 +41,7 @@ pub(super) struct CallHandle {
 
 struct CallStart {
     worker: Rc<Worker>,
-    /// That of the request's route.
+    /// The account of the request's route.
     account: Option<Rc<Account>>,
     backend: Arc<Backend>,
     head: RequestHead,

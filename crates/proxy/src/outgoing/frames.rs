@@ -17,7 +17,16 @@ pub(crate) struct Frames {
 }
 
 impl Frames {
+    #[inline]
     pub(super) fn clear(&mut self) {
+        // Most requests have no body.
+        if self.waiting.capacity() > 0 || self.trailers.is_some() {
+            self.discard();
+        }
+    }
+
+    #[inline(never)]
+    fn discard(&mut self) {
         self.waiting.clear();
         self.waiting.shrink_to(KEPT_CAPACITY);
         (self.pending, self.trailers) = (0, None);

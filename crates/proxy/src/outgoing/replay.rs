@@ -126,8 +126,16 @@ impl ReplayBuffer {
     }
 
     /// Drops the body, which will not or cannot be replayed.
+    #[inline]
     pub(super) fn forget(&mut self) {
         self.complete = false;
+        if !self.data.is_empty() || !self.trailers.is_empty() {
+            self.discard();
+        }
+    }
+
+    #[inline(never)]
+    fn discard(&mut self) {
         self.data = Vec::new();
         self.trailers.clear();
         self.reservation.shrink(self.reservation.reserved());

@@ -23,7 +23,7 @@ const DEFAULT_BUFFERS_DIVISOR: usize = 8;
 
 /// What a new request holds.
 pub(crate) struct RequestCost<'c> {
-    /// Its state and its head.
+    /// The memory of the request's state and head.
     pub(crate) bytes: usize,
     /// The length of its body, or `usize::MAX` if that is unknown.
     pub(crate) body_bytes: usize,
@@ -48,7 +48,7 @@ pub(crate) enum ClientConnection<'c> {
 pub(crate) struct Backlog<'s> {
     /// The memory of its buffers.
     pub(crate) bytes: usize,
-    /// Its receiver does not keep up, so the kernel's buffers are full too.
+    /// The transfer's receiver does not keep up, so the kernel's buffers are full too.
     pub(crate) is_stalled: bool,
     /// The sockets that it has to itself.
     pub(crate) sockets: [Option<&'s TcpStream>; 2],
@@ -204,12 +204,20 @@ impl Admission {
         &mut self,
         sockets: impl FnOnce() -> [Option<&'s TcpStream>; 2],
     ) -> bool {
-        let had_small_buffers = self.has_small_buffers;
-        self.has_small_buffers = !self.account.can_afford(LARGE_BUFFERS_BYTES, Priority::Optional);
-        if self.has_small_buffers && !had_small_buffers && self.account.batch.shared.counts_socket_backlog {
-            sockets().into_iter().flatten().for_each(limit_socket_buffers);
+        if self.account.can_afford(LARGE_BUFFERS_BYTES, Priority::Optional) {
+            self.has_small_buffers = false;
+            return true;
         }
-        !self.has_small_buffers
+        self.use_small_buffers(sockets());
+        false
+    }
+
+    #[cold]
+    fn use_small_buffers(&mut self, sockets: [Option<&TcpStream>; 2]) {
+        if !self.has_small_buffers && self.account.batch.shared.counts_socket_backlog {
+            sockets.into_iter().flatten().for_each(limit_socket_buffers);
+        }
+        self.has_small_buffers = true;
     }
 
     /// Takes the permit for what a transfer holds while it waits. Fails if its route has too much such data already: the

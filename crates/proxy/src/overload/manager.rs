@@ -52,7 +52,7 @@ pub(crate) struct OverloadManager {
     steps: Cell<usize>,
     /// The level of the measured memory.
     memory_level: Cell<Level>,
-    /// That level if this worker's connections without a request hold enough of the memory, and otherwise normal.
+    /// The level of the measured memory if this worker's connections without a request hold enough of the memory, and otherwise normal.
     eviction_memory_level: Cell<Level>,
     descriptor_level: Cell<Level>,
     /// Memory is short, and traffic holds enough of it that spare buffers are worth freeing again and again.

@@ -98,6 +98,7 @@ impl Timer {
     }
 
     /// Like [`Timer::set_for_client`], for a connection that has `waited` already.
+    #[inline]
     pub(crate) fn continue_for_client(&self, wait: ClientWait, waited: Duration, after: Duration) {
         self.set(after);
         let ticks = ticks_in(waited.saturating_add(after));

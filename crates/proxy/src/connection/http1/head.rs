@@ -58,9 +58,11 @@ impl HeadWait {
     pub(super) fn after_request(connection: &Connection, may_stay_active: bool) -> HeadWait {
         let timeout = idle_timeout(connection);
         let is_active = may_stay_active && timeout > ACTIVE_PERIOD;
-        connection
-            .timer
-            .set_for_client(ClientWait::NextRequest, if is_active { ACTIVE_PERIOD } else { timeout });
+        if is_active {
+            connection.timer.set_for_client(ClientWait::NextRequest, ACTIVE_PERIOD);
+        } else {
+            connection.timer.set_for_client(ClientWait::NextRequest, timeout);
+        }
         HeadWait { is_active, ..HeadWait::default() }
     }
 }

@@ -186,7 +186,7 @@ impl<'s> Http3<'s> {
         part
     }
 
-    /// Its part of what quinn may keep for the connection until the client acknowledges it.
+    /// This stream's part of what quinn may keep for the connection until the client acknowledges it.
     fn most_unacknowledged_bytes(&self) -> usize {
         let part = self.shared.send_window.size(&self.shared.worker) / self.shared.streams.get().max(1);
         part.min(usize::try_from(self.bytes_transferred).unwrap_or(usize::MAX))
