@@ -9,8 +9,12 @@ use hashbrown::HashMap;
 use portcullis_filters::budget::Priority;
 use portcullis_model::Origin;
 
-/// A route that holds less than this fraction of the allowance may grow, whatever the rest of its namespace holds.
-const SMALL_ROUTE_DIVISOR: u128 = 4;
+/// A route may grow whatever the rest of its namespace holds, while it has at most these fractions of the allowance and of
+/// the pool. The latter keeps a namespace from gaining much by having many routes.
+const SMALL_ROUTE_ALLOWANCE_DIVISOR: u128 = 4;
+const SMALL_ROUTE_POOL_DIVISOR: u128 = 64;
+/// In a pool of a few units, a small route may still have the descriptors of one request.
+const SMALL_ROUTE_MIN_UNITS: u128 = 2;
 
 /// A pool that shrinks keeps this fraction of what is granted free, so that small owners are still served.
 const KEPT_FREE_DIVISOR: usize = 16;
@@ -93,7 +97,9 @@ impl Allocator {
         let allowance = self.allowance(left, priority);
         let (namespace_holds, route_holds) = self.holdings(route);
         let after = |holding: Holding| holding.relevant_to(priority) as u128 + wanted as u128;
-        after(namespace_holds) <= allowance || after(route_holds) * SMALL_ROUTE_DIVISOR <= allowance
+        let small_route = self.capacity as u128 / SMALL_ROUTE_POOL_DIVISOR + SMALL_ROUTE_MIN_UNITS;
+        after(namespace_holds) <= allowance
+            || after(route_holds) <= small_route.min(allowance / SMALL_ROUTE_ALLOWANCE_DIVISOR)
     }
 
     /// The most that a namespace may hold if that leaves this much free.
@@ -171,7 +177,7 @@ pub(super) mod tests {
     fn each_greedy_route_leaves_room_for_the_next() {
         let cases: [(&[&str], &[usize]); 3] = [
             (&["a/1", "b/1", "c/1", "d/1", "e/1"], &[8382, 1046, 278, 109, 54]),
-            (&["a/1", "a/2", "a/3", "b/1"], &[8382, 690, 308, 309]),
+            (&["a/1", "a/2", "a/3", "b/1"], &[8382, 158, 158, 802]),
             (&["a/1", "b/1", "a/2"], &[8382, 1046, 145]),
         ];
         for (routes, expected) in cases {
@@ -180,6 +186,19 @@ pub(super) mod tests {
                 routes.iter().map(|path| take_all(&mut allocator, path, Priority::Required)).collect();
             assert_eq!(taken, expected, "{routes:?}");
         }
+    }
+
+    #[test]
+    fn fifty_routes_that_grow_together_get_no_more_than_one() {
+        let mut allocator = Allocator::new(10_000);
+        for number in 0..20_000 {
+            let route = route(&format!("a/{}", number % 50));
+            if allocator.may_grant(&route, 1, Priority::Required) {
+                allocator.grant(1);
+                allocator.report(&route, Holding::default(), Holding { total: 1, buffered: 0 });
+            }
+        }
+        assert_eq!(allocator.granted(), 8382);
     }
 
     #[test]
