@@ -1,9 +1,15 @@
 //! Counts and logs what the proxy does for lack of a resource.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use portcullis_model::Origin;
 use portcullis_telemetry::{OverloadAction, Resource};
+
+use super::lock;
+
+/// The most lines that are logged until shedding has ended.
+const MAX_LOGGED: usize = 16;
 
 /// The actions of all workers.
 #[derive(Default)]
@@ -11,20 +17,20 @@ pub(super) struct ActionCounts {
     counts: [[AtomicU64; OverloadAction::ALL.len()]; Resource::ALL.len()],
     /// The optional permits that were refused.
     degraded: AtomicU64,
-    /// The start of shedding has been logged, and its end has not.
-    is_shedding: AtomicBool,
+    /// The routes that were logged since shedding began. `None` stands for connections without a request.
+    logged: Mutex<Vec<Option<Origin>>>,
 }
 
 impl ActionCounts {
-    /// Counts an action against a route, or against a connection without a request. The first one is logged.
+    /// Counts an action against a route, or against a connection without a request. The first one of each is logged.
     #[cold]
     pub(super) fn record(&self, resource: Resource, action: OverloadAction, route: Option<&Origin>) {
         let counter = self.counts.get(resource as usize).and_then(|actions| actions.get(action as usize));
         if let Some(counter) = counter {
             counter.fetch_add(1, Ordering::Relaxed);
         }
-        // An idle connection that makes room for a new one is no fault, and must not hide a later one.
-        if action == OverloadAction::CloseIdleConnection || self.is_shedding.swap(true, Ordering::Relaxed) {
+        // An idle connection that makes room for a new one is no fault.
+        if action == OverloadAction::CloseIdleConnection || !self.is_first_against(route) {
             return;
         }
         tracing::warn!(
@@ -33,6 +39,15 @@ impl ActionCounts {
             route = route.map(tracing::field::display),
             "near a limit of the process; shedding load"
         );
+    }
+
+    fn is_first_against(&self, route: Option<&Origin>) -> bool {
+        let mut logged = lock(&self.logged);
+        if logged.len() >= MAX_LOGGED || logged.iter().any(|earlier| earlier.as_ref() == route) {
+            return false;
+        }
+        logged.push(route.cloned());
+        true
     }
 
     #[cold]
@@ -51,7 +66,8 @@ impl ActionCounts {
 
     /// Logs the end of shedding, if its start was logged.
     pub(super) fn end_shedding(&self) {
-        if self.is_shedding.swap(false, Ordering::Relaxed) {
+        let logged = std::mem::take(&mut *lock(&self.logged));
+        if !logged.is_empty() {
             tracing::info!("load shedding has ended");
         }
     }
