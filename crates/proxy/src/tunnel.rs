@@ -56,6 +56,11 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
         0
     }
 
+    /// Whether its peer can send within an HTTP/2 or HTTP/3 window, so that data arrives without being read.
+    fn has_window(&self) -> bool {
+        false
+    }
+
     /// Its TCP socket, with or without TLS, unless it shares that with other streams.
     fn own_socket(&self) -> Option<&TcpStream> {
         None
@@ -113,8 +118,10 @@ struct Pipe<'w> {
     buffer: InBuf,
     /// The last read from the source was large.
     bulk: bool,
-    /// Its route may fill large buffers.
+    /// The route may fill large buffers.
     may_be_bulk: bool,
+    /// The route may not have another buffer. The task is woken to check again.
+    is_paused: bool,
     turn: TransferTurn,
     source: SourceState,
     shut_down: bool,
@@ -142,6 +149,7 @@ impl Pipe<'_> {
             buffer,
             bulk: false,
             may_be_bulk: false,
+            is_paused: false,
             turn: TransferTurn::default(),
             source: SourceState::Open,
             shut_down: false,
@@ -189,6 +197,10 @@ impl Pipe<'_> {
             }
             match self.source {
                 SourceState::Open => {
+                    if self.is_paused && !from.has_window() {
+                        ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
+                        return Poll::Pending;
+                    }
                     ready!(self.turn.poll(cx, &self.tunnels.turns, self.transferred));
                     if self.splice(cx, from, to)? {
                         continue;
@@ -309,7 +321,10 @@ pub(crate) async fn run_until(
         }
         let sockets = || [client.own_socket(), endpoint.own_socket()];
         up.may_be_bulk = admission.as_mut().is_none_or(|admission| admission.allows_large_buffers(sockets));
+        up.is_paused =
+            admission.as_mut().is_some_and(|admission| admission.poll_read_allowed(cx).is_pending());
         down.may_be_bulk = up.may_be_bulk;
+        down.is_paused = up.is_paused;
 
         let upward = up.poll(cx, client, endpoint, down.shut_down);
         let downward = down.poll(cx, endpoint, client, up.shut_down);
@@ -328,6 +343,7 @@ pub(crate) async fn run_until(
                         + down.buffer.capacity()
                         + client.held_bytes()
                         + endpoint.held_bytes(),
+                    has_open_window: client.has_window() || endpoint.has_window(),
                     is_stalled: !up.buffer.is_empty() || !down.buffer.is_empty(),
                     sockets: [client.own_socket(), endpoint.own_socket()],
                 };

@@ -21,8 +21,8 @@ use super::{Downstream, Exchange, retry_triggers, websocket};
 use crate::batching;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
-use crate::overload::costs::HEAD_COPIES;
-use crate::overload::{Activity, Backlog, Wait};
+use crate::outgoing::Wire;
+use crate::overload::{Activity, Amount, Backlog, Permit, Priority, Wait, costs};
 use crate::reason::Reason;
 use crate::turns::TransferTurn;
 
@@ -49,6 +49,8 @@ pub(super) struct Relay<'a, 'e, D, E> {
     /// The request is a gRPC call. Its client may be idle indefinitely, as streaming calls are.
     is_grpc_call: bool,
     turn: TransferTurn,
+    /// For a large response head.
+    head_permit: Option<Box<Permit>>,
 }
 
 /// The state of the endpoint after a successful exchange.
@@ -133,6 +135,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             interim_count: 0,
             is_grpc_call,
             turn: TransferTurn::default(),
+            head_permit: None,
         }
     }
 
@@ -206,33 +209,55 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     fn hold_backlog(&mut self, is_stalled: bool) -> Result<(), ProxyError> {
         let Exchange { scratch, down, admission, filters, .. } = self.exchange;
         let Some(admission) = admission else { return Ok(()) };
-        let response_head = if self.state == State::Head { 0 } else { scratch.response.fields.text_len() };
         let has_filtered_body = self.body.is_some() || filters.request_body.is_some();
-        let chunk_in_filters = if has_filtered_body { READ_BUFFER_BYTES } else { 0 };
+        let filtered_chunks = match (has_filtered_body, is_stalled) {
+            (false, _) => 0,
+            (true, false) => 1,
+            (true, true) => costs::STALLED_FILTERED_CHUNKS,
+        };
         let bytes = scratch.input.capacity()
-            + chunk_in_filters
             + scratch.outgoing.held_bytes()
             + down.held_bytes()
             + self.endpoint.held_bytes()
             + self.body.as_ref().map_or(0, |body| body.held_bytes())
-            + HEAD_COPIES * response_head;
-        let sockets = [down.own_socket(), self.endpoint.own_socket()];
-        admission.hold(Backlog { bytes, is_stalled, sockets })
+            + filtered_chunks * costs::FILTERED_CHUNK_BYTES;
+        admission.hold(Backlog {
+            bytes,
+            // The client's side has a permit of its own for its window.
+            has_open_window: E::WIRE == Wire::Http2 && self.state != State::Head,
+            is_stalled,
+            sockets: [down.own_socket(), self.endpoint.own_socket()],
+        })
     }
 
-    /// Whether the next read of a body may fill large buffers.
-    #[inline]
-    fn allows_large_buffers(&mut self) -> bool {
-        let Exchange { down, admission, .. } = self.exchange;
-        let Some(admission) = admission else { return true };
-        admission.allows_large_buffers(|| [down.own_socket(), self.endpoint.own_socket()])
+    /// Takes the permit for a large response head, which is kept until the response ends.
+    #[cold]
+    fn hold_response_head(&mut self, head_bytes: usize) -> Result<(), ProxyError> {
+        let Some(admission) = &self.exchange.admission else { return Ok(()) };
+        let permit = self.head_permit.insert(Box::new(Permit::new(admission.account(), Priority::Buffered)));
+        permit.resize(Amount::memory(costs::RESPONSE_HEAD_COPIES * head_bytes))
     }
 
-    /// Ready when more of a body may be read. Large transfers take turns.
+    /// Ready when more of a body may be read, with whether that may fill large buffers. Large transfers take turns.
+    /// `has_arrived` if the data is in memory already, so that waiting would save none.
     #[inline]
-    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let Exchange { ctx, record, .. } = self.exchange;
-        self.turn.poll(cx, &ctx.worker.turns, record.received + record.sent)
+    fn poll_read_allowed(&mut self, cx: &mut Context<'_>, has_arrived: bool) -> Poll<bool> {
+        let Exchange { ctx, down, record, admission, .. } = self.exchange;
+        ready!(self.turn.poll(cx, &ctx.worker.turns, record.received + record.sent));
+
+        let Some(admission) = admission else { return Poll::Ready(true) };
+        let allows_large = admission.allows_large_buffers(|| [down.own_socket(), self.endpoint.own_socket()]);
+        if !has_arrived {
+            ready!(admission.poll_read_allowed(cx));
+        }
+        Poll::Ready(allows_large)
+    }
+
+    /// Whether the next part of the response body, or its end, needs no read from a socket of the request's own.
+    #[inline]
+    fn has_response_data(&self) -> bool {
+        let scratch = &*self.exchange.scratch;
+        E::WIRE == Wire::Http2 || !scratch.input.is_empty() || self.endpoint.is_at_end(scratch)
     }
 
     /// Runs the attempt's timeout only between the end of the request and the final response head.
@@ -295,10 +320,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                 self.request_sent = true;
                 break;
             }
-            if self.poll_turn(cx).is_pending() {
-                break;
-            }
-            self.exchange.scratch.outgoing.allows_bulk_reads = self.allows_large_buffers();
+            let Poll::Ready(allows_large) = self.poll_read_allowed(cx, false) else { break };
+            self.exchange.scratch.outgoing.allows_bulk_reads = allows_large;
             if self.poll_request_body(cx)?.is_pending() {
                 if self.exchange.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client()) {
                     break;
@@ -408,6 +431,10 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             self.state = State::Retry;
             return Ok(());
         }
+        let head_bytes = self.exchange.scratch.response.fields.text_len();
+        if head_bytes > costs::SMALL_HEAD_BYTES {
+            self.hold_response_head(head_bytes)?;
+        }
         let scratch = &mut *self.exchange.scratch;
         if self.attempts.options.as_ref().is_some_and(|options| options.is_accel_redirect(&scratch.response))
         {
@@ -449,10 +476,11 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Relays some of the response body. Returns what it waits for, if it is blocked.
     fn poll_body(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
-        if self.poll_turn(cx).is_pending() {
+        let Poll::Ready(allows_large) = self.poll_read_allowed(cx, self.has_response_data()) else {
             return Ok(Some(WaitingFor::Response));
-        }
-        let capacity = self.poll_capacity(cx)?;
+        };
+        let capacity =
+            if allows_large { self.exchange.down.poll_capacity(cx)? } else { self.poll_small_capacity(cx)? };
         let Exchange { scratch, down, record, .. } = self.exchange;
         let capacity = match capacity {
             Poll::Ready(capacity) => capacity,
@@ -473,12 +501,9 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Ok(None)
     }
 
-    /// How many bytes of the response body may be read now. Without large buffers, that is one small buffer at a time.
-    #[inline]
-    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        if self.allows_large_buffers() {
-            return self.exchange.down.poll_capacity(cx);
-        }
+    /// How many bytes of the response body may be read without large buffers: one small buffer at a time.
+    #[cold]
+    fn poll_small_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         // The head still leaves with the first part of the body.
         if self.exchange.record.sent > 0 {
             ready!(self.exchange.down.poll_flush(cx))?;
@@ -489,10 +514,9 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     /// Like [`Self::poll_body`], for a body that passes through filters.
     #[inline(never)]
     fn poll_filtered_body(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
-        if self.poll_turn(cx).is_pending() {
+        if self.poll_read_allowed(cx, self.has_response_data()).is_pending() {
             return Ok(Some(WaitingFor::Response));
         }
-        self.allows_large_buffers(); // its chunks are small anyway, but the kernel's buffers are not
         let body = &mut **self.body.get_or_insert_default();
         if body.poll_write(cx, self.exchange)?.is_pending() {
             return if body.is_filtering() {

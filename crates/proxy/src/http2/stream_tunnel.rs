@@ -30,6 +30,10 @@ fn broken(_: StreamError) -> io::Error {
 }
 
 impl crate::tunnel::TunnelStream for StreamTunnel {
+    fn has_window(&self) -> bool {
+        true
+    }
+
     fn held_bytes(&self) -> usize {
         self.0.unread_bytes() + self.0.output_bytes(TLS_BACKLOG_BYTES)
     }

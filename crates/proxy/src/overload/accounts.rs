@@ -105,6 +105,13 @@ impl Account {
         Ok(())
     }
 
+    /// Takes a permit that the rule has allowed a moment ago, or that passes from another route to this one.
+    pub(super) fn take_allowed(&self, wanted: Amount, priority: Priority) {
+        if self.take(wanted, priority).is_err() {
+            let _always_granted = self.take_from_pools(wanted, priority, Grant::Always);
+        }
+    }
+
     #[cold]
     fn take_from_pools(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
         let mut pools = self.batch.shared.lock();
@@ -178,12 +185,18 @@ impl Account {
     /// Whether a permit of this many bytes would be granted now.
     #[inline]
     pub(super) fn can_afford(&self, bytes: usize, priority: Priority) -> bool {
-        !self.batch.is_contended.get() || self.ask_pools(bytes, priority)
+        self.check(Amount::memory(bytes), priority).is_ok()
+    }
+
+    /// Fails like [`Self::take`], but takes nothing.
+    #[inline]
+    pub(super) fn check(&self, wanted: Amount, priority: Priority) -> Result<(), Resource> {
+        if self.batch.is_contended.get() { self.ask_pools(wanted, priority) } else { Ok(()) }
     }
 
     #[cold]
-    fn ask_pools(&self, bytes: usize, priority: Priority) -> bool {
-        self.batch.shared.lock().check(&self.route, Amount::memory(bytes), priority).is_ok()
+    fn ask_pools(&self, wanted: Amount, priority: Priority) -> Result<(), Resource> {
+        self.batch.shared.lock().check(&self.route, wanted, priority)
     }
 
     /// Whether the route holds less than this fraction of the memory, if the other workers have as much of it as this one.
@@ -214,7 +227,6 @@ impl Account {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Grant {
     ByRule,
-    /// The memory is in use already.
     Always,
 }
 
@@ -225,10 +237,7 @@ impl MemoryAccount for Account {
     }
 
     fn acquire(&self, bytes: usize, priority: Priority) {
-        let amount = Amount::memory(bytes);
-        if self.take(amount, priority).is_err() {
-            let _always_granted = self.take_from_pools(amount, priority, Grant::Always);
-        }
+        self.take_allowed(Amount::memory(bytes), priority);
     }
 
     fn release(&self, bytes: usize, priority: Priority) {

@@ -1,15 +1,18 @@
 //! The permits of one request. Tunnels, L4 connections, UDP flows and the calls of filters count as requests.
 
+use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Context;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use portcullis_filters::budget::Priority;
 use tokio::net::TcpStream;
+use tokio::time::Sleep;
 
 use super::accounts::Account;
 use super::costs::{
-    self, LARGE_BUFFERS_BYTES, READ_AHEAD_BYTES, SMALL_SOCKET_BACKLOG_BYTES, SOCKET_BACKLOG_BYTES,
-    STALLED_BYTES,
+    self, LARGE_BUFFERS_BYTES, READ_AHEAD_BYTES, SMALL_BUFFERS_BYTES, SMALL_SOCKET_BACKLOG_BYTES,
+    SOCKET_BACKLOG_BYTES, TLS_INPUT_BYTES,
 };
 use super::pools::Amount;
 use super::port_slots::LimitedPort;
@@ -20,6 +23,10 @@ use crate::error::ProxyError;
 
 /// A route's new connections get the kernel's receive buffer until it holds this fraction of the memory.
 const DEFAULT_BUFFERS_DIVISOR: usize = 8;
+
+/// The first and the longest pause of a transfer whose route may not have another buffer.
+const MIN_READ_PAUSE: Duration = Duration::from_millis(10);
+const MAX_READ_PAUSE: Duration = Duration::from_millis(500);
 
 /// What a new request holds.
 pub(crate) struct RequestCost<'c> {
@@ -48,6 +55,8 @@ pub(crate) enum ClientConnection<'c> {
 pub(crate) struct Backlog<'s> {
     /// The memory of its buffers.
     pub(crate) bytes: usize,
+    /// A peer can add to those without being read, within an HTTP/2 or HTTP/3 window.
+    pub(crate) has_open_window: bool,
     /// The transfer's receiver does not keep up, so the kernel's buffers are full too.
     pub(crate) is_stalled: bool,
     /// The sockets that it has to itself.
@@ -62,6 +71,10 @@ pub(crate) struct Admission {
     priority: Priority,
     /// The route was last refused large buffers for it.
     has_small_buffers: bool,
+    /// A connection of its own has TLS.
+    uses_tls: bool,
+    /// Set while the route may not have another buffer for the transfer.
+    read_pause: Option<Box<ReadPause>>,
     /// The request itself, and a client connection of its own.
     held: Amount,
     /// The part of `held` that is for the head and the usual state, in bytes.
@@ -73,6 +86,11 @@ pub(crate) struct Admission {
     port: Option<Box<LimitedPort>>,
     shared_client: Option<Rc<SharedConnection>>,
     shared_endpoint: Option<Rc<SharedConnection>>,
+}
+
+struct ReadPause {
+    end: Pin<Box<Sleep>>,
+    length: Duration,
 }
 
 impl Admission {
@@ -102,6 +120,8 @@ impl Admission {
             key,
             priority,
             has_small_buffers: false,
+            uses_tls: matches!(cost.client, ClientConnection::Own { is_tls: true }),
+            read_pause: None,
             held,
             request_bytes: cost.bytes,
             endpoint: Amount::ZERO,
@@ -160,6 +180,7 @@ impl Admission {
         receive_buffer: impl FnOnce() -> ReceiveBuffer,
     ) -> Result<(), ProxyError> {
         self.leave_shared_endpoint();
+        self.uses_tls |= is_tls;
         let mut cost = costs::tcp_connection(is_tls);
         if self.account.batch.shared.reserves_socket_buffers() {
             cost.bytes += receive_buffer().bytes();
@@ -220,26 +241,61 @@ impl Admission {
         self.has_small_buffers = true;
     }
 
-    /// Takes the permit for what a transfer holds while it waits. Fails if its route has too much such data already: the
-    /// transfer must then end.
+    /// Ready when a body may be read from a socket, after [`Self::allows_large_buffers`]. A route that has too much data
+    /// waiting for slow receivers reads no more until some has left. That slows its transfers down, and ends none.
+    #[inline]
+    pub(crate) fn poll_read_allowed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.has_small_buffers { self.poll_small_buffers(cx) } else { Poll::Ready(()) }
+    }
+
+    #[cold]
+    fn poll_small_buffers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
+            let missing = SMALL_BUFFERS_BYTES.saturating_sub(self.buffered_bytes);
+            if self.account.can_afford(missing, Priority::Buffered) {
+                self.read_pause = None;
+                return Poll::Ready(());
+            }
+
+            let mut length = MIN_READ_PAUSE;
+            if let Some(pause) = &mut self.read_pause {
+                ready!(pause.end.as_mut().poll(cx));
+                length = (pause.length * 2).min(MAX_READ_PAUSE);
+            }
+            self.read_pause = Some(Box::new(ReadPause { end: Box::pin(tokio::time::sleep(length)), length }));
+        }
+    }
+
+    /// Takes the permit for what a transfer holds while it waits. What it has [read](Self::poll_read_allowed) was allowed, so
+    /// this fails only for data that a peer has sent within its window. The transfer must then end.
     #[inline]
     pub(crate) fn hold(&mut self, backlog: Backlog<'_>) -> Result<(), ProxyError> {
-        let mut bytes = backlog.bytes;
-        if backlog.is_stalled {
-            bytes += STALLED_BYTES;
-        }
-        if backlog.is_stalled && self.account.batch.shared.counts_socket_backlog {
-            bytes += if self.has_small_buffers { SMALL_SOCKET_BACKLOG_BYTES } else { SOCKET_BACKLOG_BYTES };
-            bytes += backlog.sockets.into_iter().flatten().map(receive_buffer_growth).sum::<usize>();
-        }
+        let bytes =
+            if backlog.is_stalled { backlog.bytes + self.stalled_bytes(backlog) } else { backlog.bytes };
         if bytes == self.buffered_bytes {
             return Ok(());
         }
 
-        let mut held = Amount::memory(self.buffered_bytes);
-        let resized = self.account.resize(&mut held, Amount::memory(bytes), Priority::Buffered);
-        self.buffered_bytes = held.bytes;
-        resized.map_err(|resource| self.account.refusal(resource, Priority::Buffered))
+        let more = Amount::memory(bytes.saturating_sub(self.buffered_bytes));
+        if !backlog.has_open_window {
+            self.account.take_allowed(more, Priority::Buffered);
+        } else if let Err(resource) = self.account.take(more, Priority::Buffered) {
+            return Err(self.account.refusal(resource, Priority::Buffered));
+        }
+        self.account.put_back(Amount::memory(self.buffered_bytes.saturating_sub(bytes)), Priority::Buffered);
+        self.buffered_bytes = bytes;
+        Ok(())
+    }
+
+    /// What TLS and the kernel hold for a stalled transfer.
+    fn stalled_bytes(&self, backlog: Backlog<'_>) -> usize {
+        let tls_bytes = if self.uses_tls { TLS_INPUT_BYTES } else { 0 };
+        if !self.account.batch.shared.counts_socket_backlog {
+            return tls_bytes;
+        }
+        let sending = if self.has_small_buffers { SMALL_SOCKET_BACKLOG_BYTES } else { SOCKET_BACKLOG_BYTES };
+        let receiving: usize = backlog.sockets.into_iter().flatten().map(receive_buffer_growth).sum();
+        tls_bytes + sending + receiving
     }
 
     /// Changes what is known about the request's progress.
@@ -270,6 +326,6 @@ impl Drop for Admission {
         if self.buffered_bytes > 0 {
             self.account.put_back(Amount::memory(self.buffered_bytes), Priority::Buffered);
         }
-        self.account.put_back_connection(self.held + self.endpoint, self.port.take());
+        self.account.put_back_connection(self.held + self.endpoint, self.port.as_deref());
     }
 }

@@ -3,15 +3,21 @@
 use super::pools::Amount;
 
 /// A request without its head and body: its task and its state.
-const REQUEST_BYTES: usize = 9 << 10;
-/// A head is kept as received and as sent, in buffers that have grown by doubling. Filters may keep copies.
-pub(crate) const HEAD_COPIES: usize = 5;
+const REQUEST_BYTES: usize = 6 << 10;
+/// A head is kept as received and as sent, in buffers that have grown by doubling.
+const HEAD_COPIES: usize = 4;
+/// The state of a request's filters, without the copy of its head that they may keep.
+const FILTERS_BYTES: usize = 4 << 10;
+/// A response head of up to this size is part of [`REQUEST_BYTES`].
+pub(crate) const SMALL_HEAD_BYTES: usize = 1 << 10;
+/// A larger one is kept as received and as sent.
+pub(crate) const RESPONSE_HEAD_COPIES: usize = 3;
 /// A body that a filter buffers is kept in parts, joined, and encoded for a service.
 pub(crate) const BODY_COPIES: usize = 3;
 /// The state of an L4 connection or a UDP flow.
 pub(crate) const SESSION_BYTES: usize = 4 << 10;
 
-const SOCKET_BYTES: usize = 1 << 10;
+const SOCKET_BYTES: usize = 512;
 /// The keys of a TLS connection, and its buffer for one record.
 const TLS_BYTES: usize = 12 << 10;
 /// The HPACK tables of an HTTP/2 connection, and its buffer for one frame.
@@ -24,8 +30,14 @@ pub(crate) const TLS_BACKLOG_BYTES: usize = 80 << 10;
 /// What is read of an HTTP/1 request's body while it waits for a filter or a connection.
 pub(super) const READ_AHEAD_BYTES: usize = 16 << 10;
 
-/// What a stalled transfer holds besides its buffers: TLS records that were received, and a chunk in the filters.
-pub(super) const STALLED_BYTES: usize = 40 << 10;
+/// What TLS has received for a transfer that is stalled: one record, and its plaintext.
+pub(super) const TLS_INPUT_BYTES: usize = 40 << 10;
+/// The chunk that a body's filters work on. They hold up to this many when its receiver does not keep up.
+pub(crate) const FILTERED_CHUNK_BYTES: usize = 16 << 10;
+pub(crate) const STALLED_FILTERED_CHUNKS: usize = 3;
+
+/// About what the small buffers of one transfer hold when it stalls.
+pub(super) const SMALL_BUFFERS_BYTES: usize = 64 << 10;
 
 /// Data that quinn has received keeps its datagrams allocated, until those are this many times as large.
 pub(crate) const QUIC_DATA_COPIES: usize = 3;
@@ -44,6 +56,16 @@ pub(super) const MIN_UNSENT_BYTES: u32 = 16 << 10;
 /// A request whose head has this many bytes.
 pub(crate) const fn request_bytes(head_bytes: usize) -> usize {
     REQUEST_BYTES + HEAD_COPIES * head_bytes
+}
+
+/// The filters of a request whose head has this many bytes.
+pub(crate) const fn filters_bytes(head_bytes: usize) -> usize {
+    FILTERS_BYTES + head_bytes
+}
+
+/// This much data that quinn keeps until it is acknowledged, with the records of its packets.
+pub(crate) const fn quic_sent_bytes(data_bytes: usize) -> usize {
+    data_bytes + data_bytes / 16
 }
 
 /// A TCP connection, without the kernel's buffers.

@@ -28,16 +28,19 @@ pub(super) struct PortSlots {
 }
 
 impl PortSlots {
-    /// Takes a slot, unless the route may have no more.
-    pub(super) fn try_acquire(&self, port: LimitedPort, route: &Origin) -> bool {
+    /// Whether the route may have another slot.
+    pub(super) fn may_acquire(&self, port: &LimitedPort, route: &Origin) -> bool {
+        let pools = lock(&self.pools);
+        let is_within_share = |pool: &Allocator| pool.may_grant(route, 1, Priority::Required);
+        !port.is_shared || pools.get(&port.address).is_none_or(is_within_share)
+    }
+
+    /// Takes a slot for a connection that is open already, and so within the port's limit.
+    pub(super) fn acquire(&self, port: &LimitedPort, route: &Origin) {
         let mut pools = lock(&self.pools);
         let pool = pools.entry(port.address).or_insert_with(|| Allocator::new(port.limit));
-        if port.is_shared && !pool.may_grant(route, 1, Priority::Required) {
-            return false;
-        }
         pool.grant(1);
         pool.report(route, Holding::default(), ONE_SLOT);
-        true
     }
 
     pub(super) fn release(&self, address: &BindAddress, route: &Origin) {
@@ -50,7 +53,7 @@ impl PortSlots {
         }
     }
 
-    /// How many of a port's connections have a request, at most.
+    /// How many of a port's connections have a request.
     pub(super) fn granted(&self, address: &BindAddress) -> usize {
         lock(&self.pools).get(address).map_or(0, Allocator::granted)
     }

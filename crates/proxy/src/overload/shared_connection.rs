@@ -1,36 +1,41 @@
-//! The permits for a connection that carries several requests at once.
+//! The permits for a client's connection, and for any connection that carries several requests at once.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use portcullis_filters::budget::Priority;
+use portcullis_telemetry::Resource;
 
 use super::accounts::Account;
 use super::pools::Amount;
 use super::port_slots::LimitedPort;
 use crate::error::ProxyError;
 
-/// An HTTP/2 or HTTP/3 connection. Each route that has a request on it pays for all of it, because any one request keeps
-/// it open.
+/// An HTTP/2 or HTTP/3 connection. Of the routes that have a request on it, the earliest holds its permit.
+///
+/// Any one request keeps it open. So a further route may join only if it could have that permit too, and takes it over when
+/// the earlier ones have left.
 pub(crate) struct SharedConnection {
     cost: Amount,
+    /// Earliest first.
     users: RefCell<Vec<User>>,
+    /// Set while the earliest route holds a slot of that port.
+    port: Cell<Option<Box<LimitedPort>>>,
 }
 
 struct User {
     account: Rc<Account>,
     requests: usize,
-    /// Set if the route holds a slot of that port.
-    port: Option<Box<LimitedPort>>,
 }
 
 impl SharedConnection {
     pub(crate) fn new(cost: Amount) -> Rc<SharedConnection> {
-        Rc::new(SharedConnection { cost, users: RefCell::default() })
+        Rc::new(SharedConnection { cost, users: RefCell::default(), port: Cell::new(None) })
     }
 
     /// Adds a request, which must [`leave`](Self::leave). Fails if it is its route's first, and that may have no further
     /// connection.
+    #[inline]
     pub(super) fn enter(
         &self,
         account: &Rc<Account>,
@@ -38,15 +43,19 @@ impl SharedConnection {
         port: Option<&LimitedPort>,
     ) -> Result<(), ProxyError> {
         let mut users = self.users.borrow_mut();
-        if let Some(user) = users.iter_mut().find(|user| Rc::ptr_eq(&user.account, account)) {
+        if users.is_empty() {
+            self.port.set(account.take_connection(self.cost, priority, port)?);
+        } else if let Some(user) = users.iter_mut().find(|user| Rc::ptr_eq(&user.account, account)) {
             user.requests += 1;
             return Ok(());
+        } else {
+            account.check(self.cost, priority).map_err(|resource| account.refusal(resource, priority))?;
+            account.check_port(port, priority)?;
         }
 
-        let port = account.take_connection(self.cost, priority, port)?;
         // Most connections have one route at a time, and idle ones keep this memory.
         users.reserve_exact(1);
-        users.push(User { account: Rc::clone(account), requests: 1, port });
+        users.push(User { account: Rc::clone(account), requests: 1 });
         Ok(())
     }
 
@@ -55,8 +64,22 @@ impl SharedConnection {
         let Some(index) = users.iter().position(|user| Rc::ptr_eq(&user.account, account)) else { return };
         let Some(user) = users.get_mut(index) else { return };
         user.requests -= 1;
-        if user.requests == 0 {
-            account.put_back_connection(self.cost, users.swap_remove(index).port);
+        if user.requests > 0 {
+            return;
+        }
+        users.remove(index);
+        if index > 0 {
+            return;
+        }
+
+        let port = self.port.take();
+        account.put_back_connection(self.cost, port.as_deref());
+        if let Some(User { account: next, .. }) = users.first() {
+            next.take_allowed(self.cost, Priority::Required);
+            if let Some(port) = &port {
+                next.batch.shared.ports.acquire(port, &next.route);
+            }
+            self.port.set(port);
         }
     }
 }
@@ -70,31 +93,28 @@ impl Account {
         priority: Priority,
         port: Option<&LimitedPort>,
     ) -> Result<Option<Box<LimitedPort>>, ProxyError> {
+        self.check_port(port, priority)?;
         self.take(cost, priority).map_err(|resource| self.refusal(resource, priority))?;
-        match port {
-            None => Ok(None),
-            Some(port) => self.take_port_slot(*port, cost, priority).map(Some),
-        }
+
+        let Some(port) = port else { return Ok(None) };
+        self.batch.shared.ports.acquire(port, &self.route);
+        Ok(Some(Box::new(*port)))
     }
 
-    /// If there is no slot, this also returns the connection's permit for `cost`.
-    #[cold]
-    fn take_port_slot(
-        &self,
-        port: LimitedPort,
-        cost: Amount,
-        priority: Priority,
-    ) -> Result<Box<LimitedPort>, ProxyError> {
-        if self.batch.shared.ports.try_acquire(port, &self.route) {
-            return Ok(Box::new(port));
+    /// Fails if the port has a limit, and the route may have no further connection of it. Metrics count those as descriptors.
+    #[inline]
+    fn check_port(&self, port: Option<&LimitedPort>, priority: Priority) -> Result<(), ProxyError> {
+        match port {
+            Some(port) if !self.batch.shared.ports.may_acquire(port, &self.route) => {
+                Err(self.refusal(Resource::Descriptors, priority))
+            }
+            _ => Ok(()),
         }
-        self.put_back(cost, priority);
-        Err(self.refusal(portcullis_telemetry::Resource::Descriptors, priority))
     }
 
     /// Undoes [`Self::take_connection`].
     #[inline]
-    pub(super) fn put_back_connection(&self, cost: Amount, port: Option<Box<LimitedPort>>) {
+    pub(super) fn put_back_connection(&self, cost: Amount, port: Option<&LimitedPort>) {
         self.put_back(cost, Priority::Required);
         if let Some(port) = port {
             self.batch.shared.ports.release(&port.address, &self.route);

@@ -157,6 +157,10 @@ impl TunnelStream for UpstreamStream {
         }
     }
 
+    fn has_window(&self) -> bool {
+        matches!(self, UpstreamStream::Tunnel(_))
+    }
+
     fn own_socket(&self) -> Option<&TcpStream> {
         self.tcp()
     }

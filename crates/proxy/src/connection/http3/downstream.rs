@@ -25,7 +25,7 @@ use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, has_body};
 use crate::outgoing::Outgoing;
-use crate::overload::costs::QUIC_DATA_COPIES;
+use crate::overload::costs::{self, QUIC_DATA_COPIES};
 use crate::overload::{Account, Amount, ClientConnection, Permit, Priority};
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
@@ -300,7 +300,8 @@ impl Downstream for Http3<'_> {
         if self.out.is_empty() {
             return 0;
         }
-        self.out.iter().map(Bytes::len).sum::<usize>() + self.most_unacknowledged_bytes()
+        let unsent: usize = self.out.iter().map(Bytes::len).sum();
+        unsent + costs::quic_sent_bytes(self.most_unacknowledged_bytes())
     }
 
     fn note_forwarded(&self) {

@@ -12,6 +12,7 @@ use crate::exchange::client_options::{receive_deadline, receive_timeout, until};
 use crate::exchange::response::LocalResponse;
 use crate::exchange::route::RouteMatch;
 use crate::exchange::{ConnectionContext, Downstream, Exchange, RequestError};
+use crate::overload::costs;
 use crate::tables::BoundChain;
 
 /// A chain, and what its request hooks need to know about the route.
@@ -83,6 +84,9 @@ impl<D: Downstream> Exchange<'_, D> {
     ) -> Result<HooksOutcome, RequestError> {
         let (ctx, chain) = (self.ctx, &hooks.bound.chain);
         let deadline = receive_deadline(ctx, self.record);
+        if let Some(admission) = &mut self.admission {
+            admission.grow(costs::filters_bytes(self.scratch.request.fields.text_len()))?;
+        }
         // Taken out, because the chain adds to it while the host borrows the exchange.
         let mut active = std::mem::take(&mut self.filters.active);
         let mut host = FilterHost::new(self, hooks);

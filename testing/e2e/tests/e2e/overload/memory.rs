@@ -1,12 +1,12 @@
-//! Encoders and unread uploads count against the route that causes them.
+//! Encoders and unread bodies count against the route that causes them.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use bytes::Bytes;
 use portcullis_e2e::files::wait_for_line;
-use portcullis_e2e::manifests::policy;
-use portcullis_testkit::{wait_for, wait_for_async};
+use portcullis_e2e::manifests::{policy, prefix};
+use portcullis_testkit::{backend, wait_for, wait_for_async};
 
 use super::{Site, in_namespace, sent};
 
@@ -48,6 +48,39 @@ fn the_encoders_of_many_workers_together_stay_within_the_memory_limit() {
     assert!(site.metric("portcullis_memory_used_bytes") < site.metric("portcullis_memory_limit_bytes"));
 }
 
+#[test]
+fn downloads_beyond_a_routes_share_are_slowed_down_and_none_is_cut() {
+    const FILE_BYTES: usize = 1 << 20;
+    let response =
+        format!("HTTP/1.1 200 OK\r\ncontent-length: {FILE_BYTES}\r\n\r\n{}", "x".repeat(FILE_BYTES));
+    let files = backend::spawn(move |mut stream| {
+        let _ = stream.read(&mut [0; 1024]).and_then(|_| stream.write_all(response.as_bytes()));
+    });
+    let route = in_namespace("two", &prefix("files", "/files", files.port()));
+    let site = Site::start_with(&route, "--core=0", &["--limit=memory-bytes=40Mi"]);
+
+    let request = "GET /files HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n";
+    let mut clients = Vec::new();
+    wait_for("the route has all that it may hold", || {
+        clients.extend((0..50).map(|_| sent(TcpStream::connect(site.address).unwrap(), request)));
+        site.actions("memory", "reject_request") > 0
+    });
+    site.assert_others_are_served();
+
+    let download = |mut client: &TcpStream| {
+        let mut response = String::new();
+        client.read_to_string(&mut response).unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        assert!(head.starts_with("HTTP/1.1 503") || body.len() == FILE_BYTES, "{head}: {}", body.len());
+    };
+    std::thread::scope(|scope| {
+        for client in &clients {
+            scope.spawn(|| download(client));
+        }
+    });
+    assert_eq!(site.actions("memory", "cancel_request"), 0);
+}
+
 /// A CDN sends the requests of all tenants over a few connections.
 #[tokio::test]
 async fn uploads_that_stall_on_a_shared_connection_do_not_block_a_neighbours_post() {
@@ -64,7 +97,7 @@ async fn uploads_that_stall_on_a_shared_connection_do_not_block_a_neighbours_pos
         let (response, mut body) =
             client.clone().ready().await.unwrap().send_request(request, false).unwrap();
         body.send_data(Bytes::from(vec![b'x'; bytes]), true).unwrap();
-        response
+        tokio::spawn(response)
     };
 
     let mut stalled = Vec::new();
@@ -75,6 +108,6 @@ async fn uploads_that_stall_on_a_shared_connection_do_not_block_a_neighbours_pos
         site.actions("memory", "cancel_request") > 0
     })
     .await;
-    assert_eq!(post("/quiet", 100 << 10).await.await.unwrap().status(), 200);
+    assert_eq!(post("/quiet", 100 << 10).await.await.unwrap().unwrap().status(), 200);
     wait_for_line(&site.log(), &["shedding load", "route=HTTPRoute/two/second"]);
 }

@@ -1,6 +1,7 @@
 //! With `connections-per-port`, a port's connections are one more pool.
 
 use portcullis_e2e::http::Connection;
+use portcullis_testkit::wait_for_async;
 
 use super::{Site, wait_for_outcomes};
 
@@ -20,6 +21,26 @@ fn a_hanging_route_leaves_some_of_a_ports_connections_to_the_others() {
     }
     assert_eq!(site.first.connections(), 84);
     site.assert_others_are_served();
+}
+
+#[tokio::test]
+async fn an_http2_connection_counts_once_for_all_routes_that_it_carries() {
+    const CONNECTIONS: usize = 70;
+    let site = site();
+    let mut responses = Vec::new();
+    for _ in 0..CONNECTIONS {
+        let stream = tokio::net::TcpStream::connect(site.address).await.unwrap();
+        let (client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        for path in ["/first", "/second"] {
+            let request = http::Request::get(format!("http://a.test{path}")).body(()).unwrap();
+            responses.push(client.clone().ready().await.unwrap().send_request(request, true).unwrap());
+        }
+    }
+    wait_for_async("every request is forwarded", async || {
+        [site.first.connections(), site.second.connections()] == [CONNECTIONS; 2]
+    })
+    .await;
 }
 
 #[test]

@@ -41,6 +41,10 @@ impl<'h, 's> Tunnel<'h, 's> {
 }
 
 impl crate::tunnel::TunnelStream for Tunnel<'_, '_> {
+    fn has_window(&self) -> bool {
+        true
+    }
+
     fn held_bytes(&self) -> usize {
         let unread = if self.http3.is_drained { 0 } else { self.http3.most_unread_bytes };
         unread + self.http3.held_bytes()
