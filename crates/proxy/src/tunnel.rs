@@ -56,12 +56,12 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
         0
     }
 
-    /// Whether its peer can send within an HTTP/2 or HTTP/3 window, so that data arrives without being read.
+    /// Whether the peer can send within an HTTP/2 or HTTP/3 window, so that data arrives without being read.
     fn has_window(&self) -> bool {
         false
     }
 
-    /// Its TCP socket, with or without TLS, unless it shares that with other streams.
+    /// The stream's TCP socket, with or without TLS, unless other streams share it.
     fn own_socket(&self) -> Option<&TcpStream> {
         None
     }

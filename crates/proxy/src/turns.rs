@@ -66,9 +66,9 @@ pub(crate) struct TransferTurn(Option<Box<LargeTransfer>>);
 
 struct LargeTransfer {
     share: CpuShare,
-    /// Its bytes that have been counted.
+    /// The transfer's bytes that have been counted.
     counted: u64,
-    /// Its bytes when it last ran out of data.
+    /// The transfer's bytes when it last ran out of data.
     idle_at: u64,
     is_waiting: bool,
 }

@@ -27,7 +27,7 @@ pub(super) const WORTH_CLOSING: usize = 6;
 pub(super) enum Level {
     #[default]
     Normal,
-    /// Those that have waited for a second are closed.
+    /// Connections without a request are closed once they have waited for a second.
     Elevated,
     /// So are younger ones, and connections close after their last response.
     High,
