@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use bytes::Bytes;
+use h2::client::{ResponseFuture, SendRequest};
 use portcullis_e2e::files::wait_for_line;
 use portcullis_e2e::manifests::{policy, prefix};
 use portcullis_testkit::{backend, wait_for, wait_for_async};
@@ -81,6 +82,14 @@ fn downloads_beyond_a_routes_share_are_slowed_down_and_none_is_cut() {
     assert_eq!(site.actions("memory", "cancel_request"), 0);
 }
 
+/// Sends a POST with a body of this many bytes, without waiting for its response.
+async fn post(client: &SendRequest<Bytes>, path: &str, bytes: usize) -> ResponseFuture {
+    let request = http::Request::post(format!("http://a.test{path}")).body(()).unwrap();
+    let (response, mut body) = client.clone().ready().await.unwrap().send_request(request, false).unwrap();
+    body.send_data(Bytes::from(vec![b'x'; bytes]), true).unwrap();
+    response
+}
+
 /// A CDN sends the requests of all tenants over a few connections.
 #[tokio::test]
 async fn uploads_that_stall_on_a_shared_connection_do_not_block_a_neighbours_post() {
@@ -92,22 +101,15 @@ async fn uploads_that_stall_on_a_shared_connection_do_not_block_a_neighbours_pos
     stream.set_nodelay(true).unwrap();
     let (client, connection) = h2::client::handshake(stream).await.unwrap();
     tokio::spawn(connection);
-    let post = async |path: &str, bytes: usize| {
-        let request = http::Request::post(format!("http://a.test{path}")).body(()).unwrap();
-        let (response, mut body) =
-            client.clone().ready().await.unwrap().send_request(request, false).unwrap();
-        body.send_data(Bytes::from(vec![b'x'; bytes]), true).unwrap();
-        tokio::spawn(response)
-    };
 
     let mut stalled = Vec::new();
     for _ in 0..120 {
-        stalled.push(post("/second", 256 << 10).await);
+        stalled.push(post(&client, "/second", 256 << 10).await);
     }
     wait_for_async("the route has all that it may hold", async || {
         site.actions("memory", "cancel_request") > 0
     })
     .await;
-    assert_eq!(post("/quiet", 100 << 10).await.await.unwrap().unwrap().status(), 200);
+    assert_eq!(post(&client, "/quiet", 100 << 10).await.await.unwrap().status(), 200);
     wait_for_line(&site.log(), &["shedding load", "route=HTTPRoute/two/second"]);
 }
