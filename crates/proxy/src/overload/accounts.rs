@@ -96,20 +96,23 @@ impl Account {
     /// Takes a permit, which must be given to [`Self::put_back`]. Fails with the resource that the route may not have.
     #[inline]
     pub(super) fn take(&self, wanted: Amount, priority: Priority) -> Result<(), Resource> {
-        let spare = self.batch.spare.get();
-        if !wanted.fits_into(spare) {
-            return self.take_from_pools(wanted, priority, Grant::ByRule);
-        }
-        self.batch.spare.set(spare - wanted);
-        self.count(wanted, priority);
-        Ok(())
+        self.take_as(wanted, priority, Grant::ByRule)
     }
 
     /// Takes a permit that the rule has allowed a moment ago, or that passes from another route to this one.
     pub(super) fn take_allowed(&self, wanted: Amount, priority: Priority) {
-        if self.take(wanted, priority).is_err() {
-            let _always_granted = self.take_from_pools(wanted, priority, Grant::Always);
+        let _always_granted = self.take_as(wanted, priority, Grant::Always);
+    }
+
+    #[inline]
+    fn take_as(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
+        let spare = self.batch.spare.get();
+        if !wanted.fits_into(spare) {
+            return self.take_from_pools(wanted, priority, grant);
         }
+        self.batch.spare.set(spare - wanted);
+        self.count(wanted, priority);
+        Ok(())
     }
 
     #[cold]
@@ -164,8 +167,9 @@ impl Account {
         held: &mut Amount,
         wanted: Amount,
         priority: Priority,
+        grant: Grant,
     ) -> Result<(), Resource> {
-        self.take(wanted.beyond(*held), priority)?;
+        self.take_as(wanted.beyond(*held), priority, grant)?;
         if !held.fits_into(wanted) {
             self.put_back(held.beyond(wanted), priority);
         }
@@ -224,9 +228,11 @@ impl Account {
     }
 }
 
+/// Whether the rule may refuse a permit.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Grant {
+pub(super) enum Grant {
     ByRule,
+    /// The rule has allowed it a moment ago.
     Always,
 }
 
@@ -270,7 +276,7 @@ impl Permit {
     /// Grows or shrinks. Fails if the route may not have that much, and then stays as it is.
     #[inline]
     pub(crate) fn resize(&mut self, wanted: Amount) -> Result<(), ProxyError> {
-        let resized = self.account.resize(&mut self.held, wanted, self.priority);
+        let resized = self.account.resize(&mut self.held, wanted, self.priority, Grant::ByRule);
         resized.map_err(|resource| self.account.refusal(resource, self.priority))
     }
 }

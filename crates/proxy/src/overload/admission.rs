@@ -9,7 +9,7 @@ use portcullis_filters::budget::Priority;
 use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
-use super::accounts::Account;
+use super::accounts::{Account, Grant};
 use super::costs::{
     self, LARGE_BUFFERS_BYTES, READ_AHEAD_BYTES, SMALL_BUFFERS_BYTES, SMALL_SOCKET_BACKLOG_BYTES,
     SOCKET_BACKLOG_BYTES, TLS_INPUT_BYTES,
@@ -185,7 +185,7 @@ impl Admission {
         if self.account.batch.shared.reserves_socket_buffers() {
             cost.bytes += receive_buffer().bytes();
         }
-        let resized = self.account.resize(&mut self.endpoint, cost, self.priority);
+        let resized = self.account.resize(&mut self.endpoint, cost, self.priority, Grant::ByRule);
         resized.map_err(|resource| self.account.refusal(resource, self.priority))
     }
 
@@ -276,13 +276,10 @@ impl Admission {
             return Ok(());
         }
 
-        let more = Amount::memory(bytes.saturating_sub(self.buffered_bytes));
-        if !backlog.has_open_window {
-            self.account.take_allowed(more, Priority::Buffered);
-        } else if let Err(resource) = self.account.take(more, Priority::Buffered) {
-            return Err(self.account.refusal(resource, Priority::Buffered));
-        }
-        self.account.put_back(Amount::memory(self.buffered_bytes.saturating_sub(bytes)), Priority::Buffered);
+        let grant = if backlog.has_open_window { Grant::ByRule } else { Grant::Always };
+        let mut held = Amount::memory(self.buffered_bytes);
+        let resized = self.account.resize(&mut held, Amount::memory(bytes), Priority::Buffered, grant);
+        resized.map_err(|resource| self.account.refusal(resource, Priority::Buffered))?;
         self.buffered_bytes = bytes;
         Ok(())
     }

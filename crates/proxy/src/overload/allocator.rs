@@ -52,8 +52,7 @@ const OPTIONAL_DIVISOR: u128 = 4;
 #[derive(Debug, Default)]
 struct NamespaceHoldings {
     sum: Holding,
-    /// By name.
-    routes: HashMap<Arc<str>, Holding>,
+    routes: HashMap<Origin, Holding>,
 }
 
 /// One pool: bytes of memory, file descriptors, or the connections of a port.
@@ -117,7 +116,7 @@ impl Allocator {
     /// What the route's namespace holds, and what the route does.
     fn holdings(&self, route: &Origin) -> (Holding, Holding) {
         let Some(namespace) = self.namespaces.get(&route.namespace) else { return Default::default() };
-        (namespace.sum, namespace.routes.get(&route.name).copied().unwrap_or_default())
+        (namespace.sum, namespace.routes.get(route).copied().unwrap_or_default())
     }
 
     pub(super) fn grant(&mut self, amount: usize) {
@@ -135,11 +134,11 @@ impl Allocator {
         }
         let namespace = self.namespaces.entry(Arc::clone(&route.namespace)).or_default();
         namespace.sum.replace_part(previous, current);
-        let holding = namespace.routes.entry(Arc::clone(&route.name)).or_default();
+        let holding = namespace.routes.entry(route.clone()).or_default();
         holding.replace_part(previous, current);
 
         if holding.total == 0 {
-            namespace.routes.remove(&route.name);
+            namespace.routes.remove(route);
         }
         if namespace.routes.is_empty() {
             self.namespaces.remove(&route.namespace);
@@ -186,6 +185,14 @@ pub(super) mod tests {
                 routes.iter().map(|path| take_all(&mut allocator, path, Priority::Required)).collect();
             assert_eq!(taken, expected, "{routes:?}");
         }
+    }
+
+    #[test]
+    fn routes_of_different_kinds_do_not_share_the_room_of_their_name() {
+        let mut allocator = Allocator::new(10_000);
+        take_all(&mut allocator, "a/1", Priority::Required);
+        let tcp_route = Origin { kind: "TCPRoute".into(), ..route("a/1") };
+        assert!(allocator.may_grant(&tcp_route, 1, Priority::Required));
     }
 
     #[test]
