@@ -101,7 +101,7 @@ impl HttpFilter for JwtFilter {
 
 impl JwtFilter {
     fn authenticate(&self, request: &RequestHead) -> Outcome<'_> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let now = unix_time();
         let mut errors = Vec::new();
         for (config, provider) in self.config.providers.iter().zip(&self.providers) {
             match provider.authenticate(config, request, now) {
@@ -151,4 +151,14 @@ pub fn fuzz_token(input: &[u8]) {
             (claims.validity().check(0), claims.audiences().count(), claims.header_value("a.b".split('.')));
         let _ = AcceptedToken::new("", &[], claims).estimated_bytes();
     }
+}
+
+/// Frees the tokens that this thread has cached, and that have expired or are old.
+pub(crate) fn free_expired_tokens() {
+    cache::remove_expired(unix_time());
+}
+
+/// The system clock, in seconds since the epoch.
+fn unix_time() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }

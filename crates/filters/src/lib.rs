@@ -94,10 +94,11 @@ pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rew
 pub use sealing::SealingKey;
 pub use state::{SharedState, StateKey, StateRegistry};
 
-/// Frees what this thread keeps for later requests and may not need again: idle encoders, and the interpreters of scripts
-/// that were removed.
+/// Frees what this thread keeps for later requests and may not need again: idle encoders, expired tokens, and the
+/// interpreters of scripts that were removed.
 #[doc(hidden)]
 pub fn free_idle_state() {
     compression::free_idle_encoders();
+    jwt::free_expired_tokens();
     lua::free_unused_interpreters();
 }

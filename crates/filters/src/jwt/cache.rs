@@ -16,8 +16,8 @@ use super::accepted::AcceptedToken;
 use super::error::TokenError;
 use crate::limits::{MAX_CACHED_TOKEN_BYTES, TOKEN_CACHE_BYTES};
 
-/// The random buckets in which each insertion looks for expired tokens.
-const EXPIRY_SAMPLES: usize = 8;
+/// The time between two searches for expired tokens, in seconds.
+const EXPIRY_INTERVAL: u64 = 10;
 
 /// The age from which an entry is evicted like an expired one, in seconds. Nothing else removes those of a policy or a
 /// key set that is gone.
@@ -52,6 +52,11 @@ pub(super) fn insert(text: &[u8], scope: CacheScope, token: Rc<AcceptedToken>, n
     CACHE.with_borrow_mut(|cache| cache.insert(text, scope, token, now));
 }
 
+/// Removes the worker's expired and old tokens. `now` is in seconds since the epoch.
+pub(super) fn remove_expired(now: u64) {
+    CACHE.with_borrow_mut(|cache| cache.remove_expired(now));
+}
+
 #[derive(Default)]
 struct TokenCache {
     entries: HashTable<CacheEntry>,
@@ -60,6 +65,8 @@ struct TokenCache {
     bytes: usize,
     /// A counter whose hashes are the random buckets.
     samples: u64,
+    /// When expired tokens were last removed, in seconds since the epoch.
+    last_expiry: u64,
 }
 
 struct CacheEntry {
@@ -86,15 +93,9 @@ impl TokenCache {
         if bytes > MAX_CACHED_TOKEN_BYTES {
             return;
         }
-        for _ in 0..EXPIRY_SAMPLES {
-            self.evict_random_if(|entry| {
-                now.saturating_sub(entry.inserted) > MAX_AGE
-                    || entry.token.validity.check(now) == Err(TokenError::Expired)
-            });
-        }
         // Not the least recently used: that would miss every time if too many tokens came in turn.
         while self.bytes + bytes > TOKEN_CACHE_BYTES {
-            self.evict_random_if(|_| true);
+            self.evict_random();
         }
         self.bytes += bytes;
         let entry = CacheEntry { text: text.into(), scope, token, bytes, inserted: now };
@@ -102,15 +103,27 @@ impl TokenCache {
         self.entries.insert_unique(hash(&entry), entry, hash);
     }
 
-    /// Looks at one bucket, which may be empty.
-    fn evict_random_if(&mut self, condition: impl FnOnce(&CacheEntry) -> bool) {
+    /// Evicts the entry of a random bucket, unless that is empty.
+    fn evict_random(&mut self) {
         self.samples += 1;
         let bucket = self.hasher.hash_one(self.samples) as usize % self.entries.num_buckets().max(1);
-        if let Ok(entry) = self.entries.get_bucket_entry(bucket)
-            && condition(entry.get())
-        {
+        if let Ok(entry) = self.entries.get_bucket_entry(bucket) {
             self.bytes -= entry.remove().0.bytes;
         }
+    }
+
+    fn remove_expired(&mut self, now: u64) {
+        // The system clock can go back.
+        if now.abs_diff(self.last_expiry) < EXPIRY_INTERVAL {
+            return;
+        }
+        self.last_expiry = now;
+
+        self.entries.retain(|entry| {
+            let is_old = now.saturating_sub(entry.inserted) > MAX_AGE;
+            !is_old && entry.token.validity.check(now) != Err(TokenError::Expired)
+        });
+        self.bytes = self.entries.iter().map(|entry| entry.bytes).sum();
     }
 }
 
@@ -156,22 +169,25 @@ mod tests {
     }
 
     #[test]
-    fn expired_tokens_make_way_before_the_budget_is_spent() {
+    fn expired_tokens_are_removed_and_return_their_budget() {
         let mut cache = TokenCache::default();
-        fill(&mut cache, 0..20, 2_000, 1_000);
-        fill(&mut cache, 20..3_000, 2_000, 3_000);
-        assert!(cache.entries.len() < 100, "{} are left", cache.entries.len());
+        fill(&mut cache, 0..20, 1_010, 1_000);
+        fill(&mut cache, 20..30, 9_000, 1_000);
+        let each = cache.bytes / 30;
+
+        cache.remove_expired(1_200);
+        assert_eq!((cache.entries.len(), cache.bytes), (10, 10 * each));
     }
 
     #[test]
-    fn old_entries_make_way_although_their_tokens_are_valid() {
+    fn old_entries_are_removed_although_their_tokens_are_valid() {
         let left = [300, 301].map(|age| {
             let mut cache = TokenCache::default();
             fill(&mut cache, 0..20, 9_000, 1_000);
-            fill(&mut cache, 20..3_000, 9_000, 1_000 + age);
-            cache.entries.iter().filter(|entry| entry.inserted == 1_000).count()
+            cache.remove_expired(1_000 + age);
+            cache.entries.len()
         });
-        assert!(left[0] == 20 && left[1] < 10, "{left:?}");
+        assert_eq!(left, [20, 0]);
     }
 
     #[test]
