@@ -135,10 +135,13 @@ impl<'a> Tenants<'a> {
         // Open connections hold memory, so its time begins when they are closed. Every round gets the same time.
         let clock = Instant::now();
         let recovery = Duration::from_secs(timing.recovery);
-        target.watch(recovery, &mut peak, |usage| baseline.descriptors_have_returned(usage))?;
-        let end = target.watch(RELEASE_TIME, &mut peak, |usage| {
+        let recovered =
+            target.watch(recovery, &mut peak, |usage| baseline.descriptors_have_returned(usage))?;
+        let mut end = target.watch(RELEASE_TIME, &mut peak, |usage| {
             baseline.descriptors_have_returned(usage) && baseline.has_settled(round, usage)
         })?;
+        // A leaked descriptor is in every sample. The soak's other traffic opens and closes dozens between two samples.
+        end.descriptors = end.descriptors.min(recovered.descriptors);
         let recovery_seconds = clock.elapsed().as_secs_f64();
         baseline.record(round, &end);
         self.baseline = Some(baseline);
