@@ -18,7 +18,7 @@ use crate::shared::outcomes::OutcomeSource;
 use crate::shared::{ClosingLimit, ProxyState};
 use crate::worker::Worker;
 
-/// How long accepting pauses near a limit. Evicting connections soon makes room.
+/// How long accepting pauses at a limit, if the connections that this worker has evicted have made no room.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
 /// How often a connection checks for room on a port that has its limit.
@@ -64,10 +64,15 @@ pub(crate) async fn accept_with_room(
     worker: &Worker,
     acceptor: &mut Acceptor,
 ) -> io::Result<(TcpStream, SocketAddr)> {
-    while worker.overload.pauses_accepting() {
-        tokio::time::sleep(OVERLOAD_PAUSE).await;
+    if worker.overload.lacking_resource().is_some() {
+        tokio::task::yield_now().await; // the evicted connections close
+        while worker.overload.pauses_accepting() {
+            tokio::time::sleep(OVERLOAD_PAUSE).await;
+        }
     }
-    acceptor.accept().await
+    let accepted = acceptor.accept().await?;
+    worker.overload.replace_near_limit();
+    Ok(accepted)
 }
 
 /// How many connections may be accepted before open ones get a turn. `None` leaves that to the runtime.
@@ -75,9 +80,18 @@ fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
     worker.config().port(&port.address)?.clients.socket.max_accepts_per_event.filter(|limit| *limit > 0)
 }
 
-/// A place within the port's limit. If that is reached, a connection without a request makes room.
+/// A place within the port's limit. Near that, a connection without a request makes room.
 async fn wait_for_slot(worker: &Worker, port: &Arc<OpenPort>) -> Option<ConnectionSlot> {
     let limit = worker.shared.options.limits.connections_per_port;
+    if port.is_nearly_full(limit) {
+        worker.overload.replace_oldest_on(&port.address);
+    }
+    if let Some(slot) = port.admit(limit) {
+        return Some(slot);
+    }
+    tokio::task::yield_now().await; // the evicted connections close
+
+    // This worker has none to evict, or they are slow to close.
     for _ in 0..PORT_ROOM_CHECKS {
         if let Some(slot) = port.admit(limit) {
             return Some(slot);

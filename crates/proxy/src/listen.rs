@@ -16,6 +16,10 @@ use portcullis_model::BindAddress;
 
 use crate::overload::CountedSocket;
 
+/// Connections without a request are evicted once no more than this fraction of a port's limit is free. New connections
+/// take that room while the evicted ones close.
+const PORT_HEADROOM_DIVISOR: usize = 16;
+
 /// An address and port that is bound, shared by all workers.
 #[derive(Debug)]
 pub(crate) struct OpenPort {
@@ -49,6 +53,11 @@ impl OpenPort {
         let slot = ConnectionSlot(std::sync::Arc::clone(self));
         let before = self.connections.fetch_add(1, Ordering::Relaxed);
         (limit == 0 || before < limit).then_some(slot)
+    }
+
+    /// Whether a new connection should replace one without a request. A `limit` of zero is none.
+    pub(crate) fn is_nearly_full(&self, limit: usize) -> bool {
+        limit > 0 && self.connections.load(Ordering::Relaxed) >= limit - limit / PORT_HEADROOM_DIVISOR
     }
 }
 

@@ -98,6 +98,10 @@ async fn serve_requests(
                 reject(connection, &mut http1, rejection).await;
                 break;
             }
+            Next::Evicted => {
+                reject(connection, &mut http1, Rejection::TIMED_OUT).await;
+                return None; // its room is needed now, so it does not linger
+            }
             Next::End => return None,
         };
         let mut record = Record::new(connection.client.address, scratch.request.version());

@@ -253,7 +253,7 @@ impl Driver {
             (Ending::Graceful, Some(Ok(()))) => linger::wait_for_close(stream, worker, &self.timer).await,
             // A client that is at fault cannot extend the wait by sending more.
             (_, Some(Ok(()))) => {
-                self.timer.set(linger::LINGER);
+                self.timer.set_for_client(ClientWait::NextRequest, linger::LINGER);
                 linger::discard_input(stream, worker, &self.timer).await;
             }
             _ => {}
@@ -371,6 +371,10 @@ impl Driver {
         ready!(self.timer.poll_expired(cx));
         match running {
             RunningTimeout::Preface => return Poll::Ready(Ending::Dropped(Some(Reason::ClientTimeout))),
+            // Its room is needed now, so it does not wait for the client to read a GOAWAY.
+            RunningTimeout::Head(_) if self.timer.is_evicted() => {
+                return Poll::Ready(Ending::Dropped(Some(Reason::ClientTimeout)));
+            }
             RunningTimeout::Head(_) => {
                 connection.fail(ConnectionError::ExcessiveLoad);
                 worker.report_limit(ClosingLimit::HeadTimeout, self.shared.client.address);

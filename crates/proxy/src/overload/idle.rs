@@ -4,7 +4,7 @@
 //! them all, and shortening that timeout closes one.
 
 use std::cmp::Reverse;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use portcullis_model::{BindAddress, Transport};
@@ -16,6 +16,14 @@ use crate::timer::{ClientHash, ClientWait, WaitingClient, Wheel};
 const MIN_WAIT: Duration = Duration::from_secs(1);
 /// The same when new connections would otherwise have to wait.
 const URGENT_MIN_WAIT: Duration = Duration::from_millis(100);
+/// The same for the unfinished connections of an address that has most of them. They must be evicted as fast as they arrive.
+const DOMINANT_MIN_WAIT: Duration = Duration::from_millis(20);
+
+/// A search of the wheel is followed by a pause that is this many times as long, which bounds its share of the worker.
+pub(super) const SEARCH_REST_FACTOR: u32 = 20;
+
+/// The most connections that an [`EvictionQueue`] keeps from one search.
+const MAX_QUEUED: usize = 1024;
 
 /// The estimated memory of an idle connection with TLS, and of one with an unfinished head of the largest size. In bytes.
 const IDLE_BYTES: usize = 12 << 10;
@@ -57,22 +65,32 @@ impl WaitingConnections {
     }
 
     /// Evicts up to `count` connections, oldest first, and returns their number.
+    pub(super) fn evict(self, count: usize, level: Level) -> usize {
+        let mut evicted = 0;
+        for connection in self.oldest(count, level) {
+            evicted += usize::from(connection.evict());
+        }
+        evicted
+    }
+
+    /// Up to `count` of the oldest connections that may be evicted at this level, in no order.
     ///
-    /// If most are unfinished connections of one address, as in a Slowloris attack, only those are evicted. They would
-    /// otherwise push out everybody's idle connections, which are older.
-    pub(super) fn evict(mut self, count: usize, level: Level) -> usize {
+    /// If most are unfinished connections of one address, as in a Slowloris attack, only those may. They would otherwise
+    /// push out everybody's idle connections, which are older.
+    fn oldest(mut self, count: usize, level: Level) -> Vec<WaitingClient> {
+        let mut urgent_min_wait = URGENT_MIN_WAIT;
         if let Some(client) = self.dominant_slow_client() {
             self.0.retain(|connection| connection.client == client && connection.wait == ClientWait::Head);
+            urgent_min_wait = DOMINANT_MIN_WAIT;
         }
-        let min_wait = if level >= Level::High { URGENT_MIN_WAIT } else { MIN_WAIT };
+        let min_wait = if level >= Level::High { urgent_min_wait } else { MIN_WAIT };
         self.0.retain(|connection| connection.waited >= min_wait);
 
         if count < self.0.len() {
             self.0.select_nth_unstable_by_key(count, |connection| Reverse(connection.waited));
             self.0.truncate(count);
         }
-        self.0.iter().for_each(WaitingClient::evict);
-        self.0.len()
+        self.0
     }
 
     /// The address whose unfinished handshakes and heads are more than half of the connections.
@@ -83,5 +101,41 @@ impl WaitingConnections {
         }
         let (client, _) = unfinished.into_iter().find(|(_, count)| *count > self.0.len() / 2)?;
         Some(client)
+    }
+}
+
+/// The connections that new ones replace. A search visits every timer, so one search serves many new connections.
+#[derive(Default)]
+pub(super) struct EvictionQueue {
+    /// The oldest is last.
+    connections: Vec<WaitingClient>,
+    /// No search starts before this.
+    next_search: Option<Instant>,
+}
+
+impl EvictionQueue {
+    /// Evicts the oldest connection that still waits. Returns false if there is none, or if it is too soon to search.
+    pub(super) fn evict_oldest(&mut self, search: impl FnOnce() -> WaitingConnections) -> bool {
+        if self.evict_queued() {
+            return true;
+        }
+        let start = Instant::now();
+        if self.next_search.is_some_and(|next_search| start < next_search) {
+            return false;
+        }
+
+        self.connections = search().oldest(MAX_QUEUED, Level::High);
+        self.connections.sort_unstable_by_key(|connection| connection.waited);
+        self.next_search = Some(start + start.elapsed() * SEARCH_REST_FACTOR);
+        self.evict_queued()
+    }
+
+    fn evict_queued(&mut self) -> bool {
+        while let Some(connection) = self.connections.pop() {
+            if connection.evict() {
+                return true;
+            }
+        }
+        false
     }
 }

@@ -16,14 +16,13 @@ use portcullis_telemetry::{OverloadAction, Resource};
 use super::OverloadState;
 use super::accounts::{Account, Batch};
 use super::descriptors::Descriptors;
-use super::idle::WaitingConnections;
+use super::idle::{EvictionQueue, SEARCH_REST_FACTOR, WaitingConnections};
 use super::pressure::{DESCRIPTORS, Level, MEMORY, WORTH_CLOSING, share};
 use super::progress::{OpenRequest, RequestProgress};
 use crate::timer::Wheel;
 
 /// The time between two searches for connections to evict. A search that takes long is followed by a longer pause.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(25);
-const EVICTION_REST_FACTOR: u32 = 20;
 
 /// Memory is checked at one in this many steps that take some without a permit.
 const STEPS_PER_MEMORY_CHECK: usize = 8;
@@ -61,6 +60,10 @@ pub(crate) struct OverloadManager {
     next_search: Cell<Instant>,
     /// The manager was woken before that time.
     is_search_postponed: Cell<bool>,
+    /// What new connections replace near a limit of the process.
+    process_evictions: RefCell<EvictionQueue>,
+    /// What new connections replace near the limit of their port.
+    port_evictions: RefCell<HashMap<BindAddress, EvictionQueue>>,
 }
 
 impl OverloadManager {
@@ -79,6 +82,8 @@ impl OverloadManager {
             needs_spare_memory: Cell::new(false),
             next_search: Cell::new(Instant::now()),
             is_search_postponed: Cell::new(false),
+            process_evictions: RefCell::default(),
+            port_evictions: RefCell::default(),
         })
     }
 
@@ -135,21 +140,53 @@ impl OverloadManager {
         false
     }
 
+    /// The resource that has no room for another connection.
+    pub(crate) fn lacking_resource(&self) -> Option<Resource> {
+        if descriptor_level() == Level::Critical {
+            Some(Resource::Descriptors)
+        } else if self.eviction_memory_level.get() == Level::Critical {
+            Some(Resource::Memory)
+        } else {
+            None
+        }
+    }
+
     /// Whether new connections must wait in the backlog until evictions have made room. Counts a pause if so.
     pub(crate) fn pauses_accepting(&self) -> bool {
-        let lacking = if descriptor_level() == Level::Critical {
-            Resource::Descriptors
-        } else if self.eviction_memory_level.get() == Level::Critical {
-            Resource::Memory
-        } else {
-            return false;
-        };
+        let Some(lacking) = self.lacking_resource() else { return false };
         self.on_new_connection();
         self.shared.pools.actions.record(lacking, OverloadAction::PauseAccepting, None);
         true
     }
 
-    /// Has the workers evict connections of a port that has its `limit`. False if all of them have a request.
+    /// Evicts one of this worker's connections for a new one, if the process is near a limit.
+    #[inline]
+    pub(crate) fn replace_near_limit(&self) {
+        if self.descriptor_level.get() >= Level::High {
+            self.replace_oldest(Resource::Descriptors);
+        } else if self.eviction_memory_level.get() >= Level::High {
+            self.replace_oldest(Resource::Memory);
+        }
+    }
+
+    #[cold]
+    fn replace_oldest(&self, resource: Resource) {
+        let search = || WaitingConnections::all(&self.wheel).over_tcp();
+        if self.process_evictions.borrow_mut().evict_oldest(search) {
+            self.count_evictions(resource, 1);
+        }
+    }
+
+    /// Evicts one of this worker's connections of a port for a new one.
+    #[cold]
+    pub(crate) fn replace_oldest_on(&self, address: &BindAddress) {
+        let search = || WaitingConnections::all(&self.wheel).on_port(address);
+        if self.port_evictions.borrow_mut().entry(*address).or_default().evict_oldest(search) {
+            self.count_evictions(Resource::Descriptors, 1);
+        }
+    }
+
+    /// Has all workers evict connections of a port that has its `limit`. False if all of them have a request.
     #[cold]
     pub(crate) fn make_room_on(&self, address: &BindAddress, limit: usize) -> bool {
         if self.shared.pools.ports.granted(address) >= limit {
@@ -213,7 +250,7 @@ impl OverloadManager {
         self.evict_for_descriptors();
         self.evict_for_memory(now);
         self.evict_for_ports();
-        self.next_search.set(now + EVICTION_INTERVAL.max(now.elapsed() * EVICTION_REST_FACTOR));
+        self.next_search.set(now + EVICTION_INTERVAL.max(now.elapsed() * SEARCH_REST_FACTOR));
         true
     }
 
@@ -268,8 +305,11 @@ impl OverloadManager {
         }
     }
 
-    /// Returns the worker's spare permits, and forgets the routes that hold none.
+    /// Returns the worker's spare permits, and forgets the routes that hold none and the results of searches.
     pub(crate) fn sweep(&self) {
+        self.process_evictions.take();
+        self.port_evictions.take();
+
         let mut accounts = self.accounts.borrow_mut();
         self.batch.synchronize(accounts.values());
         accounts.retain(|_, account| {

@@ -154,6 +154,9 @@ impl Acceptor {
             worker.refuse_connection(self.port.address, Reason::Overloaded);
             return incoming.refuse();
         }
+        if self.port.is_nearly_full(limits.connections_per_port) {
+            worker.overload.replace_oldest_on(&self.port.address);
+        }
         let Some(slot) = self.port.admit(limits.connections_per_port) else {
             // QUIC has no backlog to wait in, so the room is for the next client.
             worker.overload.make_room_on(&self.port.address, limits.connections_per_port);

@@ -41,15 +41,21 @@ pub(crate) struct WaitingClient {
     pub(crate) port: u16,
     pub(crate) wait: ClientWait,
     pub(crate) waited: Duration,
+    /// The deadline that it had when it was found.
+    deadline: u64,
     entry: Rc<Entry>,
 }
 
 impl WaitingClient {
-    /// Ends its timeout now.
-    pub(crate) fn evict(&self) {
+    /// Ends the connection's timeout now. Returns false if the wait has ended since the connection was found.
+    pub(crate) fn evict(&self) -> bool {
+        if self.entry.deadline.get() != self.deadline || self.entry.wait.get().is_none() {
+            return false;
+        }
         self.entry.deadline.set(EVICTED);
         self.entry.wait.set(None);
         self.entry.wake();
+        true
     }
 }
 
@@ -68,11 +74,16 @@ impl Wheel {
     pub(crate) fn waiting_clients(&self) -> Vec<WaitingClient> {
         let now = self.tick(Instant::now());
         let waiting = |entry: &Rc<Entry>| {
-            let wait = entry.wait.get().filter(|_| entry.deadline.get() != NEVER)?;
-            let began = entry.deadline.get().saturating_sub(entry.wait_ticks.get().into());
+            let wait = entry.wait.get()?;
+            let deadline = entry.deadline.get();
+            if deadline == NEVER {
+                return None;
+            }
+            let began = deadline.saturating_sub(entry.wait_ticks.get().into());
             let waited = TICK.saturating_mul(u32::try_from(now.saturating_sub(began)).unwrap_or(u32::MAX));
             let ClientMark { hash, transport, port } = entry.client.get();
-            Some(WaitingClient { client: hash, transport, port, wait, waited, entry: Rc::clone(entry) })
+            let entry = Rc::clone(entry);
+            Some(WaitingClient { client: hash, transport, port, wait, waited, deadline, entry })
         };
         let mut clients = Vec::new();
         for (tick, entries) in self.buckets.borrow().iter() {

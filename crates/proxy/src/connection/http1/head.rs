@@ -25,6 +25,8 @@ pub(super) enum Next {
     Http2(Vec<u8>),
     /// An invalid request, or one that arrived too slowly.
     Rejected(Rejection),
+    /// Part of a head, and the connection must make room for others.
+    Evicted,
     /// Nothing yet. The task will be woken when the wait must be continued.
     Idle,
     /// The connection was closed or timed out while idle.
@@ -175,6 +177,7 @@ impl HeadReader<'_> {
                 Poll::Pending
             }
             (Poll::Ready(()), true) => Poll::Ready(Next::End),
+            (Poll::Ready(()), false) if timer.is_evicted() => Poll::Ready(Next::Evicted),
             (Poll::Ready(()), false) => Poll::Ready(Next::Rejected(Rejection::TIMED_OUT)),
         }
     }

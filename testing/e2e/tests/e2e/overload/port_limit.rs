@@ -1,7 +1,7 @@
 //! With `connections-per-port`, a port's connections are one more pool.
 
 use portcullis_e2e::http::Connection;
-use portcullis_testkit::wait_for_async;
+use portcullis_testkit::{wait_for, wait_for_async};
 
 use super::{Site, wait_for_outcomes};
 
@@ -55,4 +55,21 @@ fn idle_visitors_make_room_for_new_ones_oldest_first() {
     assert_eq!(visitors.pop().unwrap().get("a.test", "/quiet").unwrap().status, 200);
     assert_eq!(visitors.remove(0).rest().unwrap(), b"");
     assert_eq!(site.metric("portcullis_refused_total{reason=\"connection_limit\"}"), 0);
+}
+
+#[test]
+fn a_new_connection_replaces_an_idle_one_before_the_port_is_full() {
+    let site = Site::start("--core=0", &[&format!("--limit=connections-per-port={LIMIT}"), "--workers=1"]);
+    let visit = || {
+        let mut visitor = Connection::open(site.address).unwrap();
+        assert_eq!(visitor.get("a.test", "/quiet").unwrap().status, 200);
+        visitor
+    };
+    let mut visitors: Vec<_> = (0..LIMIT - LIMIT / 16).map(|_| visit()).collect();
+
+    wait_for("a connection is old enough to be replaced", || {
+        drop(visit());
+        site.actions("descriptors", "close_idle_connection") > 0
+    });
+    assert_eq!(visitors.pop().unwrap().get("a.test", "/quiet").unwrap().status, 200);
 }
