@@ -16,6 +16,8 @@
 //	load downloads FLAGS  downloads as fast as it can, until standard input ends
 //	load handshakes FLAGS  opens many TLS connections at once
 //	load ping FLAGS      times requests on one connection, until standard input ends
+//	load link FLAGS      is a slow, distant or lossy link to a -client-namespace
+//	load distant-backend  serves the pages that a browser loads over it
 //	load soak FLAGS      sends the mixed traffic of a -plan until standard input ends, for `cargo xtask soak`
 //	load soak-backend    serves that traffic
 //
@@ -40,7 +42,7 @@ var (
 	headerFile  = flag.String("headers", "", "file with a field a line, which every request has")
 	encoding    = flag.String("encoding", "", "gzip, br or zstd: responses are HTML pages, which the proxy compresses")
 	endpoints   = flag.Int("endpoints", 1, "how many endpoints to serve; of several, one is ten times slower")
-	roundTrip   = flag.Duration("round-trip", 0, "delay to add to an HTTP/2 or HTTP/3 connection")
+	roundTrip   = flag.Duration("round-trip", 0, "delay to add to an HTTP/2 or HTTP/3 connection, or to a link")
 	upload      = flag.Int("upload", 0, "bytes to POST")
 	download    = flag.Int("download", 12, "bytes that an answer has")
 	connections = flag.Int("connections", 64, "how many connections there are")
@@ -63,6 +65,16 @@ var (
 	cgroup      = flag.String("cgroup", "", "the folder of the proxy's cgroup")
 )
 
+// The flags of link and distant-backend.
+var (
+	clientNamespace = flag.String("client-namespace", "", "the file of the network namespace at the link's other end")
+	megabits        = flag.Float64("megabits", 100, "the link's rate in each direction, in Mbit/s")
+	queueBytes      = flag.Int("queue", 1_000_000, "bytes that the link queues in each direction")
+	loss            = flag.Float64("loss", 0, "the share of packets that the link loses in each direction, from 0 to 1")
+	seed            = flag.Uint64("seed", 1, "decides which packets the link loses")
+	congestion      = flag.String("congestion", "", "the backend's TCP congestion control on the link, if not the kernel's")
+)
+
 func main() {
 	log.SetFlags(0)
 	// Garbage collection pauses would appear as proxy latency.
@@ -72,9 +84,10 @@ func main() {
 		"overload": overload, "overload-backend": overloadBackend, "quiet": quiet, "soak": soak, "soak-backend": soakBackend,
 		"stall": stall, "edge": edge, "edge-backend": edgeBackend,
 		"downloads": downloads, "handshakes": handshakeBurst, "ping": ping,
+		"link": link, "distant-backend": distantBackend,
 	}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
-		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|overload|overload-backend|quiet|stall|edge|edge-backend|downloads|handshakes|ping|soak|soak-backend FLAGS")
+		log.Fatal("usage: load ask|follow|hold|transfer|serve|noisy|overload|overload-backend|quiet|stall|edge|edge-backend|downloads|handshakes|ping|link|distant-backend|soak|soak-backend FLAGS")
 	}
 	check(flag.CommandLine.Parse(os.Args[2:]))
 	commands[os.Args[1]]()
