@@ -7,7 +7,7 @@
 //!
 //! `docs/internals/benchmarks.md` describes the method. [`control_plane`], [`cluster`], [`fleet`], [`mesh`] and
 //! [`inference`] are separate benchmarks in a cluster, [`overload`] is one in a cgroup, [`cgroup_v2`] one in a virtual machine,
-//! [`edge`] one at the size of production, and [`turns`] one of fairness on a worker.
+//! [`edge`] one at the size of production, [`turns`] one of fairness on a worker, and [`distant`] one of a browser on a bad link.
 //! [`soak`] is a long run with the same harness, and [`pgo`] trains the compiler on the scenarios.
 
 mod baselines;
@@ -18,6 +18,7 @@ mod cgroup_v2;
 mod chart;
 mod cluster;
 mod control_plane;
+mod distant;
 mod edge;
 mod fleet;
 mod guards;
@@ -72,6 +73,8 @@ enum Separate {
     Edge(edge::Options),
     /// Measure how long a small request waits for a worker that is busy with downloads or TLS handshakes: about 2 minutes.
     Turns(turns::Options),
+    /// Compare with Caddy, nginx and Envoy in Chromium on distant and lossy links, over HTTP/2 and HTTP/3: about 6 minutes.
+    Distant(distant::Options),
     /// Measure the controller and a fleet by the method of gateway-api-bench: about 10 minutes.
     ControlPlane(control_plane::Options),
     /// Measure how long a change takes to reach traffic in a cluster.
@@ -96,6 +99,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         Some(Separate::CgroupV2) => cgroup_v2::run(),
         Some(Separate::Edge(options)) => edge::run(options),
         Some(Separate::Turns(options)) => turns::run(options),
+        Some(Separate::Distant(options)) => distant::run(options),
         Some(Separate::ControlPlane(options)) => control_plane::run(options),
         Some(Separate::Propagation(options)) => cluster::propagation(options),
         Some(Separate::Settling(options)) => cluster::settling(options),
