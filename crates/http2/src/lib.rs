@@ -2,7 +2,7 @@
 //!
 //! A [`Connection`] is given the bytes that arrive, and holds those that are to be sent. Each [`Stream`] is polled by
 //! its own task. There are no locks, header blocks are decoded into the heads of `portcullis-http1`, and a connection
-//! without streams holds only its HPACK tables. There is no server push, and priorities are ignored.
+//! without streams holds only its HPACK tables. There is no server push. Priorities are those of RFC 9218.
 //!
 //! Memory is bounded whatever the peer does: bodies by flow control, header blocks by [`Config`], and output by
 //! [`Connection::wants_input`] and [`Connection::is_backlogged`].
@@ -11,7 +11,7 @@
 //! - [`Config`], [`Connection`] and [`Stream`]: the API
 //! - `frame` and `state::receive`: from bytes to frames, and what each frame does
 //! - [`hpack`] and [`HeaderBlock`]: header compression, and what makes a message malformed
-//! - `state::send`, `output` and `window`: flow control and fairness between streams
+//! - `state::send`, `output`, `window` and `priority`: flow control and fairness between streams
 #![forbid(unsafe_code)]
 
 mod config;
@@ -23,6 +23,7 @@ mod header_block;
 pub mod hpack;
 mod output;
 mod pool;
+mod priority;
 mod state;
 mod stream;
 mod window;
@@ -34,6 +35,8 @@ pub use flood::{FloodCounter, ResetLimit};
 pub use frame::PREFACE;
 pub use header_block::{HeaderBlock, RequestLine};
 pub use pool::trim_pools;
+#[doc(hidden)]
+pub use priority::{PRIORITY_HEADER, Precedence, ResponsePriority};
 pub use stream::{Body, Stream};
 
 /// A field to send: its name in any case, its value, and which known name it has. Both must be valid (RFC 9110 §5.5),

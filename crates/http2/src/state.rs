@@ -21,6 +21,7 @@ use crate::frame::{FrameReader, MAX_U31, PREFACE, StreamId, kind, saturating_u31
 use crate::header_block::HeaderBlock;
 use crate::hpack::{Decoder, Encoder};
 use crate::output::Output;
+use crate::priority::Precedence;
 use crate::window::{DEFAULT_WINDOW, ReceiveWindow};
 
 /// The payloads of this end's PING frames.
@@ -78,8 +79,8 @@ pub(crate) struct State {
     send_window: i64,
     /// When the peer last added to `send_window`.
     last_credit: Instant,
-    /// The streams that wait to send, longest first.
-    blocked: VecDeque<StreamId>,
+    /// The streams that wait to send, by their precedence and then longest first.
+    blocked: VecDeque<(Precedence, StreamId)>,
     /// Counts how often the output has become short. Each stream may send a frame in each round.
     round: u32,
 
@@ -279,7 +280,7 @@ impl State {
             self.send_reset(id, if has_responded { ErrorCode::NO_ERROR } else { ErrorCode::CANCEL });
         }
         if stream.is_blocked {
-            self.blocked.retain(|blocked| *blocked != id);
+            self.blocked.retain(|(_, blocked)| *blocked != id);
         }
         if stream.buffered() > 0 {
             self.consume(stream.buffered());

@@ -66,6 +66,13 @@ impl Stream {
         bytes.div_ceil(connection.streams.len().max(1))
     }
 
+    /// Changes whenever the peer reads while this stream waits for its turn behind others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rounds_waited(&self) -> u32 {
+        self.connection.borrow().streams.get(&self.id).map_or(0, |stream| stream.rounds_waited)
+    }
+
     /// Whether the peer has not ended its message.
     #[must_use]
     pub fn is_receiving(&self) -> bool {

@@ -4,6 +4,7 @@ use super::{Phase, SHUTDOWN_PING, State, USER_PING};
 use crate::config::Role;
 use crate::error::{ConnectionError, ErrorCode, StreamError};
 use crate::frame::{FrameHeader, MAX_PAYLOAD, MAX_U31, flag, kind, read_u31, setting};
+use crate::priority::ResponsePriority;
 
 /// The payload of a frame that has a fixed size.
 fn fixed<const N: usize>(payload: &[u8]) -> Result<[u8; N], ConnectionError> {
@@ -118,6 +119,22 @@ impl State {
         } else {
             self.count_control_frame()
         }
+    }
+
+    /// RFC 9218 §7.1. A frame that names no open stream of a server has no effect.
+    pub(super) fn on_priority_update(&mut self, payload: &[u8]) -> Result<(), ConnectionError> {
+        if self.role == Role::Server
+            && let Some((id, value)) = payload.split_first_chunk()
+            && let Some(stream) = self.streams.get_mut(&read_u31(*id))
+        {
+            stream.priority = Some(ResponsePriority::parse(value));
+            // It takes its new place in the queue when it asks for capacity again.
+            if std::mem::take(&mut stream.is_blocked) {
+                self.blocked.retain(|(_, blocked)| *blocked != read_u31(*id));
+                stream.wake();
+            }
+        }
+        self.count_control_frame()
     }
 
     pub(super) fn on_ping(&mut self, header: FrameHeader, payload: &[u8]) -> Result<(), ConnectionError> {

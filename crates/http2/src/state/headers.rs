@@ -8,6 +8,7 @@ use crate::config::Role;
 use crate::error::{ConnectionError, ErrorCode};
 use crate::frame::{FrameHeader, StreamId, flag, kind, read_u31};
 use crate::header_block::HeaderBlock;
+use crate::priority::{PRIORITY_HEADER, ResponsePriority};
 
 /// The least payload of a CONTINUATION frame that advances its block, in bytes. Only the last may have less.
 const MIN_CONTINUATION_BYTES: usize = 1024;
@@ -132,7 +133,9 @@ impl State {
             self.send_reset(id, ErrorCode::REFUSED_STREAM);
             return self.count_control_frame();
         }
-        self.streams.insert(id, StreamState::new(receive_state, self.peer.stream_window, self.last_received));
+        let mut stream = StreamState::new(receive_state, self.peer.stream_window, self.last_received);
+        stream.priority = head.fields().get(PRIORITY_HEADER).map(ResponsePriority::parse);
+        self.streams.insert(id, stream);
         self.open_streams += 1;
         self.last_accepted = id;
         self.incoming.push_back((id, head));

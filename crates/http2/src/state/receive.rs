@@ -42,6 +42,7 @@ impl State {
                 kind::DATA => self.on_data(header, payload)?,
                 kind::HEADERS => self.on_headers(header, &payload)?,
                 kind::PRIORITY => self.on_priority(header, &payload)?,
+                kind::PRIORITY_UPDATE => self.on_priority_update(&payload)?,
                 kind::RST_STREAM => self.on_reset(header, &payload)?,
                 kind::PING => self.on_ping(header, &payload)?,
                 kind::GOAWAY => self.on_goaway(header, &payload)?,
@@ -103,6 +104,10 @@ impl State {
         let has_credit = stream.window.receive(header.len, window_size);
         match stream.receive_state.after_data(len, ends_stream) {
             Ok(receive_state) if has_credit => stream.receive_state = receive_state,
+            Err(_) if has_credit && stream.may_end_early(len) => {
+                stream.receive_state = ReceiveState::Ended;
+                stream.is_truncated = true;
+            }
             checked => {
                 self.consume(header.len);
                 return self.stream_error(id, checked.err().unwrap_or(ErrorCode::FLOW_CONTROL_ERROR));

@@ -1,7 +1,7 @@
 //! Sending messages, within the peer's flow-control windows and the send buffer.
 //!
-//! A stream that cannot send waits in a queue, which it leaves only when it can. So it is served before those that
-//! have sent meanwhile.
+//! A stream that cannot send waits in a queue, which it leaves only when it can. So it is served before those of its
+//! precedence that have sent meanwhile.
 
 use std::task::{Context, Poll};
 
@@ -15,6 +15,7 @@ use crate::error::StreamError;
 use crate::frame::{MAX_PAYLOAD, MAX_U31, StreamId};
 use crate::header_block::RequestLine;
 use crate::hpack::Encoder;
+use crate::priority::Precedence;
 
 /// How many bytes of output beyond the send buffer mean that the peer does not read.
 const MAX_BACKLOG: usize = 1 << 20;
@@ -22,6 +23,22 @@ const MAX_BACKLOG: usize = 1 << 20;
 impl StreamState {
     fn check_sendable(&self) -> Result<(), StreamError> {
         self.error.or(self.has_sent_end.then_some(StreamError::Closed)).map_or(Ok(()), Err)
+    }
+
+    fn precedence(&self, id: StreamId) -> Precedence {
+        Precedence::new(self.priority, (id / 2).into(), self.sent_bytes.into())
+    }
+
+    /// Whether it may add a frame to a full buffer, so that a large body delays no small one. `first_waiting` is the
+    /// precedence of the first stream in the queue.
+    ///
+    /// Streams with a priority do not overtake their equals. A frame for each image of a page would delay its next script.
+    fn may_overtake(&self, id: StreamId, first_waiting: Option<Precedence>) -> bool {
+        match first_waiting {
+            None => true,
+            Some(first) if self.priority.is_none() => self.precedence(id) >= first,
+            Some(first) => self.precedence(id) > first,
+        }
     }
 }
 
@@ -47,9 +64,19 @@ impl State {
         }
     }
 
-    pub(super) fn wake_blocked(&self) {
-        let streams = self.blocked.iter().filter_map(|id| self.streams.get(id));
-        streams.filter(|stream| stream.send_window.min(self.send_window) > 0).for_each(StreamState::wake);
+    /// Wakes the streams in the order of the queue, which is the order in which their tasks then take the room.
+    pub(super) fn wake_blocked(&mut self) {
+        if self.send_window <= 0 {
+            return;
+        }
+        for (_, id) in &self.blocked {
+            if let Some(stream) = self.streams.get_mut(id)
+                && stream.send_window > 0
+            {
+                stream.rounds_waited = stream.rounds_waited.wrapping_add(1);
+                stream.wake();
+            }
+        }
     }
 
     pub(crate) fn accepts_requests(&self) -> bool {
@@ -92,6 +119,7 @@ impl State {
         stream.has_sent_end = ends_stream;
         stream.close_if_complete(&mut self.open_streams);
         if let Some(status) = status {
+            stream.is_rejected = status >= 300;
             self.resets.note_response(status);
         }
         self.output.headers(id, ends_stream, |out| {
@@ -110,12 +138,18 @@ impl State {
         let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
         stream.check_sendable()?;
         let free = self.config.send_buffer.saturating_sub(self.output.pending().len());
-        // With a full buffer a stream still gets a frame in each round, so that a large body delays no small one.
-        let room = if free > 0 || stream.last_round != Some(self.round) { free.max(MAX_PAYLOAD) } else { 0 };
+        let first_waiting = || self.blocked.front().map(|(precedence, _)| *precedence);
+        let has_turn =
+            free > 0 || (stream.last_round != Some(self.round) && stream.may_overtake(id, first_waiting()));
+        let room = if has_turn { free.max(MAX_PAYLOAD) } else { 0 };
         let capacity = room.min(usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0));
         match (std::mem::replace(&mut stream.is_blocked, capacity == 0), capacity) {
-            (false, 0) => self.blocked.push_back(id),
-            (true, 1..) => self.blocked.retain(|blocked| *blocked != id),
+            (false, 0) => {
+                let precedence = stream.precedence(id);
+                let place = self.blocked.partition_point(|(other, _)| *other >= precedence);
+                self.blocked.insert(place, (precedence, id));
+            }
+            (true, 1..) => self.blocked.retain(|(_, blocked)| *blocked != id),
             _ => {}
         }
         if capacity == 0 { stream.wait(cx) } else { Poll::Ready(Ok(capacity)) }
@@ -127,6 +161,7 @@ impl State {
         let window = usize::try_from(stream.send_window.min(self.send_window)).unwrap_or(0);
         let data = data.get(..window).unwrap_or(data);
         stream.send_window -= data.len() as i64;
+        stream.sent_bytes = stream.sent_bytes.saturating_add(u32::try_from(data.len()).unwrap_or(u32::MAX));
         stream.last_round = Some(self.round);
         self.send_window -= data.len() as i64;
         self.output.data(id, data);

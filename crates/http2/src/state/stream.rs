@@ -11,6 +11,7 @@ use crate::error::StreamError;
 use crate::frame::{MAX_PAYLOAD, Payload};
 use crate::header_block::HeaderBlock;
 use crate::output::register;
+use crate::priority::ResponsePriority;
 use crate::stream::Body;
 use crate::window::ReceiveWindow;
 
@@ -50,6 +51,15 @@ pub(crate) struct StreamState {
     pub(super) is_blocked: bool,
     /// The connection's round in which it last sent data.
     pub(super) last_round: Option<u32>,
+    /// How often it could have sent by its own window while it waited in that queue.
+    pub(crate) rounds_waited: u32,
+    pub(super) priority: Option<ResponsePriority>,
+    /// The bytes of data that it has sent, or `u32::MAX` if those are more.
+    pub(super) sent_bytes: u32,
+    /// A server has responded with a status that is no success.
+    pub(super) is_rejected: bool,
+    /// The client has then ended its body before its declared length. A reader never sees that end.
+    pub(super) is_truncated: bool,
     pub(super) is_open: bool,
     pub(crate) error: Option<StreamError>,
     waker: Option<Waker>,
@@ -68,6 +78,11 @@ impl StreamState {
             has_sent_end: false,
             is_blocked: false,
             last_round: None,
+            rounds_waited: 0,
+            priority: None,
+            sent_bytes: 0,
+            is_rejected: false,
+            is_truncated: false,
             is_open: true,
             error: None,
             waker: None,
@@ -82,14 +97,24 @@ impl StreamState {
         self.receive_state != ReceiveState::Ended
     }
 
+    /// Whether a client may end its body with this many more bytes, although it has declared more. curl 7.88 gives up an
+    /// upload that way once it sees an error, and a reset would lose it the rest of the response.
+    pub(super) fn may_end_early(&self, len: usize) -> bool {
+        self.is_rejected && !self.has_sent_end && self.receive_state.after_data(len, false).is_ok()
+    }
+
+    fn is_complete(&self) -> bool {
+        !self.is_receiving() && !self.is_truncated
+    }
+
     /// Whether the peer's message has ended, and all of it was read.
     pub(crate) fn is_at_end(&self) -> bool {
-        !self.is_receiving() && self.events.is_empty()
+        self.is_complete() && self.events.is_empty()
     }
 
     /// Whether only trailers or the end are left to read.
     pub(crate) fn is_at_end_of_data(&self) -> bool {
-        !self.is_receiving() && self.buffered == 0
+        self.is_complete() && self.buffered == 0
     }
 
     pub(super) fn wake(&self) {
@@ -164,7 +189,7 @@ impl StreamState {
                 Body::Data(data.freeze())
             }
             Some(Event::Headers(trailers)) => Body::End(Some(trailers)),
-            None if self.is_receiving() => return self.poll_error(cx).map(Err),
+            None if !self.is_complete() => return self.poll_error(cx).map(Err),
             None => Body::End(None),
         }))
     }

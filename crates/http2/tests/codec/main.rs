@@ -14,4 +14,5 @@ mod flow_control;
 mod interop;
 mod limits;
 mod peer;
+mod priorities;
 mod server;

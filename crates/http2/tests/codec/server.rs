@@ -267,3 +267,21 @@ fn a_header_block_is_unfinished_until_its_last_frame_is_complete() {
     });
     assert_eq!(since, [Some(0), Some(0), Some(0), Some(3), None]);
 }
+
+/// curl 7.88 does that when it gets an error during its upload.
+#[test]
+fn a_body_that_ends_early_resets_the_stream_unless_its_request_was_rejected() {
+    for (status, expected) in [(403, vec![]), (200, vec![Reset(1, PROTOCOL)])] {
+        let peer = Peer::of_server();
+        peer.send(&[request(1, 0, &[("content-length", "10")])]);
+        let mut stream = peer.0.accept().unwrap().stream;
+        stream.send_response(status, empty(), false).unwrap();
+        peer.output();
+
+        peer.send(&[data(1, END_STREAM, b"short")]);
+        assert_eq!(peer.read(), expected, "{status}");
+        assert_ne!(read_body(&mut stream).1, Poll::Ready(Ok(())), "the body never looks complete");
+        assert!(!stream.is_at_end());
+        assert_eq!(stream.send_end().is_ok(), status == 403);
+    }
+}

@@ -36,6 +36,8 @@ pub(super) struct Http2<'c> {
     upload_bytes: u64,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
+    /// Waiting behind other streams of a client that reads is progress too.
+    rounds_waited: u32,
     /// The connection's count of large request bodies.
     uploads: &'c BodyMeter,
     connection_permits: &'c Rc<SharedConnection>,
@@ -67,6 +69,7 @@ impl<'c> Http2<'c> {
             connect: head.upgrade().is_some(),
             upload_bytes: if let Framing::Length(length) = head.framing() { length } else { 0 },
             bytes_transferred: 0,
+            rounds_waited: 0,
             uploads,
             connection_permits,
             unread_permit: None,
@@ -217,10 +220,13 @@ impl Downstream for Http2<'_> {
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         if self.ended {
-            Poll::Ready(Ok(READ_BUFFER_BYTES))
-        } else {
-            self.stream.poll_capacity(cx).map_err(client_closed)
+            return Poll::Ready(Ok(READ_BUFFER_BYTES));
         }
+        let capacity = self.stream.poll_capacity(cx);
+        if capacity.is_pending() {
+            self.rounds_waited = self.stream.rounds_waited();
+        }
+        capacity.map_err(client_closed)
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
@@ -266,6 +272,6 @@ impl Downstream for Http2<'_> {
     }
 
     fn progress(&self) -> u64 {
-        self.bytes_transferred
+        self.bytes_transferred + u64::from(self.rounds_waited)
     }
 }

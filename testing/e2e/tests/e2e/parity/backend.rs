@@ -120,6 +120,13 @@ fn respond<S: Read + Write>(head: &str, stream: &mut BufReader<S>) -> io::Result
             write(stream, &format!("HTTP/1.1 202 X\r\nconnection: close\r\n{rest}"))?;
             return discard_rest(stream);
         }
+        ("forbid", _) => {
+            write(stream, "HTTP/1.1 403 X\r\ntransfer-encoding: chunked\r\n\r\n1\r\nn\r\n")?;
+            // The client reacts to the status before the response ends.
+            thread::sleep(SILENCE);
+            write(stream, "1\r\no\r\n0\r\n\r\n")?;
+            return discard_rest(stream);
+        }
         ("reject", _) => {
             write(stream, "HTTP/1.1 413 X\r\nconnection: close\r\ncontent-length: 3\r\n\r\nbig")?;
             return if segments.next() == Some("drain") { discard_rest(stream) } else { Ok(false) };

@@ -96,6 +96,7 @@ fn curl_shows_a_response_during_an_http2_upload_natively() {
     // From the backend, and from the proxy itself.
     for (path, expected) in [
         ("/reject/drain", "big 413"),
+        ("/forbid", "no 403"),
         ("/accept/length", "ok 202"),
         ("/accept/chunked", "ok 202"),
         ("/accept/empty", " 202"),
