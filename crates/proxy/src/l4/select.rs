@@ -1,5 +1,6 @@
 //! Route, backend and endpoint selection at L4.
 
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use portcullis_model::{BindAddress, Origin};
 use super::L4Listener;
 use crate::error::ProxyError;
 use crate::exchange::Client;
-use crate::overload::{Admission, ClientConnection, Priority, ReceiveBuffer, RequestCost, costs};
+use crate::overload::{Admission, Amount, ClientConnection, Priority, ReceiveBuffer, RequestCost, costs};
 use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
 use crate::telemetry::SessionRecord;
@@ -47,6 +48,13 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
     let mut admission = Admission::new(account, &cost(is_tls, port.as_ref()), Priority::Required)?;
     admission.use_own_endpoint(false, || ReceiveBuffer::Default)?;
     Ok(admission)
+}
+
+/// Whether [`backend`] would refuse a client's UDP flow because its route may have no further one.
+pub(crate) fn lacks_room_for_flow(listener: &L4Listener, client: SocketAddr, worker: &Worker) -> bool {
+    let Some(entry) = listener.route(None) else { return false };
+    let cost = costs::tcp_connection(false) + Amount::memory(costs::SESSION_BYTES);
+    !worker.overload.account(&entry.route.origin).can_admit(cost) && entry.route.allows(client.ip())
 }
 
 /// Selects the route by server name and, if it allows the client and has room for it, a weighted backend. Stores both in

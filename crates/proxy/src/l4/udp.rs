@@ -1,13 +1,16 @@
 //! UDP listeners. Each client's datagrams form a flow, with its own socket to one endpoint.
 //!
 //! Every worker has one socket of the port, and the kernel sends a client's datagrams to the same one. [`Flows`]
-//! holds a worker's flows in a bounded [`table`]; [`flow`] is one of them; [`socket`] is the listener's socket.
+//! holds a worker's flows in a bounded [`table`]; [`flow`] is one of them, and [`idle`] finds those that can end early;
+//! [`socket`] is the listener's socket.
 
 mod batch;
 mod flow;
+mod idle;
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "udp/no_offload.rs")]
 mod offload;
 mod probe;
+mod queue;
 mod socket;
 mod table;
 
@@ -27,6 +30,7 @@ use crate::shared::outcomes::OutcomeSource;
 use crate::worker::Worker;
 use batch::{Batch, Buffer};
 use flow::Flow;
+use idle::IdleFlows;
 use socket::{Peer, Socket};
 
 pub use table::{FlowInsertion, FlowTable, FlowsFull};
@@ -40,6 +44,7 @@ struct Flows {
     port: Arc<OpenPort>,
     socket: Socket,
     flows: RefCell<FlowTable<Peer, Rc<Flow>>>,
+    idle: RefCell<IdleFlows>,
     /// The receive buffer. It is never borrowed across an await.
     buffer: RefCell<Buffer>,
     /// Notified when a flow ends.
@@ -60,6 +65,7 @@ pub(crate) async fn serve(
         port,
         socket: Socket::new(socket)?,
         flows: RefCell::new(FlowTable::new(limit)),
+        idle: RefCell::default(),
         buffer: RefCell::new(Buffer::new()),
         ended: Notify::new(),
     });
@@ -151,7 +157,11 @@ impl Flows {
 
     fn create_flow(self: &Rc<Flows>, peer: Peer) -> Option<Rc<Flow>> {
         let listener = self.listener()?;
-        let make = || Rc::new(Flow::new(&self.worker));
+        if self.flows.borrow().len() >= self.worker.shared.options.limits.udp_flows {
+            self.evict_idle();
+        }
+
+        let make = || Rc::new(Flow::new(&self.worker, peer, &listener));
         let inserted = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
         let Ok(inserted) = inserted else {
             self.worker.refuse_connection(self.port.address, Reason::FlowLimit);
@@ -163,6 +173,15 @@ impl Flows {
         }
         tokio::task::spawn_local(flow::run(Rc::clone(self), peer, Rc::clone(&inserted.flow), listener));
         Some(inserted.flow)
+    }
+
+    /// Ends the flow that has been idle longest, as its timeout would. Returns false if all may be in use.
+    fn evict_idle(&self) -> bool {
+        let idle = self.idle.borrow_mut().take(self.flows.borrow().iter());
+        let Some(flow) = idle else { return false };
+        flow.end(Reason::Idle);
+        self.forget(&flow.peer, &flow);
+        true
     }
 
     fn forget(&self, peer: &Peer, flow: &Rc<Flow>) {

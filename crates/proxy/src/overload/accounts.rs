@@ -48,6 +48,10 @@ impl Batch {
         accounts.for_each(|account| account.report(&mut pools));
     }
 
+    pub(super) fn has_uncontended_memory(&self, bytes: usize) -> bool {
+        !self.is_contended.get() && self.memory_capacity.get() >= bytes
+    }
+
     /// Returns the spare permits, and learns whether the pools are contended once `wanted` is granted.
     fn give_back(&self, pools: &mut Pools, wanted: Amount) {
         pools.release(self.spare.take());
@@ -190,6 +194,11 @@ impl Account {
     #[inline]
     pub(super) fn can_afford(&self, bytes: usize, priority: Priority) -> bool {
         self.check(Amount::memory(bytes), priority).is_ok()
+    }
+
+    /// Whether a request of this cost would be admitted now.
+    pub(crate) fn can_admit(&self, cost: Amount) -> bool {
+        self.check(cost, Priority::Required).is_ok()
     }
 
     /// Fails like [`Self::take`], but takes nothing.

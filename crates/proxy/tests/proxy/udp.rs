@@ -213,8 +213,52 @@ fn flows_are_bounded_and_those_with_responses_stay() {
     assert_eq!(round_trip(&client(&running), "y"), "a 1 y");
     eventually(|| (session_count(&running, "flow_limit") == 1).then_some(()));
     assert_eq!(round_trip(&responded, "z"), "a 0 z");
-    client(&running).send(b"none has room").unwrap();
-    eventually(|| (metric(&running, "portcullis_refused_total{reason=\"flow_limit\"}") == 1).then_some(()));
+}
+
+#[test]
+fn a_full_table_evicts_the_oldest_answered_query_and_keeps_a_conversation() {
+    let backend = UdpBackend::named("a");
+    let gateway = gateway(&[("a", 1)]).backend("a", &[backend.address]);
+    let running = TestProxy::with_limits(&gateway, |limits| limits.udp_flows = 4);
+    let conversation = client(&running);
+    for _ in 0..3 {
+        assert_eq!(round_trip(&conversation, "x"), "a 0 x");
+    }
+    let queries: Vec<_> = (0..50).map(|_| client(&running)).collect();
+    for query in &queries {
+        assert!(round_trip(query, "query").ends_with(" query"));
+        assert_eq!(round_trip(&conversation, "x"), "a 0 x");
+    }
+    eventually(|| session_count(&running, "ok") == 50 - 3);
+}
+
+#[test]
+fn a_table_that_is_full_of_conversations_refuses_a_new_flow() {
+    let backend = UdpBackend::named("a");
+    let gateway = gateway(&[("a", 1)]).backend("a", &[backend.address]);
+    let running = TestProxy::with_limits(&gateway, |limits| limits.udp_flows = 1);
+    let conversation = client(&running);
+    eventually(|| {
+        for _ in 0..3 {
+            round_trip(&conversation, "x");
+        }
+        client(&running).send(b"none has room").unwrap();
+        metric(&running, "portcullis_refused_total{reason=\"flow_limit\"}") > 0
+    });
+}
+
+/// As the clients of statsd and syslog send it.
+#[test]
+fn a_new_clients_burst_arrives_whole_and_in_order() {
+    let backend = UdpBackend::named("a");
+    let running = TestProxy::start(&gateway(&[("a", 1)]).backend("a", &[backend.address]));
+    let client = client(&running);
+    for number in 0..100 {
+        client.send(number.to_string().as_bytes()).unwrap();
+    }
+    for number in 0..100 {
+        assert_eq!(receive(&client), format!("a 0 {number}"));
+    }
 }
 
 /// A terminating endpoint keeps its flows, and gets no new ones.

@@ -4,6 +4,7 @@
 mod fail_open;
 mod memory;
 mod port_limit;
+mod udp;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

@@ -97,11 +97,11 @@ fn twenty_takeovers_under_load_fail_no_request() {
 }
 
 /// An echo backend.
-fn udp_backend() -> SocketAddr {
+pub(crate) fn udp_backend() -> SocketAddr {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let address = socket.local_addr().unwrap();
     thread::spawn(move || {
-        let mut buffer = [0; 64];
+        let mut buffer = [0; 4096];
         while let Ok((length, client)) = socket.recv_from(&mut buffer) {
             let _ = socket.send_to(&buffer[..length], client);
         }
@@ -110,7 +110,7 @@ fn udp_backend() -> SocketAddr {
 }
 
 /// A Gateway with a UDP listener, and the route from there to a backend.
-fn udp(port: u16, backend: SocketAddr) -> String {
+pub(crate) fn udp(port: u16, backend: SocketAddr) -> String {
     let route = format!(
         "---
 apiVersion: gateway.networking.k8s.io/v1
@@ -140,6 +140,8 @@ endpoints: [{{addresses: [127.0.0.1]}}]
 /// UDP has no retransmission: every datagram gets its reply, whichever process receives it.
 #[test]
 fn takeovers_lose_no_datagram() {
+    // The bursts of all clients together fit into the backend's socket buffer.
+    const BURST: u32 = 32;
     let folder = tempfile::tempdir().unwrap();
     let (port, admin) = (ports::free(), loopback(ports::free()));
     let config = folder.path().join("all.yaml");
@@ -159,11 +161,23 @@ fn takeovers_lose_no_datagram() {
             client.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
             let mut sequence = 0_u32;
             while !stopped.load(Ordering::Relaxed) {
-                let mut response = [0; 4];
-                client.send(&sequence.to_be_bytes()).unwrap();
-                let length = client.recv(&mut response).unwrap_or_else(|error| panic!("{sequence}: {error}"));
-                assert_eq!((length, response), (4, sequence.to_be_bytes()));
-                sequence += 1;
+                let burst = sequence..sequence + BURST;
+                for number in burst.clone() {
+                    client.send(&number.to_be_bytes()).unwrap();
+                }
+                // A burst that is split between two processes has two flows, whose replies may overtake each other.
+                let mut replies = Vec::new();
+                for number in burst.clone() {
+                    let mut reply = [0; 4];
+                    assert_eq!(
+                        client.recv(&mut reply).unwrap_or_else(|error| panic!("{number}: {error}")),
+                        4
+                    );
+                    replies.push(u32::from_be_bytes(reply));
+                }
+                replies.sort_unstable();
+                assert_eq!(replies, Vec::from_iter(burst));
+                sequence += BURST;
             }
             sequence
         })

@@ -8,12 +8,14 @@ use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
 use super::batch::{self, Batch, GroDetector};
 use super::probe::Probe;
+use super::queue::DatagramQueue;
 use super::socket::Peer;
 use super::{Flows, READS_PER_YIELD};
 use crate::l4::{L4Listener, select};
@@ -24,17 +26,22 @@ use crate::timer::Timer;
 use crate::upstream::{Alternatives, Cluster, DatagramSocket};
 use crate::worker::Worker;
 
-/// The maximum number and total size of datagrams queued while the endpoint's name is resolved, or kept for resending.
-const QUEUE_LIMIT: (usize, usize) = (16, 256 * 1024);
+/// A resolver sends its queries for both address families from one port.
+const MAX_QUERIES: u64 = 2;
 
 pub(super) struct Flow {
+    pub(super) peer: Peer,
     /// The version of the configuration that was last checked to still allow the flow's endpoint.
     pub(super) generation: Cell<u64>,
     timer: Timer,
     state: RefCell<State>,
     received: Cell<u64>,
     sent: Cell<u64>,
-    replied: Cell<bool>,
+    /// The datagrams from the client, and those to it.
+    requests: Cell<u64>,
+    replies: Cell<u64>,
+    /// When the last datagram passed, in either direction.
+    last_active: Cell<Instant>,
     /// Whether GSO works towards the endpoint, and towards the client.
     gso_upstream: Cell<bool>,
     gso_downstream: Cell<bool>,
@@ -45,7 +52,7 @@ pub(super) struct Flow {
 /// Where the datagrams go.
 enum State {
     /// The socket to the endpoint is not open yet.
-    Waiting(Vec<Vec<u8>>),
+    Waiting(DatagramQueue),
     /// The endpoint has several addresses, and none has replied yet.
     Probing {
         probe: Rc<Probe>,
@@ -64,14 +71,18 @@ enum State {
 }
 
 impl Flow {
-    pub(super) fn new(worker: &Rc<Worker>) -> Flow {
+    pub(super) fn new(worker: &Rc<Worker>, peer: Peer, listener: &L4Listener) -> Flow {
+        let account = listener.route(None).map(|entry| worker.overload.account(&entry.route.origin));
         let flow = Flow {
+            peer,
             generation: Cell::new(worker.shared.generation()),
             timer: worker.timer(),
-            state: RefCell::new(State::Waiting(Vec::new())),
+            state: RefCell::new(State::Waiting(DatagramQueue::new(account.as_ref()))),
             received: Cell::new(0),
             sent: Cell::new(0),
-            replied: Cell::new(false),
+            requests: Cell::new(0),
+            replies: Cell::new(0),
+            last_active: Cell::new(Instant::now()),
             gso_upstream: Cell::new(true),
             gso_downstream: Cell::new(true),
             end: Cell::new(None),
@@ -82,7 +93,20 @@ impl Flow {
     }
 
     pub(super) fn has_reply(&self) -> bool {
-        self.replied.get()
+        self.replies.get() > 0
+    }
+
+    /// Whether the flow looks like a DNS query that has its answer, so that its client will not use it again.
+    pub(super) fn is_answered_query(&self) -> bool {
+        (1..=MAX_QUERIES).contains(&self.requests.get()) && self.replies.get() >= self.requests.get()
+    }
+
+    pub(super) fn has_socket(&self) -> bool {
+        matches!(*self.state.borrow(), State::Probing { .. } | State::Open { .. })
+    }
+
+    pub(super) fn last_active(&self) -> Instant {
+        self.last_active.get()
     }
 
     /// Ends the flow, for this reason.
@@ -108,16 +132,21 @@ impl Flow {
     pub(super) fn touch(&self, worker: &Worker) {
         let limits = &worker.shared.options.limits;
         let idle = limits.udp_idle_timeout;
-        self.timer.set(if worker.draining() { idle.min(limits.drain_idle_timeout) } else { idle });
+        let timeout = if worker.draining() { idle.min(limits.drain_idle_timeout) } else { idle };
+
+        let now = Instant::now();
+        self.last_active.set(now);
+        if timeout.is_zero() { self.timer.clear() } else { self.timer.set_at(now + timeout) }
     }
 
     /// Forwards or queues datagrams from the client. Returns false if the endpoint is gone.
     pub(super) fn forward(&self, flows: &Flows, batch: Batch<'_>) -> bool {
         self.touch(&flows.worker);
         self.received.set(self.received.get() + batch.bytes().len() as u64);
+        self.requests.set(self.requests.get() + batch.count());
         let dropped = match &mut *self.state.borrow_mut() {
             State::Waiting(queue) => {
-                batch.datagrams().filter(|datagram| !enqueue(queue, datagram)).count() as u64
+                batch.datagrams().filter(|datagram| !queue.push(datagram)).count() as u64
             }
             State::Probing { probe, .. } => send_probes(probe, batch),
             State::Open { socket, .. } => match batch::try_send(socket, batch, &self.gso_upstream, None) {
@@ -134,12 +163,21 @@ impl Flow {
         true
     }
 
-    /// Attaches the endpoint's socket and sends the queued datagrams.
-    fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, target: u64) {
-        let open = State::Open { socket: Rc::clone(socket), cluster, target };
-        let State::Waiting(queued) = self.state.replace(open) else { return };
-        let dropped = queued.iter().filter(|datagram| socket.try_send(datagram).is_err()).count();
-        flows.worker.metrics.datagrams_dropped.add(dropped as u64);
+    /// Sends the queued datagrams, and attaches the endpoint's socket. Those that arrive meanwhile keep their order.
+    async fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, target: u64) {
+        while let Some(datagram) = self.next_queued() {
+            if socket.send(&datagram).await.is_err() {
+                flows.worker.metrics.datagrams_dropped.add(1);
+            }
+        }
+        self.state.replace(State::Open { socket: Rc::clone(socket), cluster, target });
+    }
+
+    fn next_queued(&self) -> Option<Box<[u8]>> {
+        match &mut *self.state.borrow_mut() {
+            State::Waiting(queue) => queue.pop(),
+            _ => None,
+        }
     }
 
     /// Forwards datagrams until one of the endpoint's addresses replies, and returns its socket.
@@ -152,8 +190,9 @@ impl Flow {
     ) -> Option<Rc<UdpSocket>> {
         let probe = Rc::new(Probe::new(socket));
         let probing = State::Probing { probe: Rc::clone(&probe), cluster, target };
-        if let State::Waiting(queued) = self.state.replace(probing) {
-            let dropped = queued.iter().filter(|datagram| !probe.send(datagram)).count();
+        if let State::Waiting(mut queued) = self.state.replace(probing) {
+            let dropped =
+                std::iter::from_fn(|| queued.pop()).filter(|datagram| !probe.send(datagram)).count();
             flows.worker.metrics.datagrams_dropped.add(dropped as u64);
         }
         probe.run(alternatives).await
@@ -164,16 +203,6 @@ impl Flow {
 #[cold]
 fn send_probes(probe: &Probe, batch: Batch<'_>) -> u64 {
     batch.datagrams().filter(|datagram| !probe.send(datagram)).count() as u64
-}
-
-/// Queues a datagram, and returns whether there was room.
-pub(super) fn enqueue(queue: &mut Vec<Vec<u8>>, datagram: &[u8]) -> bool {
-    let (count, bytes) = QUEUE_LIMIT;
-    let fits = queue.len() < count && queue.iter().map(Vec::len).sum::<usize>() < bytes;
-    if fits {
-        queue.push(datagram.to_vec());
-    }
-    fits
 }
 
 /// Serves a flow to its end.
@@ -216,6 +245,10 @@ async fn serve(
     record: &mut SessionRecord,
 ) -> Reason {
     let worker = &flows.worker;
+    while select::lacks_room_for_flow(&listener, peer.client, worker) && flows.evict_idle() {
+        tokio::task::yield_now().await; // the evicted flow returns its permit
+    }
+
     let cluster = select::backend(&listener, None, worker, select::L4Client::Udp, record);
     drop(listener); // do not keep the configuration alive for the whole flow
     let opened = match cluster {
@@ -236,7 +269,7 @@ async fn serve(
                 let Some(replying) = Box::pin(probing).await else { return Reason::ConnectRefused };
                 socket = replying;
             }
-            flow.open(flows, &socket, cluster, target);
+            flow.open(flows, &socket, cluster, target).await;
             relay_replies(flows, peer, flow, &socket).await
         }
         Err(Reason::Overloaded) => Reason::Overloaded, // the next datagram may find room
@@ -297,7 +330,7 @@ fn relay_reply(
     };
     gro.observe(socket, (), batch.size());
     flow.touch(&flows.worker);
-    flow.replied.set(true);
+    flow.replies.set(flow.replies.get() + batch.count());
     flow.sent.set(flow.sent.get() + batch.bytes().len() as u64);
     let dropped = match flows.socket.try_send(batch, &flow.gso_downstream, peer) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

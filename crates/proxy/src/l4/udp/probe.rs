@@ -18,8 +18,11 @@ use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::flow::enqueue;
 use crate::upstream::{ATTEMPT_DELAY, Alternatives};
+
+/// The most datagrams that are kept for the next address, and their most bytes.
+const MAX_BACKLOG_DATAGRAMS: usize = 256;
+const MAX_BACKLOG_BYTES: usize = 256 << 10;
 
 /// A flow to a name with several addresses, until the first reply.
 pub(super) struct Probe {
@@ -53,8 +56,19 @@ impl Probe {
 
     /// Sends a datagram from the client. Returns false if it is lost.
     pub(super) fn send(&self, datagram: &[u8]) -> bool {
-        let is_kept = enqueue(&mut self.backlog.borrow_mut(), datagram);
+        let is_kept = self.keep(datagram);
         self.transmit(datagram) || (is_kept && self.is_unreachable.get())
+    }
+
+    /// Adds a datagram to the backlog, and returns whether there was room.
+    fn keep(&self, datagram: &[u8]) -> bool {
+        let mut backlog = self.backlog.borrow_mut();
+        let fits = backlog.len() < MAX_BACKLOG_DATAGRAMS
+            && backlog.iter().map(Vec::len).sum::<usize>() < MAX_BACKLOG_BYTES;
+        if fits {
+            backlog.push(datagram.to_vec());
+        }
+        fits
     }
 
     fn transmit(&self, datagram: &[u8]) -> bool {

@@ -1,0 +1,68 @@
+//! The flows that make room for new ones. UDP has no close, so most flows of a DNS server only wait for their timeout.
+
+use std::cmp::Reverse;
+use std::rc::{Rc, Weak};
+use std::time::{Duration, Instant};
+
+use super::flow::Flow;
+
+/// A flow that may still be in use is not evicted before it has been idle for this long.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
+
+/// A search that finds nothing is followed by a pause that is this many times as long.
+const SEARCH_REST_FACTOR: u32 = 20;
+
+/// The result of the last search, which visits every flow and so serves many evictions.
+#[derive(Default)]
+pub(super) struct IdleFlows {
+    /// With the time of their last datagram. The one that has been idle longest is last.
+    flows: Vec<(Instant, Weak<Flow>)>,
+    /// No search starts before this.
+    next_search: Option<Instant>,
+}
+
+impl IdleFlows {
+    /// The flow that has been idle longest. `None` if all may be in use.
+    pub(super) fn take<'f>(&mut self, all: impl Iterator<Item = &'f Rc<Flow>>) -> Option<Rc<Flow>> {
+        if let Some(found) = self.take_known() {
+            return Some(found);
+        }
+        let start = Instant::now();
+        if self.next_search.is_some_and(|next_search| start < next_search) {
+            return None;
+        }
+
+        self.search(all, start);
+        if self.flows.is_empty() {
+            self.next_search = Some(start + start.elapsed() * SEARCH_REST_FACTOR);
+        }
+        self.take_known()
+    }
+
+    fn take_known(&mut self) -> Option<Rc<Flow>> {
+        while let Some((last_active, flow)) = self.flows.pop() {
+            if let Some(flow) = flow.upgrade()
+                && flow.last_active() == last_active
+            {
+                return Some(flow);
+            }
+        }
+        None
+    }
+
+    fn search<'f>(&mut self, all: impl Iterator<Item = &'f Rc<Flow>>, now: Instant) {
+        let mut flows: Vec<_> = all.filter(|flow| flow.has_socket()).collect();
+
+        // A flood from spoofed addresses gets no replies, and must not end the flows that do.
+        let unreplied = flows.iter().filter(|flow| !flow.has_reply()).count();
+        if 2 * unreplied >= flows.len() {
+            flows.retain(|flow| !flow.has_reply());
+        }
+        flows.retain(|flow| {
+            flow.is_answered_query() || now.duration_since(flow.last_active()) >= MIN_IDLE_TIME
+        });
+
+        flows.sort_unstable_by_key(|flow| Reverse(flow.last_active()));
+        self.flows = flows.into_iter().map(|flow| (flow.last_active(), Rc::downgrade(flow))).collect();
+    }
+}

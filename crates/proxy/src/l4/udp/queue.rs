@@ -1,0 +1,47 @@
+//! The datagrams that a new flow receives before the socket to its endpoint is open.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use crate::overload::{Account, Amount, Permit, Priority};
+
+/// The most memory of one flow's queue, in bytes.
+const MAX_QUEUE_BYTES: usize = 1 << 20;
+/// The memory of a queued datagram beyond its length, in bytes.
+const DATAGRAM_OVERHEAD_BYTES: usize = 64;
+
+/// A queue whose memory counts against the flow's route.
+pub(super) struct DatagramQueue {
+    datagrams: VecDeque<Box<[u8]>>,
+    /// The memory of all datagrams so far. The queue lasts so briefly that it returns none before it is dropped.
+    bytes: usize,
+    /// `None` if the listener has no route, so that nothing is queued.
+    permit: Option<Permit>,
+}
+
+impl DatagramQueue {
+    pub(super) fn new(account: Option<&Rc<Account>>) -> DatagramQueue {
+        let permit = account.map(|account| Permit::new(account, Priority::Buffered));
+        DatagramQueue { datagrams: VecDeque::new(), bytes: 0, permit }
+    }
+
+    /// Returns whether there was room.
+    pub(super) fn push(&mut self, datagram: &[u8]) -> bool {
+        let Some(permit) = &mut self.permit else { return false };
+        let bytes = self.bytes + datagram.len() + DATAGRAM_OVERHEAD_BYTES;
+        if bytes > MAX_QUEUE_BYTES || permit.resize(Amount::memory(bytes)).is_err() {
+            return false;
+        }
+        self.bytes = bytes;
+        self.datagrams.push_back(datagram.into());
+        true
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Box<[u8]>> {
+        self.datagrams.pop_front()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.datagrams.len()
+    }
+}
