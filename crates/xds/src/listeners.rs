@@ -1,5 +1,6 @@
 //! Envoy Listeners, with a filter chain for each server name.
 
+mod alt_svc;
 mod authority;
 mod authorization;
 mod certificate_order;

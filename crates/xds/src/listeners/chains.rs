@@ -6,6 +6,7 @@ use envoy_types::pb::envoy::config::listener::v3::{FilterChain, FilterChainMatch
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::CodecType;
 use portcullis_model::{ACME_TLS_ALPN, TlsOptions, BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, SessionResumption, TlsServer};
 
+use super::alt_svc::AltSvc;
 use super::authorization::split_by_client;
 use super::certificate_order;
 use super::http::{self, Downstream};
@@ -32,7 +33,8 @@ pub(super) fn for_port(
     settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
 ) -> Vec<FilterChain> {
-    let context = PortContext { address, settings, upstreams, server_names: server_names(port) };
+    let alt_svc = AltSvc::new(port, settings);
+    let context = PortContext { address, settings, upstreams, server_names: server_names(port), alt_svc };
     let plaintext = plaintext(port);
     let plaintext = (!plaintext.is_empty()).then(|| context.plaintext(&plaintext));
     let others = port.listeners.iter().flat_map(|listener| context.chains(listener));
@@ -55,6 +57,7 @@ struct PortContext<'m> {
     settings: &'m Settings,
     upstreams: &'m UpstreamRecorder<'m>,
     server_names: Hostnames<'m>,
+    alt_svc: AltSvc<'m>,
 }
 
 impl PortContext<'_> {
@@ -115,10 +118,9 @@ impl PortContext<'_> {
         let chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
         let table = names::tls_routes(self.address, listener);
-        let bound_port = listener.port.checked_add(self.settings.port_offset);
-        let downstream = match (&listener.protocol, listener.client.http3_advertised_port.or(bound_port)) {
-            (ListenerProtocol::Http3(_), Some(port)) => Downstream::TlsWithQuic(server, port),
-            _ => Downstream::Tls(server),
+        let downstream = match self.alt_svc.value(listener) {
+            Some(value) => Downstream::TlsWithQuic(server, value),
+            None => Downstream::Tls(server),
         };
         let filters = http::network_filters(&table, &downstream, &[listener], self.upstreams, self.settings);
         let Some(clients) =

@@ -33,26 +33,23 @@ use crate::settings::Settings;
 use crate::traffic_stats;
 use crate::values::{ads_config_source, any, boolean, extension, http_filter};
 
-/// The max-age of the Alt-Svc header, in seconds.
-const ALT_SVC_MAX_AGE: u32 = 86_400;
-
 /// The downstream transport.
 pub(super) enum Downstream<'s> {
     /// Plaintext TCP.
     Plaintext,
     /// TLS over TCP.
     Tls(&'s TlsServer),
-    /// TLS over TCP, with responses advertising HTTP/3 on this port.
-    TlsWithQuic(&'s TlsServer, u16),
-    /// QUIC.
-    Quic(&'s TlsServer),
+    /// TLS over TCP, with responses carrying this `Alt-Svc` value.
+    TlsWithQuic(&'s TlsServer, String),
+    /// QUIC, with responses carrying this `Alt-Svc` value.
+    Quic(&'s TlsServer, Option<String>),
 }
 
 impl<'s> Downstream<'s> {
     fn server(&self) -> Option<&'s TlsServer> {
         match self {
             Downstream::Plaintext => None,
-            Downstream::Tls(server) | Downstream::TlsWithQuic(server, _) | Downstream::Quic(server) => {
+            Downstream::Tls(server) | Downstream::TlsWithQuic(server, _) | Downstream::Quic(server, _) => {
                 Some(server)
             }
         }
@@ -62,7 +59,7 @@ impl<'s> Downstream<'s> {
     /// ALPN.
     fn codec(&self) -> CodecType {
         match (self, self.server().map(|server| &*server.options.alpn)) {
-            (Downstream::Quic(_), _) => CodecType::Http3,
+            (Downstream::Quic(..), _) => CodecType::Http3,
             (_, Some([Alpn::H2])) => CodecType::Http2,
             (_, Some([Alpn::Http11])) => CodecType::Http1,
             _ => CodecType::Auto,
@@ -80,7 +77,7 @@ pub(super) fn network_filters(
 ) -> Vec<Filter> {
     let Some(first) = listeners.first() else { return Vec::new() };
     let alt_svc_filter = match downstream {
-        Downstream::TlsWithQuic(_, port) => Some(alt_svc(*port)),
+        Downstream::TlsWithQuic(_, value) | Downstream::Quic(_, Some(value)) => Some(alt_svc(value)),
         _ => None,
     };
     let mut access_log = access_log::for_listeners(listeners, LogPoint::Requests, upstreams);
@@ -97,7 +94,7 @@ pub(super) fn network_filters(
         access_log,
         upgrade_configs: vec![upgrades::config()],
         tracing: tracing::for_listeners(listeners, upstreams),
-        http3_protocol_options: matches!(downstream, Downstream::Quic(_)).then(|| http3(settings)),
+        http3_protocol_options: matches!(downstream, Downstream::Quic(..)).then(|| http3(settings)),
         request_id_extension: request_id(listeners),
         ..request_settings::manager(&first.client, settings)
     };
@@ -134,8 +131,8 @@ fn network_filter(manager: &HttpConnectionManager) -> Filter {
 }
 
 /// The filter that sets Alt-Svc (RFC 7838 §3) on every response, overriding the backend's.
-fn alt_svc(port: u16) -> HttpFilter {
-    let header = header_mutations::set("alt-svc", &format!("h3=\":{port}\"; ma={ALT_SVC_MAX_AGE}"));
+fn alt_svc(value: &str) -> HttpFilter {
+    let header = header_mutations::set("alt-svc", value);
     let mutations =
         Mutations { response_mutations: header_mutations::list([header]), ..Mutations::default() };
     let filter = ResponseMutation { mutations: Some(mutations), ..ResponseMutation::default() };

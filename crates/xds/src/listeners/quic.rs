@@ -12,6 +12,7 @@ use envoy_types::pb::envoy::extensions::transport_sockets::quic::v3::QuicDownstr
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::CodecType;
 use portcullis_model::{BindAddress, HostPattern, Listener, ListenerProtocol, Port, TlsServer, Transport};
 
+use super::alt_svc::AltSvc;
 use super::chains::{host_chains, server_names};
 use super::http::{self, Downstream};
 use super::udp::socket_config;
@@ -40,8 +41,9 @@ pub(super) fn listener(
     let quic_listeners: Vec<(&Arc<Listener>, Option<&TlsServer>)> =
         port.listeners.iter().filter_map(|listener| with_quic_tls(listener)).collect();
     let fallback_server = quic_listeners.iter().find_map(|(_, server)| *server)?;
+    let alt_svc = AltSvc::new(port, settings);
     let chain = |(listener, server): &(&Arc<Listener>, Option<&TlsServer>)| match server {
-        Some(server) => http3_chain(address, listener, server, settings, upstreams),
+        Some(server) => http3_chain(address, listener, server, &alt_svc, settings, upstreams),
         None => with_tls(
             listener,
             vec![http::misdirected(listener, CodecType::Http3, settings, upstreams)],
@@ -52,7 +54,7 @@ pub(super) fn listener(
     let server_names = server_names(port);
     let of_hosts = quic_listeners.iter().filter(|(_, server)| server.is_some()).flat_map(|(listener, _)| {
         host_chains(listener, &server_names, |_, server| {
-            http3_chain(address, listener, server, settings, upstreams)
+            http3_chain(address, listener, server, &alt_svc, settings, upstreams)
         })
     });
     let timeouts = || quic_listeners.iter().map(|(listener, _)| listener.client.timeouts);
@@ -67,6 +69,8 @@ pub(super) fn listener(
                 quic_protocol_options: Some(protocol_options(settings)),
                 idle_timeout: Some(duration(idle_timeout)),
                 crypto_handshake_timeout: Some(duration(handshake_timeout)),
+                // Envoy keeps a connection's first address, so an allow list would not apply to the new one.
+                send_disable_active_migration: Some(boolean(true)),
                 ..QuicProtocolOptions::default()
             }),
             downstream_socket_config: Some(socket_config()),
@@ -115,12 +119,14 @@ fn http3_chain(
     address: &BindAddress,
     listener: &Arc<Listener>,
     server: &TlsServer,
+    alt_svc: &AltSvc<'_>,
     settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
     let tcp_address = BindAddress { transport: Transport::Tcp, ..*address };
     let table = names::tls_routes(&tcp_address, listener);
-    let filters = http::network_filters(&table, &Downstream::Quic(server), &[listener], upstreams, settings);
+    let downstream = Downstream::Quic(server, alt_svc.value(listener));
+    let filters = http::network_filters(&table, &downstream, &[listener], upstreams, settings);
     with_tls(listener, filters, server, upstreams)
 }
 

@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use envoy_types::pb::envoy::config::core::v3::UdpSocketConfig;
+use envoy_types::pb::envoy::config::core::v3::socket_option::{SocketState, Value};
+use envoy_types::pb::envoy::config::core::v3::{SocketOption, UdpSocketConfig};
 use envoy_types::pb::envoy::config::listener::v3::{Listener as EnvoyListener, UdpListenerConfig};
 use envoy_types::pb::envoy::extensions::filters::udp::udp_proxy::v3::udp_proxy_config::hash_policy::PolicySpecifier;
 use envoy_types::pb::envoy::extensions::filters::udp::udp_proxy::v3::udp_proxy_config::{
@@ -27,6 +28,11 @@ use crate::values::{any, boolean, duration, udp};
 
 /// The maximum datagram size in bytes. Envoy's default truncates at 1,500.
 const MAX_DATAGRAM_BYTES: u64 = 65_535;
+
+/// The levels and names of Linux's `IP_MTU_DISCOVER` and `IPV6_MTU_DISCOVER`, and their default `IP_PMTUDISC_WANT`.
+const IPV4_MTU_DISCOVER: (i64, i64) = (0, 10);
+const IPV6_MTU_DISCOVER: (i64, i64) = (41, 23);
+const FRAGMENT_IF_NEEDED: i64 = 1;
 
 /// The listener of a UDP port. Without a route, datagrams are dropped.
 pub(super) fn listener(
@@ -65,6 +71,7 @@ pub(super) fn listener(
         name: name.to_owned(),
         address: Some(udp(socket_address)),
         enable_reuse_port: Some(boolean(true)),
+        socket_options: allow_fragmentation(socket_address),
         udp_listener_config: Some(UdpListenerConfig {
             downstream_socket_config: Some(socket_config()),
             ..UdpListenerConfig::default()
@@ -72,6 +79,27 @@ pub(super) fn listener(
         listener_filters: vec![filter("envoy.filters.udp_listener.udp_proxy", &proxy)],
         ..EnvoyListener::default()
     }
+}
+
+/// Envoy forbids fragmentation before it binds a UDP socket, and so drops replies that exceed the path's MTU.
+fn allow_fragmentation(address: SocketAddr) -> Vec<SocketOption> {
+    if !cfg!(target_os = "linux") {
+        return Vec::new();
+    }
+    let option = |(level, name)| SocketOption {
+        description: "allow fragmentation".to_owned(),
+        level,
+        name,
+        state: SocketState::StateBound.into(),
+        value: Some(Value::IntValue(FRAGMENT_IF_NEEDED)),
+        ..SocketOption::default()
+    };
+    // An IPv6 socket may have IPv4 clients too.
+    let mut options = vec![option(IPV4_MTU_DISCOVER)];
+    if address.is_ipv6() {
+        options.push(option(IPV6_MTU_DISCOVER));
+    }
+    options
 }
 
 /// The cluster of a route: that of its only backend, or a weighted one for several.

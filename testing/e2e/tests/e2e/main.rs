@@ -62,3 +62,4 @@ mod takeover_http3;
 mod tap;
 mod tls_options;
 mod traffic_report;
+mod udp;

@@ -1,0 +1,76 @@
+//! Which listeners advertise HTTP/3, and with what `Alt-Svc` value (RFC 7838 §3).
+//!
+//! A browser sends a host's requests over any QUIC connection whose certificate is valid for that host. If that is another
+//! listener's, Envoy responds with 421, and Chromium does the same again for every request. So of listeners whose
+//! certificates cover each other's hosts, only the first advertises HTTP/3.
+
+use std::collections::{BTreeSet, HashSet};
+
+use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Port, TlsServer};
+
+use crate::settings::Settings;
+
+/// The max-age of the header, in seconds.
+const MAX_AGE: u32 = 86_400;
+
+/// The `Alt-Svc` values of a port's listeners.
+pub(super) struct AltSvc<'p> {
+    /// The HTTP/3 listeners that do not advertise it.
+    withdrawn: BTreeSet<&'p ListenerId>,
+    port_offset: u16,
+}
+
+impl<'p> AltSvc<'p> {
+    pub(super) fn new(port: &'p Port, settings: &Settings) -> AltSvc<'p> {
+        // Of the listeners so far that advertise HTTP/3, with their namespace. Any tenant can have a self-signed certificate
+        // for a neighbour's host, and must not switch its HTTP/3 off that way.
+        let mut certified = HashSet::new();
+        let mut served = HashSet::new();
+
+        let mut withdrawn = BTreeSet::new();
+        for listener in &port.listeners {
+            let ListenerProtocol::Http3(Some(server)) = &listener.protocol else { continue };
+            let namespace = &*listener.id.owner.namespace;
+            let own_certified: Vec<_> =
+                certified_names(server).map(|name| (namespace, name.clone())).collect();
+            let own_served: Vec<_> =
+                names_that_reach(listener, server).into_iter().map(|name| (namespace, name)).collect();
+
+            if own_served.iter().any(|name| certified.contains(name))
+                || own_certified.iter().any(|name| served.contains(name))
+            {
+                withdrawn.insert(&listener.id);
+                continue;
+            }
+            certified.extend(own_certified);
+            served.extend(own_served);
+        }
+        AltSvc { withdrawn, port_offset: settings.port_offset }
+    }
+
+    /// The value for a listener's responses. `None` if it does not serve HTTP/3.
+    pub(super) fn value(&self, listener: &Listener) -> Option<String> {
+        if !matches!(listener.protocol, ListenerProtocol::Http3(_)) {
+            return None;
+        }
+        if self.withdrawn.contains(&listener.id) {
+            return Some("clear".to_owned());
+        }
+        let port = listener.client.http3_advertised_port.or(listener.port.checked_add(self.port_offset))?;
+        Some(format!("h3=\":{port}\"; ma={MAX_AGE}"))
+    }
+}
+
+fn certified_names(server: &TlsServer) -> impl Iterator<Item = &HostPattern> {
+    server.certificates.iter().flat_map(|certificate| certificate.names())
+}
+
+/// The names that make a certificate valid for hosts of a listener.
+fn names_that_reach(listener: &Listener, server: &TlsServer) -> Vec<HostPattern> {
+    match &listener.hostname {
+        // The name itself, and the wildcard for its first label.
+        HostPattern::Exact(_) => listener.hostname.covering().take(2).collect(),
+        HostPattern::Any => certified_names(server).cloned().collect(),
+        wildcard => vec![wildcard.clone()],
+    }
+}
