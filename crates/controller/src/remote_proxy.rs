@@ -66,7 +66,8 @@ impl RemoteProxy {
     async fn serve(&self, options: ProxyOptions, agent_socket: Option<PathBuf>) -> Result<(), FatalError> {
         let mut signals = Signals::listen()?;
         let has_session_key = options.session_key.is_some();
-        let (proxy, reports) = native::start(options, InheritedFds::default())?;
+        let (proxy, reports) =
+            native::start(options, InheritedFds::default().with_state_dir(&self.state_dir))?;
         let _session_key = (!has_session_key).then(|| session_key::follow(&self.certificates, &proxy));
         let mut state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);

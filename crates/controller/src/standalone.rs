@@ -122,7 +122,10 @@ impl Standalone {
         options.workers = self.overrides.workers(settings.as_deref()).unwrap_or(options.workers);
         let mut files = Files::new(watcher, &loaded.diagnostics);
         let mut signals = Signals::listen()?;
-        let (predecessor, inherited) = self.inherit().await?;
+        let (predecessor, mut inherited) = self.inherit().await?;
+        if let Some(directory) = &self.state_dir {
+            inherited = inherited.with_state_dir(directory);
+        }
         let mut peer_warning = PeerAddressWarning::new(&options);
         let (proxy, mut reports) = native::start(options, inherited)?;
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;

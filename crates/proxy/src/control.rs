@@ -29,6 +29,7 @@ use crate::runtime::{Command, WorkerHandle};
 use crate::shared::{Phase, ProxyState};
 use crate::tables::{Builder, Config, ServedPort};
 use crate::telemetry::traffic;
+use crate::tls::TicketKeys;
 
 /// The initial and the maximum interval between retries of failed binds.
 const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
@@ -59,6 +60,7 @@ struct State {
     reporter: Sender<Report>,
     draining: bool,
     quic_keys: Keys,
+    ticket_keys: TicketKeys,
     /// Whether the previous process still receives on the QUIC ports.
     awaits_handover: bool,
     /// QUIC ports that left the configuration but are still draining on some worker.
@@ -77,6 +79,13 @@ impl State {
         if let Some(worker) = worker.and_then(|index| self.workers.get(index)) {
             worker.send(Command::Pod(command));
         }
+    }
+}
+
+impl Drop for State {
+    /// Dropping a worker waits for it, so they would otherwise close their QUIC connections one after the other.
+    fn drop(&mut self) {
+        self.workers.iter_mut().for_each(WorkerHandle::stop);
     }
 }
 
@@ -106,19 +115,25 @@ impl Control {
         reporter: Sender<Report>,
     ) -> io::Result<Control> {
         // A previous process passes on its QUIC secret, so that both can read the same connection IDs.
-        let identity = inherited.take_identity();
+        let mut identity = inherited.take_identity();
         let awaits_handover = identity.is_some();
+        let ticket_keys =
+            TicketKeys::new(identity.as_mut().and_then(|identity| identity.ticket_secrets.take()));
+        let identity = identity.or_else(|| inherited.secret_file()?.load());
         let quic_keys =
             identity.map_or_else(Identity::random, Ok).and_then(Keys::new).map_err(io::Error::other)?;
+
         let workers = (0..shared.options.workers).map(|index| WorkerHandle::start(index, shared));
         let state = State {
-            builder: Builder::new(&shared.options, &shared.endpoints, &shared.upstream, &shared.statistics),
+            builder: Builder::new(&shared.options, &shared.endpoints, &shared.upstream, &shared.statistics)
+                .with_ticket_keys(&ticket_keys),
             workers: workers.collect::<io::Result<_>>()?,
             bindings: HashMap::new(),
             inherited,
             reporter,
             draining: false,
             quic_keys,
+            ticket_keys,
             awaits_handover,
             draining_quic: HashMap::new(),
         };
@@ -288,9 +303,11 @@ impl Control {
         let bound = || state.bindings.values().flatten();
         let sockets = bound().flat_map(|bound| &bound.sockets).map(OwnedFd::try_clone);
         let quic = bound().filter_map(|bound| Some((bound.local, bound.quic.as_ref()?)));
+        let mut identity = state.quic_keys.successor();
+        identity.ticket_secrets = state.ticket_keys.secrets();
         Ok(HandoverState {
             sockets: sockets.collect::<io::Result<_>>()?,
-            identity: state.quic_keys.successor(),
+            identity,
             ports_to_hand_over: quic
                 .map(|(local, quic)| PreparedPort::prepare(local, &quic.port_state))
                 .collect::<io::Result<_>>()?,
@@ -387,6 +404,10 @@ fn open_quic(
             (port, quic)
         }
     };
+    if let Some(file) = state.inherited.secret_file() {
+        file.store(&state.quic_keys);
+    }
+
     let duplicates = quic.sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
     let duplicates = duplicates.collect::<io::Result<_>>()?;
     for (index, worker) in state.workers.iter().enumerate() {

@@ -15,6 +15,7 @@ mod attempts;
 mod browser_page;
 mod call;
 mod client_options;
+mod coalescing;
 mod context;
 mod deadlines;
 mod endpoint;

@@ -4,12 +4,13 @@ use std::collections::HashSet;
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
+use std::path::Path;
 
 use hashbrown::HashMap;
 use socket2::{SockRef, Type};
 
 use crate::platform;
-use crate::quic::Identity;
+use crate::quic::{Identity, SecretFile};
 
 /// Sockets passed to a proxy at startup. It uses them instead of binding; unused ones wait for a configuration with
 /// their address.
@@ -18,6 +19,7 @@ pub struct InheritedFds {
     listeners: BySocket<TcpListener>,
     datagrams: BySocket<UdpSocket>,
     identity: Option<Identity>,
+    secret_file: Option<SecretFile>,
 }
 
 type BySocket<S> = HashMap<SocketAddr, Vec<S>, foldhash::fast::RandomState>;
@@ -58,6 +60,18 @@ impl InheritedFds {
     #[must_use]
     pub fn with_quic_identity(self, identity: Identity) -> InheritedFds {
         InheritedFds { identity: Some(identity), ..self }
+    }
+
+    /// Keeps the QUIC secret in a state directory, once a port serves QUIC. The clients of an earlier process with that
+    /// directory then learn at once that their connections are gone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_state_dir(self, directory: &Path) -> InheritedFds {
+        InheritedFds { secret_file: Some(SecretFile::new(directory)), ..self }
+    }
+
+    pub(crate) fn secret_file(&self) -> Option<&SecretFile> {
+        self.secret_file.as_ref()
     }
 
     /// Takes the QUIC identity, if there is one.

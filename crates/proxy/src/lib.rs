@@ -88,7 +88,7 @@ pub use portcullis_telemetry::{
     ReportedEndpoint, TapFilter, TapFilterError, Traffic, TrafficKey, TrafficReader, TrafficTotals, escape,
 };
 pub use proxy::{Proxy, ProxyHandle};
-pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
+pub use quic::{CongestionControl, DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
 pub use shared::ClusterSync;
 pub use spool::SpoolOptions;

@@ -115,6 +115,8 @@ const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
 const BUDGET_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(4095 << 20));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
 pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
+/// The default stream window of HTTP/3. Only this one grows.
+pub(crate) const H3_STREAM_WINDOW: Bytes = Bytes(256 << 10);
 /// The default connection window of HTTP/3. Only this one is extended for request bodies that are not read.
 pub(crate) const H3_CONNECTION_WINDOW: Bytes = Bytes(1 << 20);
 
@@ -296,8 +298,8 @@ limits! {
          request and its backend connection end; zero never ends them. A client that has left cannot be told from one \
          that only half-closes and waits for its response.";
     udp_flows: usize = 8192, "udp-flows",
-        "UDP flows per listener address and worker; each has a socket to its endpoint. At the limit, the oldest \
-         flow without a reply is evicted. Limits the cost of spoofed addresses.";
+        "UDP flows per listener address and worker; each has a socket to its endpoint. At the limit, the flow \
+         that has been idle longest is evicted, or else the oldest without a reply. Limits the cost of spoofed addresses.";
     udp_idle_timeout: Duration = Duration::from_secs(60), "udp-idle-timeout",
         "Idle time of a UDP flow in both directions, after which it ends. Longer than typical pauses of resolvers \
          and games. A client that resumes later may get another endpoint.";
@@ -445,8 +447,9 @@ limits! {
     h3_ping: Duration = Duration::from_secs(20), "h3-ping",
         "Keepalive interval for HTTP/3 connections with open requests, so that an idle request keeps its \
          connection. Shorter than the 30 s idle timeout of common clients; zero disables it.";
-    h3_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "h3-window-bytes",
-        "Flow-control window of an HTTP/3 request: how much of its body is buffered for a slow backend.";
+    h3_window_bytes: Bytes = H3_STREAM_WINDOW, in WINDOW_SIZE_RANGE, "h3-window-bytes",
+        "Flow-control window of an HTTP/3 request: how much of its body is buffered for a slow backend. It \
+         [grows](../tasks/flow-control.md) for a large upload, unless it is set to another size.";
     h3_connection_window_bytes: Bytes = H3_CONNECTION_WINDOW, in WINDOW_SIZE_RANGE, "h3-connection-window-bytes",
         "Flow-control window of an HTTP/3 connection, shared by all its requests. It grows [with their \
          bodies](../tasks/flow-control.md#stalled-streams), unless it is set to another size.";

@@ -11,8 +11,10 @@
 //! Read in this order: [`connection_id`] (the encoding), [`identity`] (the secret shared by successive processes),
 //! [`port_state`] (a port's shared state), [`socket`] (forwarding between workers), [`predecessors`] and [`relay`]
 //! (forwarding to old processes), [`initial_ids`] (connection IDs that clients choose), [`handover`] (the steps of a
-//! hot restart), [`crypto`] (TLS settings by SNI), [`endpoint`] (accepting connections).
+//! hot restart), [`crypto`] (TLS settings by SNI), [`endpoint`] (accepting connections), [`congestion`] and
+//! [`stream_window`] (how fast they send and receive), [`secret_file`] (the secret across restarts).
 
+mod congestion;
 mod connection_id;
 mod crypto;
 mod endpoint;
@@ -22,13 +24,17 @@ mod initial_ids;
 mod port_state;
 mod predecessors;
 mod relay;
+mod secret_file;
 mod socket;
+pub(crate) mod stream_window;
 
 pub(crate) use endpoint::{EndpointSetup, serve};
 pub(crate) use handover::PreparedPort;
 pub(crate) use identity::Keys;
 pub(crate) use port_state::PortState;
+pub(crate) use secret_file::SecretFile;
 pub(crate) use socket::Sockets;
 
+pub use congestion::CongestionControl;
 pub use handover::{DrainingRelays, HandoverError, HandoverState};
 pub use identity::Identity;

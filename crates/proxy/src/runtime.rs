@@ -11,6 +11,7 @@ use hashbrown::HashMap;
 use portcullis_model::BindAddress;
 use tokio::runtime::LocalOptions;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 
 use crate::batching;
 use crate::export::export;
@@ -94,6 +95,11 @@ impl WorkerHandle {
         Ok(WorkerHandle { commands: Some(commands), thread: Some(thread) })
     }
 
+    /// Lets the worker stop, without waiting for that.
+    pub(crate) fn stop(&mut self) {
+        self.commands = None;
+    }
+
     pub(crate) fn send(&self, command: Command) {
         // Sending fails only if the worker has already stopped.
         let _ = self.commands.as_ref().map(|commands| commands.send(command));
@@ -102,7 +108,7 @@ impl WorkerHandle {
 
 impl Drop for WorkerHandle {
     fn drop(&mut self) {
-        self.commands = None;
+        self.stop();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -126,7 +132,7 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
 
 async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::UnboundedReceiver<Command>) {
     let mut closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
-    let mut quic_closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
+    let mut quic_ports = QuicPorts::default();
     while let Some(command) = commands.recv().await {
         match command {
             Command::Listen(port, listener) => match Acceptor::new(listener) {
@@ -144,18 +150,9 @@ async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::Unbou
                 let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
                 tokio::task::spawn_local(datagrams(Rc::clone(&worker), socket, port, close.subscribe()));
             }
-            Command::Quic(setup) => {
-                let close = quic_closing.entry(setup.port.address).or_insert_with(|| watch::channel(false).0);
-                // Reopens an endpoint that is still draining its last connections.
-                let _ = close.send(false);
-                if close.is_closed() {
-                    tokio::task::spawn_local(quic(Rc::clone(&worker), *setup, close.subscribe()));
-                }
-            }
+            Command::Quic(setup) => quic_ports.open(&worker, *setup),
             Command::Close(address) => {
-                if let Some(close) = quic_closing.get(&address) {
-                    let _ = close.send(true);
-                }
+                quic_ports.close(&address);
                 if let Some(close) = closing.remove(&address) {
                     let _ = close.send(true);
                 }
@@ -177,12 +174,49 @@ async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::Unbou
                 for (_, close) in closing.drain() {
                     let _ = close.send(true);
                 }
-                for close in quic_closing.values() {
-                    let _ = close.send(true);
-                }
+                quic_ports.close_all();
                 worker.wheel.wake_all();
             }
         }
+    }
+    quic_ports.stop().await;
+}
+
+/// A worker's QUIC endpoints. They outlive their ports while connections drain.
+#[derive(Default)]
+struct QuicPorts {
+    closing: HashMap<BindAddress, watch::Sender<bool>>,
+    endpoints: JoinSet<()>,
+}
+
+impl QuicPorts {
+    fn open(&mut self, worker: &Rc<Worker>, setup: quic::EndpointSetup) {
+        while self.endpoints.try_join_next().is_some() {}
+
+        let close = self.closing.entry(setup.port.address).or_insert_with(|| watch::channel(false).0);
+        // Reopens an endpoint that is still draining its last connections.
+        let _ = close.send(false);
+        if close.is_closed() {
+            self.endpoints.spawn_local(quic(Rc::clone(worker), setup, close.subscribe()));
+        }
+    }
+
+    fn close(&self, address: &BindAddress) {
+        if let Some(close) = self.closing.get(address) {
+            let _ = close.send(true);
+        }
+    }
+
+    fn close_all(&self) {
+        for address in self.closing.keys() {
+            self.close(address);
+        }
+    }
+
+    /// Ends the connections that are left, and lets them tell their clients.
+    async fn stop(mut self) {
+        self.closing.clear();
+        while self.endpoints.join_next().await.is_some() {}
     }
 }
 

@@ -27,4 +27,5 @@ pub(crate) use forwarded::{CachedPrincipal, hex, server_certificate};
 pub(crate) use handshake::{Selection, accept, choose};
 pub(crate) use outcome::configured_name;
 pub(crate) use sessions::TlsPort;
+pub(crate) use tickets::{TicketKeys, TicketSecrets};
 pub(crate) use unknown_name::{UNRECOGNIZED_NAME_ALERT, unknown_name};

@@ -44,6 +44,12 @@ impl WindowBudget {
             metrics: Arc::clone(metrics),
         })
     }
+
+    /// Whether a window of this many bytes is allowed, and would leave half of the budget to others.
+    pub(crate) fn has_room_for(&self, window: usize) -> bool {
+        let available = Reservation::new(&self.bytes).available().saturating_sub(self.held_back);
+        window <= self.max_window.min(available) && !self.is_short_of_memory.get()
+    }
 }
 
 /// The size of one connection's window. Its growth returns to the budget on drop.

@@ -11,7 +11,8 @@ use portcullis_api::spelling::nearest;
 use portcullis_controller::{FatalError, MAX_WORKERS, ProcessOverrides};
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
 use portcullis_proxy::{
-    AdminAccess, Clock, LimitError, Limits, ProxyOptions, SessionKey, SpoolOptions, default_workers,
+    AdminAccess, Clock, CongestionControl, LimitError, Limits, ProxyOptions, SessionKey, SpoolOptions,
+    default_workers,
 };
 use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination};
 use portcullis_xds::Settings;
@@ -71,6 +72,10 @@ pub(crate) struct DataPlaneOptions {
     /// How much of that disk one namespace may use. All together use less than twice this (default: 2Gi)
     #[arg(long, value_name = "SIZE", value_parser = values::size)]
     spool_bytes: Option<u64>,
+    /// The congestion controller of HTTP/3: loss-tolerant keeps its rate on links that lose packets at random, and cubic
+    /// slows down at every loss (default: loss-tolerant)
+    #[arg(long, value_name = "NAME", value_parser = congestion_control)]
+    quic_congestion_control: Option<CongestionControl>,
     /// Set a limit or timeout, such as head-timeout=5s (repeatable); see docs/reference/limits.md
     #[arg(long = "limit", value_name = "NAME=VALUE")]
     limits: Vec<String>,
@@ -84,9 +89,10 @@ impl DataPlaneOptions {
         })
     }
 
-    /// The options of the native proxy. Those of the spool are installed for the process.
+    /// The options of the native proxy. Those of the spool and of congestion control are installed for the process.
     pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
         self.spool().install();
+        self.quic_congestion_control.unwrap_or_default().install();
         Ok(ProxyOptions {
             workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
             port_offset,
@@ -133,6 +139,7 @@ impl DataPlaneOptions {
             ("--session-secret-file", self.session_secret_file.is_some()),
             ("--spool-dir", self.spool_dir.is_some()),
             ("--spool-bytes", self.spool_bytes.is_some()),
+            ("--quic-congestion-control", self.quic_congestion_control.is_some()),
             ("--limit", !self.limits.is_empty()),
             ("--trusted-proxies", !self.trusted_proxies.is_empty()),
         ];
@@ -221,6 +228,9 @@ impl DataPlaneOptions {
         if let Some(bytes) = self.spool_bytes {
             push("--spool-bytes", bytes.to_string());
         }
+        if let Some(controller) = self.quic_congestion_control {
+            push("--quic-congestion-control", controller.name().to_owned());
+        }
         self.limits.iter().for_each(|limit| push("--limit", limit.clone()));
         arguments
     }
@@ -295,6 +305,13 @@ fn access_log(text: &str) -> Result<AccessLogOptions, String> {
         _ => return Err(EXPECTED.to_owned()),
     };
     Ok(AccessLogOptions { format, path })
+}
+
+fn congestion_control(text: &str) -> Result<CongestionControl, String> {
+    let all = [CongestionControl::LossTolerant, CongestionControl::Cubic];
+    all.into_iter()
+        .find(|controller| controller.name() == text)
+        .ok_or_else(|| "expected loss-tolerant or cubic".to_owned())
 }
 
 fn header_name(text: &str) -> Result<HeaderName, String> {

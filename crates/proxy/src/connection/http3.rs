@@ -3,7 +3,8 @@
 //! Read in this order: [`handshake`], [`driver`] (a connection's life cycle), [`stream`] (a request), [`receive`]
 //! (frame parsing), [`section`] (field sections to and from heads, with [`qpack`]), [`downstream`] (the client's
 //! side of an exchange), [`control`] and [`unidirectional`] (our control stream and the client's),
-//! [`send_window`] (how much may be unacknowledged), [`receive_window`] (how much may be unread).
+//! [`send_queue`] (which response is next), [`send_window`] (how much may be unacknowledged), [`receive_window`] (how
+//! much may be unread).
 
 mod control;
 mod downstream;
@@ -16,6 +17,7 @@ mod qpack;
 mod receive;
 mod receive_window;
 mod section;
+mod send_queue;
 mod send_window;
 mod settings;
 mod stream;
@@ -31,7 +33,7 @@ use std::sync::Arc;
 use portcullis_http2::ResetLimit;
 use portcullis_model::{BindAddress, HostTls, ListenerId};
 use portcullis_routing::Scheme;
-use quinn::{Connection, Incoming};
+use quinn::{Connection, Incoming, ServerConfig};
 use tokio::sync::Notify;
 
 pub use self::fuzzing::{Http3Part, http3_head, http3_parts, http3_trailers};
@@ -42,6 +44,7 @@ use self::flood::FloodLimit;
 use self::frame::Code;
 use self::handshake::{Established, establish, failure_reason};
 use self::receive_window::ReceiveWindow;
+use self::send_queue::SendQueue;
 use self::send_window::SendWindow;
 use self::unvalidated::HandshakePermit;
 use super::ConnectionPolicy;
@@ -52,7 +55,7 @@ use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::shared::outcomes::OutcomeSource;
 use crate::timer::{ClientWait, Timer, with_timeout};
-use crate::tls::ClientAuth;
+use crate::tls::{ClientAuth, Selection};
 use crate::worker::Worker;
 
 /// What the streams of a connection share.
@@ -71,6 +74,7 @@ struct SharedConnectionState {
     changed: Notify,
     resets: RefCell<ResetLimit>,
     flood: Rc<FloodLimit>,
+    send_queue: SendQueue,
     send_window: SendWindow,
     receive_window: ReceiveWindow,
     /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
@@ -120,13 +124,14 @@ pub(crate) async fn serve(
     worker: &Rc<Worker>,
     address: BindAddress,
     incoming: Incoming,
+    config: Arc<ServerConfig>,
     handshake_permit: Option<HandshakePermit>,
 ) {
     let timer = worker.timer();
     timer.identify_client(incoming.remote_address().ip(), &address);
     timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
     // Accepting signs the handshake.
-    let accepted = worker.turns.handshake(pin!(async { incoming.accept() })).await;
+    let accepted = worker.turns.handshake(pin!(async { incoming.accept_with(config) })).await;
     let established = match accepted {
         Ok(connecting) => with_timeout(&timer, establish(connecting, &timer))
             .await
@@ -170,19 +175,7 @@ async fn run(
             return quic.close(Code::StreamCreation.into(), b"");
         }
     };
-    let peer = quic.remote_address();
-    let mut client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
-    let port = address.port.saturating_add(worker.shared.options.port_offset);
-    client.destination = (quic.local_ip().unwrap_or(address.ip), port).into();
-    client.scheme = Scheme::Https;
-    client.tls_listener = Some(selection.listener);
-    client.server_principal = Some(Arc::clone(&selection.tls.principal));
-    client.client_auth = client_auth.clone();
-    client.server_name = selection.server_name;
-    client.fingerprints = selection.fingerprints;
-    if let Some(served) = worker.config().port(&address) {
-        client.start_log(worker, served);
-    }
+    let client = describe_client(worker, &address, &quic, &selection, client_auth.clone());
     let shared = Rc::new(SharedConnectionState {
         worker: Rc::clone(worker),
         quic,
@@ -195,8 +188,9 @@ async fn run(
         changed: Notify::new(),
         resets: RefCell::new(ResetLimit::new(limits.h3_resets)),
         flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),
+        send_queue: SendQueue::default(),
         send_window: SendWindow::default(),
-        receive_window: ReceiveWindow::default(),
+        receive_window: ReceiveWindow::new(selection.grows_stream_windows),
         max_section_size: Cell::new(u64::MAX),
         opened: Cell::new(0),
     });
@@ -211,6 +205,31 @@ async fn run(
     shared.quic.close(driver.close_code.into(), b"");
     // A draining process may exit once this connection counts as closed, so first let quinn's task send the close.
     tokio::task::yield_now().await;
+}
+
+fn describe_client(
+    worker: &Rc<Worker>,
+    address: &BindAddress,
+    quic: &Connection,
+    selection: &Selection,
+    client_auth: Option<Rc<ClientAuth>>,
+) -> Client {
+    let peer = quic.remote_address();
+    let mut client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
+    let port = address.port.saturating_add(worker.shared.options.port_offset);
+    client.destination = (quic.local_ip().unwrap_or(address.ip), port).into();
+
+    client.scheme = Scheme::Https;
+    client.tls_listener = Some(Arc::clone(&selection.listener));
+    client.server_principal = Some(Arc::clone(&selection.tls.principal));
+    client.client_auth = client_auth;
+    client.server_name.clone_from(&selection.server_name);
+    client.fingerprints.clone_from(&selection.fingerprints);
+
+    if let Some(served) = worker.config().port(address) {
+        client.start_log(worker, served);
+    }
+    client
 }
 
 async fn admit(

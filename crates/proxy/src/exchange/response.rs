@@ -149,7 +149,7 @@ impl<D: Downstream> Exchange<'_, D> {
     }
 }
 
-/// Adds Alt-Svc for clients that reached an HTTP/3 listener over TCP (RFC 7838 §3).
+/// Sets Alt-Svc for the clients of an HTTP/3 listener, in place of a backend's (RFC 7838 §3).
 fn advertise_http3(head: &mut ResponseHead, ctx: &ConnectionContext<'_>) {
     let Some(listener) = &ctx.client.tls_listener else { return };
     if !matches!(listener.protocol, ListenerProtocol::Http3(_)) || ctx.worker.draining() {

@@ -16,6 +16,7 @@ use portcullis_routing::{
 };
 
 use super::ConnectionContext;
+use super::coalescing;
 use super::upgrades::CONNECT_UNSUPPORTED;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
@@ -273,7 +274,7 @@ fn needs_match_details(record: &Record) -> bool {
     record.is_logged() || record.wants_debug_header || record.has_operators
 }
 
-/// The listener that matches the host. With TLS it must be the one that SNI selected.
+/// The listener that matches the host. With TLS it must be the one that SNI selected, apart from [`coalescing`].
 fn listener<'s>(
     ctx: &ConnectionContext<'_>,
     served: &'s ServedPort,
@@ -282,7 +283,13 @@ fn listener<'s>(
     let found = match &ctx.client.tls_listener {
         Some(connection) => {
             let misdirected = ProxyError::configuration(Reason::Misdirected);
-            let found = served.table.listener_on_connection(connection, host).map_err(|_| misdirected)?;
+            let found = served.table.listener_for_host(Scheme::Https, host);
+            if let Some(own) = found.map(|found| found.listener())
+                && own.id != connection.id
+                && !coalescing::is_served(ctx, connection, own, host)
+            {
+                return Err(misdirected);
+            }
             if found.is_some_and(|found| !admits_client(ctx, served, found.listener())) {
                 return Err(misdirected); // the connection predates the listener's requirements
             }

@@ -217,6 +217,11 @@ impl OverloadManager {
         self.memory_level.get() >= Level::Elevated
     }
 
+    /// Whether the memory pool has at least this many bytes, and no pool is near its limit.
+    pub(crate) fn has_uncontended_memory(&self, bytes: usize) -> bool {
+        self.batch.has_uncontended_memory(bytes)
+    }
+
     pub(crate) fn needs_spare_memory(&self) -> bool {
         self.needs_spare_memory.get()
     }

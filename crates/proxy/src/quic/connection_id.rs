@@ -53,11 +53,6 @@ impl Owner {
         let [high, low] = self.worker.to_be_bytes();
         [self.generation, high, low]
     }
-
-    /// Whether its process is newer than `generation`, allowing for wraparound.
-    pub(super) fn is_newer_than(self, generation: u8) -> bool {
-        (1..128).contains(&self.generation.wrapping_sub(generation))
-    }
 }
 
 /// The destination of a datagram's first packet. Coalesced packets have the same one (RFC 9000 §12.2).
@@ -254,17 +249,6 @@ mod tests {
         assert_eq!(key(1).destination(&long_header_packet(INITIAL, &[9; 21], b"")), Destination::Unknown);
         let other_version = [&[LONG_HEADER, 0, 0, 0, 2, 8], &id[..]].concat();
         assert_eq!(key(1).destination(&other_version), Destination::Unknown);
-    }
-
-    #[test]
-    fn generations_are_ordered_with_wraparound() {
-        let owner_in = |generation| Owner { generation, worker: 0 };
-        assert!(
-            owner_in(1).is_newer_than(0) && owner_in(0).is_newer_than(255) && owner_in(100).is_newer_than(0)
-        );
-        assert!(
-            !owner_in(0).is_newer_than(0) && !owner_in(0).is_newer_than(1) && !owner_in(255).is_newer_than(0)
-        );
     }
 
     /// RFC 9000 §5.1: the IDs of one connection must not be linkable.

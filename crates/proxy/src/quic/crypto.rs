@@ -19,6 +19,7 @@ use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider};
 use rustls::quic::Suite;
 use rustls::server::{Acceptor, ResolvesServerCertUsingSni, ServerConfig};
 
+use super::stream_window;
 use crate::l4::fingerprints;
 use crate::reason::Reason;
 use crate::shared::ProxyState;
@@ -42,6 +43,8 @@ pub(super) struct Crypto {
     shared: Arc<ProxyState>,
     metrics: Arc<WorkerMetrics>,
     address: BindAddress,
+    /// quinn has the grown [`stream_window`], so clients are told the initial one.
+    grows_stream_windows: bool,
     suite: Suite,
     /// Placeholder settings, for operations that are the same for all listeners.
     placeholder: Arc<QuicServerConfig>,
@@ -52,6 +55,7 @@ impl Crypto {
         shared: &Arc<ProxyState>,
         metrics: &Arc<WorkerMetrics>,
         address: BindAddress,
+        grows_stream_windows: bool,
     ) -> Result<Crypto, rustls::Error> {
         let suite = initial_suite()?;
         let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
@@ -60,7 +64,7 @@ impl Crypto {
             .with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()));
         let placeholder = Arc::new(quic(Arc::new(config), suite)?);
         let (shared, metrics) = (Arc::clone(shared), Arc::clone(metrics));
-        Ok(Crypto { shared, metrics, address, suite, placeholder })
+        Ok(Crypto { shared, metrics, address, grows_stream_windows, suite, placeholder })
     }
 
     /// Selects the listener for a complete ClientHello.
@@ -79,6 +83,7 @@ impl Crypto {
         selection.server_name = accepted.client_hello().server_name().map(Arc::from);
         selection.host_settings =
             served.tls.host_settings(&selection.listener.id, selection.server_name.as_deref());
+        selection.grows_stream_windows = self.grows_stream_windows;
         // The body follows the message's type and 24-bit length.
         let body = hello.get(4..).unwrap_or_default();
         selection.fingerprints =
@@ -154,6 +159,10 @@ impl Session {
     /// Restarts the session with the selected listener's settings.
     fn restart(&mut self, hello: &[u8]) -> Result<(), TransportError> {
         let (selection, config) = self.crypto.choose(hello).map_err(|reason| self.refuse(reason))?;
+        if selection.grows_stream_windows {
+            let params = stream_window::with_initial_window(&self.params);
+            self.params = params.ok_or_else(|| self.refuse(Reason::Internal))?;
+        }
         self.inner = crypto::ServerConfig::start_session(Arc::new(config), self.version, &self.params);
         self.selection = Mutex::new(Some(selection));
         Ok(())

@@ -5,19 +5,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use aws_lc_rs::hkdf;
 use quinn::{
     Endpoint, EndpointConfig, IdleTimeout, Incoming, ServerConfig, TokioRuntime, TransportConfig, VarInt,
 };
 use tokio::sync::watch;
 
+use super::congestion::Controllers;
 use super::connection_id::{Generator, Owner};
 use super::crypto::Crypto;
 use super::identity::Keys;
 use super::port_state::PortState;
 use super::socket::{Socket, Sockets};
+use super::stream_window;
 use crate::connection::http3;
 use crate::connection::http3::unvalidated::UnvalidatedHandshakes;
-use crate::limits::Limits;
+use crate::limits::{H3_CONNECTION_WINDOW, H3_STREAM_WINDOW, Limits};
 use crate::listen::OpenPort;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
@@ -30,6 +33,19 @@ const VERSION_1: u32 = 1;
 /// The limit on a client's unidirectional streams: the three of HTTP/3, plus room for extensions.
 const MAX_UNIDIRECTIONAL_STREAMS: u32 = 8;
 
+/// RFC 9114 §8.1.
+const H3_NO_ERROR: VarInt = VarInt::from_u32(0x100);
+
+/// How long a worker that stops lets its connections send their close.
+const CLOSE_TIME: Duration = Duration::from_millis(50);
+
+/// The least time between two stateless resets of a worker. After a restart, every client of the old process needs one.
+const MIN_RESET_INTERVAL: Duration = Duration::from_micros(100);
+
+/// Stream windows grow only in a process whose memory pool has this many bytes. An upload that a backend does not read
+/// then takes about 1 % of the pool.
+const MIN_POOL_FOR_GROWTH: usize = 512 << 20;
+
 /// What a worker needs to serve QUIC on a port.
 pub(crate) struct EndpointSetup {
     pub(crate) port: Arc<OpenPort>,
@@ -38,48 +54,74 @@ pub(crate) struct EndpointSetup {
     pub(crate) port_state: PortState,
 }
 
-/// Serves a port until `closing` is set, then drains its connections. It resumes if `closing` is cleared first.
+/// Serves a port until `closing` is set, then drains its connections. It resumes if `closing` is cleared first. When the
+/// sender of `closing` is dropped, the worker is stopping, and the connections are closed.
 pub(crate) async fn serve(
     worker: Rc<Worker>,
     setup: EndpointSetup,
-    mut closing: watch::Receiver<bool>,
+    closing: watch::Receiver<bool>,
 ) -> io::Result<()> {
+    let controllers = Arc::new(Controllers::default());
+    let config = |grows| server_config(&worker, &setup, &controllers, grows).map(Arc::new);
     let acceptor = Acceptor {
         worker: Rc::clone(&worker),
         port: Arc::clone(&setup.port),
         port_state: setup.port_state.clone(),
         unvalidated: Rc::default(),
+        with_fixed_windows: config(false)?,
+        with_growing_windows: config(true)?,
     };
-    let endpoint = open(&worker, setup)?;
-    loop {
-        let incoming = tokio::select! {
-            biased;
-            _ = closing.wait_for(|closing| *closing) => None,
-            incoming = endpoint.accept() => incoming,
-        };
-        match incoming {
-            Some(incoming) => acceptor.start(incoming),
-            None if acceptor.drain(&endpoint, &mut closing).await => {}
-            None => return Ok(()),
-        }
+    let endpoint = open(&worker, setup, &acceptor.with_fixed_windows)?;
+
+    let mut stopping = closing.clone();
+    tokio::select! {
+        biased;
+        () = async { while stopping.changed().await.is_ok() {} } => close_connections(&endpoint, &controllers).await,
+        () = acceptor.serve(&endpoint, closing) => {}
     }
+    Ok(())
 }
 
-fn open(worker: &Rc<Worker>, setup: EndpointSetup) -> io::Result<Endpoint> {
+/// Tells the clients that their connections have ended. Unlike with TCP, the kernel does not when the process exits.
+async fn close_connections(endpoint: &Endpoint, controllers: &Controllers) {
+    controllers.allow_close();
+    endpoint.close(H3_NO_ERROR, b"");
+    // The connections' own tasks send that. They then wait for late packets, which is not worth delaying the exit.
+    let _ = tokio::time::timeout(CLOSE_TIME, endpoint.wait_idle()).await;
+}
+
+fn open(worker: &Rc<Worker>, setup: EndpointSetup, server: &ServerConfig) -> io::Result<Endpoint> {
     let EndpointSetup { port, sockets, keys, port_state } = setup;
     let index = u16::try_from(worker.index).map_err(io::Error::other)?;
     let owner = Owner { generation: keys.generation, worker: index };
-    let crypto = Crypto::new(&worker.shared, &worker.metrics, port.address).map_err(io::Error::other)?;
-    let mut server = ServerConfig::with_crypto(Arc::new(crypto));
-    server.transport_config(Arc::new(transport(&worker.shared.options.limits)));
-    server.token_key(keys.tokens);
-    server.validation_token.sent(0); // workers cannot detect token reuse across each other
-    let mut config = EndpointConfig::new(keys.resets);
+    let mut config = EndpointConfig::new(keys.resets(port.local).map_err(io::Error::other)?);
     let issuing = keys.ids.clone();
     config.supported_versions(vec![VERSION_1]);
+    config.min_reset_interval(MIN_RESET_INTERVAL);
     config.cid_generator(move || Box::new(Generator::new(issuing.clone(), owner)));
     let socket = Socket::new(sockets, (owner, keys.ids), port_state, Arc::clone(&worker.metrics))?;
-    Endpoint::new_with_abstract_socket(config, Some(server), Arc::new(socket), Arc::new(TokioRuntime))
+    Endpoint::new_with_abstract_socket(config, Some(server.clone()), Arc::new(socket), Arc::new(TokioRuntime))
+}
+
+fn server_config(
+    worker: &Worker,
+    setup: &EndpointSetup,
+    controllers: &Arc<Controllers>,
+    grows_stream_windows: bool,
+) -> io::Result<ServerConfig> {
+    let mut transport = transport(&worker.shared.options.limits);
+    transport.congestion_controller_factory(Arc::<Controllers>::clone(controllers));
+    if grows_stream_windows {
+        transport
+            .stream_receive_window(VarInt::try_from(stream_window::GROWN_BYTES).map_err(io::Error::other)?);
+    }
+
+    let crypto = Crypto::new(&worker.shared, &worker.metrics, setup.port.address, grows_stream_windows);
+    let mut server = ServerConfig::with_crypto(Arc::new(crypto.map_err(io::Error::other)?));
+    server.transport_config(Arc::new(transport));
+    server.token_key(Arc::<hkdf::Prk>::clone(&setup.keys.tokens));
+    server.validation_token.sent(0); // workers cannot detect token reuse across each other
+    Ok(server)
 }
 
 fn transport(limits: &Limits) -> TransportConfig {
@@ -103,9 +145,36 @@ struct Acceptor {
     port: Arc<OpenPort>,
     port_state: PortState,
     unvalidated: Rc<UnvalidatedHandshakes>,
+    with_fixed_windows: Arc<ServerConfig>,
+    with_growing_windows: Arc<ServerConfig>,
 }
 
 impl Acceptor {
+    async fn serve(&self, endpoint: &Endpoint, mut closing: watch::Receiver<bool>) {
+        loop {
+            let incoming = tokio::select! {
+                biased;
+                _ = closing.wait_for(|closing| *closing) => None,
+                incoming = endpoint.accept() => incoming,
+            };
+            match incoming {
+                Some(incoming) => self.start(incoming),
+                None if self.drain(endpoint, &mut closing).await => {}
+                None => return,
+            }
+        }
+    }
+
+    /// The settings of a new connection. Whether its stream windows grow cannot change after its handshake.
+    fn config(&self) -> &Arc<ServerConfig> {
+        let limits = &self.worker.shared.options.limits;
+        let has_default_windows = limits.h3_window_bytes == H3_STREAM_WINDOW
+            && limits.h3_connection_window_bytes == H3_CONNECTION_WINDOW;
+        let has_room = self.worker.window_budget.has_room_for(stream_window::GROWN_BYTES)
+            && self.worker.overload.has_uncontended_memory(MIN_POOL_FOR_GROWTH);
+        if has_default_windows && has_room { &self.with_growing_windows } else { &self.with_fixed_windows }
+    }
+
     /// Waits for the connections to close, which they do by themselves. A draining proxy enforces its own deadline.
     /// Returns true if the port is served again.
     async fn drain(&self, endpoint: &Endpoint, closing: &mut watch::Receiver<bool>) -> bool {
@@ -167,10 +236,11 @@ impl Acceptor {
         let handshake_permit = (!is_validated).then(|| self.unvalidated.acquire());
         let open = worker.open_connection();
         let (worker, address) = (Rc::clone(worker), self.port.address);
+        let config = Arc::clone(self.config());
         tokio::task::spawn_local(async move {
             let _slot = slot;
             let _open = open;
-            http3::serve(&worker, address, incoming, handshake_permit).await;
+            http3::serve(&worker, address, incoming, config, handshake_permit).await;
         });
     }
 }

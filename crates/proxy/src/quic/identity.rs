@@ -2,6 +2,7 @@
 //! process can validate the connection IDs and Retry tokens that the old one issued.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use aws_lc_rs::error::Unspecified;
@@ -9,6 +10,7 @@ use aws_lc_rs::{hkdf, hmac, rand};
 use serde::{Deserialize, Serialize};
 
 use super::connection_id::Key;
+use crate::tls::TicketSecrets;
 
 /// A process's QUIC identity: the secret inherited from its predecessor, and its own generation.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +19,9 @@ pub struct Identity {
     /// Counts hot restarts, and so tells the processes apart. It wraps around after 255; no connection survives that
     /// many.
     generation: u8,
+    /// The keys of the previous process's TLS session tickets. Releases before 0.5 send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ticket_secrets: Option<TicketSecrets>,
 }
 
 impl fmt::Debug for Identity {
@@ -30,12 +35,17 @@ impl Identity {
     pub(crate) fn random() -> Result<Identity, Unspecified> {
         let mut secret = [0; 32];
         rand::fill(&mut secret)?;
-        Ok(Identity { secret, generation: 0 })
+        Ok(Identity::with_secret(secret))
+    }
+
+    /// The identity of a process that has the secret of an earlier one, but has not taken over from it.
+    pub(super) fn with_secret(secret: [u8; 32]) -> Identity {
+        Identity { secret, generation: 0, ticket_secrets: None }
     }
 
     /// The identity of the next process.
     pub(crate) fn successor(&self) -> Identity {
-        Identity { generation: self.generation.wrapping_add(1), ..self.clone() }
+        Identity { generation: self.generation.wrapping_add(1), ..Identity::with_secret(self.secret) }
     }
 
     fn derive(&self, purpose: &str) -> Result<[u8; 32], Unspecified> {
@@ -53,8 +63,6 @@ pub(crate) struct Keys {
     pub(super) ids: Key,
     /// For the tokens of Retry packets (RFC 9000 §8.1.2).
     pub(super) tokens: Arc<hkdf::Prk>,
-    /// For stateless resets (RFC 9000 §10.3).
-    pub(super) resets: Arc<hmac::Key>,
     identity: Arc<Identity>,
 }
 
@@ -65,9 +73,19 @@ impl Keys {
             generation: identity.generation,
             ids: Key::new(&identity.derive("connection IDs")?)?,
             tokens: Arc::new(tokens),
-            resets: Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &identity.derive("stateless resets")?)),
             identity: Arc::new(identity),
         })
+    }
+
+    /// The key for the stateless resets of one address (RFC 9000 §10.3). With a common key, one port would give anybody the
+    /// token that ends a connection of another (§21.11).
+    pub(super) fn resets(&self, local: SocketAddr) -> Result<Arc<hmac::Key>, Unspecified> {
+        let key = self.identity.derive(&format!("stateless resets of {local}"))?;
+        Ok(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &key)))
+    }
+
+    pub(super) fn secret(&self) -> &[u8; 32] {
+        &self.identity.secret
     }
 
     /// The identity of the next process.
@@ -92,8 +110,22 @@ mod tests {
     }
 
     #[test]
+    fn the_identity_of_release_0_4_is_read() {
+        let written = format!(r#"{{"secret":{:?},"generation":0}}"#, [7; 32]);
+        assert_eq!(serde_json::from_str::<Identity>(&written).unwrap(), Identity::with_secret([7; 32]));
+    }
+
+    #[test]
+    fn each_address_has_its_own_key_for_stateless_resets() {
+        let keys = Keys::new(Identity::with_secret([7; 32])).unwrap();
+        let token = |port| hmac::sign(&keys.resets(([0, 0, 0, 0], port).into()).unwrap(), b"id");
+        assert_eq!(token(443).as_ref(), token(443).as_ref());
+        assert_ne!(token(443).as_ref(), token(8443).as_ref());
+    }
+
+    #[test]
     fn debug_output_omits_the_secret() {
-        let identity = Identity { secret: [7; 32], generation: 3 };
+        let identity = Identity { generation: 3, ..Identity::with_secret([7; 32]) };
         assert_eq!(format!("{identity:?}"), "Identity { generation: 3, .. }");
         let written = serde_json::to_string(&identity).unwrap();
         assert_eq!(serde_json::from_str::<Identity>(&written).unwrap(), identity);

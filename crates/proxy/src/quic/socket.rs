@@ -74,7 +74,6 @@ enum Target {
     Here,
     Worker(u16),
     Predecessors(RelayIndex),
-    Discard,
 }
 
 impl Socket {
@@ -164,14 +163,14 @@ impl Socket {
 
     /// Packets for a process that has exited are handled here, so that the client gets a stateless reset.
     fn target_of_owner(&self, predecessors: &Predecessors, owner: Owner) -> Target {
-        if owner.generation == self.owner.generation {
-            return self.target_of_worker(owner.worker);
+        if owner.generation != self.owner.generation {
+            return predecessors.find_by_owner(owner).map_or(Target::Here, Target::Predecessors);
         }
-        match predecessors.find_by_owner(owner) {
-            Some(at) => Target::Predecessors(at),
-            None if owner.is_newer_than(self.owner.generation) => Target::Discard,
-            None => Target::Here,
+        // A restart begins with the first generation again, and may have fewer workers.
+        if usize::from(owner.worker) >= self.port_state.workers() {
+            return Target::Here;
         }
+        self.target_of_worker(owner.worker)
     }
 
     fn target_of_worker(&self, worker: u16) -> Target {
@@ -216,7 +215,6 @@ impl Socket {
         let count = datagrams.len().div_ceil(stride) as u64;
         let forwarded_count = match to {
             Target::Here => return false,
-            Target::Discard => 0,
             Target::Worker(worker) => {
                 let forwarded =
                     datagrams.chunks(stride).filter(|one| self.port_state.forward(worker, meta, one));
@@ -381,7 +379,8 @@ mod tests {
             target(&short_header_packet(&keys, 255, 0)) == Target::Here,
             "that process has exited, so the client gets a stateless reset"
         );
-        assert!(target(&short_header_packet(&keys, 2, 0)) == Target::Discard, "a newer process handles it");
+        assert!(target(&short_header_packet(&keys, 2, 0)) == Target::Here, "from before a restart");
+        assert!(target(&short_header_packet(&keys, 1, 2)) == Target::Here, "of a process with more workers");
         assert!(target(b"") == Target::Here);
     }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashMap;
 use portcullis_filters::StateRegistry;
-use portcullis_model::{Listener, Locality, Model, Port, Route, Rule, Transport};
+use portcullis_model::{BindAddress, Listener, Locality, Model, Port, Route, Rule};
 use portcullis_routing::{PortTable, Scheme};
 
 use super::backend_options::BackendOptions;
@@ -15,6 +15,7 @@ use super::secret_names::SecretNames;
 use super::{CompiledRule, Config, ExportChannel, PortLogs, ServedPort, Sinks};
 use crate::limits::Limits;
 use crate::options::ProxyOptions;
+use crate::tls::TicketKeys;
 use crate::upstream::{Cluster, EndpointSets, GatewayTls, UpstreamServices};
 
 /// Addresses that serve the same port share its table.
@@ -28,6 +29,7 @@ pub(crate) struct Builder {
     statistics: Arc<StateRegistry>,
     /// The defaults of client options.
     client_limits: Limits,
+    ticket_keys: TicketKeys,
     model: Arc<Model>,
     config: Arc<Config>,
     clusters: Clusters,
@@ -45,10 +47,17 @@ impl Builder {
             round_robin: RoundRobinOptions { workers: options.workers, start: 0 },
             statistics: Arc::clone(statistics),
             client_limits: options.limits.clone(),
+            ticket_keys: TicketKeys::default(),
             model: Arc::default(),
             config: Arc::default(),
             clusters: Clusters::new(endpoints, services, options.locality.clone()),
         }
+    }
+
+    /// Makes listeners issue their TLS session tickets with these keys.
+    pub(crate) fn with_ticket_keys(mut self, keys: &TicketKeys) -> Builder {
+        self.ticket_keys = keys.clone();
+        self
     }
 
     /// Makes weighted round robin start with this request of its cycle.
@@ -64,11 +73,10 @@ impl Builder {
         let (mut config, mut tables) = (Config::default(), Tables::default());
         config.registry = Arc::clone(&self.config.registry);
         for (address, port) in &model.ports {
-            let transport = address.transport;
             let served = match self.model.ports.get(address).zip(self.config.ports.get(address)) {
                 Some((old, previous)) if Arc::ptr_eq(port, old) => Arc::clone(previous),
-                Some((old, previous)) => self.port(port, transport, (old, previous), &mut tables),
-                None => self.port(port, transport, (&Port::default(), &ServedPort::default()), &mut tables),
+                Some((old, previous)) => self.port(port, address, (old, previous), &mut tables),
+                None => self.port(port, address, (&Port::default(), &ServedPort::default()), &mut tables),
             };
             config.ports.insert(*address, served);
         }
@@ -94,7 +102,7 @@ impl Builder {
     fn port(
         &self,
         port: &Arc<Port>,
-        transport: Transport,
+        address: &BindAddress,
         (old, previous): (&Port, &ServedPort),
         tables: &mut Tables,
     ) -> Arc<ServedPort> {
@@ -118,7 +126,7 @@ impl Builder {
             table: Arc::clone(table),
             logs: PortLogs::new(&representatives, &|target| ExportChannel::open(target, &self.clusters)),
             listener_filters: previous.listener_filters.update(&changes, &self.clusters, registry),
-            tls: previous.tls.update(&changes, transport, self.port_offset),
+            tls: previous.tls.update(&changes, address, self.port_offset, &self.ticket_keys),
             clients: previous.clients.update(port, &changes, has_plaintext, &self.client_limits),
             l4: previous.l4.update(&changes, |listener, route| {
                 let gateway = GatewayTls::for_listener(listener);

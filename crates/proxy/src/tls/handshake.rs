@@ -117,6 +117,8 @@ pub(crate) struct Selection {
     pub(crate) host_settings: Vec<HostTls>,
     /// The fingerprints of the ClientHello, which only the caller has in its raw form.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
+    /// The windows of the connection's streams grow. Only QUIC settles that in its handshake.
+    pub(crate) grows_stream_windows: bool,
 }
 
 /// Selects the listener and its settings by SNI, for TCP or QUIC.
@@ -132,5 +134,13 @@ pub(crate) fn choose<R>(
     let listener = Arc::clone(listener.settings());
     let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?.for_name(name.as_deref()));
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
-    Ok(Selection { listener, tls, config, server_name: None, host_settings: Vec::new(), fingerprints: None })
+    Ok(Selection {
+        listener,
+        tls,
+        config,
+        server_name: None,
+        host_settings: Vec::new(),
+        fingerprints: None,
+        grows_stream_windows: false,
+    })
 }

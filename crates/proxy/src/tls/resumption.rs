@@ -7,8 +7,6 @@ use rustls::server::{
     NoServerSessionStorage, ProducesTickets, ServerConfig, ServerSessionMemoryCache, StoresServerSessions,
 };
 
-use super::tickets::TicketKeys;
-
 /// The sessions in a listener's cache. The oldest is evicted first.
 const CACHED_SESSIONS: usize = 4096;
 
@@ -25,11 +23,11 @@ pub(super) struct ResumptionState {
 impl ResumptionState {
     pub(super) fn new(
         kinds: Option<SessionResumption>,
-        keys: &mut TicketKeys,
+        new_issuer: impl FnOnce() -> Result<Arc<dyn ProducesTickets>, rustls::Error>,
     ) -> Result<ResumptionState, rustls::Error> {
         let SessionResumption { stateful, stateless } = kinds.unwrap_or(DEFAULT_KINDS);
         Ok(ResumptionState {
-            tickets: stateless.then(|| keys.new_issuer()).transpose()?,
+            tickets: stateless.then(new_issuer).transpose()?,
             cache: stateful.then(|| ServerSessionMemoryCache::new(CACHED_SESSIONS) as _),
         })
     }

@@ -3,12 +3,14 @@
 //!
 //! A ticket that worked on another listener would bypass its client validation. So each listener has its own ticket
 //! issuer and session cache per address. They are shared by workers and kept across configurations, until the listener is
-//! removed or its options or client validation change.
+//! removed or its options or client validation change. Without client validation, its tickets also outlast a hot restart.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use portcullis_model::{
-    HostTls, Listener, ListenerChange, ListenerId, ListenerProtocol, SessionResumption, TlsServer, Transport,
+    BindAddress, HostTls, Listener, ListenerChange, ListenerId, ListenerProtocol, SessionResumption,
+    TlsServer, Transport,
 };
 use portcullis_routing::ByListener;
 
@@ -24,7 +26,6 @@ const ALT_SVC_AGE: u32 = 86_400;
 #[derive(Default)]
 pub(crate) struct TlsPort {
     listeners: ByListener<ListenerTlsState>,
-    ticket_keys: TicketKeys,
 }
 
 /// A listener's prepared TLS state.
@@ -39,6 +40,8 @@ struct ListenerTlsState {
     alpn: Vec<Arc<str>>,
     /// The `Alt-Svc` value, if the listener also serves HTTP/3.
     alt_svc: Option<Box<[u8]>>,
+    /// Browsers send its requests over another listener's QUIC connections, which cannot serve them.
+    is_http3_withdrawn: AtomicBool,
 }
 
 impl TlsPort {
@@ -68,7 +71,21 @@ impl TlsPort {
 
     /// The `Alt-Svc` value, if the listener also serves HTTP/3 (RFC 7838 §3).
     pub(crate) fn alt_svc(&self, id: &ListenerId) -> Option<&[u8]> {
-        self.listeners.get(id)?.alt_svc.as_deref()
+        let state = self.listeners.get(id)?;
+        let alt_svc = state.alt_svc.as_deref()?;
+        Some(if state.is_http3_withdrawn.load(Ordering::Relaxed) { b"clear" } else { alt_svc })
+    }
+
+    /// Tells a listener's clients not to use HTTP/3, until the listener's TLS settings change.
+    pub(crate) fn withdraw_http3(&self, id: &ListenerId) {
+        if let Some(state) = self.listeners.get(id)
+            && !state.is_http3_withdrawn.swap(true, Ordering::Relaxed)
+        {
+            tracing::warn!(
+                listener = %id,
+                "no longer advertising HTTP/3: another listener has a certificate for this one's hosts, and other settings"
+            );
+        }
     }
 
     /// The outer `None` means no such TLS listener, the inner one that its handshakes fail.
@@ -85,10 +102,12 @@ impl TlsPort {
     pub(crate) fn update(
         &self,
         changes: &[ListenerChange],
-        transport: Transport,
+        address: &BindAddress,
         port_offset: u16,
+        ticket_keys: &TicketKeys,
     ) -> TlsPort {
-        let (mut next, mut ticket_keys) = (self.listeners.clone(), self.ticket_keys.clone());
+        let transport = address.transport;
+        let mut next = self.listeners.clone();
         for change in changes {
             let Some(id) = change.id() else { continue };
             let terminating =
@@ -97,8 +116,7 @@ impl TlsPort {
                 next.set(id, None);
                 continue;
             };
-            let (kinds, alt_svc) =
-                (listener.client.tls.resumption, alt_svc(listener, transport, port_offset));
+            let (kinds, alt_svc) = (listener.client.tls.resumption, alt_svc(listener, port_offset));
             let alpn = listener.alpn_protocols();
             let old = self.listeners.get(id).filter(|old| old.kinds == kinds && old.alpn == alpn);
             let same =
@@ -108,24 +126,33 @@ impl TlsPort {
                 Some(same) => (same.tls.clone(), same.resumption.clone()),
                 None => server
                     .as_ref()
-                    .and_then(|server| prepare(id, server, &alpn, kinds, transport, old, &mut ticket_keys))
+                    .and_then(|server| prepare(id, server, &alpn, kinds, address, old, ticket_keys))
                     .unzip(),
             };
             next.set(
                 id,
-                Some(ListenerTlsState { server: server.clone(), tls, kinds, resumption, alpn, alt_svc }),
+                Some(ListenerTlsState {
+                    server: server.clone(),
+                    tls,
+                    kinds,
+                    resumption,
+                    alpn,
+                    alt_svc,
+                    is_http3_withdrawn: AtomicBool::new(false),
+                }),
             );
         }
-        TlsPort { listeners: next, ticket_keys }
+        TlsPort { listeners: next }
     }
 }
 
-/// The `Alt-Svc` value that TCP responses of an HTTP/3 listener carry (RFC 7838 §3).
-fn alt_svc(listener: &Listener, transport: Transport, port_offset: u16) -> Option<Box<[u8]>> {
-    let advertises_http3 =
-        transport == Transport::Tcp && matches!(listener.protocol, ListenerProtocol::Http3(_));
+/// The `Alt-Svc` value that the responses of an HTTP/3 listener carry (RFC 7838 §3).
+fn alt_svc(listener: &Listener, port_offset: u16) -> Option<Box<[u8]>> {
+    if !matches!(listener.protocol, ListenerProtocol::Http3(_)) {
+        return None;
+    }
     let bound_port = listener.port.checked_add(port_offset);
-    let port = listener.client.http3_advertised_port.or(bound_port).filter(|_| advertises_http3)?;
+    let port = listener.client.http3_advertised_port.or(bound_port)?;
     Some(format!("h3=\":{port}\"; ma={ALT_SVC_AGE}").into_bytes().into())
 }
 
@@ -146,15 +173,20 @@ fn prepare(
     server: &TlsServer,
     alpn: &[Arc<str>],
     kinds: Option<SessionResumption>,
-    transport: Transport,
+    address: &BindAddress,
     old: Option<&ListenerTlsState>,
-    ticket_keys: &mut TicketKeys,
+    ticket_keys: &TicketKeys,
 ) -> Option<(Arc<TlsListener>, ResumptionState)> {
     let same = |old: &TlsServer| old.options == server.options && old.clients == server.clients;
     let kept =
         old.filter(|old| old.server.as_deref().is_some_and(same)).and_then(|old| old.resumption.clone());
-    let state = kept.map_or_else(|| ResumptionState::new(kinds, ticket_keys), Ok);
-    let prepared =
-        state.and_then(|state| Ok((Arc::new(TlsListener::new(server, alpn, transport, &state)?), state)));
+    // Only the model's own comparison tells whether client validation is the same, so its sessions end with the process.
+    let new_issuer = || match server.clients {
+        Some(_) => ticket_keys.unique_issuer(),
+        None => Ok(ticket_keys.named_issuer(&format!("{address:?} {id:?} {:?} {alpn:?}", server.options))),
+    };
+    let state = kept.map_or_else(|| ResumptionState::new(kinds, new_issuer), Ok);
+    let prepared = state
+        .and_then(|state| Ok((Arc::new(TlsListener::new(server, alpn, address.transport, &state)?), state)));
     prepared.inspect_err(|error| tracing::error!(listener = %id, %error, "TLS cannot be set up")).ok()
 }

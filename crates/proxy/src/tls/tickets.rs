@@ -1,51 +1,134 @@
-//! TLS session tickets. A set of keys takes 2.5 KB and a port can have thousands of listeners, so they share one.
+//! TLS session tickets. All listeners of a process share the keys, and a hot restart passes them on. They are never stored.
 //!
-//! Each listener is an issuer with its own ID, which is encrypted and authenticated with the session, like OpenSSL's
-//! session ID context. An issuer accepts only its own tickets.
+//! Each listener is an issuer with its own ID, which is authenticated with the session, like OpenSSL's session ID context.
+//! An issuer accepts only its own tickets.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use rustls::crypto::aws_lc_rs::Ticketer;
+use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::rand;
 use rustls::server::ProducesTickets;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
-/// The ticket keys of one address and port. They are generated for the first issuer, and rustls rotates them.
-#[derive(Clone, Default)]
-pub(super) struct TicketKeys(Option<Arc<dyn ProducesTickets>>);
+/// A key encrypts for this many seconds, and decrypts for as long again. Then its sessions cannot be decrypted any more.
+const ROTATION_SECONDS: u32 = 6 * 3600;
 
-impl TicketKeys {
-    /// An issuer that shares no tickets with any other. Fails if no keys can be generated.
-    pub(super) fn new_issuer(&mut self) -> Result<Arc<dyn ProducesTickets>, rustls::Error> {
-        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
-        let keys = self.0.clone().map_or_else(Ticketer::new, Ok)?;
-        self.0 = Some(Arc::clone(&keys));
-        Ok(Arc::new(Issuer { keys, id: NEXT_ID.fetch_add(1, Ordering::Relaxed).to_be_bytes() }))
+type Secret = [u8; 32];
+
+/// The keys in use at one time.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct TicketSecrets {
+    current: Secret,
+    previous: Option<Secret>,
+    /// When `current` was generated, in seconds since the epoch.
+    generated: u64,
+}
+
+impl TicketSecrets {
+    /// The secrets for the time `now`, given those so far. `None` if there is no randomness.
+    fn at(earlier: Option<TicketSecrets>, now: u64) -> Option<TicketSecrets> {
+        let mut previous = None;
+        if let Some(earlier) = earlier {
+            // The system clock can go back.
+            match now.abs_diff(earlier.generated) / u64::from(ROTATION_SECONDS) {
+                0 => return Some(earlier),
+                1 => previous = Some(earlier.current),
+                _ => {}
+            }
+        }
+        Some(TicketSecrets { current: random()?, previous, generated: now })
     }
 }
 
-#[derive(Debug)]
+/// The ticket keys of a process. The first are generated when they are needed.
+#[derive(Clone, Default)]
+pub(crate) struct TicketKeys(Arc<Mutex<Option<TicketSecrets>>>);
+
+impl TicketKeys {
+    /// Continues with the keys of the previous process, if there are any.
+    pub(crate) fn new(inherited: Option<TicketSecrets>) -> TicketKeys {
+        TicketKeys(Arc::new(Mutex::new(inherited)))
+    }
+
+    /// The keys, after a rotation if one is due. `None` if there is no randomness.
+    pub(crate) fn secrets(&self) -> Option<TicketSecrets> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let mut secrets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *secrets = TicketSecrets::at(*secrets, now);
+        *secrets
+    }
+
+    /// An issuer that shares its tickets with those of the same name, also in the next process.
+    pub(super) fn named_issuer(&self, name: &str) -> Arc<dyn ProducesTickets> {
+        Arc::new(Issuer { keys: self.clone(), id: Sha256::digest(name).into() })
+    }
+
+    /// An issuer that shares its tickets with no other.
+    pub(super) fn unique_issuer(&self) -> Result<Arc<dyn ProducesTickets>, rustls::Error> {
+        let id = random().ok_or(rustls::Error::FailedToGetRandomBytes)?;
+        Ok(Arc::new(Issuer { keys: self.clone(), id }))
+    }
+}
+
+fn random<const BYTES: usize>() -> Option<[u8; BYTES]> {
+    let mut bytes = [0; BYTES];
+    rand::fill(&mut bytes).ok()?;
+    Some(bytes)
+}
+
+/// AES-GCM-SIV, because it stays safe with far more random nonces than AES-GCM (RFC 8452 §9).
+fn key(secret: &Secret) -> Option<LessSafeKey> {
+    UnboundKey::new(&AES_256_GCM_SIV, secret).ok().map(LessSafeKey::new)
+}
+
 struct Issuer {
-    keys: Arc<dyn ProducesTickets>,
-    id: [u8; 8],
+    keys: TicketKeys,
+    id: [u8; 32],
+}
+
+impl fmt::Debug for Issuer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Issuer").finish_non_exhaustive()
+    }
+}
+
+impl Issuer {
+    fn decrypt_with(&self, secret: &Secret, ticket: &[u8]) -> Option<Vec<u8>> {
+        let (encrypted, nonce) = ticket.split_last_chunk::<NONCE_LEN>()?;
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let mut session = encrypted.to_vec();
+        let length = key(secret)?.open_in_place(nonce, Aad::from(self.id), &mut session).ok()?.len();
+        session.truncate(length);
+        Some(session)
+    }
 }
 
 impl ProducesTickets for Issuer {
     fn enabled(&self) -> bool {
-        self.keys.enabled()
+        true
     }
 
     fn lifetime(&self) -> u32 {
-        self.keys.lifetime()
+        2 * ROTATION_SECONDS
     }
 
+    /// A ticket is the encrypted session, its tag and its nonce.
     fn encrypt(&self, session: &[u8]) -> Option<Vec<u8>> {
-        self.keys.encrypt(&[session, &self.id].concat())
+        let key = key(&self.keys.secrets()?.current)?;
+        let nonce = random::<NONCE_LEN>()?;
+        let mut ticket = session.to_vec();
+        key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(self.id), &mut ticket)
+            .ok()?;
+        ticket.extend_from_slice(&nonce);
+        Some(ticket)
     }
 
     fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
-        let mut session = self.keys.decrypt(ticket)?;
-        session.truncate(session.strip_suffix(&self.id)?.len());
-        Some(session)
+        let secrets = self.keys.secrets()?;
+        self.decrypt_with(&secrets.current, ticket).or_else(|| self.decrypt_with(&secrets.previous?, ticket))
     }
 }
 
@@ -55,25 +138,42 @@ mod tests {
 
     #[test]
     fn a_ticket_is_accepted_only_by_its_issuer() {
-        let mut keys = TicketKeys::default();
-        let issuers = [keys.new_issuer(), keys.clone().new_issuer(), TicketKeys::default().new_issuer()];
-        let issuers = issuers.map(Result::unwrap);
+        let keys = TicketKeys::default();
+        let issuers = [
+            keys.named_issuer("a"),
+            keys.named_issuer("b"),
+            keys.unique_issuer().unwrap(),
+            keys.unique_issuer().unwrap(),
+            TicketKeys::default().named_issuer("a"),
+        ];
         for (index, issuer) in issuers.iter().enumerate() {
             let ticket = issuer.encrypt(b"session").unwrap();
-            let expected = [0, 1, 2].map(|other| (other == index).then(|| b"session".to_vec()));
+            let expected = [0, 1, 2, 3, 4].map(|other| (other == index).then(|| b"session".to_vec()));
             assert_eq!(issuers.each_ref().map(|other| other.decrypt(&ticket)), expected);
         }
     }
 
     #[test]
     fn no_changed_bit_makes_a_ticket_valid_for_any_issuer() {
-        let mut keys = TicketKeys::default();
-        let issuers = [keys.new_issuer().unwrap(), keys.new_issuer().unwrap()];
+        let keys = TicketKeys::default();
+        let issuers = [keys.named_issuer("a"), keys.named_issuer("b")];
         let ticket = issuers[0].encrypt(b"session").unwrap();
         for bit in 0..ticket.len() * 8 {
             let mut changed = ticket.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(issuers.each_ref().map(|issuer| issuer.decrypt(&changed)), [None, None], "bit {bit}");
         }
+    }
+
+    #[test]
+    fn the_next_process_accepts_a_ticket_until_its_key_is_two_periods_old() {
+        let keys = TicketKeys::default();
+        let ticket = keys.named_issuer("a").encrypt(b"session").unwrap();
+        let is_accepted = [0, 1, 2].map(|periods| {
+            let mut secrets = keys.secrets().unwrap();
+            secrets.generated -= periods * u64::from(ROTATION_SECONDS);
+            TicketKeys::new(Some(secrets)).named_issuer("a").decrypt(&ticket).is_some()
+        });
+        assert_eq!(is_accepted, [true, true, false]);
     }
 }

@@ -1,12 +1,15 @@
 //! Downstream HTTP/3.
 
+mod coalescing;
 mod handshakes;
 mod load;
 mod migration;
 mod observed;
 mod protocol;
+mod sending;
 mod takeover;
 mod tunnels;
+mod uploads;
 
 use h2::server::Builder;
 use http::{HeaderMap, Response};
@@ -203,10 +206,15 @@ fn grpc_trailers_are_forwarded() {
     assert_eq!(response.trailers.unwrap()["grpc-status"].to_str().unwrap(), "0");
 }
 
-/// RFC 7838 §3: responses over TCP advertise HTTP/3 in Alt-Svc, with the port that clients see.
+/// RFC 7838 §3: responses advertise HTTP/3 in Alt-Svc, with the port that clients see.
 #[test]
-fn responses_over_tcp_advertise_http3() {
-    let (backend, ca) = (Backend::named("web"), Ca::new());
+fn responses_advertise_http3_in_place_of_the_backends_alternatives() {
+    let backend = Backend::scripted(|connection| {
+        while connection.request().is_some() {
+            connection.write("HTTP/1.1 204 No Content\r\nAlt-Svc: h3=\":1\"\r\n\r\n");
+        }
+    });
+    let ca = Ca::new();
     let listener = http3(ca.https(&["a.test"]));
     let gateway = Gateway::new()
         .listener("a.test", listener, Rules::new().to("/p", "web"))
@@ -219,7 +227,11 @@ fn responses_over_tcp_advertise_http3() {
     };
     for path in ["/p", "/none"] {
         assert_eq!(alt_svc("a.test", path).as_deref(), Some("h3=\":80\"; ma=86400"), "{path}");
-        assert_eq!(alt_svc("b.test", path), None, "a listener without HTTP/3");
+        assert_eq!(
+            connect(&running, &ca).get("a.test", path).head["alt-svc"],
+            "h3=\":80\"; ma=86400",
+            "{path}"
+        );
     }
-    assert!(!connect(&running, &ca).get("a.test", "/p").head.contains_key("alt-svc"));
+    assert_eq!(alt_svc("b.test", "/none"), None, "a listener without HTTP/3");
 }

@@ -4,6 +4,7 @@ use std::io::Read;
 use std::sync::{Arc, Mutex};
 
 use portcullis_model::{Alpn, Curve, ListenerProtocol, TlsOptions, TlsVersion};
+use portcullis_proxy::ProxyOptions;
 use portcullis_testkit::KeyAlgorithm;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{
@@ -306,6 +307,31 @@ impl ClientSessionStore for SharedSessionCache {
     }
     fn take_tls13_ticket(&self, _: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
         self.0.take_tls13_ticket(&shared_name())
+    }
+}
+
+#[test]
+fn a_session_resumes_in_the_process_that_takes_over_unless_its_listener_has_changed() {
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let gateway = |options| {
+        let listener = https(vec![ca.server(&["a.test"])], options);
+        Gateway::new().listener("a.test", listener, rules()).backend("web", &[backend.address])
+    };
+    let changed = TlsOptions { curves: vec![Curve::X25519], ..TlsOptions::default() };
+    for (tls_options, is_resumed) in [(TlsOptions::default(), true), (changed, false)] {
+        let options = ProxyOptions { port_offset: portcullis_testkit::ports::free(), ..TestProxy::options() };
+        let mut config = ca.client(&["http/1.1"]);
+        config.resumption = Resumption::store(SharedSessionCache::new());
+        let resumes = |running: &TestProxy| {
+            let mut client = connect(running.address(), "a.test", config.clone()).unwrap();
+            assert_eq!(client.get("a.test", "/").body, "web");
+            client.stream.conn.handshake_kind() == Some(HandshakeKind::Resumed)
+        };
+        let old = TestProxy::with_options(&gateway(TlsOptions::default()), options.clone());
+        assert!(!resumes(&old));
+        let new = old.hand_over_to(&gateway(tls_options), options);
+        drop(old);
+        assert_eq!(resumes(&new), is_resumed);
     }
 }
 

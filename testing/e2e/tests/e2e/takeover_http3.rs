@@ -254,3 +254,23 @@ fn socket_activation_works_for_http3() {
     next.terminate();
     assert_eq!(next.wait(), Some(0));
 }
+
+/// RFC 9000 §10.3. Without the reset, the client would wait for its idle timeout.
+#[test]
+fn a_process_that_restarts_with_the_state_directory_resets_the_connections_of_a_killed_one() {
+    let fixture = Fixture::new();
+    let state = fixture.folder.path().join("state");
+    let start = |workers| {
+        let mut arguments = fixture.arguments(workers);
+        arguments.push(format!("--state-dir={}", state.display()));
+        Portcullis::run_at(fixture.admin, &fixture.folder.path().join("all.yaml"), arguments)
+    };
+    let killed = start(4);
+    let mut client = fixture.client();
+    assert_eq!(client.get("/").unwrap().0, 200);
+    drop(killed);
+
+    let _restarted = start(1);
+    let error = client.get("/").unwrap_err();
+    assert!(error.to_lowercase().contains("reset"), "{error}");
+}

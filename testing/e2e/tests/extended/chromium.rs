@@ -1,6 +1,8 @@
 //! A real browser: Chromium loads a page over HTTPS, fetches resources and uses a WebSocket, over HTTP/3, HTTP/2
 //! and HTTP/1.1.
 
+mod http3;
+
 use std::fs;
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};

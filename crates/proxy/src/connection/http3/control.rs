@@ -27,6 +27,9 @@ pub(super) struct Control {
 impl Control {
     /// Queues the stream type and our SETTINGS.
     pub(super) fn new(stream: SendStream, limits: &Limits) -> Control {
+        // A GOAWAY must not wait behind responses. This only fails if the client has stopped the stream.
+        let _ = stream.set_priority(i32::MAX);
+
         let (mut out, settings) = (Vec::new(), settings::encode(limits));
         write_varint(&mut out, CONTROL);
         write_header(&mut out, kind::SETTINGS, settings.len());

@@ -2,15 +2,12 @@
 
 mod tunnel;
 
-use std::collections::VecDeque;
-use std::future::Future as _;
-use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
-use portcullis_http2::ErrorCode;
+use portcullis_http2::{ErrorCode, PRIORITY_HEADER, ResponsePriority};
 use quinn::SendStream;
 
 pub(super) use self::tunnel::Tunnel;
@@ -19,30 +16,31 @@ use super::SharedConnectionState;
 use super::control::Stopped;
 use super::frame::{Code, kind, write_header};
 use super::receive::{Part, ReceiveError, RequestReceiver};
-use super::receive_window::most_unread_bytes;
+use super::receive_window::WindowClaim;
 use super::section::{self, SectionError};
+use super::send_queue::ResponseWriter;
 use crate::buffers::READ_BUFFER_BYTES;
+use crate::connection::linger;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, has_body};
 use crate::outgoing::Outgoing;
 use crate::overload::costs::{self, QUIC_DATA_COPIES};
 use crate::overload::{Account, Amount, ClientConnection, Permit, Priority};
 use crate::reason::Reason;
+use crate::timer::Timer;
 use crate::window::UNMEASURED_BYTES;
 
 /// A stream and the state of its exchange.
 pub(super) struct Http3<'s> {
-    send: SendStream,
+    writer: ResponseWriter,
     receiver: RequestReceiver,
-    shared: &'s SharedConnectionState,
+    shared: &'s Rc<SharedConnectionState>,
     /// Resolves when the client stops the response or has acknowledged all of it.
     stopped: Stopped,
     /// The client has stopped reading.
     client_closed: bool,
-    /// Frames that wait for flow control.
-    out: VecDeque<Bytes>,
     response_started: bool,
-    /// Nothing more will be added to `out`.
+    /// Nothing more will be added to the response.
     ended: bool,
     /// The sending side is closed, by FIN or by a reset.
     finished: bool,
@@ -59,8 +57,8 @@ pub(super) struct Http3<'s> {
     connection_error: Option<Code>,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
-    /// The most that quinn holds of the request body while that is not read, in bytes. It does not say how much it does.
-    most_unread_bytes: usize,
+    /// Set while the request's body may be read. quinn does not say how much of it is unread.
+    window_claim: Option<WindowClaim<'s>>,
     /// The last read of the request body found no more data, or its end.
     is_drained: bool,
     /// For a request body that is not read, and later for a complete response that has not been acknowledged.
@@ -80,7 +78,7 @@ impl<'s> Http3<'s> {
         send: SendStream,
         receiver: RequestReceiver,
         head: &RequestHead,
-        shared: &'s SharedConnectionState,
+        shared: &'s Rc<SharedConnectionState>,
     ) -> Http3<'s> {
         let remaining_body = match head.framing() {
             Framing::Length(length) => Some(length),
@@ -88,11 +86,10 @@ impl<'s> Http3<'s> {
         };
         Http3 {
             stopped: Box::pin(send.stopped()),
-            send,
+            writer: ResponseWriter::new(send, head.fields.get(PRIORITY_HEADER).map(ResponsePriority::parse)),
             receiver,
             shared,
             client_closed: false,
-            out: VecDeque::new(),
             response_started: false,
             ended: false,
             finished: false,
@@ -103,10 +100,15 @@ impl<'s> Http3<'s> {
             remaining_body,
             connection_error: None,
             bytes_transferred: 0,
-            most_unread_bytes: QUIC_DATA_COPIES * most_unread_bytes(shared, head).unwrap_or(0),
+            window_claim: None,
             is_drained: false,
             permit: None,
         }
+    }
+
+    /// Makes room for the body of a valid request in the connection's window.
+    pub(super) fn claim_window(&mut self, head: &RequestHead) {
+        self.window_claim = WindowClaim::new(self.shared, head);
     }
 
     /// Responds to an invalid request.
@@ -143,20 +145,37 @@ impl<'s> Http3<'s> {
     pub(super) fn reset(&mut self, code: Code) {
         self.receiver.stop(code);
         if !self.ended {
-            // It does not matter if the client has disconnected.
-            let _ = self.send.reset(code.into());
+            self.writer.reset(code);
             (self.ended, self.finished, self.was_reset) = (true, true, true);
         }
+    }
+
+    /// Whether the client is still sending the body of a request whose response is complete.
+    pub(super) fn is_uploading(&self) -> bool {
+        self.finished && !self.was_reset && self.window_claim.is_some() && !self.receiver.has_ended()
+    }
+
+    /// Discards the rest of the upload, within the same bounds as for the other versions.
+    ///
+    /// RFC 9114 §4.1 allows stopping the upload at once. But Chromium then loses the response, and after a minute repeats the
+    /// request over HTTP/2.
+    pub(super) async fn discard_upload(&mut self, timer: &Timer) {
+        let worker = &self.shared.worker;
+        let receiver = &mut self.receiver;
+        let read = |cx: &mut Context<'_>| {
+            if worker.overload.is_short_of_memory() { Poll::Ready(0) } else { receiver.poll_discard(cx) }
+        };
+        linger::discard_body(worker, timer, read).await;
     }
 
     /// Resolves when the client has acknowledged the whole response, or has stopped it. It does not wait for the
     /// rest of the request (RFC 9114 §4.1).
     pub(super) async fn delivered(&mut self) {
         self.receiver.stop(Code::NoError);
+        self.window_claim = None;
         let unacknowledged = self.most_unacknowledged_bytes();
         if self.hold(if unacknowledged > READ_BUFFER_BYTES { unacknowledged } else { 0 }).is_err() {
-            // It does not matter if the client has disconnected.
-            let _ = self.send.reset(Code::ExcessiveLoad.into());
+            self.writer.reset(Code::ExcessiveLoad);
             return;
         }
 
@@ -176,13 +195,24 @@ impl<'s> Http3<'s> {
 
     /// Takes the permit for what the client may have sent ahead. Its window allowed that before the request had a route.
     fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
-        self.hold(if self.is_drained { 0 } else { self.most_unread_bytes })
+        self.hold(self.most_unread_bytes())
+    }
+
+    /// The most memory that quinn holds for the part of the request body that is not read, in bytes.
+    fn most_unread_bytes(&self) -> usize {
+        match &self.window_claim {
+            Some(claim) if !self.is_drained => QUIC_DATA_COPIES * claim.most_unread_bytes(),
+            _ => 0,
+        }
     }
 
     /// The next part of the request body.
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, ReceiveError>> {
         let part = self.receiver.poll_part(cx);
         self.is_drained = !matches!(part, Poll::Ready(Ok(Some(_))));
+        if let Some(claim) = &mut self.window_claim {
+            claim.note_read(self.receiver.read_bytes());
+        }
         part
     }
 
@@ -201,7 +231,7 @@ impl<'s> Http3<'s> {
         let mut frame = Vec::with_capacity(section.len() + 16);
         write_header(&mut frame, kind::HEADERS, section.len());
         frame.extend_from_slice(&section);
-        self.out.push_back(frame.into());
+        self.writer.push(frame.into());
         Ok(())
     }
 
@@ -216,12 +246,7 @@ impl<'s> Http3<'s> {
 
     /// Writes the queued frames. Ready when the stream has accepted them all.
     fn poll_out(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        while !self.out.is_empty() {
-            let written = ready!(pin!(self.send.write_chunks(self.out.make_contiguous())).poll(cx));
-            let written = written.map_err(|_| client_closed(Stage::RelayResponse))?;
-            self.out.drain(..written.chunks);
-        }
-        Poll::Ready(Ok(()))
+        self.writer.poll_write(cx, self.shared).map_err(|_| client_closed(Stage::RelayResponse))
     }
 
     fn accept_data(&mut self, data: Bytes, into: &mut Outgoing) -> Result<(), ProxyError> {
@@ -297,10 +322,10 @@ impl Downstream for Http3<'_> {
     }
 
     fn held_bytes(&self) -> usize {
-        if self.out.is_empty() {
+        let unsent = self.writer.unwritten_bytes();
+        if unsent == 0 {
             return 0;
         }
-        let unsent: usize = self.out.iter().map(Bytes::len).sum();
         unsent + costs::quic_sent_bytes(self.most_unacknowledged_bytes())
     }
 
@@ -348,8 +373,8 @@ impl Downstream for Http3<'_> {
             }
             let mut header = Vec::with_capacity(8);
             write_header(&mut header, kind::DATA, data.len());
-            self.out.push_back(header.into());
-            self.out.push_back(data);
+            self.writer.push(header.into());
+            self.writer.push(data);
         }
         Ok(())
     }
@@ -369,8 +394,7 @@ impl Downstream for Http3<'_> {
         ready!(self.poll_out(cx))?;
         if self.ended && !self.finished {
             self.finished = true;
-            // This only fails if the client has stopped the stream, which ends it too.
-            let _ = self.send.finish();
+            self.writer.finish();
         }
         Poll::Ready(Ok(()))
     }
@@ -380,6 +404,6 @@ impl Downstream for Http3<'_> {
     }
 
     fn progress(&self) -> u64 {
-        self.bytes_transferred
+        self.bytes_transferred + self.writer.progress()
     }
 }

@@ -12,6 +12,8 @@ pub(super) mod kind {
     pub(in super::super) const PUSH_PROMISE: u64 = 0x5;
     pub(in super::super) const GOAWAY: u64 = 0x7;
     pub(in super::super) const MAX_PUSH_ID: u64 = 0xd;
+    /// For a request stream (RFC 9218 §7.2).
+    pub(in super::super) const PRIORITY_UPDATE: u64 = 0xf0700;
     /// A reserved type, which receivers ignore (RFC 9114 §7.2.8).
     pub(in super::super) const RESERVED: u64 = 0x21;
     /// Frame types of HTTP/2, which are an error here (RFC 9114 §7.2.8).

@@ -175,6 +175,8 @@ pub(super) struct RequestReceiver {
     /// A part that was peeked at.
     peeked: Option<Part>,
     ended: bool,
+    /// What has been read from the stream, with its frames' headers.
+    read_bytes: usize,
 }
 
 impl RequestReceiver {
@@ -185,6 +187,7 @@ impl RequestReceiver {
             bytes: Bytes::new(),
             peeked: None,
             ended: false,
+            read_bytes: 0,
         }
     }
 
@@ -240,7 +243,10 @@ impl RequestReceiver {
     fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
         if self.bytes.is_empty() && !self.ended {
             match ready!(pin!(self.stream.read_chunk(READ_BUFFER_BYTES, true)).poll(cx)) {
-                Ok(Some(chunk)) => self.bytes = chunk.bytes,
+                Ok(Some(chunk)) => {
+                    self.read_bytes = self.read_bytes.saturating_add(chunk.bytes.len());
+                    self.bytes = chunk.bytes;
+                }
                 Ok(None) => self.ended = true,
                 Err(ReadError::Reset(_) | ReadError::ConnectionLost(_)) => {
                     return Poll::Ready(Err(ReceiveError::Gone));
@@ -249,6 +255,20 @@ impl RequestReceiver {
             }
         }
         Poll::Ready(Ok(!self.bytes.is_empty()))
+    }
+
+    pub(super) fn read_bytes(&self) -> usize {
+        self.read_bytes
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended
+    }
+
+    /// Drops the next bytes of the stream without parsing them, and returns their number. Zero if it has ended or failed.
+    pub(super) fn poll_discard(&mut self, cx: &mut Context<'_>) -> Poll<usize> {
+        let _ = ready!(self.poll_bytes(cx));
+        Poll::Ready(std::mem::take(&mut self.bytes).len())
     }
 
     /// Sends STOP_SENDING, unless the stream has ended.

@@ -2,6 +2,8 @@
 //!
 //! quinn does not say how much is unread, so the window covers what the open requests could hold. Credit cannot be
 //! taken back (RFC 9000 §4.1), so the extension lasts as long as the connection.
+//!
+//! The window of a stream [grows](crate::quic::stream_window) once, when most of its initial size has been read.
 
 use std::cell::{Cell, RefCell};
 
@@ -10,11 +12,12 @@ use quinn::VarInt;
 
 use super::SharedConnectionState;
 use crate::limits::H3_CONNECTION_WINDOW;
+use crate::quic::stream_window;
 use crate::window::WindowExtension;
 
 /// The state of a connection's receive window.
-#[derive(Default)]
 pub(super) struct ReceiveWindow {
+    grows_stream_windows: bool,
     /// The bytes that the open requests could hold unread.
     claimed: Cell<usize>,
     extension: RefCell<Option<Box<WindowExtension>>>,
@@ -22,11 +25,17 @@ pub(super) struct ReceiveWindow {
 
 /// One request's part of the window, until it is dropped.
 pub(super) struct WindowClaim<'w> {
-    window: &'w ReceiveWindow,
+    shared: &'w SharedConnectionState,
+    /// The length of the request's body, or `usize::MAX` if that is unknown.
+    body_bytes: usize,
     bytes: usize,
 }
 
 impl ReceiveWindow {
+    pub(super) fn new(grows_stream_windows: bool) -> ReceiveWindow {
+        ReceiveWindow { grows_stream_windows, claimed: Cell::new(0), extension: RefCell::new(None) }
+    }
+
     pub(super) fn is_extended(&self) -> bool {
         self.extension.borrow().as_ref().is_some_and(|extension| extension.size() > 0)
     }
@@ -50,29 +59,46 @@ impl ReceiveWindow {
     }
 }
 
-/// How much of a request's body quinn may hold. `None` if it has none.
-pub(super) fn most_unread_bytes(shared: &SharedConnectionState, head: &RequestHead) -> Option<usize> {
-    let stream_window = shared.limits().h3_window_bytes.0;
-    match head.framing() {
-        Framing::None if head.upgrade().is_none() => None,
-        Framing::Length(length) => Some(stream_window.min(usize::try_from(length).unwrap_or(usize::MAX))),
-        _ => Some(stream_window),
-    }
-}
-
 impl WindowClaim<'_> {
     /// Makes room for the body of a request, if it has one.
     pub(super) fn new<'w>(shared: &'w SharedConnectionState, head: &RequestHead) -> Option<WindowClaim<'w>> {
-        let bytes = most_unread_bytes(shared, head)?;
-        let window = &shared.receive_window;
-        window.claimed.set(window.claimed.get().saturating_add(bytes));
-        window.cover_claims(shared);
-        Some(WindowClaim { window, bytes })
+        let body_bytes = match head.framing() {
+            Framing::None if head.upgrade().is_none() => return None,
+            Framing::Length(length) => usize::try_from(length).unwrap_or(usize::MAX),
+            _ => usize::MAX,
+        };
+        let mut claim = WindowClaim { shared, body_bytes, bytes: 0 };
+        claim.grow_to(shared.limits().h3_window_bytes.0);
+        Some(claim)
+    }
+
+    /// How much of the request's body quinn may hold.
+    pub(super) fn most_unread_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Follows the growth of the stream's window, once this many bytes of the stream have been read.
+    pub(super) fn note_read(&mut self, read_bytes: usize) {
+        if self.shared.receive_window.grows_stream_windows && read_bytes >= stream_window::GROWS_AFTER_BYTES {
+            self.grow_to(stream_window::GROWN_BYTES);
+        }
+    }
+
+    fn grow_to(&mut self, stream_window: usize) {
+        let bytes = stream_window.min(self.body_bytes);
+        if bytes <= self.bytes {
+            return;
+        }
+        let window = &self.shared.receive_window;
+        window.claimed.set(window.claimed.get().saturating_add(bytes - self.bytes));
+        self.bytes = bytes;
+        window.cover_claims(self.shared);
     }
 }
 
 impl Drop for WindowClaim<'_> {
     fn drop(&mut self) {
-        self.window.claimed.set(self.window.claimed.get().saturating_sub(self.bytes));
+        let claimed = &self.shared.receive_window.claimed;
+        claimed.set(claimed.get().saturating_sub(self.bytes));
     }
 }

@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use portcullis_http1::{Method, RequestHead, Version};
+use portcullis_http1::{Known, Method, RequestHead, Version};
+use portcullis_routing::is_grpc;
 use quinn::{RecvStream, SendStream};
 
 use super::SharedConnectionState;
 use super::downstream::{Http3, Tunnel};
 use super::frame::Code;
 use super::receive::{Part, ReceiveError, RequestReceiver};
-use super::receive_window::WindowClaim;
 use super::section::{self, SectionError};
 use crate::buffers::InBuf;
 use crate::connection::rejection::Rejection;
@@ -39,6 +39,7 @@ impl Drop for OpenStream {
     fn drop(&mut self) {
         self.0.streams.set(self.0.streams.get().saturating_sub(1));
         self.0.changed.notify_one();
+        self.0.send_queue.wake(); // its response may have been the last one in there
     }
 }
 
@@ -61,9 +62,10 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     let client = shared.client();
     let mut record = Record::new(client.address, Version::Http3);
     let mut http3 = Http3::new(send, receiver, &scratch.request, shared);
+    let awaits_upload = awaits_upload(&scratch.request);
     match head {
         Some(Ok(())) => {
-            let _claim = WindowClaim::new(shared, &scratch.request);
+            http3.claim_window(&scratch.request);
             let ctx = ConnectionContext::new(worker, &timer, &client).at(&shared.address, None);
             let ended = run(&ctx, &mut scratch, &mut http3, &mut record).await;
             drop(ctx);
@@ -100,7 +102,16 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
         }
     }
     record.log(worker);
+    if awaits_upload && http3.is_uploading() {
+        Box::pin(http3.discard_upload(&timer)).await;
+    }
     deliver(&timer, limits.body_timeout, &mut http3).await;
+}
+
+/// Whether the client may finish its upload after an early response. That of a gRPC call or a tunnel need not end its side
+/// of the stream, and expects to be stopped.
+fn awaits_upload(head: &RequestHead) -> bool {
+    head.upgrade().is_none() && !head.fields.known_value(Known::ContentType).is_some_and(is_grpc)
 }
 
 /// A stream stays open until its response is acknowledged, because closing the connection discards unacknowledged

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use portcullis_http2::ResponsePriority;
 use quinn::RecvStream;
 
 use super::frame::{Code, Header, kind, varint};
@@ -91,7 +92,7 @@ async fn control(
         match frame_type {
             kind::SETTINGS if !has_settings => has_settings = true,
             _ if !has_settings => return Err(Code::MissingSettings),
-            kind::GOAWAY | kind::MAX_PUSH_ID => {}
+            kind::GOAWAY | kind::MAX_PUSH_ID | kind::PRIORITY_UPDATE => {}
             kind::CANCEL_PUSH => return Err(Code::Id), // the proxy never promises a push
             kind::SETTINGS | kind::DATA | kind::HEADERS | kind::PUSH_PROMISE => {
                 return Err(Code::FrameUnexpected);
@@ -107,10 +108,23 @@ async fn control(
         let Some(payload) = payload(stream, &mut bytes, length).await? else { return Ok(()) };
         match frame_type {
             kind::SETTINGS => shared.max_section_size.set(settings::read(&payload)?.unwrap_or(u64::MAX)),
+            kind::PRIORITY_UPDATE => update_priority(shared, &payload)?,
             kind::GOAWAY => pushes.go_away(push_id(&payload)?)?,
             _ => pushes.allow(push_id(&payload)?)?,
         }
     }
+}
+
+/// RFC 9218 §7.2: the ID of a request stream, and the value of its `priority` header.
+fn update_priority(shared: &SharedConnectionState, payload: &[u8]) -> Result<(), Code> {
+    let (stream_id, id_length) = varint(payload).ok_or(Code::Frame)?;
+    // RFC 9000 §2.1: the IDs of a client's bidirectional streams are multiples of 4.
+    if !stream_id.is_multiple_of(4) {
+        return Err(Code::Id);
+    }
+    let value = payload.get(id_length..).unwrap_or_default();
+    shared.send_queue.update_priority(stream_id, ResponsePriority::parse(value));
+    Ok(())
 }
 
 /// Reads a frame's payload. `None` if the stream ends first.

@@ -121,7 +121,7 @@ fn other_application_protocols_are_refused() {
     }
 }
 
-fn mtls_listener(name: &str, server: &Ca, client_ca: &Ca) -> ListenerProtocol {
+pub(super) fn mtls_listener(name: &str, server: &Ca, client_ca: &Ca) -> ListenerProtocol {
     let mode = ClientMode::AllowValidOnly;
     let authorities = Arc::new(CaSet::new(vec![client_ca.bundle()]).unwrap());
     ListenerProtocol::Http3(Some(Arc::new(TlsServer {

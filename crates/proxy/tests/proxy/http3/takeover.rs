@@ -2,16 +2,16 @@
 //! there.
 
 use std::net::{Ipv4Addr, UdpSocket};
+use std::time::Duration;
 
 use portcullis_proxy::{InheritedFds, Proxy, ProxyOptions};
 use portcullis_testkit::ports;
-use quinn::ConnectionError;
 
 use super::{connect, gateway};
-use crate::support::http3::{Http3, request};
+use crate::support::http3::{Http3, frame, request, section};
 use crate::support::tls::{Ca, http3};
 use crate::support::udp_relay::UdpRelay;
-use crate::support::{Backend, Gateway, Rules, TestProxy};
+use crate::support::{Backend, Gateway, Rules, TestProxy, delay};
 
 /// RFC 9114 §8.1.
 const NO_ERROR: u64 = 0x100;
@@ -72,7 +72,7 @@ fn a_client_can_migrate_while_the_old_process_drains() {
     let backend = Backend::scripted(move |connection| {
         if connection.request().is_some() {
             let body = connection.read_exactly(length);
-            std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
+            std::thread::sleep(Duration::from_millis(100)); // a period in which only the address changes
             connection.respond(&body);
         }
         while connection.request().is_some() {
@@ -152,9 +152,8 @@ fn a_retry_token_is_valid_in_the_next_process() {
     }
 }
 
-/// RFC 9000 §10.3: the successor sends a stateless reset for connections of a dead process.
 #[test]
-fn connections_of_a_process_that_has_died_are_reset() {
+fn a_process_that_stops_closes_its_connections() {
     let (backend, ca) = (Backend::named("web"), Ca::new());
     let (gateway, port) = (gateway(&ca, &backend), ports::free());
     let old = TestProxy::with_options(&gateway, options_at(port, 2));
@@ -165,8 +164,27 @@ fn connections_of_a_process_that_has_died_are_reset() {
     drop(new);
     assert_eq!(client.quic.close_reason(), None, "the process that has it lives");
     drop(old);
-    assert_eq!(client.close_error(), ConnectionError::Reset);
+    assert_eq!(client.closed_with(), NO_ERROR);
     assert_eq!(connect(&newest, &ca).get("a.test", "/").status, 200);
+}
+
+/// The client's acknowledgements are still on their way.
+#[test]
+fn a_process_that_stops_closes_a_connection_whose_congestion_window_is_full() {
+    let backend = Backend::scripted(|connection| {
+        connection.request();
+        connection.respond(&"x".repeat(4 << 20));
+    });
+    let ca = Ca::new();
+    let running = TestProxy::start(&gateway(&ca, &backend));
+    let distant = delay::udp(running.quic(), Duration::from_millis(400));
+    let client = Http3::bare(distant, "a.test", ca.client(&["h3"]));
+    let get = [(":method", "GET"), (":scheme", "https"), (":authority", "a.test"), (":path", "/")];
+    let mut stream = client.open_stream(&frame(1, &section(&get)));
+    stream.send.finish().unwrap();
+    assert_eq!(stream.head().0, 200);
+    drop(running);
+    assert_eq!(client.closed_with(), NO_ERROR);
 }
 
 /// The old process keeps receiving on a UDP port that the new one does not serve.

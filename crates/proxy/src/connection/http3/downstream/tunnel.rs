@@ -46,8 +46,7 @@ impl crate::tunnel::TunnelStream for Tunnel<'_, '_> {
     }
 
     fn held_bytes(&self) -> usize {
-        let unread = if self.http3.is_drained { 0 } else { self.http3.most_unread_bytes };
-        unread + self.http3.held_bytes()
+        self.http3.most_unread_bytes() + self.http3.held_bytes()
     }
 }
 

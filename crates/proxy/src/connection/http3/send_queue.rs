@@ -1,0 +1,255 @@
+//! The order in which a connection's responses are given to quinn.
+//!
+//! quinn has one send window for all streams, and gives free room to whichever stream asks first. So the streams that find
+//! no room wait in a queue, and one task writes for them: by their precedence, and equals in turns.
+
+use std::cell::RefCell;
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::future::{Future as _, poll_fn};
+use std::pin::pin;
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::Bytes;
+use portcullis_http2::{Precedence, ResponsePriority};
+use quinn::SendStream;
+
+use super::SharedConnectionState;
+use super::frame::Code;
+
+/// The most PRIORITY_UPDATE frames that are kept until their stream next sends. Older ones are forgotten.
+const MAX_PRIORITY_UPDATES: usize = 128;
+
+/// The client has stopped the stream, or the connection has ended.
+pub(super) struct StreamClosed;
+
+/// The sending side of a request stream.
+pub(super) struct ResponseWriter(Rc<RefCell<Response>>);
+
+struct Response {
+    stream: SendStream,
+    /// The frames that quinn has not taken.
+    frames: VecDeque<Bytes>,
+    priority: Option<ResponsePriority>,
+    /// What quinn has for the stream. It sends what it has taken in this order too.
+    precedence: Precedence,
+    written_bytes: u64,
+    /// How often another response was written while this one waited for the connection.
+    turns_waited: u64,
+    /// The connection has had room since this response last took any, so the client does not read this stream.
+    is_unread: bool,
+    is_closed: bool,
+    /// The task of the request, while the response is in the queue.
+    waiting_task: Option<Waker>,
+}
+
+/// The responses of a connection that wait for room.
+#[derive(Default)]
+pub(super) struct SendQueue {
+    waiting: RefCell<Vec<Weak<RefCell<Response>>>>,
+    /// The task that writes, unless it is about to run. It exists for as long as `waiting` is not empty.
+    writing_task: RefCell<Option<Waker>>,
+    /// Stream IDs and their new priorities, oldest first.
+    updates: RefCell<VecDeque<(u64, ResponsePriority)>>,
+}
+
+impl ResponseWriter {
+    pub(super) fn new(stream: SendStream, priority: Option<ResponsePriority>) -> ResponseWriter {
+        ResponseWriter(Rc::new(RefCell::new(Response {
+            stream,
+            frames: VecDeque::new(),
+            priority,
+            precedence: Precedence::DEFAULT,
+            written_bytes: 0,
+            turns_waited: 0,
+            is_unread: false,
+            is_closed: false,
+            waiting_task: None,
+        })))
+    }
+
+    pub(super) fn push(&self, bytes: Bytes) {
+        self.0.borrow_mut().frames.push_back(bytes);
+    }
+
+    /// The bytes that quinn has not taken.
+    pub(super) fn unwritten_bytes(&self) -> usize {
+        self.0.borrow().frames.iter().map(Bytes::len).sum()
+    }
+
+    /// Changes whenever the client reads, unless it reads only other streams although this one has its turn.
+    pub(super) fn progress(&self) -> u64 {
+        let response = self.0.borrow();
+        response.written_bytes + response.turns_waited
+    }
+
+    /// Ready when quinn has taken all frames.
+    pub(super) fn poll_write(
+        &self,
+        cx: &mut Context<'_>,
+        shared: &Rc<SharedConnectionState>,
+    ) -> Poll<Result<(), StreamClosed>> {
+        let mut response = self.0.borrow_mut();
+        if response.is_closed {
+            return Poll::Ready(Err(StreamClosed));
+        }
+        if response.frames.is_empty() {
+            return Poll::Ready(Ok(()));
+        }
+        if let Some(task) = &mut response.waiting_task {
+            task.clone_from(cx.waker());
+            return Poll::Pending;
+        }
+
+        let queue = &shared.send_queue;
+        let mut waiting = queue.waiting.borrow_mut();
+        response.update_precedence(queue);
+        if waiting.is_empty() {
+            if let Poll::Ready(written) = response.poll_write(cx) {
+                return Poll::Ready(written);
+            }
+            let shared = Rc::clone(shared);
+            tokio::task::spawn_local(poll_fn(move |cx| shared.send_queue.poll_write(cx)));
+        }
+
+        response.waiting_task = Some(cx.waker().clone());
+        waiting.push(Rc::downgrade(&self.0));
+        queue.wake();
+        Poll::Pending
+    }
+
+    /// Ends the stream after what quinn has taken.
+    pub(super) fn finish(&self) {
+        // This only fails if the client has stopped the stream, which ends it too.
+        let _ = self.0.borrow_mut().stream.finish();
+    }
+
+    pub(super) fn reset(&self, code: Code) {
+        let mut response = self.0.borrow_mut();
+        response.frames.clear();
+        // It does not matter if the client has disconnected.
+        let _ = response.stream.reset(code.into());
+    }
+}
+
+impl Response {
+    /// Gives quinn as much as it takes.
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamClosed>> {
+        while !self.frames.is_empty() {
+            let written = ready!(pin!(self.stream.write_chunks(self.frames.make_contiguous())).poll(cx));
+            let Ok(written) = written else {
+                self.is_closed = true;
+                return Poll::Ready(Err(StreamClosed));
+            };
+            self.frames.drain(..written.chunks);
+            self.written_bytes += written.bytes as u64;
+            self.is_unread = false;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn update_precedence(&mut self, queue: &SendQueue) {
+        let id = self.stream.id();
+        if let Some(priority) = queue.take_update(id.into()) {
+            self.priority = Some(priority);
+        }
+
+        let precedence = Precedence::new(self.priority, id.index(), self.written_bytes);
+        if precedence != self.precedence {
+            self.precedence = precedence;
+            // If the stream has ended, the next write reports that.
+            let _ = self.stream.set_priority(precedence.0);
+        }
+    }
+}
+
+impl SendQueue {
+    /// Applies a PRIORITY_UPDATE frame, which may arrive before its request (RFC 9218 §7).
+    pub(super) fn update_priority(&self, stream_id: u64, priority: ResponsePriority) {
+        self.take_update(stream_id);
+        let mut updates = self.updates.borrow_mut();
+        if updates.len() == MAX_PRIORITY_UPDATES {
+            updates.pop_front();
+        }
+        updates.push_back((stream_id, priority));
+        self.wake();
+    }
+
+    fn take_update(&self, stream_id: u64) -> Option<ResponsePriority> {
+        let mut updates = self.updates.borrow_mut();
+        let place = updates.iter().position(|(id, _)| *id == stream_id)?;
+        updates.remove(place).map(|(_, priority)| priority)
+    }
+
+    /// Makes the writing task look at the queue again, if there is one.
+    pub(super) fn wake(&self) {
+        if let Some(task) = self.writing_task.take() {
+            task.wake();
+        }
+    }
+
+    /// Writes for the waiting responses. Ready when none is left.
+    fn poll_write(&self, cx: &mut Context<'_>) -> Poll<()> {
+        let mut responses: Vec<_> = self.waiting.borrow().iter().filter_map(Weak::upgrade).collect();
+        for response in &responses {
+            response.borrow_mut().update_precedence(self);
+        }
+        // The sort is stable, and a response that has had its turn joins the queue at its end.
+        responses.sort_by_key(|response| Reverse(response.borrow().precedence));
+
+        if let Some(last_to_write) = write_in_order(&responses, cx) {
+            note_turn(&responses, last_to_write);
+        }
+
+        let still_waiting = responses.iter().filter(|response| response.borrow().waiting_task.is_some());
+        self.waiting.replace(still_waiting.map(Rc::downgrade).collect());
+        if self.waiting.borrow().is_empty() {
+            self.writing_task.take();
+            return Poll::Ready(());
+        }
+        self.writing_task.replace(Some(cx.waker().clone()));
+        Poll::Pending
+    }
+}
+
+/// Gives quinn what it takes of each response. Returns the place of the last one of which it has taken something.
+///
+/// quinn does not say why it takes nothing. So every response is tried, which also has it wake this task for each.
+fn write_in_order(responses: &[Rc<RefCell<Response>>], cx: &mut Context<'_>) -> Option<usize> {
+    let mut last_to_write = None;
+    let mut completed = None;
+    for (place, response) in responses.iter().enumerate() {
+        let mut response = response.borrow_mut();
+        // The task of a more urgent response was just woken, and may have more for the room that is left.
+        if completed.is_some_and(|completed| completed > response.precedence) {
+            cx.waker().wake_by_ref();
+            break;
+        }
+
+        let written_before = response.written_bytes;
+        if response.poll_write(cx).is_ready()
+            && let Some(task) = response.waiting_task.take()
+        {
+            task.wake();
+            completed = Some(response.precedence);
+        }
+        if response.written_bytes > written_before {
+            last_to_write = Some(place);
+        }
+    }
+    last_to_write
+}
+
+/// Tells the responses that the client does not read from those that only wait for their turn. The connection had room up
+/// to the place `last_to_write`, so one that still waits before it is held up by its own stream's window.
+fn note_turn(responses: &[Rc<RefCell<Response>>], last_to_write: usize) {
+    for (place, response) in responses.iter().enumerate() {
+        let mut response = response.borrow_mut();
+        if place < last_to_write {
+            response.is_unread = response.waiting_task.is_some();
+        } else if !response.is_unread {
+            response.turns_waited += 1;
+        }
+    }
+}

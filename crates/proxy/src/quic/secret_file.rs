@@ -1,0 +1,114 @@
+//! The QUIC secret in a state directory. A process that restarts with it can send stateless resets for the connections
+//! that it has lost, so that their clients reconnect at once.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use tempfile::NamedTempFile;
+
+use super::identity::{Identity, Keys};
+
+const NAME: &str = "quic-secret.json";
+const VERSION: u32 = 1;
+
+#[derive(Deserialize, Serialize)]
+struct StoredSecret {
+    version: u32,
+    secret: [u8; 32],
+}
+
+/// The file of one state directory. Without it, clients only take longer to notice a restart, so no failure is fatal.
+#[derive(Debug)]
+pub(crate) struct SecretFile {
+    directory: PathBuf,
+}
+
+impl SecretFile {
+    /// Touches nothing yet.
+    pub(crate) fn new(directory: &Path) -> SecretFile {
+        SecretFile { directory: directory.to_owned() }
+    }
+
+    /// The identity with the stored secret, if there is one.
+    pub(crate) fn load(&self) -> Option<Identity> {
+        let path = self.directory.join(NAME);
+        let content = fs::read(&path).ok()?;
+        match serde_json::from_slice(&content) {
+            Ok(StoredSecret { version: VERSION, secret }) => Some(Identity::with_secret(secret)),
+            _ => {
+                tracing::warn!(path = %path.display(), "ignoring a QUIC secret that is invalid or of a later release");
+                None
+            }
+        }
+    }
+
+    /// Stores the secret, unless there is a file. That is never replaced, because a later release may have written it.
+    pub(crate) fn store(&self, keys: &Keys) {
+        let path = self.directory.join(NAME);
+        if path.exists() {
+            return;
+        }
+        if let Err(error) = self.create(&path, keys)
+            && error.kind() != ErrorKind::AlreadyExists
+        {
+            tracing::warn!(
+                path = %path.display(),
+                %error,
+                "cannot store the QUIC secret; HTTP/3 clients will be slow to notice a restart"
+            );
+        }
+    }
+
+    /// The file is readable by its owner only, and appears whole.
+    fn create(&self, path: &Path, keys: &Keys) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
+        let file = NamedTempFile::new_in(&self.directory)?;
+        serde_json::to_writer(&file, &StoredSecret { version: VERSION, secret: *keys.secret() })?;
+        file.as_file().sync_all()?;
+        file.persist_noclobber(path)?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    const VERSION_1: &str =
+        r#"{"version":1,"secret":[7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7,7]}"#;
+
+    fn keys(byte: u8) -> Keys {
+        Keys::new(Identity::with_secret([byte; 32])).unwrap()
+    }
+
+    #[test]
+    fn the_first_secret_stays_and_only_its_owner_can_read_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = folder.path().join("state");
+        let file = SecretFile::new(&directory);
+        assert_eq!(file.load(), None);
+
+        file.store(&keys(7));
+        file.store(&keys(8));
+        assert_eq!(file.load(), Some(Identity::with_secret([7; 32])));
+        assert_eq!(fs::read_to_string(directory.join(NAME)).unwrap(), VERSION_1);
+        assert_eq!(fs::metadata(directory.join(NAME)).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn a_file_of_another_version_is_neither_used_nor_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let later = VERSION_1.replace(":1,", ":2,");
+        fs::write(folder.path().join(NAME), &later).unwrap();
+
+        let file = SecretFile::new(folder.path());
+        file.store(&keys(8));
+        assert_eq!(file.load(), None);
+        assert_eq!(fs::read_to_string(folder.path().join(NAME)).unwrap(), later);
+    }
+}

@@ -1,0 +1,44 @@
+//! Lets the receive window of a stream grow, although quinn has one size for all streams of a connection.
+//!
+//! quinn is given the grown size, and the client is told the initial one in the handshake. quinn raises a stream's limit
+//! once an eighth of its window has been read, which is a little less than the initial size. So the window of a stream that
+//! is not read stays small, and that of a large upload grows. The connection's window bounds a client that ignores this.
+
+use quinn::{Side, VarInt};
+use quinn_proto::coding::Codec as _;
+use quinn_proto::transport_parameters::TransportParameters;
+
+use crate::limits::H3_STREAM_WINDOW;
+
+/// The size of a grown window, in bytes. It fills a link of 150 Mbit/s with a round trip of 80 ms.
+pub(crate) const GROWN_BYTES: usize = 7 * H3_STREAM_WINDOW.0;
+/// A stream's window grows when this many of its bytes have been read.
+pub(crate) const GROWS_AFTER_BYTES: usize = GROWN_BYTES / 8;
+
+/// `initial_max_stream_data_bidi_remote`: the window of the streams that the client opens (RFC 9000 §18.2).
+const REQUEST_STREAM_WINDOW: VarInt = VarInt::from_u32(0x06);
+
+/// The same parameters with the initial window. quinn's fields are private, so this edits their encoding (RFC 9000 §18).
+pub(super) fn with_initial_window(parameters: &TransportParameters) -> Option<TransportParameters> {
+    let mut encoded = Vec::new();
+    parameters.write(&mut encoded);
+
+    let mut edited = Vec::new();
+    let mut rest = encoded.as_slice();
+    while !rest.is_empty() {
+        let start = rest;
+        let id = VarInt::decode(&mut rest).ok()?;
+        let length = usize::try_from(VarInt::decode(&mut rest).ok()?.into_inner()).ok()?;
+        rest = rest.get(length..)?;
+        if id != REQUEST_STREAM_WINDOW {
+            edited.extend_from_slice(start.get(..start.len() - rest.len())?);
+        }
+    }
+
+    let mut window = Vec::new();
+    VarInt::try_from(H3_STREAM_WINDOW.0).ok()?.encode(&mut window);
+    REQUEST_STREAM_WINDOW.encode(&mut edited);
+    VarInt::try_from(window.len()).ok()?.encode(&mut edited);
+    edited.extend_from_slice(&window);
+    TransportParameters::read(Side::Client, &mut edited.as_slice()).ok()
+}
