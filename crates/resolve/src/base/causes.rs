@@ -117,7 +117,7 @@ causes! {
         "no action needed: clients that reuse a connection for another hostname get 421 and reconnect";
     LISTENER_OVERLAPPING_CERTIFICATES = "PC0331" Info "OverlappingCertificates",
         "the listener's certificate shares names with another listener's on the same port",
-        "no action needed: clients that reuse a connection for another hostname get 421 and reconnect";
+        "without HTTP/3, no action is needed: clients that reuse a connection for another hostname get 421 and reconnect; with HTTP/3, see docs/tasks/http3.md";
     TLS_OPTION_OF_OTHER_CONTROLLER = "PC0332" Info "",
         "a TLS option of another implementation is ignored",
         "no action needed: it is meant for another controller";

@@ -174,10 +174,10 @@ mod tests {
     /// Otherwise a long run would fail at its end.
     #[test]
     fn the_measurements_page_has_a_place_for_each_result() {
-        for start in [CONTROL_PLANE_BLOCK, EDGE_BLOCK, SOAK_BLOCK] {
+        for start in [CONTROL_PLANE_BLOCK, DISTANT_BLOCK, EDGE_BLOCK, SOAK_BLOCK] {
             let page = with_block(MEASUREMENTS, start, "figures\n").unwrap();
             assert_eq!(page.matches(&format!("{start}\n\nfigures\n\n{BLOCK_END}\n")).count(), 1);
-            assert_eq!(page.matches(BLOCK_END).count(), 3);
+            assert_eq!(page.matches(BLOCK_END).count(), 4);
         }
     }
 
