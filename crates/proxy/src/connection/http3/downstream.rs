@@ -132,6 +132,9 @@ impl<'s> Http3<'s> {
     /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the
     /// response is truncated.
     pub(super) fn abort(&mut self, error: &ProxyError) {
+        if self.ended {
+            return; // the error has its own complete response
+        }
         let code = match (error.reason, error.code) {
             (Reason::BadRequest, _) => Code::Message,
             (_, Some(ErrorCode::CANCEL)) => Code::RequestCancelled,
@@ -152,7 +155,7 @@ impl<'s> Http3<'s> {
 
     /// Whether the client is still sending the body of a request whose response is complete.
     pub(super) fn is_uploading(&self) -> bool {
-        self.finished && !self.was_reset && self.window_claim.is_some() && !self.receiver.has_ended()
+        self.ended && !self.was_reset && !self.receiver.has_ended()
     }
 
     /// Discards the rest of the upload, within the same bounds as for the other versions.
@@ -160,10 +163,13 @@ impl<'s> Http3<'s> {
     /// RFC 9114 §4.1 allows stopping the upload at once. But Chromium then loses the response, and after a minute repeats the
     /// request over HTTP/2.
     pub(super) async fn discard_upload(&mut self, timer: &Timer) {
-        let worker = &self.shared.worker;
-        let receiver = &mut self.receiver;
+        let worker = &Rc::clone(&self.shared.worker);
         let read = |cx: &mut Context<'_>| {
-            if worker.overload.is_short_of_memory() { Poll::Ready(0) } else { receiver.poll_discard(cx) }
+            // The response to an invalid request has not been written yet. A client that has stopped it wants no more.
+            if matches!(self.poll_flush(cx), Poll::Ready(Err(_))) || worker.overload.is_short_of_memory() {
+                return Poll::Ready(0);
+            }
+            self.receiver.poll_discard(cx)
         };
         linger::discard_body(worker, timer, read).await;
     }

@@ -7,8 +7,8 @@ use quinn::WriteError;
 
 use super::gateway;
 use crate::support::http3::{Bare, Http3, RawStream, frame, section};
-use crate::support::tls::Ca;
-use crate::support::{Backend, TestProxy, delay};
+use crate::support::tls::{Ca, http3};
+use crate::support::{Backend, Gateway, Rules, TestProxy, delay};
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -16,12 +16,12 @@ const KIB: usize = 1024;
 /// RFC 9114 §8.1.
 const NO_ERROR: u32 = 0x100;
 
-fn post<'c>(client: &'c Bare, content_type: &str) -> RawStream<'c> {
+fn post<'c>(client: &'c Bare, path: &str, content_type: &str) -> RawStream<'c> {
     let fields = [
         (":method", "POST"),
         (":scheme", "https"),
         (":authority", "a.test"),
-        (":path", "/"),
+        (":path", path),
         ("content-type", content_type),
     ];
     client.open_stream(&frame(HEADERS, &section(&fields)))
@@ -36,14 +36,27 @@ fn an_upload_is_discarded_after_an_early_response_unless_it_is_a_grpc_call() {
         connection.read_rest();
     });
     let ca = Ca::new();
-    let running = TestProxy::start(&gateway(&ca, &backend));
+    let rules = Rules::new().to("/forbidden", "web").to("/down", "down");
+    let gateway = Gateway::new()
+        .listener("a.test", http3(ca.https(&["a.test"])), rules)
+        .backend("web", &[backend.address])
+        .backend("down", &[]);
+    let running = TestProxy::start(&gateway);
     let client = Http3::bare(running.quic(), "a.test", ca.client(&["h3"]));
     let stopped = Err(WriteError::Stopped(NO_ERROR.into()));
-    for (content_type, expected) in [("text/plain", Ok(())), ("application/grpc", stopped)] {
-        let mut stream = post(&client, content_type);
-        assert_eq!(stream.head().0, 403);
-        assert_eq!(stream.frame(), Ok(None));
-        assert_eq!(client.run(stream.send.write_all(&frame(DATA, &vec![0; 4096 * KIB]))), expected);
+    // From the backend, from the proxy, and for a head that is invalid.
+    for (path, content_type, expected) in [
+        ("/forbidden", "text/plain", Ok(())),
+        ("/down", "text/plain", Ok(())),
+        ("/unknown", "text/plain", Ok(())),
+        ("invalid", "text/plain", Ok(())),
+        ("/forbidden", "application/grpc", stopped),
+    ] {
+        let mut stream = post(&client, path, content_type);
+        assert_eq!(stream.frame().unwrap().unwrap().0, HEADERS);
+        assert_eq!(stream.frame(), Ok(None), "{path}");
+        let body = frame(DATA, &vec![0; 4096 * KIB]);
+        assert_eq!(client.run(stream.send.write_all(&body)), expected, "{path}");
     }
 }
 
@@ -60,7 +73,7 @@ fn windows(limit: impl FnOnce(&mut Limits)) -> [usize; 2] {
     let client =
         Http3::bare(delay::udp(running.quic(), Duration::from_millis(5)), "a.test", ca.client(&["h3"]));
 
-    let mut stream = post(&client, "text/plain");
+    let mut stream = post(&client, "/", "text/plain");
     let body = frame(DATA, &vec![0; 4096 * KIB]);
     let initial = client.run(stream.send.write(&body)).unwrap();
     stream.write(&body[initial..513 * KIB]);
