@@ -39,13 +39,14 @@ impl Precedence {
             priority = ResponsePriority { urgency: LEAST_URGENT, is_incremental: true };
         }
 
-        let of_urgency = (i32::from(DEFAULT_URGENCY) - i32::from(priority.urgency)) * PRECEDENCES_PER_URGENCY;
+        let urgency_base =
+            (i32::from(DEFAULT_URGENCY) - i32::from(priority.urgency)) * PRECEDENCES_PER_URGENCY;
         if priority.is_incremental {
-            return Precedence(of_urgency);
+            return Precedence(urgency_base);
         }
         // RFC 9218 §10: the others are sent one after the other, in the order of their requests.
         let earlier_streams = i32::try_from(stream_number).unwrap_or(i32::MAX);
-        Precedence(of_urgency + (PRECEDENCES_PER_URGENCY - 1 - earlier_streams).max(1))
+        Precedence(urgency_base + (PRECEDENCES_PER_URGENCY - 1 - earlier_streams).max(1))
     }
 }
 

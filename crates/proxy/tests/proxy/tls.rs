@@ -312,7 +312,8 @@ impl ClientSessionStore for SharedSessionCache {
 
 #[test]
 fn a_session_resumes_in_the_process_that_takes_over_unless_its_listener_has_changed() {
-    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let backend = Backend::named("web");
+    let ca = Ca::new();
     let gateway = |options| {
         let listener = https(vec![ca.server(&["a.test"])], options);
         Gateway::new().listener("a.test", listener, rules()).backend("web", &[backend.address])

@@ -29,7 +29,7 @@ const SAMPLES_PER_ROUND_TRIP: u32 = 16;
 pub(super) struct WindowFloor {
     /// When bytes were acknowledged within the last round trip, oldest first.
     acknowledged: VecDeque<(Instant, u64)>,
-    /// Their sum.
+    /// The sum of the bytes in `acknowledged`.
     delivered: u64,
     /// The highest `delivered` of this period, and of the previous one.
     highest: [u64; 2],

@@ -29,7 +29,8 @@ fn with_other_options(gateway: Gateway, ca: &Ca) -> Gateway {
 
 /// The response for `b.test` on a QUIC connection for `a.test`, whose certificate has these names.
 fn start(names: &[&str], add_second: SecondListener) -> (TestProxy, Ca, (u16, String)) {
-    let (backend, ca) = (Backend::named("b"), Ca::new());
+    let backend = Backend::named("b");
+    let ca = Ca::new();
     let gateway = Gateway::new().listener("a.test", http3(ca.https(names)), Rules::new());
     let running = TestProxy::start(&add_second(gateway, &ca).backend("b", &[backend.address]));
     let response = Http3::connect(running.quic(), "a.test", ca.client(&["h3"])).unwrap().get("b.test", "/");
