@@ -25,6 +25,10 @@ use super::port_state::{ForwardedDatagram, PortState, Reader, Source};
 use super::predecessors::{Predecessors, RelayIndex};
 use super::relay::{self, Sent};
 
+/// How many of quinn's 32 receive buffers one system call fills. A page of each stays resident once it has been used, so
+/// with all of them, memory would rise with every larger burst for hours.
+const RECEIVE_BATCH: usize = 8;
+
 /// A worker's sockets on a port. Two workers never receive on the same one, because that would split a client's
 /// datagrams.
 pub(crate) struct Sockets {
@@ -277,6 +281,9 @@ impl AsyncUdpSocket for Socket {
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
+        let batch = bufs.len().min(RECEIVE_BATCH);
+        let (bufs, _) = bufs.split_at_mut(batch);
+
         let count = self.receive_forwarded(cx, bufs, meta);
         if count > 0 {
             return Poll::Ready(Ok(count));
