@@ -21,7 +21,7 @@ const SHORT_LINGER: Duration = Duration::from_millis(20);
 
 /// Many clients read their response only after their upload. They may send for this long, with pauses up to
 /// [`UPLOAD_PAUSE`], and at most [`UPLOAD_BYTES`]. The times are nginx's `lingering_time` and `lingering_timeout`.
-const UPLOAD_TIME: Duration = Duration::from_secs(30);
+pub(super) const UPLOAD_TIME: Duration = Duration::from_secs(30);
 pub(super) const UPLOAD_PAUSE: Duration = Duration::from_secs(5);
 const UPLOAD_BYTES: usize = 1 << 30;
 
@@ -54,7 +54,7 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection, last_requ
         discarded.clear();
         discarded.poll_fill(cx, stream, READ_BUFFER_BYTES).map(|read| read.unwrap_or(0))
     };
-    Box::pin(discard_body(worker, timer, read)).await;
+    Box::pin(discard_body(worker, timer, UPLOAD_TIME, read)).await;
 }
 
 /// Discards the rest of an upload, within its bounds and while the proxy has room. `read` yields the bytes that it has
@@ -62,14 +62,12 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection, last_requ
 pub(super) async fn discard_body(
     worker: &Worker,
     timer: &Timer,
+    max_time: Duration,
     mut read: impl FnMut(&mut Context<'_>) -> Poll<usize>,
 ) {
     let started = Instant::now();
     let mut total = 0;
-    while total < UPLOAD_BYTES
-        && started.elapsed() < UPLOAD_TIME
-        && !worker.overload.is_short_of_connections()
-    {
+    while total < UPLOAD_BYTES && started.elapsed() < max_time && !worker.overload.is_short_of_connections() {
         timer.set(UPLOAD_PAUSE);
         let Some(bytes @ 1..) = with_timeout(timer, poll_fn(&mut read)).await else { return };
         total += bytes;

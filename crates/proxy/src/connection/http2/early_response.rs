@@ -88,7 +88,7 @@ pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<De
                 _ => Poll::Ready(0),
             }
         };
-        linger::discard_body(&own_worker, &timer, read).await;
+        linger::discard_body(&own_worker, &timer, linger::UPLOAD_TIME, read).await;
 
         let Some(end) = end else { return };
         if end.last_byte.is_some() {

@@ -4,6 +4,7 @@ mod tunnel;
 
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
@@ -29,6 +30,10 @@ use crate::overload::{Account, Amount, ClientConnection, Permit, Priority};
 use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::window::UNMEASURED_BYTES;
+
+/// How long an upload may go on after its response. The other versions allow 30 s, but here ending it makes Chromium repeat
+/// the request. Their bounds on its size and its pauses apply.
+const MAX_DISCARD_TIME: Duration = Duration::from_secs(3600);
 
 /// A stream and the state of its exchange.
 pub(super) struct Http3<'s> {
@@ -158,7 +163,7 @@ impl<'s> Http3<'s> {
         self.ended && !self.was_reset && !self.receiver.has_ended()
     }
 
-    /// Discards the rest of the upload, within the same bounds as for the other versions.
+    /// Discards the rest of the upload, for up to [`MAX_DISCARD_TIME`].
     ///
     /// RFC 9114 §4.1 allows stopping the upload at once. But Chromium then loses the response, and after a minute repeats the
     /// request over HTTP/2.
@@ -171,7 +176,7 @@ impl<'s> Http3<'s> {
             }
             self.receiver.poll_discard(cx)
         };
-        linger::discard_body(worker, timer, read).await;
+        linger::discard_body(worker, timer, MAX_DISCARD_TIME, read).await;
     }
 
     /// Resolves when the client has acknowledged the whole response, or has stopped it. It does not wait for the
