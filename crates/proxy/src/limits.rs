@@ -117,6 +117,10 @@ const BUDGET_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(4095 << 20));
 pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
 /// The default stream window of HTTP/3. Only this one grows.
 pub(crate) const H3_STREAM_WINDOW: Bytes = Bytes(256 << 10);
+/// The size that the stream window of HTTP/3 grows to, in bytes. That fills a link of 150 Mbit/s with a round trip of 80 ms.
+pub(crate) const H3_GROWN_STREAM_WINDOW: usize = 7 * H3_STREAM_WINDOW.0;
+/// quinn grows a stream's window when this many of its bytes have been read. The initial window must be larger.
+pub(crate) const H3_STREAM_GROWTH_THRESHOLD: usize = H3_GROWN_STREAM_WINDOW / 8;
 /// The default connection window of HTTP/3. Only this one is extended for request bodies that are not read.
 pub(crate) const H3_CONNECTION_WINDOW: Bytes = Bytes(1 << 20);
 

@@ -26,7 +26,7 @@ mod predecessors;
 mod relay;
 mod secret_file;
 mod socket;
-pub(crate) mod stream_window;
+mod stream_window;
 
 pub(crate) use endpoint::{EndpointSetup, serve};
 pub(crate) use handover::PreparedPort;

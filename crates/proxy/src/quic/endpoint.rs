@@ -17,10 +17,9 @@ use super::crypto::Crypto;
 use super::identity::Keys;
 use super::port_state::PortState;
 use super::socket::{Socket, Sockets};
-use super::stream_window;
 use crate::connection::http3;
 use crate::connection::http3::unvalidated::UnvalidatedHandshakes;
-use crate::limits::{H3_CONNECTION_WINDOW, H3_STREAM_WINDOW, Limits};
+use crate::limits::{H3_CONNECTION_WINDOW, H3_GROWN_STREAM_WINDOW, H3_STREAM_WINDOW, Limits};
 use crate::listen::OpenPort;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
@@ -112,8 +111,7 @@ fn server_config(
     let mut transport = transport(&worker.shared.options.limits);
     transport.congestion_controller_factory(Arc::<Controllers>::clone(controllers));
     if grows_stream_windows {
-        transport
-            .stream_receive_window(VarInt::try_from(stream_window::GROWN_BYTES).map_err(io::Error::other)?);
+        transport.stream_receive_window(VarInt::try_from(H3_GROWN_STREAM_WINDOW).map_err(io::Error::other)?);
     }
 
     let crypto = Crypto::new(&worker.shared, &worker.metrics, setup.port.address, grows_stream_windows);
@@ -170,7 +168,7 @@ impl Acceptor {
         let limits = &self.worker.shared.options.limits;
         let has_default_windows = limits.h3_window_bytes == H3_STREAM_WINDOW
             && limits.h3_connection_window_bytes == H3_CONNECTION_WINDOW;
-        let has_room = self.worker.window_budget.has_room_for(stream_window::GROWN_BYTES)
+        let has_room = self.worker.window_budget.has_room_for(H3_GROWN_STREAM_WINDOW)
             && self.worker.overload.has_uncontended_memory(MIN_POOL_FOR_GROWTH);
         if has_default_windows && has_room { &self.with_growing_windows } else { &self.with_fixed_windows }
     }

@@ -1,6 +1,6 @@
 //! Lets the receive window of a stream grow, although quinn has one size for all streams of a connection.
 //!
-//! quinn is given the grown size, and the client is told the initial one in the handshake. quinn raises a stream's limit
+//! quinn is given [the grown size](crate::limits::H3_GROWN_STREAM_WINDOW), and the client is told the initial one in the handshake. quinn raises a stream's limit
 //! once an eighth of its window has been read, which is a little less than the initial size. So the window of a stream that
 //! is not read stays small, and that of a large upload grows. The connection's window bounds a client that ignores this.
 
@@ -9,11 +9,6 @@ use quinn_proto::coding::Codec as _;
 use quinn_proto::transport_parameters::TransportParameters;
 
 use crate::limits::H3_STREAM_WINDOW;
-
-/// The size of a grown window, in bytes. It fills a link of 150 Mbit/s with a round trip of 80 ms.
-pub(crate) const GROWN_BYTES: usize = 7 * H3_STREAM_WINDOW.0;
-/// A stream's window grows when this many of its bytes have been read.
-pub(crate) const GROWS_AFTER_BYTES: usize = GROWN_BYTES / 8;
 
 /// `initial_max_stream_data_bidi_remote`: the window of the streams that the client opens (RFC 9000 §18.2).
 const REQUEST_STREAM_WINDOW: VarInt = VarInt::from_u32(0x06);

@@ -3,7 +3,7 @@
 //! quinn does not say how much is unread, so the window covers what the open requests could hold. Credit cannot be
 //! taken back (RFC 9000 §4.1), so the extension lasts as long as the connection.
 //!
-//! The window of a stream [grows](crate::quic::stream_window) once, when most of its initial size has been read.
+//! The window of a stream grows once, when most of its initial size has been read. `quic/stream_window.rs` explains how.
 
 use std::cell::{Cell, RefCell};
 
@@ -11,8 +11,7 @@ use portcullis_http1::{Framing, RequestHead};
 use quinn::VarInt;
 
 use super::SharedConnectionState;
-use crate::limits::H3_CONNECTION_WINDOW;
-use crate::quic::stream_window;
+use crate::limits::{H3_CONNECTION_WINDOW, H3_GROWN_STREAM_WINDOW, H3_STREAM_GROWTH_THRESHOLD};
 use crate::window::WindowExtension;
 
 /// The state of a connection's receive window.
@@ -79,8 +78,8 @@ impl WindowClaim<'_> {
 
     /// Follows the growth of the stream's window, once this many bytes of the stream have been read.
     pub(super) fn note_read(&mut self, read_bytes: usize) {
-        if self.shared.receive_window.grows_stream_windows && read_bytes >= stream_window::GROWS_AFTER_BYTES {
-            self.grow_to(stream_window::GROWN_BYTES);
+        if self.shared.receive_window.grows_stream_windows && read_bytes >= H3_STREAM_GROWTH_THRESHOLD {
+            self.grow_to(H3_GROWN_STREAM_WINDOW);
         }
     }
 
