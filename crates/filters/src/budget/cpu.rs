@@ -156,7 +156,10 @@ impl CpuShare {
     #[doc(hidden)]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let queue = &*self.queue;
-        let has_queued = self.position.is_some() || self.admitted_in == Some(queue.round.get());
+        // A request that is still in the queue must stay there. One direction of a transfer may just have queued it, and
+        // would never be woken if the other one took it out.
+        let was_woken = self.position.is_some_and(|position| !queue.waiting.borrow().contains_key(&position));
+        let has_queued = was_woken || self.admitted_in == Some(queue.round.get());
         if queue.is_throttled.get() && !(has_queued && queue.has_time()) {
             let next_position = || queue.next_position.replace(queue.next_position.get() + 1);
             queue
@@ -269,6 +272,21 @@ mod tests {
 
     fn is_ready(share: &mut CpuShare) -> bool {
         share.poll_ready(&mut Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    #[test]
+    fn a_request_that_has_just_been_queued_is_not_admitted_by_asking_again() {
+        let scheduler = CpuScheduler::default();
+        let cx = &mut Context::from_waker(Waker::noop());
+        let mut first = scheduler.share("a");
+        first.count(CpuScheduler::TIME_SLICE);
+        assert!(first.poll_ready(cx).is_pending());
+        scheduler.start_round(Instant::now());
+
+        let mut second = scheduler.share("a");
+        assert_eq!([second.poll_ready(cx), second.poll_ready(cx)], [Poll::Pending; 2]);
+        scheduler.start_round(Instant::now());
+        assert!(second.poll_ready(cx).is_ready());
     }
 
     #[test]

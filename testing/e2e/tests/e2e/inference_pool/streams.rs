@@ -179,8 +179,8 @@ fn a_prompt_of_8_mib_arrives_whole() {
         assert!(response.text().split_once("\r\n\r\n").unwrap().1 == prompt, "{engine:?}: the body differs");
 
         let call = post_http2(engines.address(engine), http2, prompt.clone().into());
-        let (body, trailers) =
-            runtime().block_on(async { tokio::time::timeout(PATIENCE, call).await }).unwrap();
+        let response = runtime().block_on(async { tokio::time::timeout(PATIENCE, call).await });
+        let (body, trailers) = response.unwrap_or_else(|_| panic!("{engine:?}: no response over HTTP/2"));
         assert!(body == prompt.as_bytes(), "{engine:?}: the body differs over HTTP/2");
         assert_eq!(trailers.unwrap()["grpc-status"], "0", "{engine:?}");
     }
