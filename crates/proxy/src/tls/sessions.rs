@@ -183,7 +183,7 @@ fn prepare(
     // Only the model's own comparison tells whether client validation is the same, so its sessions end with the process.
     let new_issuer = || match server.clients {
         Some(_) => ticket_keys.unique_issuer(),
-        None => Ok(ticket_keys.named_issuer(&format!("{address:?} {id:?} {:?} {alpn:?}", server.options))),
+        None => Ok(ticket_keys.named_issuer((address, id, &server.options, alpn))),
     };
     let state = kept.map_or_else(|| ResumptionState::new(kinds, new_issuer), Ok);
     let prepared = state

@@ -4,6 +4,7 @@
 //! An issuer accepts only its own tickets.
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,10 +12,12 @@ use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, Unbou
 use aws_lc_rs::rand;
 use rustls::server::ProducesTickets;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 /// A key encrypts for this many seconds, and decrypts for as long again. Then its sessions cannot be decrypted any more.
 const ROTATION_SECONDS: u32 = 6 * 3600;
+
+/// About the length of an issuer's name with the default TLS options.
+const USUAL_NAME_BYTES: usize = 384;
 
 type Secret = [u8; 32];
 
@@ -62,14 +65,30 @@ impl TicketKeys {
     }
 
     /// An issuer that shares its tickets with those of the same name, also in the next process.
-    pub(super) fn named_issuer(&self, name: &str) -> Arc<dyn ProducesTickets> {
-        Arc::new(Issuer { keys: self.clone(), id: Sha256::digest(name).into() })
+    pub(super) fn named_issuer(&self, name: impl Hash) -> Arc<dyn ProducesTickets> {
+        let mut bytes = NameBytes(Vec::with_capacity(USUAL_NAME_BYTES));
+        name.hash(&mut bytes);
+        Arc::new(Issuer { keys: self.clone(), id: bytes.0 })
     }
 
     /// An issuer that shares its tickets with no other.
     pub(super) fn unique_issuer(&self) -> Result<Arc<dyn ProducesTickets>, rustls::Error> {
-        let id = random().ok_or(rustls::Error::FailedToGetRandomBytes)?;
-        Ok(Arc::new(Issuer { keys: self.clone(), id }))
+        let id: Secret = random().ok_or(rustls::Error::FailedToGetRandomBytes)?;
+        Ok(Arc::new(Issuer { keys: self.clone(), id: id.to_vec() }))
+    }
+}
+
+/// Collects all that a value gives to a hasher, which differs for different values. Formatting and digesting a listener's
+/// settings would double the cost of adding it.
+struct NameBytes(Vec<u8>);
+
+impl Hasher for NameBytes {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0.len() as u64
     }
 }
 
@@ -86,7 +105,7 @@ fn key(secret: &Secret) -> Option<LessSafeKey> {
 
 struct Issuer {
     keys: TicketKeys,
-    id: [u8; 32],
+    id: Vec<u8>,
 }
 
 impl fmt::Debug for Issuer {
@@ -100,7 +119,7 @@ impl Issuer {
         let (encrypted, nonce) = ticket.split_last_chunk::<NONCE_LEN>()?;
         let nonce = Nonce::assume_unique_for_key(*nonce);
         let mut session = encrypted.to_vec();
-        let length = key(secret)?.open_in_place(nonce, Aad::from(self.id), &mut session).ok()?.len();
+        let length = key(secret)?.open_in_place(nonce, Aad::from(&self.id), &mut session).ok()?.len();
         session.truncate(length);
         Some(session)
     }
@@ -120,7 +139,7 @@ impl ProducesTickets for Issuer {
         let key = key(&self.keys.secrets()?.current)?;
         let nonce = random::<NONCE_LEN>()?;
         let mut ticket = session.to_vec();
-        key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(self.id), &mut ticket)
+        key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(&self.id), &mut ticket)
             .ok()?;
         ticket.extend_from_slice(&nonce);
         Some(ticket)
