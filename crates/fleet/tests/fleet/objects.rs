@@ -207,7 +207,7 @@ fn pod_inputs(case: &Case) -> PodInputs {
     let program = match case.native {
         true => Program::Native(Native { image: "portcullis:1".into(), arguments: vec!["proxy".into()] }),
         false => Program::Envoy(Envoy {
-            image: "docker.io/envoyproxy/envoy:distroless-v1.40.0".into(),
+            image: "docker.io/envoyproxy/envoy:distroless-v1.40.2".into(),
             own_image: "portcullis:1".into(),
             bootstrap: "{}".into(),
             files: Default::default(),

@@ -68,7 +68,7 @@ expect:
             - {name: portcullis-drain, image: "portcullis:1", args: [install, /opt/portcullis]}
           containers:
             - name: envoy
-              image: docker.io/envoyproxy/envoy:distroless-v1.40.0
+              image: docker.io/envoyproxy/envoy:distroless-v1.40.2
               command: [envoy]
               args:
                 - --config-path

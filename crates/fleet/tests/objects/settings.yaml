@@ -128,7 +128,7 @@ expect:
             - {name: certs, secret: {secretName: certs}}
           initContainers: [{name: portcullis-drain}, {name: first, image: "busybox:1"}]
           containers:
-            - image: registry.example.com:5000/envoy:distroless-v1.40.0
+            - image: registry.example.com:5000/envoy:distroless-v1.40.2
               args:
                 - --config-path
                 - /etc/portcullis/bootstrap/bootstrap.json

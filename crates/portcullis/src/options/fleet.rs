@@ -50,7 +50,7 @@ pub(crate) struct FleetOptions {
     /// namespace, on the port of --xds-listen)
     #[arg(long, value_name = "HOST:PORT", value_parser = values::host_and_port)]
     xds_address: Option<(String, u16)>,
-    /// The Envoy image, unless an EnvoyProxy sets one (default: docker.io/envoyproxy/envoy:distroless-v1.40.0)
+    /// The Envoy image, unless an EnvoyProxy sets one (default: docker.io/envoyproxy/envoy:distroless-v1.40.2)
     #[arg(long, value_name = "IMAGE")]
     envoy_image: Option<String>,
     /// The Portcullis image, used for native proxies and to drain Envoy pods (default: portcullis, tagged with this
@@ -76,7 +76,7 @@ const DEFAULT_XDS_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSP
 /// The default of `--xds-ca-overlap`. Kubelets propagate a changed Secret to its pods within minutes.
 const DEFAULT_CA_OVERLAP: Duration = Duration::from_secs(3600);
 /// The Envoy version that the xDS resources are tested with.
-const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.0";
+const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.2";
 /// The image name that `deploy/` uses.
 const IMAGE: &str = concat!("portcullis:", env!("CARGO_PKG_VERSION"));
 
