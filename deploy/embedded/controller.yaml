@@ -56,6 +56,8 @@ spec:
             periodSeconds: 2
           livenessProbe:
             httpGet: {host: 127.0.0.1, path: /livez, port: 9975}
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -63,6 +63,8 @@ spec:
             periodSeconds: 2
           livenessProbe:
             httpGet: {path: /livez, port: admin}
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

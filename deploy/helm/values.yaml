@@ -233,13 +233,18 @@ serviceAccount:
 
 podAnnotations: {}
 podLabels: {}
+# Of the controller. Defaults to requests of 100m and 128Mi. Any value replaces both, and {requests: {}} sets none.
 resources: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
 topologySpreadConstraints: []
+# An existing PriorityClass for the controller's pods. Fleets have fleet.priorityClassName.
 priorityClassName: ""
 
 # Keeps a controller running while nodes are drained. Fleets only.
 podDisruptionBudget:
   create: false
+  # At most one of the two, as a number or a percentage. Defaults to maxUnavailable: 1.
+  minAvailable: null
+  maxUnavailable: null

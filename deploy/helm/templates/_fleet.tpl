@@ -18,7 +18,7 @@ After `helm upgrade --reuse-values` from an older chart any of these values may 
 {{- $_ := set $defaults "envoyHpa" (include "portcullis.fleetAutoscaler" $fleet.autoscaling | fromJson) }}
 {{- end }}
 {{- if dig "podDisruptionBudget" "create" false $fleet }}
-{{- $_ := set $defaults "envoyPDB" (include "portcullis.fleetBudget" $fleet.podDisruptionBudget | fromJson) }}
+{{- $_ := set $defaults "envoyPDB" (include "portcullis.budget" (list "fleet.podDisruptionBudget" $fleet.podDisruptionBudget) | fromJson) }}
 {{- end }}
 {{- with include "portcullis.fleetService" (dig "service" dict $fleet) | fromJson }}
 {{- $_ := set $defaults "envoyService" . }}
@@ -82,13 +82,13 @@ After `helm upgrade --reuse-values` from an older chart any of these values may 
 {{- toJson $autoscaler }}
 {{- end }}
 
-{{/* An EnvoyProxy's envoyPDB, from `fleet.podDisruptionBudget`. A bound may be 0. */}}
-{{- define "portcullis.fleetBudget" -}}
+{{/* The bound of a disruption budget, from a list of the name and the content of its values. A bound may be 0. */}}
+{{- define "portcullis.budget" -}}
 {{- $budget := dict }}
-{{- range $bound, $value := pick . "minAvailable" "maxUnavailable" }}
+{{- range $bound, $value := pick (last .) "minAvailable" "maxUnavailable" }}
 {{- if not (kindIs "invalid" $value) }}{{ $_ := set $budget $bound $value }}{{ end }}
 {{- end }}
-{{- if gt (len $budget) 1 }}{{ fail "fleet.podDisruptionBudget takes minAvailable or maxUnavailable, not both." }}{{ end }}
+{{- if gt (len $budget) 1 }}{{ fail (printf "%s takes minAvailable or maxUnavailable, not both." (first .)) }}{{ end }}
 {{- toJson ($budget | default (dict "maxUnavailable" 1)) }}
 {{- end }}
 

@@ -107,10 +107,9 @@ spec:
             periodSeconds: 2
           livenessProbe:
             httpGet: {{ if $fleet }}{path: /livez, port: admin}{{ else }}{host: 127.0.0.1, path: /livez, port: 9975}{{ end }}
-          {{- with .Values.resources }}
+          {{- /* Helm would merge a default in values.yaml, and so put a request above a lower limit. */}}
           resources:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
+            {{- toYaml (.Values.resources | default (dict "requests" (dict "cpu" "100m" "memory" "128Mi"))) | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -28,7 +28,7 @@ metadata:
   labels:
     {{- include "portcullis.labels" . | nindent 4 }}
 spec:
-  maxUnavailable: 1
+  {{- include "portcullis.budget" (list "podDisruptionBudget" .Values.podDisruptionBudget) | fromJson | toYaml | nindent 2 }}
   selector:
     matchLabels:
       {{- include "portcullis.selector" . | nindent 6 }}

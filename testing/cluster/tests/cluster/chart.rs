@@ -314,6 +314,41 @@ fn values_have_their_effect() {
     assert_eq!(arguments(&objects, "portcullis"), expected);
 }
 
+/// Values replace the default requests as a whole, so that no request exceeds a lower limit.
+#[test]
+fn the_controller_has_requests_unless_its_resources_are_set() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    for (values, expected) in [
+        ("", json!({"requests": {"cpu": "100m", "memory": "128Mi"}})),
+        ("resources: {limits: {memory: 100Mi}}", json!({"limits": {"memory": "100Mi"}})),
+        ("resources: {requests: {}}", json!({"requests": {}})),
+    ] {
+        let objects = rendered("portcullis", "portcullis", values);
+        let pod = &objects["\"Deployment\" \"portcullis\""]["spec"]["template"]["spec"];
+        assert_eq!(pod["containers"][0]["resources"], expected, "{values}");
+    }
+}
+
+#[test]
+fn the_controllers_disruption_budget_has_one_bound() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    for (bound, mut expected) in [
+        ("", json!({"maxUnavailable": 1})),
+        ("maxUnavailable: 0", json!({"maxUnavailable": 0})),
+        ("minAvailable: 2", json!({"minAvailable": 2})),
+        ("minAvailable: 50%", json!({"minAvailable": "50%"})),
+    ] {
+        let values = format!("podDisruptionBudget: {{create: true, {bound}}}");
+        let objects = rendered("portcullis", "portcullis", &values);
+        expected["selector"] = objects["\"Deployment\" \"portcullis\""]["spec"]["selector"].clone();
+        assert_eq!(objects["\"PodDisruptionBudget\" \"portcullis\""]["spec"], expected, "{bound}");
+    }
+}
+
 /// The GatewayClass can be omitted, and an address pool replaces the node's addresses.
 #[test]
 fn optional_parts_can_be_replaced() {
@@ -374,6 +409,8 @@ fn invalid_values_are_rejected() {
         ("fleet: {kind: DaemonSet, replicas: 2}", "need fleet.kind=Deployment"),
         ("fleet: {autoscaling: {enabled: true, maxReplicas: 1}}", "must not be below minReplicas"),
         ("fleet: {podDisruptionBudget: {create: true, minAvailable: 1, maxUnavailable: 0}}", "not both"),
+        ("podDisruptionBudget: {create: true, minAvailable: 1, maxUnavailable: 0}", "not both"),
+        ("podDisruptionBudget: {minAvailable: half}", "minAvailable"),
         ("fleet: {service: {loadBalancerSourceRanges: [office]}}", "loadBalancerSourceRanges"),
         (
             "fleet: {service: {type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}}",
