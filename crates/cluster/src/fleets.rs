@@ -7,8 +7,8 @@
 //!
 //! Read in this order: [`FleetInputs`] (which fleets exist), [`FleetWriter`], `observed` (the live objects), `diff`
 //! (the actions needed), `executor` (running them), `status` (a fleet's addresses and readiness) with
-//! `nodes` and `load_balancer`, [`FleetServiceTracker`] (a fleet's IP families and where its pods run), and [`FleetPods`]
-//! (where their metrics are).
+//! `nodes` and `load_balancer`, `rollouts` (whether its pods follow its workload), [`FleetServiceTracker`] (a fleet's IP
+//! families and where its pods run), and [`FleetPods`] (where their metrics are).
 
 mod desired;
 mod diff;
@@ -19,6 +19,7 @@ mod nodes;
 mod observed;
 mod pods;
 mod reconciler;
+mod rollouts;
 mod services;
 mod status;
 #[cfg(test)]
@@ -38,6 +39,7 @@ use crate::deletions::{Basis, Namespaces};
 pub(crate) use desired::declared_ports;
 pub use desired::{EffectiveEnvoyProxy, FleetInputs};
 pub use pods::{FleetPod, FleetPods};
+pub use rollouts::StalledRollouts;
 pub use services::{FleetServiceTracker, PodLocation, PodLocations};
 
 /// The desired state of a fleet.
@@ -128,6 +130,7 @@ pub struct FleetWriter {
     desired: watch::Sender<Option<Arc<DesiredState>>>,
     statuses: mpsc::UnboundedReceiver<FleetStatus>,
     pods: watch::Receiver<Option<Arc<FleetPods>>>,
+    stalled_rollouts: watch::Receiver<StalledRollouts>,
     secret_events: broadcast::Sender<SecretEvent>,
     /// Aborted on drop.
     _tasks: JoinSet<()>,
@@ -144,9 +147,10 @@ impl FleetWriter {
         let reconciler =
             reconciler::Reconciler::new(client, controller, leading, desired_receiver, status_sender);
         let pods = reconciler.pods();
+        let stalled_rollouts = reconciler.stalled_rollouts();
         let secret_events = reconciler.secret_events();
         tasks.spawn(reconciler.run());
-        FleetWriter { desired, statuses, pods, secret_events, _tasks: tasks }
+        FleetWriter { desired, statuses, pods, stalled_rollouts, secret_events, _tasks: tasks }
     }
 
     /// Follows the running pods of fleets, whether or not this controller is the leader. `None` while they have not been
@@ -154,6 +158,13 @@ impl FleetWriter {
     #[must_use]
     pub fn pods(&self) -> watch::Receiver<Option<Arc<FleetPods>>> {
         self.pods.clone()
+    }
+
+    /// Follows the stalled rollouts of fleets, whether or not this controller is the leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stalled_rollouts(&self) -> watch::Receiver<StalledRollouts> {
+        self.stalled_rollouts.clone()
     }
 
     /// Follows the Secrets that have a fleet's label. This writer does not maintain them.

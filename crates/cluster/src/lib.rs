@@ -65,6 +65,8 @@ pub use connect::{ConnectError, ConnectOptions, connect};
 pub use deprecated::*;
 pub use events::EventWriter;
 pub use finalizers::ClassFinalizer;
+#[doc(hidden)]
+pub use fleets::StalledRollouts;
 pub use fleets::{
     DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetPod, FleetPods, FleetServiceTracker, FleetStatus,
     FleetWriter, PodLocation, PodLocations, SecretEvent,

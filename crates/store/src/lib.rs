@@ -39,7 +39,7 @@ pub use references::{
 };
 pub use report::{
     AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, OidcKey, PublishedAddress, Report,
-    ReportKey, Transport, listener_key,
+    ReportKey, Transport, listener_key, rollout_key,
 };
 pub use store::Store;
 

@@ -28,7 +28,8 @@ pub enum Report {
     FleetWildcards(ObjectKey, Arc<[IpAddr]>),
     /// The errors that a load balancer reports for a fleet's Service, in one line.
     LoadBalancerError(ObjectKey, Arc<str>),
-    /// Why a fleet's Kubernetes objects cannot be brought up to date.
+    /// Why a fleet's Kubernetes objects cannot be brought up to date. With the key of a fleet's rollout, it says why
+    /// the pods do not follow those objects.
     FleetUpdateError(ObjectKey, Arc<str>),
     /// An engine rejected the configuration generated from an object, with these distinct messages. It keeps
     /// serving the previous configuration.
@@ -76,6 +77,13 @@ pub enum Report {
 #[must_use]
 pub fn listener_key(owner: &ObjectKey, listener: &str) -> ObjectKey {
     ObjectKey::new(owner.kind, &owner.namespace, format!("{}/{listener}", owner.name))
+}
+
+/// The subject of reports about the rollout of a fleet's pods. No object and no listener can have this name.
+#[doc(hidden)]
+#[must_use]
+pub fn rollout_key(fleet: &ObjectKey) -> ObjectKey {
+    ObjectKey::new(fleet.kind, &fleet.namespace, format!("{}//rollout", fleet.name))
 }
 
 /// The random key that all replicas share, and from which each policy's own key is derived. Debug output omits it.

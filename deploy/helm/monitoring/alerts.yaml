@@ -238,6 +238,15 @@ groups:
         annotations:
           summary: Pods of a fleet are not connected, or do not acknowledge their configuration.
           description: "{{ $value }} pods of the fleet {{ $labels.fleet }} are not current. A controller's dashboard names them."
+      - alert: PortcullisFleetRolloutStalled
+        expr: max by (job, fleet) (portcullis_fleet_rollout_stalled) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The rollout of a fleet has stalled, so an update does not reach its pods.
+          description: >-
+            Pods of the fleet {{ $labels.fleet }} are outdated or missing. The condition portcullis.dev/FleetProgressing of
+            its Gateway has the cause.
       - alert: PortcullisStatusWritesFailing
         expr: sum by (job) (rate(portcullis_status_writes_total{result="failed"}[5m])) > 0
         for: 10m

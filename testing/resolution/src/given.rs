@@ -191,6 +191,7 @@ fn http_challenges(hostnames: &[&str]) -> Result<Report, String> {
 /// - `KIND/NAME reached: [IP or name…]`: its external addresses
 /// - `KIND/NAME binds: [IP…]`: its wildcard addresses
 /// - `KIND/NAME load balancer: text`: its load balancer's error
+/// - `KIND/NAME update: text`, `KIND/NAME rollout: text`: why its objects, or its pods, are not updated
 /// - `KIND/NAME IP:port: …`: the result of a bind
 /// - `KIND/NAME refused: [text…]`: the engine's errors, for an object of any kind
 /// - `EnvoyPatchPolicy/NAME misses: text`: the resource that does not exist
@@ -207,6 +208,10 @@ fn fleet_report(fleet: &str, what: &str, outcome: &Value) -> Result<Report, Stri
         "binds" => Report::FleetWildcards(fleet, texts.filter_map(|ip| ip.parse().ok()).collect()),
         "load balancer" => Report::LoadBalancerError(fleet, outcome.as_str().unwrap_or_default().into()),
         "update" => Report::FleetUpdateError(fleet, outcome.as_str().unwrap_or_default().into()),
+        "rollout" => Report::FleetUpdateError(
+            portcullis_store::rollout_key(&fleet),
+            outcome.as_str().unwrap_or_default().into(),
+        ),
         "misses" => Report::PatchResourceMissing(fleet, outcome.as_str().unwrap_or_default().into()),
         "refused" => Report::EngineRefused(fleet, texts.map(Arc::from).collect()),
         point => {

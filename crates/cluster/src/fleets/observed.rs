@@ -17,6 +17,7 @@ use super::load_balancer::Attempt;
 use super::nodes::{NodeState, SliceState, node_port_addresses};
 use super::pods::{FleetPods, ObservedPod};
 use super::reconciler::Message;
+use super::rollouts::UnsettledPod;
 use crate::message::Event;
 use crate::raw::RawObject;
 use crate::watch::{self, Selector};
@@ -79,6 +80,8 @@ pub(super) struct ObservedState {
     attempts: BTreeMap<Name, Attempt>,
     /// Those that are running.
     pods: BTreeMap<Name, ObservedPod>,
+    /// The pods that are not ready, or are being deleted.
+    unsettled_pods: BTreeMap<Name, UnsettledPod>,
     /// Objects of lists that are still in progress.
     listing: BTreeMap<FleetWatch, Vec<RawObject>>,
     complete: BTreeSet<FleetWatch>,
@@ -131,6 +134,10 @@ impl ObservedState {
         pods
     }
 
+    pub(super) fn unsettled_pods(&self, namespace: &str) -> impl Iterator<Item = &UnsettledPod> {
+        in_namespace(&self.unsettled_pods, namespace)
+    }
+
     /// Handles a watch event.
     pub(super) fn handle_event(&mut self, watch: FleetWatch, event: Event) {
         let target = watch.target;
@@ -150,7 +157,10 @@ impl ObservedState {
                 WatchTarget::Nodes => drop(self.nodes.remove(object.name())),
                 WatchTarget::Slices => drop(self.slices.remove(&name(&object))),
                 WatchTarget::Events => drop(self.attempts.remove(&name(&object))),
-                WatchTarget::Pods => drop(self.pods.remove(&name(&object))),
+                WatchTarget::Pods => {
+                    self.pods.remove(&name(&object));
+                    self.unsettled_pods.remove(&name(&object));
+                }
                 WatchTarget::Secrets => {}
             },
             Event::Failed(failure) => {
@@ -172,7 +182,10 @@ impl ObservedState {
             WatchTarget::Nodes => self.nodes.clear(),
             WatchTarget::Slices => self.slices.retain(|(namespace, _), _| is_outside(namespace)),
             WatchTarget::Events => self.attempts.retain(|(namespace, _), _| is_outside(namespace)),
-            WatchTarget::Pods => self.pods.retain(|(namespace, _), _| is_outside(namespace)),
+            WatchTarget::Pods => {
+                self.pods.retain(|(namespace, _), _| is_outside(namespace));
+                self.unsettled_pods.retain(|(namespace, _), _| is_outside(namespace));
+            }
             WatchTarget::Secrets => {}
         }
     }
@@ -187,10 +200,16 @@ impl ObservedState {
             WatchTarget::Events => {
                 self.attempts.extend(Attempt::from_event(&object).map(|one| (name(&object), one)));
             }
-            WatchTarget::Pods => match ObservedPod::from_pod(&object) {
-                Some(pod) => drop(self.pods.insert(name(&object), pod)),
-                None => drop(self.pods.remove(&name(&object))),
-            },
+            WatchTarget::Pods => {
+                match ObservedPod::from_pod(&object) {
+                    Some(pod) => drop(self.pods.insert(name(&object), pod)),
+                    None => drop(self.pods.remove(&name(&object))),
+                }
+                match UnsettledPod::from_pod(&object) {
+                    Some(pod) => drop(self.unsettled_pods.insert(name(&object), pod)),
+                    None => drop(self.unsettled_pods.remove(&name(&object))),
+                }
+            }
             WatchTarget::Secrets => {}
         }
     }

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep_until};
 use super::diff::{Action, actions, orphaned, owned_by};
 use super::executor::{Executor, REQUEST_TIMEOUT};
 use super::observed::{FleetWatch, ObservedState, WatchTarget, start_watch};
+use super::rollouts::{RolloutTracker, StalledRollouts};
 use super::status::fleet_status;
 use super::{DesiredFleet, DesiredFleets, DesiredState, FleetPods, FleetStatus, SecretEvent};
 use crate::deletions::Ground;
@@ -58,6 +59,8 @@ pub(super) struct Reconciler {
     desired: watch::Receiver<Option<Arc<DesiredState>>>,
     status_sender: mpsc::UnboundedSender<FleetStatus>,
     pods: watch::Sender<Option<Arc<FleetPods>>>,
+    rollouts: RolloutTracker,
+    stalled_rollouts: watch::Sender<StalledRollouts>,
     secret_events: broadcast::Sender<SecretEvent>,
     inbox: mpsc::Receiver<Message>,
     executor: Executor,
@@ -92,6 +95,8 @@ impl Reconciler {
             desired,
             status_sender,
             pods: watch::Sender::default(),
+            rollouts: RolloutTracker::default(),
+            stalled_rollouts: watch::Sender::default(),
             secret_events: broadcast::Sender::new(MESSAGE_QUEUE_CAPACITY),
             inbox,
             executor,
@@ -110,6 +115,10 @@ impl Reconciler {
         self.pods.subscribe()
     }
 
+    pub(super) fn stalled_rollouts(&self) -> watch::Receiver<StalledRollouts> {
+        self.stalled_rollouts.subscribe()
+    }
+
     pub(super) fn secret_events(&self) -> broadcast::Sender<SecretEvent> {
         self.secret_events.clone()
     }
@@ -126,15 +135,16 @@ impl Reconciler {
             };
             tokio::select! {
                 () = debounce => {
-                    reconcile_at = None;
                     self.reconcile();
+                    reconcile_at = self.rollouts.take_deadline();
                     continue;
                 }
                 changed = self.desired.changed() => if changed.is_err() { return },
                 changed = self.leading.changed() => if changed.is_err() { return },
                 Some(message) = self.inbox.recv() => self.handle(message),
             }
-            reconcile_at.get_or_insert_with(|| Instant::now() + DEBOUNCE);
+            let debounced = Instant::now() + DEBOUNCE;
+            reconcile_at = Some(reconcile_at.map_or(debounced, |planned| planned.min(debounced)));
         }
     }
 
@@ -209,7 +219,15 @@ impl Reconciler {
             self.started.clear();
             self.failures.clear();
         }
+        self.publish_rollouts(fleets);
         self.report_statuses(fleets);
+    }
+
+    fn publish_rollouts(&mut self, fleets: &DesiredFleets) {
+        let stalled = self.rollouts.update(&self.observed, fleets, Instant::now());
+        if *self.stalled_rollouts.borrow() != stalled {
+            self.stalled_rollouts.send_replace(stalled);
+        }
     }
 
     fn publish_pods(&self) {

@@ -34,15 +34,13 @@ pub(super) fn fleet_status(
             (owned_by(observed, uid).map(|(id, _)| id.clone()).collect(), Some(why))
         }
     };
-    // When a Gateway is deleted and created again, the old one's objects still have these names for a while.
-    let is_current = |object: &&RawObject| owner(object).is_none_or(|owner| owner == &**desired.uid());
-    let live = |id: &ObjectId| observed.get(id).filter(is_current);
+    let live = |id: &ObjectId| live_object(observed, desired, id);
     // The Service that it has counts while it has no listener, and until its replacement exists.
     let is_service = |id: &ObjectId| id.resource == Resource::Service;
     let desired_service = ids.iter().filter(|id| is_service(id)).find_map(|id| Some((id, live(id)?)));
     let service =
         desired_service.or_else(|| owned_by(observed, desired.uid()).find(|(id, _)| is_service(id)));
-    let workload = ids.iter().find(|id| matches!(id.resource, Resource::Deployment | Resource::DaemonSet));
+    let workload = ids.iter().find(|id| is_workload(id.resource));
     let not_ready = workload.and_then(|workload| not_ready_reason(workload, live(workload)));
     let is_ready = workload.is_some() && not_ready.is_none();
     FleetStatus {
@@ -52,6 +50,36 @@ pub(super) fn fleet_status(
         load_balancer_error: service.and_then(|(id, object)| load_balancer_error(observed, id, object)),
         update_error: update_error.cloned(),
     }
+}
+
+/// A fleet's live Deployment or DaemonSet.
+pub(super) fn live_workload<'a>(
+    observed: &'a ObservedState,
+    desired: &DesiredFleet,
+) -> Option<(ObjectId, &'a RawObject)> {
+    let workload = match desired {
+        DesiredFleet::Objects { manifests, .. } => {
+            id(manifests.iter().find(|manifest| is_workload(manifest.resource))?)
+        }
+        DesiredFleet::Stay { uid, .. } => {
+            owned_by(observed, uid).find(|(id, _)| is_workload(id.resource))?.0.clone()
+        }
+    };
+    let object = live_object(observed, desired, &workload)?;
+    Some((workload, object))
+}
+
+/// When a Gateway is deleted and created again, the old one's objects still have the new one's names for a while.
+fn live_object<'a>(
+    observed: &'a ObservedState,
+    desired: &DesiredFleet,
+    id: &ObjectId,
+) -> Option<&'a RawObject> {
+    observed.get(id).filter(|object| owner(object).is_none_or(|owner| owner == &**desired.uid()))
+}
+
+fn is_workload(resource: Resource) -> bool {
+    matches!(resource, Resource::Deployment | Resource::DaemonSet)
 }
 
 fn addresses(observed: &ObservedState, id: &ObjectId, object: &RawObject) -> Option<Arc<[PublishedAddress]>> {

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod load_balancers;
+mod rollouts;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

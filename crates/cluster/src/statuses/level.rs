@@ -32,6 +32,7 @@ impl Level {
                 "InsecureFrontendValidationMode",
                 "DefaultGateway",
                 "portcullis.dev/FleetNotUpdated",
+                "portcullis.dev/FleetProgressing",
                 "portcullis.dev/LoadBalancerError",
                 "portcullis.dev/PolicyNotApplied",
                 "portcullis.dev/Refused",

@@ -11,6 +11,7 @@ mod mesh;
 mod objects;
 mod peer_acks;
 mod peer_nacks;
+mod rollouts;
 mod server_tls;
 mod translation;
 
@@ -156,7 +157,12 @@ impl Fleets {
         }
         let objects =
             FleetObjects::start(Arc::clone(self), config, defaults, controllers, client, leading, tls_state);
-        let monitor = ConnectionMonitor::new(objects.pods(), config.ca_secret.namespace.clone());
+        let monitor = ConnectionMonitor::new(
+            objects.pods(),
+            objects.stalled_rollouts(),
+            config.ca_secret.namespace.clone(),
+        );
+        tokio::spawn(rollouts::report(objects.stalled_rollouts(), Arc::clone(self)));
         tokio::spawn(monitor.run(Arc::clone(self)));
         Ok(objects)
     }

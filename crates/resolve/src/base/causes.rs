@@ -211,6 +211,9 @@ causes! {
     FLEET_UPDATE_FAILED = "PC0371" Warning "UpdateFailed",
         "the Gateway's fleet cannot be created or updated",
         "correct the setting, quota or permission that the message names; a running fleet keeps serving as it is";
+    FLEET_ROLLOUT_STALLED = "PC0372" Warning "RolloutStalled",
+        "the rollout of the Gateway's fleet has stalled, so pods are outdated or missing",
+        "correct the quota, image or setting that the message names; the old pods keep serving";
     // Namespaces that are not watched.
     NAMESPACE_NOT_WATCHED = "PC0380" Error "RefNotPermitted",
         "the reference leads into a namespace that this controller does not watch",

@@ -258,6 +258,11 @@ impl<'a> View<'a> {
         self.store.fleet_update_error(fleet)
     }
 
+    /// Why the rollout of a fleet's pods has stalled, if it has.
+    pub(crate) fn fleet_rollout_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.fleet_update_error(&portcullis_store::rollout_key(fleet))
+    }
+
     /// The errors of a fleet's load balancer, if it reports any.
     pub(crate) fn load_balancer_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
         self.memo.record_input(Input::Report(ReportKey::LoadBalancerError(fleet.clone())));

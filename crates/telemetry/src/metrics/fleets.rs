@@ -16,6 +16,8 @@ pub struct FleetProxyCounts {
     pub connected: usize,
     /// Those of them that acknowledge what they are sent.
     pub current: usize,
+    /// Whether the rollout of its pods has stalled.
+    pub is_rollout_stalled: bool,
 }
 
 impl MetricFamily {
@@ -38,6 +40,9 @@ impl MetricFamily {
                 "Connected proxies that acknowledge their configuration.",
                 |counts| Some(counts.current),
             ),
+            gauge("fleet_rollout_stalled", "1 while a fleet's rollout is stalled, else 0.", |counts| {
+                Some(counts.is_rollout_stalled.into())
+            }),
         ]
     }
 

@@ -20,6 +20,7 @@ mod fleet_networks;
 mod fleet_probes;
 mod fleet_replicas;
 mod fleet_rights;
+mod fleet_rollouts;
 mod fleet_traffic;
 mod fleet_updates;
 mod fleets;

@@ -66,8 +66,9 @@ const UNIT_TESTED: [(&str, &str); 6] = [
 /// That file fires this alert too. `envoy_overload` checks that Envoy has its series.
 const ENVOY_ALERT: &str = "PortcullisEnvoyOverloaded";
 
-/// And these. The cluster test `fleet_acks` checks that fleets have their series.
-const FLEET_ALERTS: [&str; 2] = ["PortcullisProxyWithoutController", "PortcullisFleetOutdated"];
+/// And these. The cluster tests `fleet_acks` and `fleet_rollouts` check that fleets have their series.
+const FLEET_ALERTS: [&str; 3] =
+    ["PortcullisProxyWithoutController", "PortcullisFleetOutdated", "PortcullisFleetRolloutStalled"];
 
 /// And these. The tests in `dashboard::outcomes` check that a proxy has their series.
 const OUTCOME_ALERTS: [&str; 5] = [

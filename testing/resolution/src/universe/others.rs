@@ -280,6 +280,7 @@ pub(super) fn fleet(_: &'static str, picks: &mut Picks<'_>) -> Value {
     report[format!("{fleet} load balancer")] = json!(picks.of(&["mixed protocols", "no quota"]));
     if outcome == "in use" {
         report[format!("{fleet} update")] = json!("exceeded quota");
+        report[format!("{fleet} rollout")] = json!("no image");
     }
     if picks.chance(2) {
         report[format!("{fleet} binds")] = picks.value(json!([["0.0.0.0"], ["::"], ["0.0.0.0", "::"]]));

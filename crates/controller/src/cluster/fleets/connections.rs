@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portcullis_cluster::{FleetPod, FleetPods};
+use portcullis_cluster::{FleetPod, FleetPods, StalledRollouts};
 use portcullis_io::{Operation, Retry};
 use portcullis_telemetry::FleetProxyCounts;
 use tokio::sync::watch;
@@ -26,14 +26,19 @@ const MAX_NAMED: usize = 3;
 /// Follows the connections of all fleets.
 pub(super) struct ConnectionMonitor {
     pods: watch::Receiver<Option<Arc<FleetPods>>>,
+    stalled_rollouts: watch::Receiver<StalledRollouts>,
     /// The namespace of the fleets that GatewayClasses own.
     class_namespace: String,
     fleets: BTreeMap<Arc<str>, FleetConnections>,
 }
 
 impl ConnectionMonitor {
-    pub(super) fn new(pods: watch::Receiver<Option<Arc<FleetPods>>>, class_namespace: String) -> Self {
-        Self { pods, class_namespace, fleets: BTreeMap::new() }
+    pub(super) fn new(
+        pods: watch::Receiver<Option<Arc<FleetPods>>>,
+        stalled_rollouts: watch::Receiver<StalledRollouts>,
+        class_namespace: String,
+    ) -> Self {
+        Self { pods, stalled_rollouts, class_namespace, fleets: BTreeMap::new() }
     }
 
     pub(super) async fn run(mut self, fleets: Arc<Fleets>) {
@@ -58,6 +63,7 @@ impl ConnectionMonitor {
             counts.pods = pods.as_ref().map(Vec::len);
             counts.connected = own.len();
             counts.current = own.values().filter(|state| **state == ProxyState::Current).count();
+            counts.is_rollout_stalled = self.stalled_rollouts.borrow().contains_key(owner);
             all_counts.push(counts);
 
             let mut proxies = acks.peer_proxies().get(name).cloned().unwrap_or_default();

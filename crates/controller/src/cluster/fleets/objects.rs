@@ -15,6 +15,7 @@ use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_cluster::{
     Client, DesiredFleet, EffectiveEnvoyProxy, FleetServiceTracker, FleetStatus, FleetWriter, ManagedSecret,
+    StalledRollouts,
 };
 use portcullis_controller_core::{bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
@@ -133,6 +134,11 @@ impl FleetObjects {
     /// Follows the running pods of all fleets.
     pub(super) fn pods(&self) -> watch::Receiver<Option<Arc<portcullis_cluster::FleetPods>>> {
         self.writer.pods()
+    }
+
+    /// Follows the stalled rollouts of all fleets.
+    pub(super) fn stalled_rollouts(&self) -> watch::Receiver<StalledRollouts> {
+        self.writer.stalled_rollouts()
     }
 
     /// A reader of the traffic of all fleets' pods.

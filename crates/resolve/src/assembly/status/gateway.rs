@@ -25,9 +25,9 @@ use crate::attachment::route_attachment::is_default_gateway;
 use crate::base::aggregate::AggregateOf;
 use crate::base::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
-    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY, FLEET_UPDATE_FAILED,
-    GATEWAY_CLASS_INVALID, GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID,
-    INVALID_NAMESPACE_SELECTOR, LOAD_BALANCER_FAILED, POLICY_ANCESTORS_FULL,
+    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY, FLEET_ROLLOUT_STALLED,
+    FLEET_UPDATE_FAILED, GATEWAY_CLASS_INVALID, GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED,
+    GATEWAY_LISTENERS_NOT_VALID, INVALID_NAMESPACE_SELECTOR, LOAD_BALANCER_FAILED, POLICY_ANCESTORS_FULL,
 };
 use crate::base::engine_rejections;
 use crate::base::finding::{Conditions, Finding, condition, messages};
@@ -403,8 +403,8 @@ impl StatusBuilder<'_> {
         self.findings.extend(engine_errors);
     }
 
-    /// Written only while True. A fleet or a load balancer that cannot be changed keeps serving as it was, so these
-    /// do not affect Programmed.
+    /// Written only while the error lasts. A fleet or a load balancer that cannot be changed keeps serving as it was,
+    /// so these do not affect Programmed.
     fn set_fleet_errors(&mut self) {
         let fleet = self.view.get(&FleetOf { gateway: self.key.clone() });
         let Some(fleet) = fleet.as_ref() else { return };
@@ -415,6 +415,12 @@ impl StatusBuilder<'_> {
         for (condition_type, cause, message) in errors {
             let Some(message) = message else { continue };
             self.conditions.set_true(condition_type, cause.reason, Arc::clone(message));
+            self.findings.push(Finding::new(cause, FieldPath::of("spec"), Arc::clone(message)));
+        }
+
+        if let Some(message) = self.view.fleet_rollout_error(fleet) {
+            let cause = &FLEET_ROLLOUT_STALLED;
+            self.conditions.set_false(condition::FLEET_PROGRESSING, cause.reason, Arc::clone(message));
             self.findings.push(Finding::new(cause, FieldPath::of("spec"), Arc::clone(message)));
         }
     }

@@ -83,6 +83,17 @@ tests:
           - {labels: '{alertname="PortcullisFleetOutdated", job="behind"}', value: 1}
   - interval: 1m
     input_series:
+      - {series: 'portcullis_fleet_rollout_stalled{job="stalled", fleet="web", instance="a"}', values: 1+0x20}
+      - {series: 'portcullis_fleet_rollout_stalled{job="stalled", fleet="web", instance="restarted"}', values: 1+0x13 0 1}
+      - {series: 'portcullis_fleet_rollout_stalled{job="brief", fleet="web"}', values: 0+0x12 1 1 1 0}
+      - {series: 'portcullis_fleet_rollout_stalled{job="recovered", fleet="web"}', values: 1+0x12 0+0x7}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="PortcullisFleetRolloutStalled", job="stalled"}', value: 1}
+  - interval: 1m
+    input_series:
       - {series: 'portcullis_http_requests_total{job="grpc", backend="a", class="2xx"}', values: 0+100x20}
       - {series: 'portcullis_http_failures_total{job="grpc", backend="a", reason="grpc_unavailable"}', values: 0+6x20}
       - {series: 'portcullis_http_requests_total{job="rare", backend="a", class="2xx"}', values: 0+100x20}

@@ -1,0 +1,21 @@
+//! Reports the stalled rollouts of fleets, from which their Gateways get a condition and a diagnostic.
+
+use std::sync::Arc;
+
+use portcullis_cluster::StalledRollouts;
+use portcullis_store::{Report, rollout_key};
+use tokio::sync::watch;
+
+use super::Fleets;
+use crate::active_reports::ActiveReports;
+
+/// Runs until the sender is dropped.
+pub(super) async fn report(mut rollouts: watch::Receiver<StalledRollouts>, fleets: Arc<Fleets>) {
+    let mut reported = ActiveReports::default();
+    while rollouts.changed().await.is_ok() {
+        let stalled = rollouts.borrow_and_update().clone();
+        let reports =
+            stalled.into_iter().map(|(fleet, cause)| Report::FleetUpdateError(rollout_key(&fleet), cause));
+        fleets.state().send(reported.replace(reports));
+    }
+}
