@@ -1,8 +1,8 @@
 //! The certificate authority (CA) for mTLS between proxies and controllers, and its rotation without downtime.
 //!
 //! A new CA certificate is trusted for a while before it signs anything, and the old one stays trusted until it
-//! expires. So a peer that learns of a rotation late still trusts all the others. The current time is always passed
-//! in.
+//! expires. So a peer that learns of a rotation late still trusts all the others. Only an expired CA is replaced at
+//! once. The current time is always passed in.
 
 mod issuing;
 
@@ -108,8 +108,14 @@ impl CertificateAuthority {
         signers.map(|signer| &signer.certificate).chain(&self.previous).map(String::as_str).collect()
     }
 
+    /// Whether the certificate that signs has expired.
+    #[must_use]
+    pub fn is_expired(&self, now: SystemTime) -> bool {
+        self.signer.not_after <= now
+    }
+
     /// The next step of the rotation, if one is due. `overlap` is how long a new CA certificate is trusted before
-    /// it signs.
+    /// it signs, unless the current one has expired.
     ///
     /// # Errors
     /// If key generation fails.
@@ -121,6 +127,16 @@ impl CertificateAuthority {
         let previous =
             self.previous.iter().filter(|pem| validity_of(pem).is_some_and(|(_, not_after)| now < not_after));
         let mut previous: Vec<String> = previous.cloned().collect();
+
+        // Envoy accepts nothing that an expired CA has signed, so an overlap would only prolong the outage.
+        if self.is_expired(now) {
+            let signer = match &self.next {
+                Some(next) if now < next.not_after => next.clone(),
+                _ => Signer::new(now)?,
+            };
+            return Ok(Some(CertificateAuthority { signer, next: None, previous }));
+        }
+
         match &self.next {
             Some(next) if next.not_before + CLOCK_SKEW + overlap <= now => {
                 previous.insert(0, self.signer.certificate.clone());

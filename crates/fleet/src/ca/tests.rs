@@ -39,6 +39,39 @@ fn each_step_trusts_the_signatures_of_its_neighbours() {
     assert_eq!(trusted(&old_expired), std::slice::from_ref(&next_signing.signer.certificate));
 }
 
+#[test]
+fn an_expired_ca_is_replaced_in_one_step() {
+    let expired = round_trip(&CertificateAuthority::new(day(0)).unwrap());
+    assert!(!expired.is_expired(day(365) - Duration::from_secs(1)));
+    assert!(expired.is_expired(day(365)));
+
+    let replaced = round_trip(&expired.renewed(day(365), OVERLAP).unwrap().unwrap());
+    assert_eq!(replaced.signer.not_after, day(730));
+    assert_eq!(trusted(&replaced), std::slice::from_ref(&replaced.signer.certificate));
+    assert!(replaced.renewed(day(365) + OVERLAP, OVERLAP).unwrap().is_none());
+}
+
+/// Proxies may trust the next CA already, so it is preferred to a new one.
+#[test]
+fn expiry_ends_the_overlap() {
+    let second = Duration::from_secs(1);
+    let first = CertificateAuthority::new(day(0)).unwrap();
+    let overlapping = round_trip(&first.renewed(day(365) - 2 * second, OVERLAP).unwrap().unwrap());
+    assert!(overlapping.renewed(day(365) - second, OVERLAP).unwrap().is_none());
+
+    let switched = round_trip(&overlapping.renewed(day(365), OVERLAP).unwrap().unwrap());
+    assert_eq!(trusted(&switched), [overlapping.next.unwrap().certificate]);
+}
+
+#[test]
+fn a_next_ca_that_has_expired_too_never_signs() {
+    let first = CertificateAuthority::new(day(0)).unwrap();
+    let overlapping = round_trip(&first.renewed(day(246), OVERLAP).unwrap().unwrap());
+    let replaced = round_trip(&overlapping.renewed(day(700), OVERLAP).unwrap().unwrap());
+    assert_eq!(replaced.signer.not_after, day(1065));
+    assert_eq!(trusted(&replaced), std::slice::from_ref(&replaced.signer.certificate));
+}
+
 /// A reused certificate still gets the current trust bundle.
 #[test]
 fn a_certificate_is_reused_while_it_is_good() {

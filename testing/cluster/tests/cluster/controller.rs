@@ -15,6 +15,7 @@ mod faults;
 mod fixture;
 mod fleet_accidents;
 mod fleet_acks;
+mod fleet_expired_ca;
 mod fleet_files;
 mod fleet_networks;
 mod fleet_probes;

@@ -103,9 +103,38 @@ impl CaManager {
         let ca = CertificateAuthority::read(&observed.data());
         let ca =
             ca.map_err(|error| format!("{error} in its Secret; delete the Secret to create a new CA"))?;
+
+        // A pod that starts with a certificate from an expired CA is locked out until its kubelet replaces the files. So
+        // such a CA is used only if it cannot be replaced: native proxies still accept it.
+        if is_leader && ca.is_expired(now) {
+            let result = self.rotate(&ca, observed, now).await;
+            if result.is_err() {
+                self.publish(&ca, now).map_err(to_message)?;
+            }
+            return result.map_err(|problem| format!("it has expired: {problem}"));
+        }
+
         self.publish(&ca, now).map_err(to_message)?;
-        if is_leader && let Some(renewed) = ca.renewed(now, self.overlap).map_err(to_message)? {
-            self.secret.write(Some(observed), &renewed.data()).await?;
+        if is_leader {
+            self.rotate(&ca, observed, now).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the next step of the rotation, if one is due. The watch then delivers it.
+    async fn rotate(
+        &self,
+        ca: &CertificateAuthority,
+        observed: &ObservedSecret,
+        now: SystemTime,
+    ) -> Result<(), String> {
+        let Some(renewed) = ca.renewed(now, self.overlap).map_err(|error| error.to_string())? else {
+            return Ok(());
+        };
+        self.secret.write(Some(observed), &renewed.data()).await?;
+        if ca.is_expired(now) {
+            tracing::warn!("replaced the expired xDS CA: proxies can connect once their Secrets are updated");
+        } else {
             tracing::info!("rotated the xDS CA");
         }
         Ok(())
