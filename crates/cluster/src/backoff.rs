@@ -31,6 +31,9 @@ impl Backoff {
     /// Waits after a failure. The first error response after an outage starts from the shortest delay again,
     /// because a freshly started API server will be ready soon.
     pub(crate) async fn wait_after(&mut self, failure: &ReadError) {
+        if let Some(retry_after) = failure.throttled_for {
+            tokio::time::sleep(retry_after).await;
+        }
         if failure.code.is_some() {
             return self.wait().await;
         }

@@ -27,7 +27,7 @@ use crate::limits::MAX_DEFERRAL_AT_START;
 use crate::message::{DiscoveredKinds, Event, WatchKey, WatcherMessage};
 use crate::outages::ReadLog;
 use crate::raw::RawObject;
-use crate::reads::Dependency;
+use crate::reads::{Dependency, Read};
 use crate::scope::NamespaceScope;
 use crate::watch::Update;
 use deferred::DeferredObject;
@@ -53,8 +53,8 @@ pub(crate) enum Command {
     Watch { key: WatchKey, version: &'static str, task_id: u64 },
     /// Stop a watch.
     Unwatch(WatchKey),
-    /// Start a read. `task_id` tags its messages.
-    Read { dependency: Dependency, version: &'static str, task_id: u64 },
+    /// Start a read.
+    Read(Read),
     /// Cancel a read.
     CancelRead(Dependency),
     /// Refresh API discovery.
@@ -104,6 +104,8 @@ pub(crate) struct WatchCache {
     ready: VecDeque<ObjectKey>,
     /// Dependencies that are being read or waited for.
     pending: HashMap<Dependency, PendingRead>,
+    /// When the lists that objects have recently shared may be read again.
+    shared_checks: HashMap<Dependency, Instant>,
     /// Secrets and ConfigMaps that some object refers to.
     referenced: HashMap<ObjectKey, ReferencedObject>,
     /// The delivered objects that refer to each Service, Backend, Secret or ConfigMap.
@@ -139,6 +141,7 @@ impl WatchCache {
             has_waiting_changed: false,
             ready: VecDeque::new(),
             pending: HashMap::new(),
+            shared_checks: HashMap::new(),
             referenced: HashMap::new(),
             referrers: HashMap::new(),
             endpoint_slice_counts: HashMap::new(),

@@ -4,13 +4,17 @@ mod credentials;
 mod exec;
 mod http_client;
 mod kubeconfig;
+mod pacer;
 mod proxy;
+mod retries;
 mod transport;
 
 use std::path::PathBuf;
 
 use kube::Client;
 use kube::config::{Config, Kubeconfig, KubeconfigError};
+pub(crate) use retries::THROTTLED_REASON;
+pub(crate) use transport::{Probe, ResponseTimeout};
 
 /// How to reach and authenticate to the API server. With neither field set, the in-cluster configuration is used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

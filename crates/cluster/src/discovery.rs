@@ -178,9 +178,8 @@ impl Discovery {
         let document = self.client.list_api_groups_aggregated().await;
         let document = document.map_err(|error| ReadError::from(&error))?;
         if document.items.is_empty() {
-            let message =
-                "the API server has no aggregated discovery (it needs Kubernetes 1.27 or later)".to_owned();
-            return Err(ReadError { message, code: None });
+            let message = "the API server has no aggregated discovery (it needs Kubernetes 1.27 or later)";
+            return Err(ReadError::without_response(message));
         }
         Ok(document)
     }
@@ -214,6 +213,10 @@ impl Discovery {
                     tracing::warn!(resource, error = %error.message, "the controller may not list this kind, so it is not read");
                 }
                 Ok(Availability::NotPermitted)
+            }
+            // Roles are checked before the storage, so the kind is permitted. Its watch reports the failure.
+            Err(error) if matches!(error.code, Some(429 | 500)) && error.throttled_for.is_none() => {
+                Ok(Availability::Served(version))
             }
             result => result.map(|()| Availability::Served(version)),
         }

@@ -3,17 +3,24 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use http::{Request, Uri};
+use kube::Client;
+use kube::client::Body;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::limits::{CONFIRM_TIMEOUT, RECENT_RESPONSE, SILENCE_TIMEOUT};
+use crate::connect::Probe;
+use crate::limits::{CONFIRM_TIMEOUT, PROBE_INTERVAL, RECENT_PROBE, SILENCE_TIMEOUT};
 use crate::message::ReadError;
+
+/// Everybody may request it, and API Priority and Fairness exempts it. Any response will do, so it need not wait for etcd.
+const PROBE_PATH: &str = "/livez?exclude=etcd";
 
 /// Whether the watches of a [`ClusterWatcher`](crate::ClusterWatcher) are up to date. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Freshness {
     watches: watch::Sender<Watches>,
-    /// When the watches were last asked to prove that their connections work.
+    /// When the connection last had to be confirmed.
     confirmation: watch::Sender<Option<Instant>>,
 }
 
@@ -38,12 +45,14 @@ struct Watches {
     view: ClusterView,
     states: HashMap<u64, WatchState>,
     last_id: u64,
+    /// When the last probe was sent, if it got a response.
+    probed_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct WatchState {
     phase: Phase,
-    /// When the API server last sent anything, even an error.
+    /// When the API server last sent anything, even an error, or responded to a probe while the watch was open.
     last_response: Instant,
     /// When the watch was last known to be up to date.
     last_current: Instant,
@@ -53,7 +62,7 @@ struct WatchState {
 enum Phase {
     Listing,
     Watching,
-    /// It was open, and is being opened again to prove that its connection works.
+    /// Its connection was lost, and it is being opened again.
     Reconnecting,
     /// The last request got an error response.
     Rejected,
@@ -77,7 +86,7 @@ impl Freshness {
         self.watches.borrow().is_disconnected()
     }
 
-    /// The view once the watches have proved that their connections work, which takes at most 5 seconds. It waits as long for the
+    /// The view once a probe has shown that the connection works, which takes at most 5 seconds. It waits as long for the
     /// initial sync.
     pub async fn confirmed_view(&self) -> ClusterView {
         let confirm = async {
@@ -113,17 +122,25 @@ impl Freshness {
         self.watches.borrow().states.values().any(|state| state.phase == Phase::Unreachable)
     }
 
-    /// Waits until every watch is known to have a working connection. Those that were quiet reconnect to prove it.
+    /// Waits until a recent probe has got a response, and no watch has lost its connection. All callers share one probe.
     pub(crate) async fn confirm(&self) {
         let asked_at = Instant::now();
         self.confirmation.send_replace(Some(asked_at));
-        let is_confirmed = |state: &WatchState| match state.phase {
-            Phase::Listing | Phase::Watching => state.last_response + RECENT_RESPONSE >= asked_at,
-            Phase::Rejected => true,
-            Phase::Reconnecting | Phase::Unreachable => false,
-        };
-        let all = |watches: &Watches| !watches.is_disconnected() && watches.states.values().all(is_confirmed);
-        drop(self.watches.subscribe().wait_for(all).await); // cannot fail: `self` holds the sender
+        let mut watches = self.watches.subscribe();
+        drop(watches.wait_for(|watches| watches.is_confirmed(asked_at)).await); // cannot fail: `self` holds the sender
+    }
+
+    /// Probes the connection regularly, and for [`Self::confirm`]. After a failure, the client itself breaks off the watches.
+    pub(crate) async fn probe_connection(self, client: Client) {
+        let mut confirmations = self.confirmation.subscribe();
+        loop {
+            let sent_at = Instant::now();
+            let probed_at = if probe(&client).await { Some(sent_at) } else { None };
+            self.watches.send_modify(|watches| watches.record_probe(probed_at));
+
+            let is_uncovered = |asked_at: &Option<Instant>| *asked_at > Some(sent_at + RECENT_PROBE);
+            drop(timeout(PROBE_INTERVAL, confirmations.wait_for(is_uncovered)).await);
+        }
     }
 
     /// Adds a watch, until the result is dropped.
@@ -138,6 +155,16 @@ impl Freshness {
         });
         WatchTracker { freshness: self.clone(), id }
     }
+}
+
+/// Whether the API server responds at all.
+async fn probe(client: &Client) -> bool {
+    let mut request = Request::new(Body::empty());
+    *request.uri_mut() = Uri::from_static(PROBE_PATH);
+    request.extensions_mut().insert(Probe);
+    let Ok(response) = client.send(request).await else { return false };
+    // The connection is kept only if the body is read.
+    response.into_body().collect_bytes().await.is_ok()
 }
 
 impl WatchState {
@@ -156,6 +183,25 @@ impl WatchState {
 }
 
 impl Watches {
+    fn record_probe(&mut self, probed_at: Option<Instant>) {
+        self.probed_at = probed_at;
+        let Some(probed_at) = probed_at else { return };
+        for state in self.states.values_mut().filter(|state| state.phase == Phase::Watching) {
+            state.last_response = state.last_response.max(probed_at);
+            state.last_current = state.last_current.max(probed_at);
+        }
+    }
+
+    fn is_confirmed(&self, asked_at: Instant) -> bool {
+        if self.states.is_empty() {
+            return true;
+        }
+        let is_probed = self.probed_at.is_some_and(|probed_at| probed_at + RECENT_PROBE >= asked_at);
+        let is_connected =
+            |state: &WatchState| !matches!(state.phase, Phase::Reconnecting | Phase::Unreachable);
+        is_probed && self.states.values().all(is_connected) && !self.is_disconnected()
+    }
+
     fn is_disconnected(&self) -> bool {
         let is_failing = |state: &WatchState| {
             matches!(state.phase, Phase::Rejected | Phase::Unreachable)
@@ -186,7 +232,7 @@ impl WatchTracker {
         });
     }
 
-    /// The watch was closed for [`Freshness::confirm`].
+    /// The watch has lost its connection.
     pub(crate) fn reconnecting(&self) {
         self.update(|state| state.phase = Phase::Reconnecting);
     }
@@ -196,14 +242,6 @@ impl WatchTracker {
             Some(_) => (state.phase, state.last_response) = (Phase::Rejected, Instant::now()),
             None => state.phase = Phase::Unreachable,
         });
-    }
-
-    /// Completes when the watch has to reconnect for [`Freshness::confirm`].
-    pub(crate) async fn reconnect_requested(&self) {
-        let last_response =
-            self.freshness.watches.borrow().states.get(&self.id).map(|state| state.last_response);
-        let confirmed_until = last_response.map(|last_response| last_response + RECENT_RESPONSE);
-        drop(self.freshness.confirmation.subscribe().wait_for(|asked_at| *asked_at > confirmed_until).await);
     }
 
     fn update(&self, change: impl FnOnce(&mut WatchState)) {

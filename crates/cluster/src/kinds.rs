@@ -66,6 +66,20 @@ pub(crate) const fn is_dispensable(kind: Kind) -> bool {
     matches!(kind, Kind::InferencePool | Kind::Pod)
 }
 
+/// Whether the objects of this kind only have an effect where another object names them, which fails closed without them.
+pub(crate) const fn is_used_by_reference(kind: Kind) -> bool {
+    matches!(kind, Kind::InferencePool | Kind::Backend | Kind::XBackend | Kind::HttpRouteFilter)
+}
+
+/// Whether a starting controller waits for this kind however long the API server fails to serve it.
+///
+/// That includes routes and listeners: without one, its requests would go to a broader one, which may lack its protection.
+pub(crate) const fn is_needed_at_start(kind: Kind) -> bool {
+    let protects_nothing =
+        matches!(kind, Kind::BackendTrafficPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy);
+    !is_used_by_reference(kind) && !protects_nothing
+}
+
 /// Whether the kind is built into the API server and needs no CRD.
 pub(crate) const fn is_built_in(kind: Kind) -> bool {
     matches!(kind, Kind::Service | Kind::EndpointSlice | Kind::Secret | Kind::ConfigMap | Kind::Namespace)

@@ -3,9 +3,9 @@
 //! Nothing here interprets an object. Watched objects go through the same admission, defaulting and decoding in
 //! `portcullis-api` as files do.
 //!
-//! Reading, in this order: [`connect()`] (the client), [`ClusterWatcher`] and [`Batch`] (a consistent, ordered stream of
+//! Reading, in this order: [`connect()`] (the client, which paces requests), [`ClusterWatcher`] and [`Batch`] (a consistent, ordered stream of
 //! changes), `cache` (when a change is delivered), `watch`, `discovery` and `reads` (the API requests),
-//! [`Freshness`] (whether the watches are up to date), `outages` (which failures are logged),
+//! `collection` and `decoding` (their responses, object by object), [`Freshness`] (whether the watches are up to date), `outages` (which failures are logged),
 //! [`NamespaceScope`] (which namespaces are read).
 //!
 //! Writing: `statuses` (merging our status with other controllers'), [`StatusWriter`] (when to write),
@@ -24,8 +24,10 @@ mod applied;
 mod backoff;
 mod batch;
 mod cache;
+mod collection;
 mod connect;
 mod contention;
+mod decoding;
 mod deletions;
 mod deprecated;
 mod discovery;
@@ -62,6 +64,12 @@ mod writer;
 pub use batch::{Batch, Observation, ObservedObject, ProblemSubject, ReadProblem};
 pub use cache::CHANGE_WAITS;
 pub use connect::{ConnectError, ConnectOptions, connect};
+pub use decoding::UNDECODABLE_OBJECT;
+#[doc(hidden)]
+pub use decoding::{
+    DecodeError, DecodedEvent, DecodedList, DecodedObject, MalformedResponse, decode_event, decode_list,
+    decode_object,
+};
 pub use deprecated::*;
 pub use events::EventWriter;
 pub use finalizers::ClassFinalizer;

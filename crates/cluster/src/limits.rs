@@ -10,6 +10,10 @@ pub(crate) const MAX_DEFERRAL_AT_START: Duration = Duration::from_secs(10);
 /// How long the initial sync waits for a namespace that we may not read, before the others are served without it. Longer
 /// than a starting API server denies every request, and than Helm takes to create the Roles.
 pub(crate) const MAX_DENIAL_AT_START: Duration = Duration::from_secs(30);
+/// How long the initial sync waits for a kind that it can do without, while the API server fails to serve it.
+pub(crate) const MAX_FAILURE_AT_START: Duration = Duration::from_secs(5);
+/// The pause between two lists of a namespace's policies or grants, while objects arrive faster than one list each could check them.
+pub(crate) const SHARED_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A deletion is deferred while the object's referrers are read again, but only if there are at most this many.
 /// With more, it is delivered immediately.
 pub(crate) const MAX_REFERRERS_TO_CONFIRM: usize = 64;
@@ -25,24 +29,61 @@ pub(crate) const INITIAL_READ_BACKOFF: Duration = Duration::from_millis(20);
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a deletion is remembered: longer than the response to a read can be in flight or queued.
 pub(crate) const TOMBSTONE_TTL: Duration = Duration::from_secs(30);
-/// The maximum number of concurrent reads, so that many new references do not flood the API server.
-pub(crate) const MAX_CONCURRENT_READS: usize = 32;
 /// How long a streaming list may be idle before we fall back to a paginated one. API servers without streaming
 /// lists ignore the request for one, so it would never end.
 pub(crate) const STREAMING_LIST_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of objects in a page of a list, as in client-go.
 pub(crate) const LIST_PAGE_SIZE: u32 = 500;
-/// After how many seconds the API server is asked to end a watch. It varies, so that watches do not reopen together.
-pub(crate) const WATCH_SECONDS: RangeInclusive<u32> = 20..=30;
+/// The most levels of objects and lists in one object. It is the limit of `serde_json`.
+pub(crate) const MAX_OBJECT_DEPTH: usize = 127;
+/// Down to this level, the parts of an object that cannot be decoded are decoded one by one. That reaches the deepest field
+/// which tells what an object would protect, `spec.rules[0].matches[0].headers[0].value`.
+pub(crate) const SALVAGE_DEPTH: usize = 8;
+/// After how many seconds the API server is asked to end a watch, as in client-go. It varies, so that watches do not reopen together.
+pub(crate) const WATCH_SECONDS: RangeInclusive<u32> = 300..=600;
+/// A watch that is silent for this long is reopened, since the API server should have ended it.
+pub(crate) const QUIET_WATCH_TIMEOUT: Duration = Duration::from_secs(630);
+/// The same for a watch that should get a bookmark every minute.
+pub(crate) const BOOKMARK_TIMEOUT: Duration = Duration::from_secs(90);
+/// The time between two probes of the connection.
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a probe waits for its response. Every watch is reopened after that, so a busy API server must not exceed it.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a connection is idle before TCP tests it. That keeps NAT entries, and finds a dead peer that the probe does not use.
+pub(crate) const TCP_KEEPALIVE_IDLE: Duration = Duration::from_secs(25);
+/// The time between two such tests that get no response.
+pub(crate) const TCP_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// After this many, the connection fails.
+pub(crate) const TCP_KEEPALIVE_RETRIES: u32 = 4;
+/// How many requests may await their responses at first. Two replicas then fit into a small priority level.
+pub(crate) const INITIAL_CONCURRENCY: usize = 4;
+/// The number that this grows to, while the API server throttles none.
+pub(crate) const MAX_CONCURRENCY: usize = 32;
+/// How long a request without a response counts towards that number.
+pub(crate) const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
+/// The most requests in a second, besides those for the Lease and the probes. It writes 5,000 statuses in 20 seconds.
+pub(crate) const MAX_REQUESTS_PER_SECOND: u32 = 250;
+/// While throttled, the concurrency grows by one in this time. The API server doubles `Retry-After` from three rejections a second.
+pub(crate) const THROTTLED_GROWTH_INTERVAL: Duration = Duration::from_secs(2);
+/// How long after a rejection a client counts as throttled.
+pub(crate) const THROTTLING_MEMORY: Duration = Duration::from_secs(30);
+/// The shortest wait before a request is repeated, and the wait if the response names none.
+pub(crate) const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The longest `Retry-After` that is obeyed. The API server's own is at most 32 seconds.
+pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
+/// How long a throttled request waits for its retries, before its failure shows as staleness.
+pub(crate) const THROTTLED_RETRY_TIME: Duration = Duration::from_secs(8);
+/// The same for a resource that is unavailable. The watch cache of a new CRD is ready within this time.
+pub(crate) const UNAVAILABLE_RETRY_TIME: Duration = Duration::from_secs(2);
 /// A watch that ends sooner than this is reopened with backoff.
 pub(crate) const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
-/// How long a connection may be silent: longer than any watch, and within the 45 s in which client-go notices.
+/// How long the API server may be silent: within the 45 s in which client-go notices.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
 /// A request that fails after waiting this long discards the idle connections. Shorter than [`READ_TIMEOUT`].
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_secs(4);
-/// A watch that has received something this recently need not reconnect before the Lease is acquired or a proxy is accepted.
-pub(crate) const RECENT_RESPONSE: Duration = Duration::from_secs(2);
-/// How long acquiring the Lease or accepting a proxy waits for the watches to reconnect.
+/// A probe that was sent this recently need not be repeated before the Lease is acquired or a proxy is accepted.
+pub(crate) const RECENT_PROBE: Duration = Duration::from_secs(2);
+/// How long acquiring the Lease or accepting a proxy waits for the probe, and for watches that reconnect.
 pub(crate) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often an outage that lasts is logged again.
 pub(crate) const OUTAGE_REMINDER_INTERVAL: Duration = Duration::from_secs(300);

@@ -1,14 +1,17 @@
 //! [`WatcherMessage`]: messages from the watch, read and discovery tasks to the watcher.
 
 use crate::batch::ProblemSubject;
+use crate::connect::THROTTLED_REASON;
 use crate::raw::RawObject;
 use crate::reads::Dependency;
 use crate::watch::Update;
 use portcullis_api::{Kind, ObjectKey};
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What discovery has found for each of our kinds.
 pub(crate) type DiscoveredKinds = BTreeMap<Kind, Availability>;
@@ -120,9 +123,21 @@ pub(crate) struct ReadError {
     pub(crate) message: String,
     /// The HTTP status, if there was a response.
     pub(crate) code: Option<u16>,
+    /// How long the API server asks us to wait, if it has throttled the request.
+    pub(crate) throttled_for: Option<Duration>,
 }
 
 impl ReadError {
+    /// The API server responded with this HTTP status.
+    pub(crate) fn with_status(code: u16, message: impl Display) -> Self {
+        Self { message: message.to_string(), code: Some(code), throttled_for: None }
+    }
+
+    /// There was no response, or none that could be used.
+    pub(crate) fn without_response(message: impl Display) -> Self {
+        Self { message: message.to_string(), code: None, throttled_for: None }
+    }
+
     /// Whether access was denied, which retrying does not fix.
     pub(crate) fn is_denied(&self) -> bool {
         matches!(self.code, Some(401 | 403))
@@ -158,12 +173,16 @@ impl ReadError {
 impl From<&kube::Error> for ReadError {
     fn from(error: &kube::Error) -> Self {
         match error {
-            kube::Error::Api(status) => Self { message: status.message.clone(), code: Some(status.code) },
-            other if causes(other).any(<dyn Error>::is::<io::Error>) => Self {
-                message: format!("no connection to the API server: {}", error_chain(other)),
-                code: None,
-            },
-            other => Self { message: error_chain(other), code: None },
+            kube::Error::Api(status) if status.reason == THROTTLED_REASON => {
+                let seconds = status.details.as_ref().map_or(0, |details| details.retry_after_seconds);
+                let throttled_for = Some(Duration::from_secs(seconds.into()));
+                Self { throttled_for, ..Self::with_status(status.code, &status.message) }
+            }
+            kube::Error::Api(status) => Self::with_status(status.code, &status.message),
+            other if causes(other).any(<dyn Error>::is::<io::Error>) => {
+                Self::without_response(format!("no connection to the API server: {}", error_chain(other)))
+            }
+            other => Self::without_response(error_chain(other)),
         }
     }
 }

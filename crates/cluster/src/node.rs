@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Node;
-use kube::{Api, Client};
-use tokio::time::timeout;
+use kube::Client;
+use kube::core::ApiResource;
 
 use crate::backoff::Backoff;
+use crate::collection::Collection;
 use crate::limits::{INITIAL_BACKOFF, READ_TIMEOUT};
 use crate::message::ReadError;
 
@@ -15,19 +16,20 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// A node's zone, or `None` if it has no zone label. Retries until the Node can be read.
 pub async fn zone_of(client: Client, node: &str) -> Option<Arc<str>> {
-    let nodes = Api::<Node>::all(client);
+    let nodes =
+        Collection::new(client, None, &ApiResource::erase::<Node>(&())).with_response_timeout(READ_TIMEOUT);
     let mut backoff = Backoff::new(INITIAL_BACKOFF);
     let mut last_failure = None;
     loop {
-        let failure = match timeout(READ_TIMEOUT, nodes.get_opt(node)).await {
-            Ok(Ok(Some(found))) => {
-                let zone = found.metadata.labels.and_then(|mut labels| labels.remove(ZONE));
+        let failure = match nodes.get(node).await {
+            Ok(Some(found)) => {
+                let labels = found.value.pointer("/metadata/labels");
+                let zone = labels.and_then(|labels| labels.get(ZONE)?.as_str());
                 tracing::info!(node, zone, "preferring endpoints with topology hints for this node and zone");
                 return zone.map(Into::into);
             }
-            Ok(Ok(None)) => ReadError { message: "the Node does not exist".to_owned(), code: Some(404) },
-            Ok(Err(error)) => ReadError::from(&error),
-            Err(_) => ReadError { message: format!("no response within {READ_TIMEOUT:?}"), code: None },
+            Ok(None) => ReadError::with_status(404, "the Node does not exist"),
+            Err(failure) => failure,
         };
         if last_failure.as_ref() != Some(&failure) {
             tracing::warn!(node, "cannot determine the zone of this node: {}", failure.message);

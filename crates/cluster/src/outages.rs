@@ -167,7 +167,7 @@ mod tests {
             for second in seconds.clone() {
                 let now = start + Duration::from_secs(second);
                 for (subject, outcome) in [GATEWAYS, SECRETS].iter().zip(outcomes) {
-                    let error = |message: String, code| ReadError { message, code };
+                    let error = |message: String, code| ReadError { message, code, throttled_for: None };
                     let written = match outcome {
                         Success => log.succeeded(now, subject),
                         NoResponse => log.failed(now, subject, &error("refused".into(), None)),

@@ -1,9 +1,10 @@
 //! [`RawObject`]: an unvalidated object from the API server.
 //!
-//! Watches deserialize into this type because it accepts any JSON. A malformed object is reported on its own and
+//! It holds any JSON, and also an object that could be decoded only in part. A malformed object is reported on its own and
 //! never breaks the watch of its kind.
 
-use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta, PartialObjectMeta, Resource};
+use crate::decoding::{DecodeError, DecodedObject};
+use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta, Resource};
 use portcullis_api::{Kind, ObjectKey};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
@@ -26,10 +27,12 @@ pub(crate) struct RawObject {
     pub(crate) status: Option<Value>,
     /// A hash that is equal for objects that differ only in their status.
     pub(crate) fingerprint: u64,
+    /// Why `content` or `status` is incomplete, if it is.
+    pub(crate) decode_error: Option<Box<DecodeError>>,
 }
 
 impl RawObject {
-    fn new(mut content: Value) -> Self {
+    fn new(mut content: Value, decode_error: Option<Box<DecodeError>>) -> Self {
         let status = content.as_object_mut().and_then(|fields| fields.remove("status"));
         let identity = Box::new(identity(&content));
         if let Some(metadata) = content.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -39,13 +42,19 @@ impl RawObject {
                 annotations.remove(LAST_APPLIED);
             }
         }
-        Self { fingerprint: fingerprint(&content), identity, content, status }
+        Self {
+            fingerprint: fingerprint(&content, decode_error.as_deref()),
+            identity,
+            content,
+            status,
+            decode_error,
+        }
     }
 
     /// Reduces a Pod to what [`Pod`](portcullis_api::pod::Pod) has. That includes a part of its status, so that the
     /// fingerprint changes with it and with nothing else.
     pub(crate) fn into_pod(self) -> Self {
-        let status = self.status.unwrap_or_default();
+        let status = self.status.as_ref().unwrap_or(&Value::Null);
         let conditions = status.get("conditions").and_then(Value::as_array).into_iter().flatten();
         // Always a list: only in a file does a Pod without conditions count as ready.
         let ready: Vec<Value> = conditions
@@ -61,7 +70,8 @@ impl RawObject {
             },
             "status": {"phase": status.get("phase"), "podIP": status.get("podIP"), "conditions": ready},
         });
-        Self { fingerprint: fingerprint(&content), identity: self.identity, content, status: None }
+        let fingerprint = fingerprint(&content, self.decode_error.as_deref());
+        Self { fingerprint, content, status: None, ..self }
     }
 
     /// The name, or an empty string if there is none.
@@ -102,9 +112,9 @@ fn identity(object: &Value) -> ObjectMeta {
 }
 
 /// Randomly keyed, so that nobody can craft a collision.
-fn fingerprint(content: &Value) -> u64 {
+fn fingerprint(content: &Value, decode_error: Option<&DecodeError>) -> u64 {
     static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-    KEYS.hash_one(content)
+    KEYS.hash_one((content, decode_error))
 }
 
 impl fmt::Debug for RawObject {
@@ -116,17 +126,13 @@ impl fmt::Debug for RawObject {
 
 impl<'de> Deserialize<'de> for RawObject {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Value::deserialize(deserializer).map(Self::new)
+        Value::deserialize(deserializer).map(|value| Self::new(value, None))
     }
 }
 
-/// For objects from a metadata-only watch.
-impl From<PartialObjectMeta<Self>> for RawObject {
-    fn from(partial: PartialObjectMeta<Self>) -> Self {
-        let ObjectMeta { name, namespace, uid, resource_version, generation, .. } = partial.metadata;
-        let identity =
-            ObjectMeta { name, namespace, uid, resource_version, generation, ..ObjectMeta::default() };
-        Self { identity: Box::new(identity), content: Value::Null, status: None, fingerprint: 0 }
+impl From<DecodedObject> for RawObject {
+    fn from(object: DecodedObject) -> Self {
+        Self::new(object.value, object.error.map(Box::new))
     }
 }
 

@@ -1,18 +1,17 @@
 //! Direct reads that complement the watches, since a referenced object may arrive later than its referrer.
 
 use crate::backoff::Backoff;
+use crate::collection::Collection;
 use crate::kinds::resource;
 use crate::limits::{INITIAL_READ_BACKOFF, READ_TIMEOUT};
 use crate::message::{ReadError, WatcherMessage};
 use crate::raw::RawObject;
-use kube::api::ListParams;
-use kube::{Api, Client};
+use kube::Client;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::SERVICE_NAME;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Sender;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until};
 
 /// Something that must be read before an object can be resolved.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -44,75 +43,54 @@ impl Dependency {
     }
 }
 
+/// A read that the cache asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Read {
+    pub(crate) dependency: Dependency,
+    /// The API version of its kind.
+    pub(crate) version: &'static str,
+    /// Tags its messages.
+    pub(crate) task_id: u64,
+    /// It must not begin earlier, because it also stands for the objects that arrive until then.
+    pub(crate) starts_at: Instant,
+}
+
 /// Retries a read until it succeeds, and sends the result. Failures are sent too.
-pub(crate) async fn read(
-    client: Client,
-    dependency: Dependency,
-    version: &'static str,
-    task_id: u64,
-    permits: Arc<Semaphore>,
-    messages: Sender<WatcherMessage>,
-) {
+pub(crate) async fn run(client: Client, read: Read, messages: Sender<WatcherMessage>) {
+    let Read { dependency, version, task_id, starts_at } = read;
+    if starts_at > Instant::now() {
+        sleep_until(starts_at).await;
+    }
+
     let mut backoff = Backoff::new(INITIAL_READ_BACKOFF);
     loop {
-        let result = {
-            let _permit = permits.acquire().await;
-            timeout(READ_TIMEOUT, fetch(&client, &dependency, version)).await
-        };
-        let failure = match result {
-            Ok(Ok(found)) => {
+        let failure = match fetch(&client, &dependency, version).await {
+            Ok(found) => {
                 // Sending fails only if the watcher was dropped.
                 let _ = messages.send(WatcherMessage::Read { dependency, task_id, found }).await;
                 return;
             }
-            Ok(Err(error)) => ReadError::from(&error),
-            Err(_) => ReadError { message: format!("no response within {READ_TIMEOUT:?}"), code: None },
+            Err(failure) => failure,
         };
-        let cause = failure.clone();
-        if messages
-            .send(WatcherMessage::ReadFailed { dependency: dependency.clone(), task_id, failure })
-            .await
-            .is_err()
-        {
+        let message =
+            WatcherMessage::ReadFailed { dependency: dependency.clone(), task_id, failure: failure.clone() };
+        if messages.send(message).await.is_err() {
             return;
         }
-        backoff.wait_after(&cause).await;
+        backoff.wait_after(&failure).await;
     }
 }
 
-async fn fetch(
-    client: &Client,
-    dependency: &Dependency,
-    version: &str,
-) -> Result<Vec<RawObject>, kube::Error> {
-    let resource = resource(dependency.kind(), version);
-    let in_namespace =
-        |namespace: &str| Api::<RawObject>::namespaced_with(client.clone(), namespace, &resource);
+async fn fetch(client: &Client, dependency: &Dependency, version: &str) -> Result<Vec<RawObject>, ReadError> {
+    let namespace: &str = dependency.namespace();
+    let namespace = if namespace.is_empty() { None } else { Some(namespace) };
+    let collection = Collection::new(client.clone(), namespace, &resource(dependency.kind(), version))
+        .with_response_timeout(READ_TIMEOUT);
     match dependency {
-        Dependency::Object(key) => {
-            let api = if key.namespace.is_empty() {
-                Api::all_with(client.clone(), &resource)
-            } else {
-                in_namespace(&key.namespace)
-            };
-            match api.get(&key.name).await {
-                // A 404 for the whole resource, as from a starting API server, names no object.
-                Err(kube::Error::Api(status)) if status.code == 404 && names_object(&status) => {
-                    Ok(Vec::new())
-                }
-                result => result.map(|object| vec![object]),
-            }
-        }
+        Dependency::Object(key) => Ok(Vec::from_iter(collection.get(&key.name).await?.map(RawObject::from))),
         Dependency::EndpointsOf(service) => {
-            let of_service = ListParams::default().labels(&format!("{SERVICE_NAME}={}", service.name));
-            Ok(in_namespace(&service.namespace).list(&of_service).await?.items)
+            collection.with_labels(&format!("{SERVICE_NAME}={}", service.name)).list().await
         }
-        Dependency::InNamespace(_, namespace) => {
-            Ok(in_namespace(namespace).list(&ListParams::default()).await?.items)
-        }
+        Dependency::InNamespace(..) => collection.list().await,
     }
-}
-
-fn names_object(status: &kube::core::Status) -> bool {
-    status.details.as_ref().is_some_and(|details| !details.name.is_empty())
 }

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use futures::AsyncReadExt;
 use http::{Method, Request};
 use kube::{Client, Resource};
 use portcullis_api::{Kind, ObjectKey};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::decoding::{decode_list, decode_object};
 use crate::kinds::resource;
 use crate::message::error_chain;
 use crate::raw::RawObject;
@@ -97,8 +99,8 @@ pub(crate) async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Res
 pub(crate) async fn find(client: &Client, key: &ObjectKey) -> Result<Option<Value>, ApiError> {
     for version in key.kind.versions() {
         let request = request(Method::GET, &path(key, version), "application/json", &Value::Null)?;
-        match client.request(request).await {
-            Ok(object) => return Ok(Some(object)),
+        match response_body(client, request).await {
+            Ok(body) => return object(&body).map(Some),
             Err(kube::Error::Api(status)) if status.code == 404 => {
                 if status.details.as_ref().is_some_and(|details| details.name == *key.name) {
                     return Ok(None);
@@ -117,20 +119,23 @@ pub(crate) async fn list(
     kind: Kind,
     namespace: Option<&str>,
 ) -> Result<Vec<Value>, ApiError> {
-    #[derive(Deserialize)]
-    struct List {
-        items: Vec<Value>,
-    }
     for version in kind.versions() {
-        match get::<List>(client, &RawObject::url_path(&resource(kind, version), namespace)).await {
+        match list_at(client, &RawObject::url_path(&resource(kind, version), namespace)).await {
             Err(ApiError::NotFound) => {}
-            result => return result.map(|list| list.items),
+            result => return result,
         }
     }
     // Released roles may list CRDs, but not get one.
     let selector = format!("fieldSelector=metadata.name%3D{}.{}", kind.plural(), kind.group());
-    let crds: List = get(client, &format!("{CRDS}?{selector}")).await?;
-    if crds.items.is_empty() { Ok(Vec::new()) } else { Err(ApiError::not_served(kind)) }
+    let crds = list_at(client, &format!("{CRDS}?{selector}")).await?;
+    if crds.is_empty() { Ok(Vec::new()) } else { Err(ApiError::not_served(kind)) }
+}
+
+/// Lists the objects of a collection's path.
+pub(crate) async fn list_at(client: &Client, path: &str) -> Result<Vec<Value>, ApiError> {
+    let body = response_body(client, request(Method::GET, path, "application/json", &Value::Null)?).await?;
+    let list = decode_list(&body).map_err(|error| ApiError::NoResponse(error.to_string()))?;
+    Ok(list.items.into_iter().map(|object| object.value).collect())
 }
 
 /// Replaces an object.
@@ -209,7 +214,27 @@ async fn send<T: DeserializeOwned>(
     content_type: &str,
     body: &Value,
 ) -> Result<T, ApiError> {
-    Ok(client.request(request(method, path, content_type, body)?).await?)
+    let response = response_body(client, request(method, path, content_type, body)?).await?;
+    // Not the error itself, which may quote a Secret.
+    serde_json::from_value(object(&response)?)
+        .map_err(|_| ApiError::NoResponse("the object cannot be decoded".to_owned()))
+}
+
+/// The object in a response, as far as it can be decoded.
+fn object(body: &[u8]) -> Result<Value, ApiError> {
+    let object = decode_object(body).value;
+    if object.is_object() { Ok(object) } else { Err(ApiError::not_an_object()) }
+}
+
+/// Sends a request, and reads the body of a successful response without decoding it.
+pub(crate) async fn response_body(
+    client: &Client,
+    request: Request<Vec<u8>>,
+) -> Result<Vec<u8>, kube::Error> {
+    let mut response = std::pin::pin!(client.request_stream(request).await?);
+    let mut body = Vec::new();
+    response.read_to_end(&mut body).await.map_err(kube::Error::ReadEvents)?;
+    Ok(body)
 }
 
 fn request(

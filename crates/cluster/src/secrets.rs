@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::api::{ObjectMeta, PostParams};
-use kube::{Api, Client};
+use kube::Client;
+use kube::core::{ApiResource, ObjectMeta};
 use portcullis_fleet::cluster::{FLEET, MANAGED_BY};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::watch::Receiver;
 
 use crate::adoption::{confirm_owner, controller};
-use crate::requests::ApiError;
+use crate::collection::Collection;
+use crate::requests::{self, ApiError};
 use crate::watch;
 
 /// A Secret as stored by the API server.
@@ -34,7 +35,7 @@ impl ObservedSecret {
 /// A handle for reading, watching and writing one Secret.
 #[derive(Clone)]
 pub struct ManagedSecret {
-    secrets: Api<Secret>,
+    client: Client,
     /// The metadata that it is created with.
     metadata: ObjectMeta,
     /// The type that it is created with, unless that is `Opaque`.
@@ -50,7 +51,7 @@ impl ManagedSecret {
             namespace: Some(namespace.to_owned()),
             ..ObjectMeta::default()
         };
-        ManagedSecret { secrets: Api::namespaced(client, namespace), metadata, secret_type: None }
+        ManagedSecret { client, metadata, secret_type: None }
     }
 
     /// The Secret with this name, which is created with the type `kubernetes.io/tls`.
@@ -65,12 +66,32 @@ impl ManagedSecret {
     /// If `metadata` is not valid object metadata.
     pub fn owned(client: Client, metadata: &Value) -> Result<ManagedSecret, serde_json::Error> {
         let metadata = ObjectMeta::deserialize(metadata)?;
-        let secrets = Api::namespaced(client, metadata.namespace.as_deref().unwrap_or_default());
-        Ok(ManagedSecret { secrets, metadata, secret_type: None })
+        Ok(ManagedSecret { client, metadata, secret_type: None })
     }
 
     fn name(&self) -> &str {
         self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    fn namespace(&self) -> &str {
+        self.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
+    fn collection_path(&self) -> String {
+        format!("/api/v1/namespaces/{}/secrets", self.namespace())
+    }
+
+    fn path(&self) -> String {
+        format!("{}/{}", self.collection_path(), self.name())
+    }
+
+    async fn replace(&self, object: &Secret) -> Result<(), ApiError> {
+        requests::put::<Value>(&self.client, &self.path(), &requests::to_json(object)?).await.map(drop)
+    }
+
+    async fn create(&self, object: &Secret) -> Result<(), ApiError> {
+        let object = requests::to_json(object)?;
+        requests::post::<Value>(&self.client, &self.collection_path(), &object).await.map(drop)
     }
 
     /// Reads it once.
@@ -78,8 +99,11 @@ impl ManagedSecret {
     /// # Errors
     /// A one-line cause, if the read fails or the Secret belongs to another owner.
     pub async fn read(&self) -> Result<Option<ObservedSecret>, String> {
-        let read = self.secrets.get_opt(self.name()).await;
-        let read = read.map_err(|error| ApiError::from(error).to_string())?;
+        let read = match requests::get::<Secret>(&self.client, &self.path()).await {
+            Ok(object) => Some(object),
+            Err(ApiError::NotFound) => None,
+            Err(error) => return Err(error.to_string()),
+        };
         let is_ours = |object: &Secret| {
             object
                 .metadata
@@ -113,14 +137,11 @@ impl ManagedSecret {
         let Some(owner) = controller(&self.metadata).filter(|_| self.is_restored(&observed.object)) else {
             return Ok(());
         };
-        let client = self.secrets.clone().into_client();
-        let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
-        confirm_owner(&client, namespace, owner).await.map_err(|error| error.to_string())?;
+        confirm_owner(&self.client, self.namespace(), owner).await.map_err(|error| error.to_string())?;
 
         let mut object = observed.object.clone();
         object.metadata.owner_references.get_or_insert_default().push(owner.clone());
-        let written = self.secrets.replace(self.name(), &PostParams::default(), &object).await;
-        written.map(drop).map_err(|error| ApiError::from(error).to_string())
+        self.replace(&object).await.map_err(|error| error.to_string())
     }
 
     fn owners(&self) -> &[OwnerReference] {
@@ -131,11 +152,11 @@ impl ManagedSecret {
     /// server has responded; the inner one is `None` if the Secret does not exist.
     #[must_use]
     pub fn watch(&self) -> Receiver<Option<Option<ObservedSecret>>> {
-        let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
+        let namespace = self.namespace();
+        let secrets =
+            Collection::new(self.client.clone(), Some(namespace), &ApiResource::erase::<Secret>(&()));
         let subject = format!("Secret {namespace}/{}", self.name());
-        watch::one(self.secrets.clone(), self.name(), subject, |read| {
-            read.map(|object| ObservedSecret { object })
-        })
+        watch::one(secrets, self.name(), subject, |read| read.map(|object| ObservedSecret { object }))
     }
 
     /// Writes the data, unless the Secret has changed since `observed` was read.
@@ -153,14 +174,14 @@ impl ManagedSecret {
         let written = match observed {
             Some(observed) => {
                 let object = Secret { data, ..observed.object.clone() };
-                self.secrets.replace(self.name(), &PostParams::default(), &object).await
+                self.replace(&object).await
             }
             None => {
                 let type_ = self.secret_type.map(str::to_owned);
                 let object = Secret { metadata: self.metadata.clone(), type_, data, ..Secret::default() };
-                self.secrets.create(&PostParams::default(), &object).await
+                self.create(&object).await
             }
         };
-        written.map(|_| ()).map_err(|error| ApiError::from(error).to_string())
+        written.map_err(|error| error.to_string())
     }
 }

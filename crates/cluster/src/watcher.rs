@@ -2,23 +2,22 @@
 
 use crate::batch::Batch;
 use crate::cache::{Command, WatchCache};
+use crate::collection::Collection;
 use crate::discovery;
 use crate::freshness::{Freshness, WatchTracker};
 use crate::kinds::{WatchScope, resource, watch_scope};
-use crate::limits::{MAX_CONCURRENT_READS, MAX_MESSAGES_PER_BATCH, MESSAGE_QUEUE_CAPACITY};
+use crate::limits::{MAX_MESSAGES_PER_BATCH, MESSAGE_QUEUE_CAPACITY};
 use crate::message::{WatchKey, WatcherMessage};
-use crate::raw::RawObject;
 use crate::reads::{self, Dependency};
 use crate::scope::NamespaceScope;
-use crate::watch::{self, Update};
+use crate::watch;
 use kube::Client;
-use kube::core::PartialObjectMeta;
 use portcullis_api::ObjectKey;
 use std::collections::{BTreeSet, HashMap};
 use std::future::pending;
 use std::sync::Arc;
+use tokio::sync::Notify;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
-use tokio::sync::{Notify, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
@@ -35,8 +34,6 @@ pub struct ClusterWatcher {
     messages: Receiver<WatcherMessage>,
     /// Triggers API discovery.
     refresh: Arc<Notify>,
-    /// Limits concurrent reads.
-    permits: Arc<Semaphore>,
     tasks: JoinSet<()>,
     watches: HashMap<WatchKey, AbortHandle>,
     reads: HashMap<Dependency, AbortHandle>,
@@ -56,15 +53,16 @@ impl ClusterWatcher {
         let refresh = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
         tasks.spawn(discovery::run(client.clone(), scope.clone(), sender.clone(), Arc::clone(&refresh)));
+        let freshness = Freshness::default();
+        tasks.spawn(freshness.clone().probe_connection(client.clone()));
         Self {
             client,
             cache: WatchCache::new(scope, Instant::now()),
-            freshness: Freshness::default(),
+            freshness,
             has_view_changed: false,
             sender,
             messages,
             refresh,
-            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
             tasks,
             watches: HashMap::new(),
             reads: HashMap::new(),
@@ -148,11 +146,10 @@ impl ClusterWatcher {
                 abort(self.watches.insert(key, task));
             }
             Command::Unwatch(key) => abort(self.watches.remove(&key)),
-            Command::Read { dependency, version, task_id } => {
-                let (client, permits) = (self.client.clone(), Arc::clone(&self.permits));
-                let read =
-                    reads::read(client, dependency.clone(), version, task_id, permits, self.sender.clone());
-                abort(self.reads.insert(dependency, self.tasks.spawn(read)));
+            Command::Read(read) => {
+                let dependency = read.dependency.clone();
+                let task = self.tasks.spawn(reads::run(self.client.clone(), read, self.sender.clone()));
+                abort(self.reads.insert(dependency, task));
             }
             Command::CancelRead(dependency) => abort(self.reads.remove(&dependency)),
             Command::RefreshDiscovery => self.refresh.notify_one(),
@@ -174,25 +171,10 @@ async fn watch_kind(
     tracker: WatchTracker,
     messages: Sender<WatcherMessage>,
 ) {
-    let resource = resource(key.kind, version);
-    let namespace = key.namespace.as_deref();
-    match watch_scope(key.kind) {
-        WatchScope::Whole => {
-            let api = watch::objects::<RawObject>(client, namespace, &resource);
-            watch::run_tracked(api, tracker, messages, |update| message(key.clone(), task_id, update)).await;
-        }
-        WatchScope::Referenced => {
-            let api = watch::objects::<PartialObjectMeta<RawObject>>(client, namespace, &resource);
-            watch::run_tracked(api, tracker, messages, |update| message(key.clone(), task_id, update)).await;
-        }
+    let mut collection = Collection::new(client, key.namespace.as_deref(), &resource(key.kind, version));
+    if watch_scope(key.kind) == WatchScope::Referenced {
+        collection = collection.metadata_only();
     }
-}
-
-fn message<K: Into<RawObject>>(key: WatchKey, task_id: u64, update: Update<K>) -> WatcherMessage {
-    let update = match update {
-        Update::Event(event) => Update::Event(event.convert()),
-        Update::Listed(revision) => Update::Listed(revision),
-        Update::Resumed => Update::Resumed,
-    };
-    WatcherMessage::Watch { key, task_id, update }
+    let wrap = |update| WatcherMessage::Watch { key: key.clone(), task_id, update };
+    watch::run_tracked(collection, tracker, messages, wrap).await;
 }

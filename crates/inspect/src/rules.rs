@@ -12,7 +12,7 @@ pub fn all() -> Vec<&'static Rule> {
     let resolution = portcullis_resolve::CAUSES.iter().map(|cause| &cause.rule);
     let mut all: Vec<&Rule> =
         files.chain(admission).chain(resolution).chain(lint::RULES.iter().copied()).collect();
-    all.extend([&OVER_LIMIT, &portcullis_cluster::CHANGE_WAITS]);
+    all.extend([&OVER_LIMIT, &portcullis_cluster::CHANGE_WAITS, &portcullis_cluster::UNDECODABLE_OBJECT]);
     all.sort_by_key(|rule| rule.code);
     all
 }

@@ -82,6 +82,8 @@ operations! {
     LimitMemory = "limit_memory": "stay within the memory limit";
     /// Keeping a large request body on a disk, until its length is known.
     SpoolUpload = "spool_upload": "spool uploads";
+    /// Sending requests to an API server that rejects some with 429.
+    ThrottledRequests = "throttled_requests": "send requests at the full rate";
 }
 
 impl Operation {

@@ -198,7 +198,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A process keeps failing to read, write or watch a file, or its writes to the cluster keep being undone.
+          summary: A process keeps failing to read, write or watch a file, its writes to the cluster keep being undone, or the API server throttles it.
           description: The operation {{ $labels.operation }} of {{ $labels.instance }} is being retried. Its log has the cause.
       - alert: PortcullisWatchStale
         expr: portcullis_cluster_staleness_seconds > 60

@@ -5,10 +5,12 @@
 use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::Service;
-use kube::{Api, Client};
+use kube::Client;
+use kube::core::ApiResource;
 use portcullis_store::{PublishedAddress, Report};
 use tokio::sync::watch::Receiver;
 
+use crate::collection::Collection;
 use crate::watch;
 
 /// Watches the Service named by `--publish-service` on the current runtime, until the receiver is dropped. `node`
@@ -21,9 +23,9 @@ pub fn watch_published(
     (namespace, name): (&str, &str),
     node: Vec<IpAddr>,
 ) -> Receiver<Option<Report>> {
-    let services = Api::<Service>::namespaced(client, namespace);
+    let services = Collection::new(client, Some(namespace), &ApiResource::erase::<Service>(&()));
     let subject = format!("the published Service {namespace}/{name}");
-    watch::one(services, name, subject, move |service| published(service.as_ref(), &node))
+    watch::one(services, name, subject, move |service: Option<Service>| published(service.as_ref(), &node))
 }
 
 fn published(service: Option<&Service>, node: &[IpAddr]) -> Report {

@@ -54,6 +54,8 @@ impl WatchCache {
     pub(super) fn watch_failed(&mut self, key: &WatchKey, previous: KindState, failure: ReadError) {
         let state = previous.failed(key.kind, &failure, self.now);
         self.set_state(key, state);
+        // The view also depends on whether the kind is used, which may have changed since the last failure.
+        self.has_state_changed = true;
         if failure.is_not_found() {
             self.commands.push(Command::RefreshDiscovery);
         }

@@ -7,8 +7,9 @@ use super::state::KindState;
 use super::{Command, SyncStage, WatchCache};
 use crate::batch::ProblemSubject;
 use crate::kinds::{WatchScope, watch_scope};
+use crate::limits::SHARED_CHECK_INTERVAL;
 use crate::message::ReadError;
-use crate::reads::Dependency;
+use crate::reads::{Dependency, Read};
 use portcullis_api::{Kind, ObjectKey};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -16,8 +17,8 @@ use tokio::time::Instant;
 /// A dependency that is being read, or that is itself deferred.
 #[derive(Debug)]
 pub(super) struct PendingRead {
-    /// When the read began. Later waiters need the next read, because this one's result may be too old for them.
-    started_at: Instant,
+    /// When the read begins or began. Later waiters need the next read, because this one's result may be too old for them.
+    starts_at: Instant,
     /// The ID of the read in flight.
     task_id: Option<u64>,
     /// Whether the object changed since the read began, in which case a "not found" may be stale.
@@ -31,9 +32,9 @@ pub(super) struct PendingRead {
 }
 
 impl PendingRead {
-    fn new(started_at: Instant) -> Self {
+    fn new(starts_at: Instant) -> Self {
         Self {
-            started_at,
+            starts_at,
             task_id: None,
             is_outdated: false,
             has_failed: false,
@@ -50,12 +51,13 @@ impl WatchCache {
         if !self.namespaces.is_watched(dependency.namespace()) {
             return;
         }
-        let (task_id, now) = (self.next_task_id(), self.now);
-        let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(now));
+        let task_id = self.next_task_id();
+        let starts_at = self.shared_checks.get(&dependency).map_or(self.now, |next| self.now.max(*next));
+        let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(starts_at));
         if pending.task_id.is_none() {
             pending.task_id = Some(task_id);
-            pending.started_at = now;
-            self.commands.push(Command::Read { dependency, version, task_id });
+            pending.starts_at = starts_at;
+            self.commands.push(Command::Read(Read { dependency, version, task_id, starts_at }));
         }
     }
 
@@ -63,7 +65,7 @@ impl WatchCache {
     pub(super) fn wait_for(&mut self, dependency: &Dependency, key: &ObjectKey) {
         let is_initial_sync = self.stage == SyncStage::Reading; // any read since the lists began is recent enough
         if let Some(pending) = self.pending.get_mut(dependency) {
-            if is_initial_sync || pending.task_id.is_none() || pending.started_at == self.now {
+            if is_initial_sync || pending.task_id.is_none() || pending.starts_at >= self.now {
                 pending.waiters.push(key.clone());
             } else {
                 pending.next_waiters.push(key.clone());
@@ -152,7 +154,11 @@ impl WatchCache {
             return;
         }
         let done = std::mem::replace(&mut pending.waiters, next);
-        if pending.waiters.is_empty() {
+        let remaining = pending.waiters.len();
+        if done.len() + remaining > 1 {
+            self.share_next_check(dependency);
+        }
+        if remaining == 0 {
             self.pending.remove(dependency);
             self.commands.push(Command::CancelRead(dependency.clone()));
         } else {
@@ -160,6 +166,15 @@ impl WatchCache {
         }
         self.await_deferred_policies(dependency, &done);
         self.release(dependency, done);
+    }
+
+    /// Delays the next read of a list that several objects have waited for, so that those which follow share it too.
+    /// An object that comes alone is checked at once.
+    fn share_next_check(&mut self, dependency: &Dependency) {
+        if matches!(dependency, Dependency::InNamespace(..)) && self.is_synced() {
+            self.shared_checks.retain(|_, next| *next > self.now);
+            self.shared_checks.insert(dependency.clone(), self.now + SHARED_CHECK_INTERVAL);
+        }
     }
 
     /// Marks the read in flight as outdated. Returns whether there is one.
@@ -202,7 +217,11 @@ impl WatchCache {
 
     /// Whether some object waits for a response, and not only for another object.
     pub(super) fn has_unanswered_reads(&self) -> bool {
-        self.pending.values().any(|pending| pending.task_id.is_some() && !pending.waiters.is_empty())
+        self.pending.iter().any(|(dependency, pending)| {
+            let kind = dependency.kind();
+            let is_awaited = pending.task_id.is_some() && !pending.waiters.is_empty();
+            is_awaited && !self.is_left_out(kind, self.state(kind, dependency.namespace()))
+        })
     }
 
     /// Retries without further backoff, because the kind can be read again.

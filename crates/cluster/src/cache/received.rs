@@ -19,7 +19,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) enum Admission {
     Admitted(Object),
-    /// Invalid, because it was stored under an older or less strict CRD.
+    /// Invalid, because it was stored under an older or less strict CRD, or cannot be decoded.
     Rejected(Arc<AdmissionError>),
 }
 
@@ -56,7 +56,7 @@ impl ReceivedObject {
         let mut effect = exposure.effect(key.kind, delivered);
         let text_to_block = (effect.widens && effect.tightens).then(|| raw.content.clone());
 
-        let admission = admission(&key, version, raw.content);
+        let admission = admission(&key, version, raw);
         if matches!(admission, Admission::Rejected(_)) {
             exposure = Exposure::default();
             effect = EditEffect::default();
@@ -90,8 +90,9 @@ pub(super) fn observed(version: &'static str, raw: &RawObject) -> ObservedObject
     }
 }
 
-fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
-    if key.kind == Kind::Pod {
+fn admission(key: &ObjectKey, version: &str, raw: RawObject) -> Admission {
+    let mut content = raw.content;
+    if key.kind == Kind::Pod && raw.decode_error.is_none() {
         return Admission::Admitted(Pod::read(&content).into());
     }
     if let Some(fields) = content.as_object_mut() {
@@ -102,6 +103,11 @@ fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
     }
     // Deferrable kinds have a status and may fail closed, and both need the text of a rejected object.
     let copy = if is_deferrable(key.kind) { content.clone() } else { Value::Null };
+    if let Some(error) = raw.decode_error {
+        let diagnostics = vec![error.diagnostic(key)];
+        return Admission::Rejected(Arc::new(AdmissionError { diagnostics, written: copy }));
+    }
+
     let admitted = admit(content);
     match admitted.object {
         Some(object) if object.key() == *key => Admission::Admitted(object),

@@ -2,8 +2,8 @@
 //!
 //! | decision | needs |
 //! |---|---|
-//! | The initial sync completes | Every kind is known |
-//! | A namespace enters the scope | Every kind is known in it |
+//! | The initial sync completes | Every kind is known, or [left out](WatchCache::is_left_out) |
+//! | A namespace enters the scope | The same in that namespace |
 //! | A new or widened route is delivered | The protecting kinds are known |
 //! | A missing reference is reported | Its kind is known |
 //! | Objects are removed | A watch event, a complete list, or [`KindState::Absent`] |
@@ -11,8 +11,8 @@
 use super::WatchCache;
 use super::kinds::served;
 use crate::freshness::ClusterView;
-use crate::kinds::is_dispensable;
-use crate::limits::{MAX_DENIAL_AT_START, UNSERVED_GRACE};
+use crate::kinds::{is_dispensable, is_needed_at_start, is_used_by_reference};
+use crate::limits::{MAX_DENIAL_AT_START, MAX_FAILURE_AT_START, UNSERVED_GRACE};
 use crate::message::{Availability, ReadError, WatchKey};
 use portcullis_api::Kind;
 use std::collections::BTreeSet;
@@ -49,7 +49,11 @@ impl KindState {
 
     /// The state after a failed request for this kind.
     pub(super) fn failed(self, kind: Kind, failure: &ReadError, now: Instant) -> Self {
-        let Some(code) = failure.code.filter(|_| !failure.is_expired()) else { return Self::Stale };
+        let Some(code) = failure.code else { return Self::Stale };
+        // Neither says anything about this kind.
+        if failure.is_expired() || failure.throttled_for.is_some() {
+            return Self::Stale;
+        }
         if failure.is_forbidden() && is_dispensable(kind) {
             return Self::NotPermitted;
         }
@@ -97,19 +101,39 @@ impl WatchCache {
         !self.discovered.is_empty() && !self.discovered.values().any(|found| *found == Availability::Unknown)
     }
 
+    /// Whether the others are served without a kind that the API server keeps failing to serve.
+    ///
+    /// A broken conversion webhook fails lists with 500, and watches with the 429 of a watch cache that is not ready.
+    pub(super) fn is_left_out(&self, kind: Kind, state: KindState) -> bool {
+        let KindState::Unreadable { code: 429 | 500, since } = state else { return false };
+        // A snapshot's reader would take the missing objects as absent.
+        !self.is_for_snapshot && !is_needed_at_start(kind) && since + MAX_FAILURE_AT_START <= self.now
+    }
+
+    fn is_known_or_left_out(&self, kind: Kind, state: KindState) -> bool {
+        state.is_known() || self.is_left_out(kind, state)
+    }
+
+    /// Whether nothing that was delivered would change if the objects of a kind were known.
+    fn is_unused(&self, kind: Kind) -> bool {
+        is_used_by_reference(kind) && !self.referrers.keys().any(|target| target.kind == kind)
+    }
+
     /// Whether every kind is known, except in the namespaces that we may not read.
     pub(super) fn is_cluster_known(&self) -> bool {
         let denied = self.watches.iter().filter(|(_, watch)| watch.state.is_denied_for_long(self.now));
-        let left_out: BTreeSet<&Arc<str>> = denied.filter_map(|(key, _)| key.namespace.as_ref()).collect();
-        let is_left_out = |key: &WatchKey| key.namespace.as_ref().is_some_and(|name| left_out.contains(name));
+        let denied: BTreeSet<&Arc<str>> = denied.filter_map(|(key, _)| key.namespace.as_ref()).collect();
+        let is_denied = |key: &WatchKey| key.namespace.as_ref().is_some_and(|name| denied.contains(name));
+        let mut watches = self.watches.iter();
         self.is_discovered()
-            && self.watches.iter().all(|(key, watch)| watch.state.is_known() || is_left_out(key))
+            && watches.all(|(key, watch)| self.is_known_or_left_out(key.kind, watch.state) || is_denied(key))
     }
 
     /// Whether every kind is known in a namespace.
     pub(super) fn is_namespace_known(&self, namespace: &Arc<str>) -> bool {
         let mut namespaced = served(&self.discovered).filter(|(kind, _)| kind.is_namespaced());
-        self.is_discovered() && namespaced.all(|(kind, _)| self.state(kind, namespace).is_known())
+        self.is_discovered()
+            && namespaced.all(|(kind, _)| self.is_known_or_left_out(kind, self.state(kind, namespace)))
     }
 
     /// Whether the policies that may protect the objects of a namespace are known.
@@ -128,7 +152,7 @@ impl WatchCache {
         let undiscovered = undiscovered.map(|(kind, _)| view_without(kind.can_protect()));
         let unknown = self.watches.iter().filter(|(key, watch)| {
             let is_delivered = key.namespace.as_ref().is_none_or(|name| self.namespaces.is_watched(name));
-            is_delivered && !watch.state.is_known()
+            is_delivered && !watch.state.is_known() && !self.is_unused(key.kind)
         });
         let unknown = unknown.map(|(key, watch)| {
             // The owner of a namespace can revoke our Role there, which must not cut off the other namespaces' proxies.

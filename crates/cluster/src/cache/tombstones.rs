@@ -55,7 +55,7 @@ mod tests {
     use crate::cache::{Command, WatchCache};
     use crate::message::{Availability, BundleVersions, Event, WatchKey, WatcherMessage};
     use crate::raw::RawObject;
-    use crate::reads::Dependency;
+    use crate::reads::{Dependency, Read};
     use crate::scope::NamespaceScope;
     use crate::watch::Update;
     use portcullis_api::Kind;
@@ -146,7 +146,7 @@ mod tests {
             }
         }
         for command in cache.commands() {
-            if let Command::Read { dependency, task_id, .. } = command {
+            if let Command::Read(Read { dependency, task_id, .. }) = command {
                 cache.process(now, [WatcherMessage::Read { dependency, task_id, found: Vec::new() }]);
             }
         }
@@ -169,7 +169,7 @@ mod tests {
         };
         cache.process(now, [deleted(Kind::Service, service("3"))]);
         let read = cache.commands().into_iter().find_map(|command| match command {
-            Command::Read { dependency: dependency @ Dependency::Object(_), task_id, .. } => {
+            Command::Read(Read { dependency: dependency @ Dependency::Object(_), task_id, .. }) => {
                 Some((dependency, task_id))
             }
             _ => None,

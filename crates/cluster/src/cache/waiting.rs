@@ -7,6 +7,7 @@ use super::WatchCache;
 use super::deferred::DeferredObject;
 use super::exposure::EditEffect;
 use super::received::ReceivedObject;
+use crate::kinds::{WatchScope, watch_scope};
 use crate::limits::MAX_DEFERRAL;
 use crate::reads::Dependency;
 use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Rule, Severity};
@@ -41,7 +42,9 @@ impl WatchCache {
         }
         // Without what it refers to, a protection blocks its traffic, which is the right result.
         let is_unknown = !self.state(dependency.kind(), dependency.namespace()).is_known();
-        !effect.tightens && (is_unknown || self.has_failed(dependency))
+        // A slow read is no loss if a watch brings the object too. That of Secrets and ConfigMaps brings only metadata.
+        let is_only_source = watch_scope(dependency.kind()) == WatchScope::Referenced;
+        !effect.tightens && (is_unknown || is_only_source || self.has_failed(dependency))
     }
 
     /// Records that a change is still deferred after its deadline.

@@ -9,13 +9,14 @@ use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::client::legacy::connect::{Connection, HttpConnector};
 use hyper_util::rt::TokioExecutor;
-use kube::client::retry::RetryPolicy;
 use kube::client::{Body, ConfigExt};
 use kube::{Client, Config};
 use percent_encoding::percent_decode_str;
 use tower::{BoxError, Service, ServiceBuilder};
 
-/// A client with a connection pool of its own. The transport adds credentials and times the responses.
+use crate::limits::{TCP_KEEPALIVE_IDLE, TCP_KEEPALIVE_INTERVAL, TCP_KEEPALIVE_RETRIES};
+
+/// A client with a connection pool of its own. The transport adds credentials, retries, and times the responses.
 pub(super) fn new(config: &Config) -> Result<Client, kube::Error> {
     // kube takes the process's default. This fails if there is one already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
@@ -27,6 +28,9 @@ pub(super) fn new(config: &Config) -> Result<Client, kube::Error> {
     let mut tcp = HttpConnector::new_with_resolver(resolver);
     tcp.enforce_http(false);
     tcp.set_connect_timeout(config.connect_timeout);
+    tcp.set_keepalive(Some(TCP_KEEPALIVE_IDLE));
+    tcp.set_keepalive_interval(Some(TCP_KEEPALIVE_INTERVAL));
+    tcp.set_keepalive_retries(Some(TCP_KEEPALIVE_RETRIES));
 
     let Some(proxy) = &config.proxy_url else { return over(tcp, config) };
     if proxy.scheme_str() == Some("socks5") {
@@ -50,7 +54,6 @@ where
     let pool = legacy::Client::builder(TokioExecutor::new()).build::<_, Body>(connector);
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
-        .retry(RetryPolicy::server_retry())
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
         .map_err(BoxError::from)

@@ -1,34 +1,52 @@
-//! The HTTP transport to the API server: it adds the current credentials, and detects silent connections.
+//! The HTTP transport to the API server: it adds the current credentials, paces requests, and detects silent connections.
 //!
-//! A quiet watch looks like a dead connection, and TCP keepalive proves nothing behind a proxy or load balancer. So
-//! every watch asks the API server to end it within [`WATCH_SECONDS`], and any longer silence is a failure.
+//! A quiet watch looks like a dead connection, and TCP keepalive proves nothing behind a proxy or load balancer. So a [`Probe`]
+//! keeps one connection of its own for as long as the watches keep theirs. When it gets no response, every watch is broken off.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use http::header::AUTHORIZATION;
+use http::request::Parts;
 use http::{Request, Response, StatusCode, Uri};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use kube::client::Body;
 use kube::{Client, Config};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tower::BoxError;
 
 use super::credentials::{ClientCertificate, Credential, Credentials};
+use super::pacer::{Pacer, Priority};
+use super::retries::{self, Outcome};
 use super::{ConnectError, http_client};
-use crate::limits::{SILENCE_TIMEOUT, SUSPECT_AFTER, WATCH_SECONDS};
+use crate::limits::{PROBE_TIMEOUT, SILENCE_TIMEOUT, SUSPECT_AFTER, WATCH_SECONDS};
 
 type ResponseBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, BoxError>>>;
+
+/// A request's extension: how long each attempt may wait for its response, in place of [`SILENCE_TIMEOUT`].
+#[derive(Clone, Copy)]
+pub(crate) struct ResponseTimeout(pub(crate) Duration);
+
+/// A request's extension: it tests whether the open connections still work.
+#[derive(Clone, Copy)]
+pub(crate) struct Probe;
 
 struct Transport {
     config: Config,
     credentials: Credentials,
+    pacer: Pacer,
     pool: Mutex<Arc<Pool>>,
+    /// A new connection would say nothing about the old ones, as after a NAT gateway has lost its table.
+    probe_pool: Mutex<Arc<Pool>>,
+    /// Notified when a probe has failed.
+    probe_failures: watch::Sender<()>,
 }
 
 /// A connection pool. It is replaced as a whole; requests in progress keep their connections.
@@ -39,42 +57,103 @@ struct Pool {
     is_suspect: AtomicBool,
 }
 
+/// Why a request or its response was given up.
 #[derive(Debug, thiserror::Error)]
-#[error("the connection was silent for {} s", SILENCE_TIMEOUT.as_secs())]
-struct SilenceTimeout;
+enum Silence {
+    #[error("no response within {} s", .0.as_secs())]
+    NoResponse(Duration),
+    #[error("the connection was silent for {} s", SILENCE_TIMEOUT.as_secs())]
+    InBody,
+    #[error("a probe of the connection got no response")]
+    ProbeFailed,
+}
 
 /// Creates the client.
 pub(super) async fn client(mut config: Config) -> Result<Client, ConnectError> {
     let credentials =
         Credentials::take_from(&mut config.auth_info).await.map_err(ConnectError::Credentials)?;
     let credential = credentials.get().await.map_err(ConnectError::Credentials)?;
-    let pool = Mutex::new(Pool::new(&config, &credential)?);
     let namespace = config.default_namespace.clone();
-    let transport = Arc::new(Transport { config, credentials, pool });
+    let transport = Arc::new(Transport {
+        pool: Mutex::new(Pool::new(&config, &credential)?),
+        probe_pool: Mutex::new(Pool::new(&config, &credential)?),
+        probe_failures: watch::Sender::default(),
+        pacer: Pacer::new(),
+        config,
+        credentials,
+    });
     Ok(Client::new(tower::service_fn(move |request| Arc::clone(&transport).send(request)), namespace))
 }
 
 impl Transport {
-    async fn send(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<ResponseBody>, BoxError> {
-        let credential = self.credentials.get().await?;
-        request.headers_mut().extend(credential.authorization.clone().map(|value| (AUTHORIZATION, value)));
-        if let Some(uri) = with_watch_timeout(request.uri()) {
-            *request.uri_mut() = uri;
+    async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<ResponseBody>, BoxError> {
+        let (mut head, body) = request.into_parts();
+        if head.extensions.get::<Probe>().is_some() {
+            return self.probe(head).await;
         }
-        let pool = self.pool(&credential)?;
+        if is_watch(&head.uri) {
+            head.uri = with_watch_timeout(&head.uri)?;
+        }
+
+        let body = body.collect_bytes().await?;
+        let priority = Priority::of_request(&head.method, &head.uri);
+        let attempt = || self.attempt(&self.pool, head.clone(), body.clone());
+        match retries::send(&self.pacer, priority, attempt).await? {
+            Outcome::Response(response) => Ok(response),
+            Outcome::Throttled(status) => {
+                let body = stream::once(async { Ok(Frame::data(Bytes::from(status))) });
+                let response = Response::builder().status(StatusCode::TOO_MANY_REQUESTS);
+                Ok(response.body(StreamBody::new(body.boxed()))?)
+            }
+        }
+    }
+
+    /// Sends a probe at once: the API server exempts its path from throttling.
+    async fn probe(&self, mut head: Parts) -> Result<Response<ResponseBody>, BoxError> {
+        head.extensions.insert(ResponseTimeout(PROBE_TIMEOUT));
+        let response = self.attempt(&self.probe_pool, head, Bytes::new()).await;
+        if response.is_ok() {
+            // On an idle client, nothing else would end the report of throttling.
+            self.pacer.accepted();
+        } else {
+            let pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+            pool.is_suspect.store(true, Ordering::Relaxed);
+            self.probe_failures.send_replace(());
+        }
+        response
+    }
+
+    async fn attempt(
+        &self,
+        pool: &Mutex<Arc<Pool>>,
+        mut head: Parts,
+        body: Bytes,
+    ) -> Result<Response<ResponseBody>, BoxError> {
+        let credential = self.credentials.get().await?;
+        if let Some(authorization) = &credential.authorization {
+            head.headers.insert(AUTHORIZATION, authorization.clone());
+        }
+        let is_watch = is_watch(&head.uri);
+        let max_wait = head.extensions.get::<ResponseTimeout>().map_or(SILENCE_TIMEOUT, |timeout| timeout.0);
+
+        let pool = self.current(pool, &credential)?;
         let mut pending = PendingRequest { pool: &pool, since: Some(Instant::now()) };
-        let response =
-            timeout(SILENCE_TIMEOUT, pool.client.send(request)).await.map_err(|_| SilenceTimeout)??;
+        let response = pool.client.send(Request::from_parts(head, Body::from(body)));
+        let response = timeout(max_wait, response).await.map_err(|_| Silence::NoResponse(max_wait))??;
         pending.since = None;
+
         if response.status() == StatusCode::UNAUTHORIZED {
             self.credentials.reject(&credential).await;
+        }
+        if is_watch && response.status().is_success() {
+            return Ok(response.map(|body| until_probe_fails(body, self.probe_failures.subscribe())));
         }
         Ok(response.map(|body| with_silence_timeout(body, Arc::clone(&pool))))
     }
 
     /// The current pool. It is replaced first if it is suspect or the client certificate has changed.
-    fn pool(&self, credential: &Credential) -> Result<Arc<Pool>, kube::Error> {
-        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+    fn current(&self, pool: &Mutex<Arc<Pool>>, credential: &Credential) -> Result<Arc<Pool>, kube::Error> {
+        let mut pool = pool.lock().unwrap_or_else(PoisonError::into_inner);
         if pool.is_suspect.load(Ordering::Relaxed) || pool.certificate != credential.certificate {
             *pool = Pool::new(&self.config, credential)?;
         }
@@ -116,20 +195,36 @@ fn with_silence_timeout(body: Body, pool: Arc<Pool>) -> ResponseBody {
     let frames = stream::try_unfold((body, pool), |(mut body, pool)| async move {
         let Ok(frame) = timeout(SILENCE_TIMEOUT, body.frame()).await else {
             pool.is_suspect.store(true, Ordering::Relaxed);
-            return Err(BoxError::from(SilenceTimeout));
+            return Err(BoxError::from(Silence::InBody));
         };
         Ok(frame.transpose()?.map(|frame| (frame, (body, pool))))
     });
     StreamBody::new(frames.fuse().boxed())
 }
 
-/// The URI of a watch, with a short `timeoutSeconds`. `None` for any other request.
-fn with_watch_timeout(uri: &Uri) -> Option<Uri> {
-    let parameters = || uri.query().unwrap_or_default().split('&');
-    parameters().find(|parameter| *parameter == "watch=true")?;
-    let others: Vec<&str> =
-        parameters().filter(|parameter| !parameter.starts_with("timeoutSeconds=")).collect();
-    format!("{}?{}&timeoutSeconds={}", uri.path(), others.join("&"), fastrand::u32(WATCH_SECONDS))
-        .parse()
-        .ok()
+/// The body of a watch, which fails when a probe does.
+fn until_probe_fails(body: Body, probe_failures: watch::Receiver<()>) -> ResponseBody {
+    let frames = stream::try_unfold((body, probe_failures), |(mut body, mut probe_failures)| async move {
+        let frame = tokio::select! {
+            frame = body.frame() => frame,
+            Ok(()) = probe_failures.changed() => return Err(BoxError::from(Silence::ProbeFailed)),
+        };
+        Ok(frame.transpose()?.map(|frame| (frame, (body, probe_failures))))
+    });
+    StreamBody::new(frames.fuse().boxed())
+}
+
+fn parameters(uri: &Uri) -> impl Iterator<Item = &str> {
+    uri.query().unwrap_or_default().split('&')
+}
+
+fn is_watch(uri: &Uri) -> bool {
+    parameters(uri).any(|parameter| parameter == "watch=true")
+}
+
+/// The URI of a watch with our `timeoutSeconds`, which is longer than kube allows.
+fn with_watch_timeout(uri: &Uri) -> Result<Uri, http::uri::InvalidUri> {
+    let others =
+        Vec::from_iter(parameters(uri).filter(|parameter| !parameter.starts_with("timeoutSeconds=")));
+    format!("{}?{}&timeoutSeconds={}", uri.path(), others.join("&"), fastrand::u32(WATCH_SECONDS)).parse()
 }

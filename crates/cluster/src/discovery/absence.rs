@@ -5,13 +5,12 @@
 
 use super::crds::{self, InstalledCrds};
 use super::{Discovery, known_versions, probe};
+use crate::collection::Collection;
 use crate::limits::READ_TIMEOUT;
 use crate::message::ReadError;
 use crate::raw::RawObject;
-use crate::watch;
 use http::Request;
 use kube::Client;
-use kube::api::ListParams;
 use portcullis_api::Kind;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -73,17 +72,16 @@ impl Discovery {
         let listed = timeout(READ_TIMEOUT, crds.wait_for(|crds| *crds != InstalledCrds::Unknown)).await;
         match listed {
             Ok(Ok(installed)) => Ok(installed.clone()),
-            _ => Err(ReadError { message: "the CRDs are not listed yet".to_owned(), code: None }),
+            _ => Err(ReadError::without_response("the CRDs are not listed yet")),
         }
     }
 
     /// Whether the CRD exists, and the API server is going to serve this version of it.
     async fn crd_serves(&self, kind: Kind, version: &str) -> Result<bool, ReadError> {
         // A list, because the roles do not allow `get`.
-        let named = ListParams::default().fields(&format!("metadata.name={}", crds::name(kind, version)));
-        let api = watch::objects::<RawObject>(self.client.clone(), None, &crds::resource());
-        let found = api.list(&named).await.map_err(|error| ReadError::from(&error))?;
-        Ok(found.items.iter().any(|crd| serves(crd, version)))
+        let crds = Collection::new(self.client.clone(), None, &crds::resource());
+        let found = crds.named(&crds::name(kind, version)).list().await?;
+        Ok(found.iter().any(|crd| serves(crd, version)))
     }
 
     async fn confirm_not_found(&self, kind: Kind, version: &str) -> Result<(), ReadError> {
@@ -96,7 +94,7 @@ impl Discovery {
 }
 
 fn missing_in_discovery(kind: Kind) -> ReadError {
-    ReadError { message: format!("{kind} is installed, but missing in API discovery"), code: Some(404) }
+    ReadError::with_status(404, format!("{kind} is installed, but missing in API discovery"))
 }
 
 /// A CRD whose names conflict with another's is never served.

@@ -1,13 +1,14 @@
 //! Watches CRD metadata, to trigger discovery, and to tell which CRDs and bundle versions are installed.
 
 use super::known_versions;
+use crate::collection::Collection;
 use crate::kinds;
 use crate::message::{BundleVersions, Event, WatcherMessage};
 use crate::raw::RawObject;
 use crate::watch;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Client;
-use kube::core::{ApiResource, PartialObjectMeta};
+use kube::core::ApiResource;
 use portcullis_api::Kind;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,8 +22,6 @@ const GROUP: &str = "gateway.networking.k8s.io";
 ///
 /// Source: Gateway API, "Versioning", the section on CRDs.
 const BUNDLE_VERSION: &str = "gateway.networking.k8s.io/bundle-version";
-
-type CrdMetadata = PartialObjectMeta<RawObject>;
 
 /// The CRDs of our kinds that exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +65,7 @@ pub(super) async fn run(
     installed: tokio::sync::watch::Sender<InstalledCrds>,
 ) {
     let (sender, mut events) = channel(1);
-    let api = watch::objects::<CrdMetadata>(client, None, &resource());
+    let crds = Collection::new(client, None, &resource()).metadata_only();
     let handle = async {
         let mut definitions = CrdWatch::default();
         while let Some(event) = events.recv().await {
@@ -85,10 +84,7 @@ pub(super) async fn run(
             }
         }
     };
-    tokio::join!(
-        watch::run(api, watch::Selector::default(), sender, |event: Event<CrdMetadata>| event),
-        handle
-    );
+    tokio::join!(watch::run(crds, sender, |event: Event| event), handle);
 }
 
 /// The state of the CRD watch.
@@ -105,7 +101,7 @@ struct CrdWatch {
 
 impl CrdWatch {
     /// Handles an event. Returns whether it concerns one of our kinds.
-    fn handle(&mut self, event: Event<CrdMetadata>) -> bool {
+    fn handle(&mut self, event: Event) -> bool {
         match event {
             Event::Listing => {
                 self.versions.clear();
@@ -115,8 +111,8 @@ impl CrdWatch {
             }
             Event::Listed(crd) | Event::Applied(crd) => self.record(&crd),
             Event::Deleted(crd) => {
-                if let (Some(names), Some(name)) = (&mut self.names, &crd.metadata.name) {
-                    names.remove(name);
+                if let Some(names) = &mut self.names {
+                    names.remove(crd.name());
                 }
                 let kind = kind_of(&crd);
                 kind.inspect(|kind| drop(self.versions.remove(kind))).is_some()
@@ -147,16 +143,16 @@ impl CrdWatch {
     }
 
     /// Records the bundle version of a Gateway API CRD. Returns whether the CRD defines one of our kinds.
-    fn record(&mut self, crd: &CrdMetadata) -> bool {
+    fn record(&mut self, crd: &RawObject) -> bool {
         let kind = kind_of(crd);
         if kind.is_none() && !is_former_kind(crd) {
             return false;
         }
-        self.names.get_or_insert_default().extend(crd.metadata.name.clone());
+        self.names.get_or_insert_default().insert(crd.name().to_owned());
         if let Some(kind) = kind.filter(|kind| kind.group() == GROUP) {
-            let annotations = crd.metadata.annotations.as_ref();
-            let version = annotations.and_then(|annotations| annotations.get(BUNDLE_VERSION));
-            self.versions.insert(kind, version.map(|version| Arc::from(version.as_str())));
+            let annotations = crd.content.pointer("/metadata/annotations");
+            let version = annotations.and_then(|annotations| annotations.get(BUNDLE_VERSION)?.as_str());
+            self.versions.insert(kind, version.map(Arc::from));
         }
         true
     }
@@ -176,8 +172,8 @@ impl CrdWatch {
     }
 }
 
-fn is_former_kind(crd: &CrdMetadata) -> bool {
-    let name = crd.metadata.name.as_deref().and_then(|name| name.split_once('.'));
+fn is_former_kind(crd: &RawObject) -> bool {
+    let name = crd.name().split_once('.');
     Kind::ALL
         .iter()
         .filter_map(|kind| kind.former())
@@ -185,8 +181,8 @@ fn is_former_kind(crd: &CrdMetadata) -> bool {
 }
 
 /// The kind that a CRD defines, judging by its name, if it is one of ours.
-fn kind_of(crd: &CrdMetadata) -> Option<Kind> {
-    let (plural, group) = crd.metadata.name.as_deref()?.split_once('.')?;
+fn kind_of(crd: &RawObject) -> Option<Kind> {
+    let (plural, group) = crd.name().split_once('.')?;
     Kind::ALL.iter().copied().find(|kind| kind.plural() == plural && kind.group() == group)
 }
 
@@ -195,7 +191,7 @@ mod tests {
     use super::*;
     use crate::message::ReadError;
 
-    fn crd(version: &str) -> CrdMetadata {
+    fn crd(version: &str) -> RawObject {
         let metadata = serde_json::json!({"metadata": {
             "name": "httproutes.gateway.networking.k8s.io", "annotations": {BUNDLE_VERSION: version},
         }});
@@ -206,8 +202,8 @@ mod tests {
         Some(BundleVersions::from([(Kind::HttpRoute, Some(Arc::from(version)))]))
     }
 
-    fn denial() -> Event<CrdMetadata> {
-        Event::Failed(ReadError { message: "forbidden".to_owned(), code: Some(403) })
+    fn denial() -> Event {
+        Event::Failed(ReadError::with_status(403, "forbidden"))
     }
 
     #[test]

@@ -1,13 +1,10 @@
 //! Asks a kind's own endpoint whether it is served and may be listed.
 
+use crate::collection::Collection;
 use crate::kinds::resource;
 use crate::message::ReadError;
-use crate::raw::RawObject;
 use crate::scope::NamespaceScope;
-use crate::watch;
-use kube::api::ListParams;
-use kube::core::PartialObjectMeta;
-use kube::{Api, Client};
+use kube::Client;
 use portcullis_api::Kind;
 
 /// Lists one object: of the cluster, or in a limited scope of the first named namespace that allows it.
@@ -36,7 +33,6 @@ async fn list_one_in(
     kind: Kind,
     version: &str,
 ) -> Result<(), ReadError> {
-    let api: Api<PartialObjectMeta<RawObject>> =
-        watch::objects(client.clone(), namespace, &resource(kind, version));
-    api.list(&ListParams::default().limit(1)).await.map(drop).map_err(|error| ReadError::from(&error))
+    let collection = Collection::new(client.clone(), namespace, &resource(kind, version));
+    collection.metadata_only().page(Some(1), None).await.map(drop)
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{self as core, Node, Pod, Secret};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Client;
-use kube::core::{ApiResource, PartialObjectMeta};
+use kube::core::ApiResource;
 use portcullis_fleet::cluster::{FLEET, Resource};
 use tokio::sync::mpsc::Sender;
 
@@ -18,9 +18,10 @@ use super::nodes::{NodeState, SliceState, node_port_addresses};
 use super::pods::{FleetPods, ObservedPod};
 use super::reconciler::Message;
 use super::rollouts::UnsettledPod;
+use crate::collection::Collection;
 use crate::message::Event;
 use crate::raw::RawObject;
-use crate::watch::{self, Selector};
+use crate::watch;
 
 /// Identifies an object of a fleet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -231,25 +232,20 @@ fn in_namespace<'a, T>(all: &'a BTreeMap<Name, T>, namespace: &str) -> impl Iter
 
 /// Watches until the receiver is dropped.
 pub(super) async fn start_watch(client: Client, key: FleetWatch, sender: Sender<Message>) {
-    let fleet_objects = Selector { labels: Some(FLEET), fields: None };
-    let service_events = Selector { labels: None, fields: Some("involvedObject.kind=Service") };
-    let (resource, selector) = match key.target {
-        WatchTarget::Resource(resource) => (api_resource(resource), fleet_objects),
-        WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), Selector::default()),
-        WatchTarget::Slices => (ApiResource::erase::<EndpointSlice>(&()), fleet_objects),
-        WatchTarget::Events => (ApiResource::erase::<core::Event>(&()), service_events),
-        WatchTarget::Pods => (ApiResource::erase::<Pod>(&()), fleet_objects),
-        WatchTarget::Secrets => (ApiResource::erase::<Secret>(&()), fleet_objects),
+    let collection = |resource| Collection::new(client, key.namespace.as_deref(), &resource);
+    let collection = match key.target {
+        WatchTarget::Resource(resource) => collection(api_resource(resource)).with_labels(FLEET),
+        WatchTarget::Nodes => collection(ApiResource::erase::<Node>(&())),
+        WatchTarget::Slices => collection(ApiResource::erase::<EndpointSlice>(&())).with_labels(FLEET),
+        WatchTarget::Events => {
+            collection(ApiResource::erase::<core::Event>(&())).with_fields("involvedObject.kind=Service")
+        }
+        WatchTarget::Pods => collection(ApiResource::erase::<Pod>(&())).with_labels(FLEET),
+        WatchTarget::Secrets => {
+            collection(ApiResource::erase::<Secret>(&())).with_labels(FLEET).metadata_only()
+        }
     };
-    let namespace = key.namespace.as_deref();
-    let wrap = |event| Message::Watch(key.clone(), event);
-    if key.target == WatchTarget::Secrets {
-        let api = watch::objects::<PartialObjectMeta<RawObject>>(client, namespace, &resource);
-        watch::run(api, selector, sender, wrap).await;
-    } else {
-        let api = watch::objects::<RawObject>(client, namespace, &resource);
-        watch::run(api, selector, sender, wrap).await;
-    }
+    watch::run(collection, sender, |event| Message::Watch(key.clone(), event)).await;
 }
 
 /// The API path of an object.

@@ -138,34 +138,31 @@ async fn a_deleted_lease_is_recreated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_lease_is_acquired_only_after_a_quiet_watch_has_reconnected() {
+async fn the_lease_is_acquired_only_after_a_probe_has_got_a_response_and_the_watches_have_reconnected() {
     let (cluster, freshness) = (Cluster::default(), Freshness::default());
     let watch = freshness.register();
     watch.watching();
-    sleep(Duration::from_secs(10)).await;
-    let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness);
-    watch.reconnect_requested().await;
-    sleep(Duration::from_secs(21)).await;
-    assert_eq!(cluster.writes().len(), 0);
-    let reconnecting = async {
-        loop {
-            watch.watching();
-            watch.reconnect_requested().await;
-        }
-    };
-    tokio::select! {
-        waited = wait_for_leadership(&election) => assert!(waited <= 2 * RETRY_PERIOD),
-        () = reconnecting => {}
-    }
+    let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness.clone());
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(cluster.writes().len(), 0, "no probe has got a response");
+
+    watch.reconnecting();
+    tokio::spawn(freshness.probe_connection(Cluster::default().client()));
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(cluster.writes().len(), 0, "a watch has no connection");
+
+    watch.watching();
+    assert!(wait_for_leadership(&election).await <= 2 * RETRY_PERIOD);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_with_disconnected_watches_releases_the_lease() {
     let (cluster, freshness) = (Cluster::default(), Freshness::default());
     let watch = freshness.register();
+    tokio::spawn(freshness.clone().probe_connection(Cluster::default().client()));
     let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness);
     wait_for_leadership(&election).await;
-    watch.failed(&crate::message::ReadError { message: String::new(), code: None });
+    watch.failed(&crate::message::ReadError::without_response(""));
     sleep(Duration::from_secs(39)).await;
     assert!(*election.leading().borrow());
     sleep(Duration::from_secs(60)).await;

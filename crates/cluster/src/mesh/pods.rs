@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use kube::core::ApiResource;
 use portcullis_fleet::cluster::MANAGED_BY;
 use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 
+use crate::collection::Collection;
+use crate::decoding::DecodedObject;
 use crate::message::Event;
 use crate::raw::RawObject;
-use crate::watch::{Selector, objects, run};
+use crate::watch::run;
 
 /// The pods that have a node, and may still open connections.
 const FIELDS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";
@@ -36,8 +39,9 @@ pub type ClientPods = Arc<BTreeMap<Arc<str>, ClientPod>>;
 /// All that is kept of a pod: its UID, and the rest unless it is excluded.
 struct ObservedPod(Arc<str>, Option<ClientPod>);
 
-impl From<RawObject> for ObservedPod {
-    fn from(pod: RawObject) -> ObservedPod {
+impl From<DecodedObject> for ObservedPod {
+    fn from(pod: DecodedObject) -> ObservedPod {
+        let pod = RawObject::from(pod);
         let text = |pointer| pod.content.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
         let manager = pod.content.pointer("/metadata/labels").and_then(|labels| labels.get(MANAGED_BY.0));
         let is_excluded = manager.is_some_and(|manager| manager == MANAGED_BY.1)
@@ -57,11 +61,11 @@ impl From<RawObject> for ObservedPod {
 #[must_use]
 pub fn watch_client_pods(client: Client, label: &str) -> watch::Receiver<Option<ClientPods>> {
     let ((events, received), (sender, pods)) = (mpsc::channel(QUEUED_EVENTS), watch::channel(None));
-    let api = objects::<RawObject>(client, None, &ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&()));
-    let labels = format!("{label}!=disabled");
+    let collection = Collection::new(client, None, &ApiResource::erase::<Pod>(&()))
+        .with_labels(&format!("{label}!=disabled"))
+        .with_fields(FIELDS);
     tokio::spawn(async move {
-        let watching =
-            run(api, Selector { labels: Some(&labels), fields: Some(FIELDS) }, events, |event| event);
+        let watching = run(collection, events, |event| event);
         tokio::select! {
             () = watching => {}
             () = collect(received, &sender) => {}
@@ -114,7 +118,7 @@ mod tests {
             (json!({}), json!({"runtimeClassName": "kata-qemu"}), false),
         ] {
             let pod = json!({"metadata": {"name": "a", "namespace": "shop", "uid": "1", "labels": labels}, "spec": spec});
-            let ObservedPod(uid, client) = serde_json::from_value::<RawObject>(pod.clone()).unwrap().into();
+            let ObservedPod(uid, client) = DecodedObject { value: pod.clone(), error: None }.into();
             assert_eq!((&*uid, client.is_some()), ("1", is_client), "{pod}");
         }
     }

@@ -2,16 +2,15 @@
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
-use kube::{Api, Client};
+use kube::Client;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::limits::READ_TIMEOUT;
-use crate::requests::{ApiError, get};
+use crate::requests::{ApiError, get, list_at};
 
-/// The label of the pods of the chart's DaemonSet.
-const SELECTOR: &str = "portcullis.dev/component=mesh-proxy";
+/// The label of the pods of the chart's DaemonSet, encoded for a query.
+const SELECTOR: &str = "portcullis.dev%2Fcomponent%3Dmesh-proxy";
 /// Their admin port.
 const PORT: u16 = 19001;
 const CONCURRENT_REQUESTS: usize = 16;
@@ -32,10 +31,9 @@ pub struct MeshProxyResponse {
 pub async fn read_mesh_proxies(
     client: &Client,
 ) -> Result<Vec<MeshProxyResponse>, impl std::error::Error + use<>> {
-    let pods = Api::<Pod>::all(client.clone())
-        .list(&ListParams::default().labels(SELECTOR))
-        .await
-        .map_err(ApiError::from)?;
+    let pods = list_at(client, &format!("/api/v1/pods?labelSelector={SELECTOR}")).await?;
+    let pods: Result<Vec<Pod>, _> = pods.into_iter().map(serde_json::from_value).collect();
+    let pods = pods.map_err(|error| ApiError::NoResponse(error.to_string()))?;
     let read = |pod: Pod| async move {
         let (namespace, name) =
             (pod.metadata.namespace.unwrap_or_default(), pod.metadata.name.unwrap_or_default());

@@ -1,43 +1,38 @@
 //! [`Reflector`]: lists a resource and follows its changes, like client-go's type of that name.
 
 use std::convert::Infallible;
-use std::fmt::Debug;
 use std::future::pending;
 
-use futures::StreamExt;
-use futures::stream::BoxStream;
-use kube::api::{ListParams, WatchEvent, WatchParams};
-use kube::{Api, Resource, ResourceExt};
-use serde::de::DeserializeOwned;
 use tokio::sync::mpsc::Sender;
 use tokio::time::{Instant, timeout};
 
+use super::event_stream::{EventStream, StreamEnd, WatchEvent};
 use crate::backoff::Backoff;
+use crate::collection::Collection;
+use crate::decoding::DecodedObject;
 use crate::freshness::WatchTracker;
-use crate::limits::{INITIAL_BACKOFF, LIST_PAGE_SIZE, MIN_WATCH_DURATION, STREAMING_LIST_IDLE_TIMEOUT};
+use crate::limits::{
+    BOOKMARK_TIMEOUT, INITIAL_BACKOFF, LIST_PAGE_SIZE, MIN_WATCH_DURATION, QUIET_WATCH_TIMEOUT,
+    STREAMING_LIST_IDLE_TIMEOUT,
+};
 use crate::message::{Event, ReadError};
 use crate::resource_version::ResourceVersion;
 
-/// The annotation of the bookmark that ends a streaming list.
-const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
-
-/// A field selector that matches nothing, for a list of which only the revision is needed.
-const NO_OBJECT: &str = "metadata.name=portcullis-no-such-object";
-
-type WatchStream<K> = BoxStream<'static, kube::Result<WatchEvent<K>>>;
+/// The annotation of the bookmark that ends a streaming list, as a JSON pointer.
+const INITIAL_EVENTS_END: &str = "/metadata/annotations/k8s.io~1initial-events-end";
 
 /// What a reflector reports.
 #[derive(Debug)]
-pub(crate) enum Update<K> {
+pub(crate) enum Update<O> {
     /// Any event but [`Event::Complete`].
-    Event(Event<K>),
+    Event(Event<O>),
     /// A list is complete, and shows the cluster at this revision.
     Listed(ResourceVersion),
     /// The watch is open again after a failure.
     Resumed,
 }
 
-impl<K> Update<K> {
+impl<O> Update<O> {
     /// Whether the objects that were reported so far are no longer followed.
     pub(crate) fn interrupts(&self) -> bool {
         matches!(self, Self::Event(Event::Failed(_) | Event::Listing))
@@ -45,10 +40,8 @@ impl<K> Update<K> {
 }
 
 /// Lists and watches one resource.
-pub(super) struct Reflector<K, T, W> {
-    api: Api<K>,
-    labels: Option<String>,
-    fields: Option<String>,
+pub(super) struct Reflector<T, W> {
+    collection: Collection,
     sender: Sender<T>,
     /// Converts an update to a message, if the receiver wants it.
     wrap: W,
@@ -68,32 +61,23 @@ enum Interruption {
     ReceiverDropped,
 }
 
-impl From<kube::Error> for Interruption {
-    fn from(error: kube::Error) -> Interruption {
-        Interruption::Failed(ReadError::from(&error))
+impl From<ReadError> for Interruption {
+    fn from(error: ReadError) -> Interruption {
+        Interruption::Failed(error)
     }
 }
 
 fn failed(message: &str) -> Interruption {
-    Interruption::Failed(ReadError { message: message.to_owned(), code: None })
+    Interruption::Failed(ReadError::without_response(message))
 }
 
-impl<K, T, W> Reflector<K, T, W>
+impl<T, W> Reflector<T, W>
 where
-    K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-    W: FnMut(Update<K>) -> Option<T>,
+    W: FnMut(Update<DecodedObject>) -> Option<T>,
 {
-    pub(super) fn new(
-        api: Api<K>,
-        labels: Option<&str>,
-        sender: Sender<T>,
-        wrap: W,
-        tracker: WatchTracker,
-    ) -> Self {
+    pub(super) fn new(collection: Collection, sender: Sender<T>, wrap: W, tracker: WatchTracker) -> Self {
         Reflector {
-            api,
-            labels: labels.map(str::to_owned),
-            fields: None,
+            collection,
             sender,
             wrap,
             tracker,
@@ -104,18 +88,13 @@ where
         }
     }
 
-    /// Restricts it to the objects that match a field selector.
-    pub(super) fn with_fields(self, fields: Option<&str>) -> Self {
-        Reflector { fields: fields.map(str::to_owned), ..self }
-    }
-
     /// Runs until the receiver is dropped.
     pub(super) async fn run(mut self) {
         while let Err(Interruption::Failed(failure)) = self.list_and_watch().await {
             if failure.needs_new_list() {
                 self.resource_version = None;
             }
-            tracing::debug!(path = self.api.resource_url(), cause = failure.message, "a watch failed");
+            tracing::debug!(path = self.collection.path(), cause = failure.message, "a watch failed");
             self.has_failed = true;
             self.tracker.failed(&failure);
             if self.send(Update::Event(Event::Failed(failure.clone()))).await.is_err() {
@@ -129,13 +108,14 @@ where
         if self.resource_version.is_none() {
             let stream = match self.list().await? {
                 Some(stream) => stream,
-                None => self.watch(false).await?,
+                None => self.collection.watch(self.resource_version.as_deref()).await?,
             };
             self.follow(stream).await?;
         }
         loop {
-            let stream = self.watch(false).await?;
-            let restore = self.detect_restore();
+            let stream = self.collection.watch(self.resource_version.as_deref()).await?;
+            let resumed_from = ResourceVersion::new(self.resource_version.as_deref().unwrap_or_default());
+            let restore = detect_restore(self.collection.clone(), resumed_from);
             tokio::select! {
                 followed = self.follow(stream) => followed?,
                 failure = restore => return Err(Interruption::Failed(failure)),
@@ -143,32 +123,13 @@ where
         }
     }
 
-    /// Completes if the cluster's revision is lower than the one that we resume from, as after etcd was restored from a
-    /// backup. The API server accepts such a watch, and sends nothing until it has reached that revision again.
-    fn detect_restore(&self) -> impl Future<Output = ReadError> + use<K, T, W> {
-        let api = self.api.clone();
-        // A role may allow only the named object.
-        let named = self.fields.as_deref().filter(|fields| fields.starts_with("metadata.name="));
-        let params = ListParams::default().fields(named.unwrap_or(NO_OBJECT));
-        let resumed_from = ResourceVersion::new(self.resource_version.as_deref().unwrap_or_default());
-        async move {
-            // After an error, the next watch asks again.
-            let current = api.list(&params).await.ok().and_then(|list| list.metadata.resource_version);
-            if !current
-                .is_some_and(|current| resumed_from.is_provably_newer_than(&ResourceVersion::new(&current)))
-            {
-                return pending().await;
-            }
-            ReadError { message: "the cluster's resource version went down".to_owned(), code: Some(410) }
-        }
-    }
-
     /// Lists by streaming, which is cheaper for both sides and leaves a watch open, or after any error in pages.
     /// Returns the open watch, or `None` after a paginated list.
-    async fn list(&mut self) -> Result<Option<WatchStream<K>>, Interruption> {
+    async fn list(&mut self) -> Result<Option<EventStream>, Interruption> {
         if self.streams_lists {
             match self.list_streaming().await {
-                Err(Interruption::Failed(failure)) => {
+                // Throttling says nothing about streaming lists, and another request would ignore its `Retry-After`.
+                Err(Interruption::Failed(failure)) if failure.throttled_for.is_none() => {
                     tracing::debug!(cause = failure.message, "streaming list failed, listing in pages");
                 }
                 result => return result.map(Some),
@@ -179,50 +140,43 @@ where
         Ok(None)
     }
 
-    async fn list_streaming(&mut self) -> Result<WatchStream<K>, Interruption> {
-        let idle = |_| failed("the streaming list stalled");
+    async fn list_streaming(&mut self) -> Result<EventStream, Interruption> {
         self.begin_list().await?;
-        let mut stream = timeout(STREAMING_LIST_IDLE_TIMEOUT, self.watch(true)).await.map_err(idle)??;
+        let collection = self.collection.clone().with_response_timeout(STREAMING_LIST_IDLE_TIMEOUT);
+        let mut stream = collection.watch(None).await?;
         self.tracker.listing();
         loop {
-            match timeout(STREAMING_LIST_IDLE_TIMEOUT, next(&mut stream)).await.map_err(idle)?? {
-                Some(WatchEvent::Added(object) | WatchEvent::Modified(object)) => {
-                    self.listed(Event::Listed(object)).await?;
-                }
-                Some(WatchEvent::Bookmark(bookmark)) => {
-                    if bookmark.metadata.annotations.contains_key(INITIAL_EVENTS_END) {
-                        self.complete(bookmark.metadata.resource_version).await?;
+            let Ok(event) = timeout(STREAMING_LIST_IDLE_TIMEOUT, stream.next()).await else {
+                return Err(failed("the streaming list stalled"));
+            };
+            match event {
+                Ok(WatchEvent::Applied(object)) => self.listed(object).await?,
+                Ok(WatchEvent::Bookmark(bookmark)) => {
+                    if bookmark.value.pointer(INITIAL_EVENTS_END).is_some() {
+                        self.complete(bookmark.resource_version()).await?;
                         return Ok(stream);
                     }
                 }
-                Some(WatchEvent::Error(status)) => return Err(kube::Error::Api(status.boxed()).into()),
-                Some(WatchEvent::Deleted(_)) | None => {
+                Ok(WatchEvent::Deleted(_)) | Err(StreamEnd::Closed) => {
                     return Err(failed("the streaming list did not complete"));
                 }
+                Err(StreamEnd::Broken(failure) | StreamEnd::Failed(failure)) => return Err(failure.into()),
             }
         }
     }
 
     async fn list_paginated(&mut self) -> Result<(), Interruption> {
-        let mut params = ListParams {
-            label_selector: self.labels.clone(),
-            field_selector: self.fields.clone(),
-            ..ListParams::default()
-        }
-        .limit(LIST_PAGE_SIZE);
         self.begin_list().await?;
+        let mut continue_token = None;
         loop {
-            let page = self.api.list(&params).await?;
+            let page = self.collection.page(Some(LIST_PAGE_SIZE), continue_token).await?;
             self.tracker.listing();
             for object in page.items {
-                self.listed(Event::Listed(object)).await?;
+                self.listed(object).await?;
             }
-            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            if params.continue_token.is_none() {
-                let version = page.metadata.resource_version.filter(|version| !version.is_empty());
-                return self
-                    .complete(version.ok_or_else(|| failed("the list has no resource version"))?)
-                    .await;
+            continue_token = page.continue_token;
+            if continue_token.is_none() {
+                return self.complete(page.resource_version.as_deref()).await;
             }
         }
     }
@@ -232,94 +186,97 @@ where
         self.send(Update::Event(Event::Listing)).await
     }
 
-    async fn listed(&mut self, event: Event<K>) -> Result<(), Interruption> {
+    async fn listed(&mut self, object: DecodedObject) -> Result<(), Interruption> {
         self.tracker.listing();
-        self.send(Update::Event(event)).await
+        self.send(Update::Event(Event::Listed(object))).await
     }
 
-    async fn complete(&mut self, resource_version: String) -> Result<(), Interruption> {
-        let revision = ResourceVersion::new(&resource_version);
-        (self.resource_version, self.has_failed) = (Some(resource_version), false);
-        self.send(Update::Listed(revision)).await
-    }
-
-    async fn watch(&mut self, send_initial_events: bool) -> Result<WatchStream<K>, Interruption> {
-        let params = WatchParams {
-            label_selector: self.labels.clone(),
-            field_selector: self.fields.clone(),
-            send_initial_events,
-            ..WatchParams::default()
-        };
-        // Without a version a list is consistent. With "0" it could come from an outdated cache.
-        let since = self.resource_version.clone().unwrap_or_default();
-        Ok(self.api.watch(&params, &since).await?.boxed())
+    async fn complete(&mut self, resource_version: Option<&str>) -> Result<(), Interruption> {
+        let resource_version = resource_version.ok_or_else(|| failed("the list has no resource version"))?;
+        self.resource_version = Some(resource_version.to_owned());
+        self.has_failed = false;
+        self.send(Update::Listed(ResourceVersion::new(resource_version))).await
     }
 
     /// Forwards the events of an open watch until it has to be opened again.
-    async fn follow(&mut self, mut stream: WatchStream<K>) -> Result<(), Interruption> {
+    async fn follow(&mut self, mut stream: EventStream) -> Result<(), Interruption> {
         let opened = Instant::now();
         self.tracker.watching();
         if std::mem::take(&mut self.has_failed) {
             self.send(Update::Resumed).await?;
         }
-        loop {
-            let event = tokio::select! {
-                biased;
-                event = next(&mut stream) => event,
-                () = self.tracker.reconnect_requested() => {
-                    self.tracker.reconnecting();
-                    return Ok(());
-                }
-            };
-            let is_short_lived = opened.elapsed() < MIN_WATCH_DURATION;
-            if !is_short_lived {
-                self.backoff.reset();
-            }
-            let Some(event) = event? else {
-                self.tracker.watching();
-                if is_short_lived {
-                    self.backoff.wait().await;
-                }
+
+        let mut max_silence = QUIET_WATCH_TIMEOUT;
+        let end = loop {
+            let Ok(event) = timeout(max_silence, stream.next()).await else {
+                self.tracker.reconnecting();
                 return Ok(());
             };
-            self.forward(event).await?;
+            match event {
+                Ok(event) => self.forward(event).await?,
+                Err(end) => break end,
+            }
+            // The API server sends regular bookmarks only once the watch is past the version at which it began.
+            max_silence = BOOKMARK_TIMEOUT;
+        };
+
+        let is_short_lived = opened.elapsed() < MIN_WATCH_DURATION;
+        if !is_short_lived {
+            self.backoff.reset();
         }
+        match end {
+            StreamEnd::Failed(failure) => return Err(failure.into()),
+            StreamEnd::Broken(failure) if is_short_lived => return Err(failure.into()),
+            StreamEnd::Closed => self.tracker.watching(),
+            // Load balancers close quiet connections. If the API server itself is gone, the next request fails.
+            StreamEnd::Broken(failure) => {
+                tracing::debug!(path = self.collection.path(), cause = failure.message, "reopening a watch");
+                self.tracker.reconnecting();
+            }
+        }
+        if is_short_lived {
+            self.backoff.wait().await;
+        }
+        Ok(())
     }
 
-    async fn forward(&mut self, event: WatchEvent<K>) -> Result<(), Interruption> {
-        let (resource_version, event) = match event {
-            WatchEvent::Added(object) | WatchEvent::Modified(object) => {
-                (object.resource_version(), Some(Event::Applied(object)))
-            }
-            WatchEvent::Deleted(object) => (object.resource_version(), Some(Event::Deleted(object))),
-            WatchEvent::Bookmark(bookmark) => (Some(bookmark.metadata.resource_version), None),
-            WatchEvent::Error(status) => return Err(kube::Error::Api(status.boxed()).into()),
-        };
-        self.resource_version = resource_version.filter(|version| !version.is_empty());
+    async fn forward(&mut self, event: WatchEvent) -> Result<(), Interruption> {
+        let (WatchEvent::Applied(object) | WatchEvent::Deleted(object) | WatchEvent::Bookmark(object)) =
+            &event;
+        self.resource_version = object.resource_version().map(str::to_owned);
         if self.resource_version.is_none() {
             return Err(failed("an event has no resource version"));
         }
+
         self.tracker.watching();
         match event {
-            Some(event) => self.send(Update::Event(event)).await,
-            None => Ok(()),
+            WatchEvent::Applied(object) => self.send(Update::Event(Event::Applied(object))).await,
+            WatchEvent::Deleted(object) => self.send(Update::Event(Event::Deleted(object))).await,
+            WatchEvent::Bookmark(_) => Ok(()),
         }
     }
 
-    async fn send(&mut self, update: Update<K>) -> Result<(), Interruption> {
+    async fn send(&mut self, update: Update<DecodedObject>) -> Result<(), Interruption> {
         let Some(message) = (self.wrap)(update) else { return Ok(()) };
         self.sender.send(message).await.map_err(|_| Interruption::ReceiverDropped)
     }
 }
 
-/// The next event, or `None` at the end. One that cannot be decoded is skipped, as it would fail again on every retry.
-async fn next<K>(stream: &mut WatchStream<K>) -> kube::Result<Option<WatchEvent<K>>> {
-    loop {
-        match stream.next().await {
-            Some(Err(kube::Error::SerdeError(error))) => {
-                tracing::warn!(%error, "cannot decode a watch event");
-            }
-            event => return event.transpose(),
+/// Completes if the cluster's revision is lower than the one that a watch resumes from, as after etcd was restored from a
+/// backup. The API server accepts such a watch, and sends nothing until it has reached that revision again.
+async fn detect_restore(collection: Collection, resumed_from: ResourceVersion) -> ReadError {
+    let mut backoff = Backoff::new(INITIAL_BACKOFF);
+    let revision = loop {
+        match collection.revision().await {
+            Ok(revision) => break revision,
+            // A missing permission does not pass.
+            Err(failure) if !failure.is_outage() => break None,
+            Err(failure) => backoff.wait_after(&failure).await,
         }
+    };
+    if revision.is_some_and(|revision| resumed_from.is_provably_newer_than(&ResourceVersion::new(&revision)))
+    {
+        return ReadError::with_status(410, "the cluster's resource version went down");
     }
+    pending().await
 }

@@ -32,6 +32,12 @@ pub(crate) struct State {
     watches: Vec<Watch>,
     /// Every request but watches, as method and path.
     pub(crate) requests: Vec<String>,
+    /// The number of probes of the connection.
+    pub(crate) probes: usize,
+    /// The number of watch requests.
+    pub(crate) watch_requests: usize,
+    /// Plurals whose conversion webhook is broken.
+    pub(crate) unconvertible: BTreeSet<String>,
     /// The paths of all watch requests.
     pub(crate) watched_paths: BTreeSet<String>,
     /// Plurals whose watch events are withheld.
@@ -40,6 +46,8 @@ pub(crate) struct State {
     pub(crate) forbidden: BTreeSet<String>,
     /// Paths whose responses are delayed by a second, and show the state at the time of the request.
     pub(crate) slow: BTreeSet<String>,
+    /// The delay of every other response.
+    pub(crate) latency: Duration,
     /// Whether access is denied to every watch.
     pub(crate) are_watches_forbidden: bool,
     /// Paths that respond with 503.
@@ -212,6 +220,13 @@ impl FakeApiServer {
         state.watches.clear();
     }
 
+    /// Sends every watch of a kind something that is no event.
+    pub(crate) fn send_garbage(&self, plural: &str) {
+        for watch in self.state().watches.iter().filter(|watch| watch.resource.1 == plural) {
+            let _ = watch.events.unbounded_send(json!("garbage"));
+        }
+    }
+
     /// Compacts the history, so that watches from an earlier revision get 410.
     pub(crate) fn compact(&self) {
         let mut state = self.state();
@@ -222,10 +237,11 @@ impl FakeApiServer {
         let fake = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let is_slow = fake.state().slow.contains(request.uri().path());
+            let delay = if is_slow { Duration::from_secs(1) } else { fake.state().latency };
             let response = fake.state().respond(&request);
             async move {
-                if is_slow {
-                    tokio::time::sleep(Duration::from_secs(1)).await;
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
                 }
                 response.ok_or("connection refused")
             }
@@ -296,6 +312,10 @@ impl State {
         if path == "/apis" {
             return Some(json_response(StatusCode::OK, &self.discovery()));
         }
+        if path == "/livez" {
+            self.probes += 1;
+            return Some(json_response(StatusCode::OK, &json!("ok")));
+        }
         if path == "/readyz" {
             let ready = || json_response(StatusCode::OK, &json!("ok"));
             return Some(self.readyz_error.map_or_else(ready, |code| error_response(code, "", "failed")));
@@ -314,7 +334,15 @@ impl State {
             return Some(error_response(503, "ServiceUnavailable", "unavailable"));
         }
         let is_metadata_only = accept.contains("as=PartialObjectMetadata");
-        if query.get("watch").is_some_and(|watch| watch == "true") {
+        let is_watch = query.get("watch").is_some_and(|watch| watch == "true");
+        if self.unconvertible.contains(&target.resource.1) {
+            if is_watch {
+                return Some(error_response(429, "TooManyRequests", "storage is (re)initializing"));
+            }
+            return Some(error_response(500, "", "conversion webhook failed"));
+        }
+        if is_watch {
+            self.watch_requests += 1;
             self.watched_paths.insert(path.to_owned());
             return Some(self.watch(&target, &query, is_metadata_only));
         }

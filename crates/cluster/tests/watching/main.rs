@@ -10,16 +10,19 @@
 
 mod absence;
 mod consistency;
+mod conversion;
 mod credentials;
 mod fake;
 mod faults;
 mod freshness;
 mod guard;
 mod kinds;
+mod load;
 mod namespaces;
 mod objects;
 mod pools;
 mod restores;
 mod secrets;
+mod undecodable;
 mod waiting;
 mod watcher;

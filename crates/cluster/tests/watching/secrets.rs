@@ -93,3 +93,17 @@ async fn secret_changes_during_a_watch_outage_are_delivered() {
     let (a, b) = (key(Kind::Secret, "a"), key(Kind::Secret, "b"));
     watcher.until(|watcher| !watcher.has(&b) && content(watcher, &a).as_deref() == Some(b"two")).await;
 }
+
+/// As on a throttled API server. Without its Secret, the listener would stop serving.
+#[tokio::test(start_paused = true)]
+async fn an_edit_that_names_a_new_secret_waits_for_a_slow_read_of_it() {
+    let fake = FakeApiServer::new();
+    for object in [class(), secret("old", "b25l"), secret("new", "dHdv"), gateway("web", 443, &["old"])] {
+        fake.put(object);
+    }
+    let mut watcher = Watcher::synced(&fake).await;
+    fake.state().slow.insert("/api/v1/namespaces/default/secrets/new".to_owned());
+    fake.put(gateway("web", 443, &["new"]));
+    watcher.until_quiet_for(Duration::from_secs(5)).await;
+    assert_eq!(watcher.changes, ["Secret/default/new", "Gateway/default/web", "-Secret/default/old"]);
+}

@@ -1,0 +1,118 @@
+//! Sends a request in its turn, and again when the API server asks for that with `Retry-After`.
+
+#[cfg(test)]
+mod tests;
+
+use std::pin::pin;
+use std::time::Duration;
+
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::{Response, StatusCode};
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout};
+use tower::BoxError;
+
+use super::pacer::{Pacer, Priority, THROTTLED};
+use crate::limits::{
+    DEFAULT_RETRY_AFTER, MAX_RETRY_AFTER, MAX_SLOT_TIME, THROTTLED_RETRY_TIME, UNAVAILABLE_RETRY_TIME,
+};
+
+/// The `reason` of the Status with which a throttled request fails.
+pub(crate) const THROTTLED_REASON: &str = "Throttled";
+
+/// How a request ended.
+pub(super) enum Outcome<B> {
+    Response(Response<B>),
+    /// It was throttled for too long. This is its Status, in JSON.
+    Throttled(String),
+}
+
+/// Sends a request with `attempt`, as often as needed and allowed.
+pub(super) async fn send<B, F>(
+    pacer: &Pacer,
+    priority: Priority,
+    attempt: impl Fn() -> F,
+) -> Result<Outcome<B>, BoxError>
+where
+    F: Future<Output = Result<Response<B>, BoxError>>,
+{
+    let mut waited = Duration::ZERO;
+    loop {
+        let response = send_in_turn(pacer, priority, &attempt).await?;
+        let mut delay = retry_after(&response).unwrap_or(DEFAULT_RETRY_AFTER);
+
+        if is_throttled(&response) {
+            if priority == Priority::Lease {
+                // The API server asks for up to 32 seconds, and the Lease expires after 15.
+                delay = DEFAULT_RETRY_AFTER;
+            }
+            if waited + delay > THROTTLED_RETRY_TIME {
+                if priority == Priority::Write {
+                    pacer.pause_writes(delay);
+                }
+                return Ok(Outcome::Throttled(throttled_status(delay)));
+            }
+        } else if !is_briefly_unavailable(&response) || waited + delay > UNAVAILABLE_RETRY_TIME {
+            return Ok(Outcome::Response(response));
+        }
+
+        drop(response);
+        waited += delay;
+        // With jitter, so that requests that were rejected together do not return together.
+        sleep(delay + DEFAULT_RETRY_AFTER.mul_f32(fastrand::f32() / 4.0)).await;
+    }
+}
+
+async fn send_in_turn<B, F>(
+    pacer: &Pacer,
+    priority: Priority,
+    attempt: impl Fn() -> F,
+) -> Result<Response<B>, BoxError>
+where
+    F: Future<Output = Result<Response<B>, BoxError>>,
+{
+    let slot = pacer.acquire(priority).await;
+    let sent_at = Instant::now();
+    let mut pending = pin!(attempt());
+    let response = match timeout(MAX_SLOT_TIME, &mut pending).await {
+        Ok(response) => response?,
+        // A kind whose requests hang, as on a webhook, must not hold up the other kinds.
+        Err(_) => {
+            pacer.accepted();
+            drop(slot);
+            pending.await?
+        }
+    };
+
+    if is_throttled(&response) {
+        pacer.throttled(sent_at);
+    } else {
+        pacer.accepted();
+    }
+    Ok(response)
+}
+
+/// API Priority and Fairness rejects in plain text. A 429 with a Status in JSON is about one resource, such as one whose watch
+/// cache is not ready.
+fn is_throttled<B>(response: &Response<B>) -> bool {
+    let content_type = response.headers().get(CONTENT_TYPE);
+    let is_json = content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/json"));
+    response.status() == StatusCode::TOO_MANY_REQUESTS && !is_json
+}
+
+fn is_briefly_unavailable<B>(response: &Response<B>) -> bool {
+    matches!(response.status().as_u16(), 429 | 503 | 504) && retry_after(response).is_some()
+}
+
+fn retry_after<B>(response: &Response<B>) -> Option<Duration> {
+    let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+    Some(Duration::from_secs(seconds).clamp(DEFAULT_RETRY_AFTER, MAX_RETRY_AFTER))
+}
+
+fn throttled_status(retry_after: Duration) -> String {
+    let status = json!({
+        "kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 429,
+        "reason": THROTTLED_REASON, "message": THROTTLED, "details": {"retryAfterSeconds": retry_after.as_secs()},
+    });
+    status.to_string()
+}

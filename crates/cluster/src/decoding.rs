@@ -1,0 +1,197 @@
+//! Decodes the API server's JSON, each object by itself.
+//!
+//! The API server stores JSON that `serde_json` rejects, such as a value that is nested 130 levels deep, and any tenant can write
+//! it. Such an object must not fail the list or the watch that carries it. So the readable parts are kept, among them its
+//! identity and what it would protect, and the object carries its [`DecodeError`].
+
+mod split;
+#[cfg(test)]
+mod tests;
+
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Rule, Severity};
+use serde_json::{Map, Value};
+
+use crate::limits::{MAX_OBJECT_DEPTH, SALVAGE_DEPTH};
+
+/// The diagnostic of an object that cannot be decoded.
+pub static UNDECODABLE_OBJECT: Rule = Rule {
+    code: "PC0130",
+    severity: Severity::Error,
+    summary: "an object in a cluster has a value that cannot be decoded",
+    hint: "correct or remove the value; until then the object is rejected, and blocks what it would protect",
+};
+
+/// An object from the API server.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DecodedObject {
+    /// The object, with null in place of each value that cannot be decoded.
+    pub value: Value,
+    /// The first such value. `metadata.managedFields` does not count: it configures nothing, so it is left out instead.
+    pub error: Option<DecodeError>,
+}
+
+/// A value that cannot be decoded.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct DecodeError {
+    path: FieldPath,
+    cause: String,
+}
+
+/// A response or a line of a watch that is not what the API server sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MalformedResponse {
+    /// The body of a list.
+    #[error("the response is not a list in JSON")]
+    List,
+    /// A line of a watch.
+    #[error("the watch sent a line that is not an event in JSON")]
+    Event,
+}
+
+/// A page of a list.
+#[derive(Debug)]
+pub struct DecodedList {
+    /// The list's own metadata.
+    pub metadata: Value,
+    /// The objects.
+    pub items: Vec<DecodedObject>,
+}
+
+/// A line of a watch.
+#[derive(Debug)]
+pub struct DecodedEvent {
+    /// The type of the event, such as `ADDED`.
+    pub event_type: String,
+    /// The object, or for an error its Status.
+    pub object: DecodedObject,
+}
+
+impl DecodedObject {
+    /// The resource version, unless it is missing or empty.
+    pub(crate) fn resource_version(&self) -> Option<&str> {
+        let version = self.value.pointer("/metadata/resourceVersion")?.as_str()?;
+        if version.is_empty() { None } else { Some(version) }
+    }
+}
+
+impl DecodeError {
+    /// The error that rejects the object with this key.
+    pub(crate) fn diagnostic(&self, key: &ObjectKey) -> Diagnostic {
+        let message = format!("cannot decode the value: {}", self.cause);
+        Diagnostic::new(&UNDECODABLE_OBJECT, self.path.clone(), message).about(key.clone())
+    }
+}
+
+/// Decodes one object. Invalid UTF-8 is replaced, as in Kubernetes.
+#[must_use]
+pub fn decode_object(json: &[u8]) -> DecodedObject {
+    object(&String::from_utf8_lossy(json))
+}
+
+/// Decodes a page of a list.
+///
+/// # Errors
+/// If it is no list. An item is never the cause.
+pub fn decode_list(json: &[u8]) -> Result<DecodedList, MalformedResponse> {
+    let text = String::from_utf8_lossy(json);
+    let members = split::members(&text).ok_or(MalformedResponse::List)?;
+    let items = match member(&members, "items").ok_or(MalformedResponse::List)? {
+        // Go writes an empty list in this way.
+        "null" => Vec::new(),
+        items => split::elements(items).ok_or(MalformedResponse::List)?,
+    };
+    let metadata = member(&members, "metadata").map(object);
+    Ok(DecodedList {
+        metadata: metadata.map(|metadata| metadata.value).unwrap_or_default(),
+        items: items.into_iter().map(object).collect(),
+    })
+}
+
+/// Decodes a line of a watch.
+///
+/// # Errors
+/// If it is no event. The object's content is never the cause.
+pub fn decode_event(line: &[u8]) -> Result<DecodedEvent, MalformedResponse> {
+    let text = String::from_utf8_lossy(line);
+    let members = split::members(&text).ok_or(MalformedResponse::Event)?;
+    let event_type = member(&members, "type").ok_or(MalformedResponse::Event)?;
+    let event_object = member(&members, "object").ok_or(MalformedResponse::Event)?;
+    Ok(DecodedEvent {
+        event_type: serde_json::from_str(event_type).map_err(|_| MalformedResponse::Event)?,
+        object: object(event_object),
+    })
+}
+
+/// The text of a member. Of several with one name the last counts, as in `serde_json`.
+fn member<'t>(members: &[(String, &'t str)], name: &str) -> Option<&'t str> {
+    members.iter().rfind(|(other, _)| other == name).map(|(_, text)| *text)
+}
+
+fn object(text: &str) -> DecodedObject {
+    if let Ok(value) = serde_json::from_str(text) {
+        return DecodedObject { value, error: None };
+    }
+    let mut error = None;
+    let value = salvage(text, &FieldPath::ROOT, &mut error);
+    DecodedObject { value, error }
+}
+
+/// Decodes the value at `path` part by part, and records the first part that fails.
+fn salvage(text: &str, path: &FieldPath, first_error: &mut Option<DecodeError>) -> Value {
+    let cause = match parse_at(text, path) {
+        Ok(value) => return value,
+        Err(cause) => cause,
+    };
+
+    if path.steps().len() < SALVAGE_DEPTH {
+        if let Some(members) = split::members(text) {
+            return salvage_members(members, path, first_error);
+        }
+        if let Some(elements) = split::elements(text) {
+            let elements = elements.into_iter().enumerate();
+            return elements.map(|(index, text)| salvage(text, &path.index(index), first_error)).collect();
+        }
+    }
+
+    first_error.get_or_insert(DecodeError { path: path.clone(), cause });
+    Value::Null
+}
+
+fn salvage_members(
+    members: Vec<(String, &str)>,
+    path: &FieldPath,
+    first_error: &mut Option<DecodeError>,
+) -> Value {
+    let is_metadata = *path == FieldPath::of("metadata");
+    let mut fields = Map::new();
+    for (name, text) in members {
+        let path = path.field(&name);
+        // All or nothing: an update without `managedFields` keeps the stored ones, and one with a part would replace them.
+        if is_metadata && name == "managedFields" && parse_at(text, &path).is_err() {
+            continue;
+        }
+        fields.insert(name, salvage(text, &path, first_error));
+    }
+    Value::Object(fields)
+}
+
+/// Parses the value at `path` within the depth that is left there. The error quotes nothing of it, since it may be secret.
+fn parse_at(text: &str, path: &FieldPath) -> Result<Value, String> {
+    let too_deep = || format!("the object is nested more than {MAX_OBJECT_DEPTH} levels deep");
+    match serde_json::from_str(text) {
+        Ok(value) if path.steps().len() + depth(&value) > MAX_OBJECT_DEPTH => Err(too_deep()),
+        Ok(value) => Ok(value),
+        // `serde_json` tells its syntax errors apart only by their text.
+        Err(error) if error.to_string().starts_with("recursion limit") => Err(too_deep()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// The number of nested objects and lists.
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or_default(),
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or_default(),
+        _ => 0,
+    }
+}
