@@ -11,6 +11,7 @@
     reason = "a target fails by panicking"
 )]
 
+mod api_responses;
 mod assembly;
 mod challenges;
 mod chunks;
@@ -52,7 +53,8 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 26] = [
+pub const TARGETS: [Target; 27] = [
+    Target { name: "api_responses", body: api_responses::run },
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
