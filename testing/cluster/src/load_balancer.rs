@@ -20,6 +20,9 @@ use serde_json::json;
 use self::allocator::Allocator;
 use crate::Error;
 
+/// The label of the objects that tests make undecodable, so that their own clients can leave them out.
+pub const UNDECODABLE_LABEL: &str = "undecodable";
+
 /// The field manager for status updates.
 const MANAGER: &str = "portcullis-test-load-balancer";
 
@@ -34,7 +37,9 @@ pub async fn run(ranges: &[IpNet]) -> Result<(), Error> {
     let client = Client::try_default().await?;
     let mut allocators: Vec<Allocator> = ranges.iter().copied().map(Allocator::new).collect();
     let mut services = BTreeMap::new();
-    let events = watcher(Api::<Service>::all(client.clone()), watcher::Config::default());
+    // kube cannot decode the Services that tests label in this way.
+    let decodable = watcher::Config::default().labels(&format!("!{UNDECODABLE_LABEL}"));
+    let events = watcher(Api::<Service>::all(client.clone()), decodable);
     let mut events = events.default_backoff().boxed();
     while let Some(event) = events.next().await {
         match event {

@@ -5,6 +5,8 @@ use std::{
     future::pending,
     net::SocketAddr,
     path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
+    time::Instant,
 };
 
 use bytes::Bytes;
@@ -52,8 +54,12 @@ pub struct ApiRelay {
     kubeconfig: PathBuf,
     link: watch::Sender<Link>,
     state: watch::Sender<State>,
+    requests: RequestTimes,
     _task: JoinSet<()>,
 }
+
+/// When each request arrived.
+type RequestTimes = Arc<Mutex<Vec<Instant>>>;
 
 #[derive(Debug, Default)]
 struct State {
@@ -102,16 +108,24 @@ impl ApiRelay {
 
         let link = watch::Sender::default();
         let state = watch::Sender::default();
-        let upstream = Upstream { client: anonymous_client(kubeconfig).await?, state: state.clone() };
+        let requests = RequestTimes::default();
+        let client = anonymous_client(kubeconfig).await?;
+        let upstream = Upstream { client, state: state.clone(), requests: Arc::clone(&requests) };
         let mut task = JoinSet::new();
         task.spawn(accept(listener, upstream, link.subscribe()));
-        Ok(Self { kubeconfig: relayed, link, state, _task: task })
+        Ok(Self { kubeconfig: relayed, link, state, requests, _task: task })
     }
 
     /// The kubeconfig that leads through it.
     #[must_use]
     pub fn kubeconfig(&self) -> &Path {
         &self.kubeconfig
+    }
+
+    /// When each request has arrived since the last call, in order.
+    #[must_use]
+    pub fn take_request_times(&self) -> Vec<Instant> {
+        std::mem::take(&mut self.requests.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Sets the state of the network.
@@ -184,11 +198,13 @@ async fn accept(listener: TcpListener, upstream: Upstream, link: watch::Receiver
 struct Upstream {
     client: Client,
     state: watch::Sender<State>,
+    requests: RequestTimes,
 }
 
 impl Upstream {
     /// An error closes the connection, so that an API server that is down gives no response.
     async fn respond(self, request: Request<Incoming>) -> Result<Response<RelayedBody>, kube::Error> {
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner).push(Instant::now());
         if request.uri().path() == "/apis" {
             return self.discovery(request).await;
         }
@@ -203,7 +219,8 @@ impl Upstream {
             Some(KindFault::Unavailable) => failure(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable"),
             Some(KindFault::Delayed) | None => self.forward(request).await?,
         };
-        if is_read && !response.status().is_success() {
+        // The controller repeats a throttled request, and learns nothing from it.
+        if is_read && !response.status().is_success() && response.status() != StatusCode::TOO_MANY_REQUESTS {
             self.state.send_modify(|state| state.entry(&plural).was_rejected = true);
         }
 

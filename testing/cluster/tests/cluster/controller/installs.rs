@@ -1,5 +1,6 @@
 //! Each way to install serves traffic, from the image and under its pods' security contexts.
 
+mod busy_cluster;
 pub(super) mod process;
 mod watched_namespaces;
 

@@ -1,4 +1,4 @@
-//! Judges what clients observe by invariants 2 and 3, and keeps the violations of all four and a timeline.
+//! Judges what clients observe by invariants 2 and 3, and keeps the violations of all five and a timeline.
 
 use std::{
     collections::BTreeMap,
@@ -15,6 +15,7 @@ pub(super) enum Invariant {
     PoliciesHold,
     NoRequestIsLost,
     AllConverges,
+    RequestsAreWithinBudget,
 }
 
 /// The first violation of an invariant by one subject.

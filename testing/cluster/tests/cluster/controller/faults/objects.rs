@@ -9,6 +9,7 @@ use kube::{
     core::{ApiResource, GroupVersionKind},
 };
 use portcullis_api::Kind;
+use portcullis_cluster_testing::load_balancer::UNDECODABLE_LABEL;
 use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
@@ -80,10 +81,10 @@ impl Written {
     }
 }
 
-/// The objects of a kind in the site, or in the cluster if it has no namespaces.
+/// The objects of a kind in the site, or in the cluster if it has no namespaces, except those that kube cannot decode.
 pub(super) async fn list(client: &Client, kind: Kind) -> Vec<Value> {
     let objects = api(client, kind);
-    let params = ListParams::default();
+    let params = ListParams::default().labels(&format!("!{UNDECODABLE_LABEL}"));
     let list = wait_for_async("objects are listed", async || objects.list(&params).await).await;
     list.items.iter().map(|object| json!(object)).collect()
 }

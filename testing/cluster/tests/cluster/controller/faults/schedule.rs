@@ -3,6 +3,7 @@
 use portcullis_cluster_testing::relay::{Hidden, KindFault, Link};
 
 use super::world::{Edit, NEW_ROUTES, OLD_ROUTES, PORTS, REQUIRING, Service, World};
+use crate::controller::throttling::Seats;
 
 /// How many random choices make a schedule. One choice can add several steps.
 const CHOICES: usize = 14;
@@ -43,6 +44,8 @@ pub(super) enum Fault {
     Unreadable(Controllers, &'static str, KindFault),
     /// The controllers' role lacks this resource.
     Revoked(&'static str),
+    /// API Priority and Fairness gives both controllers this many seats together, and rejects the rest.
+    Throttled(Seats),
 }
 
 impl Fault {
@@ -58,6 +61,11 @@ impl Fault {
     /// Whether it would keep a controller from receiving those errors.
     const fn isolates_controller(self) -> bool {
         matches!(self, Self::Paused(_) | Self::Partitioned(..))
+    }
+
+    /// Whether it is made by objects in etcd, so that a restore would begin or end it.
+    const fn is_stored(self) -> bool {
+        matches!(self, Self::Revoked(_) | Self::Throttled(_))
     }
 
     /// Whether both use the same setting of the testbed.
@@ -102,6 +110,9 @@ pub(super) enum Step {
         pod: usize,
         controller: usize,
     },
+    /// Creates an object of every kind that a strict decoder rejects. Only the next schedule deletes them for sure.
+    CreateUndecodable,
+    DeleteUndecodable,
     Backup,
     Restore,
     Wait(u64),
@@ -126,7 +137,21 @@ pub(super) fn schedule(seed: u64) -> Vec<Step> {
     let backup_at = generator.random.below(CHOICES / 3);
     let accident_at = CHOICES / 2 + generator.random.below(CHOICES / 2);
     let mut order = Random(!seed);
+    let mut load = Random(seed.rotate_left(32));
+    let undecodable_from = load.below(CHOICES / 2);
+    let undecodable_until = undecodable_from + 1 + load.below(2 * CHOICES);
+    let throttled_from = load.below(CHOICES * 3 / 2);
+    let seats = load.pick(&[Seats::Three, Seats::Twelve]);
     for choice in 0..CHOICES {
+        if choice == undecodable_from {
+            generator.push(Step::CreateUndecodable);
+        }
+        if choice == undecodable_until {
+            generator.push(Step::DeleteUndecodable);
+        }
+        if choice == throttled_from {
+            generator.throttle(seats, &mut load);
+        }
         if choice == backup_at && accident == Some(Step::Restore) {
             generator.push(Step::Backup);
         }
@@ -197,6 +222,13 @@ impl Generator {
             _ => Edit::MakeMistake,
         };
         self.push(Step::Edit(edit));
+    }
+
+    /// Begins to throttle. That matters most to a controller that starts.
+    fn throttle(&mut self, seats: Seats, load: &mut Random) {
+        self.push(Step::Begin(Fault::Throttled(seats)));
+        let controllers = load.pick(&[Controllers::Only(0), Controllers::Only(1), Controllers::Both]);
+        self.push(Step::Restart(Restart::Gracefully(controllers)));
     }
 
     /// Creates or deletes [`REQUIRING`] or its policy.
@@ -302,16 +334,20 @@ impl Generator {
             Step::Restart(Restart::Gracefully(_) | Restart::Crashed(_) | Restart::ControlPlane) => {
                 self.end_all(|fault| matches!(fault, Fault::Paused(_)));
             }
-            // The role is in etcd too, so a restore would begin or end its fault.
             Step::Backup => {
-                self.end_all(|fault| matches!(fault, Fault::Revoked(_)));
+                self.end_all(Fault::is_stored);
                 self.backup = self.world.clone();
             }
             Step::Restore => {
-                self.end_all(|fault| matches!(fault, Fault::Revoked(_)));
+                self.end_all(Fault::is_stored);
                 self.world = self.backup.clone();
             }
-            Step::Restart(_) | Step::Stall(..) | Step::Reconnect { .. } | Step::Wait(_) => {}
+            Step::Restart(_)
+            | Step::Stall(..)
+            | Step::Reconnect { .. }
+            | Step::CreateUndecodable
+            | Step::DeleteUndecodable
+            | Step::Wait(_) => {}
         }
         self.steps.push(step);
     }

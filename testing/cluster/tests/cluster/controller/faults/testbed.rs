@@ -1,5 +1,6 @@
 //! A cluster with two controllers behind relays, two fleets, and their clients.
 
+mod budget;
 mod convergence;
 mod steps;
 
@@ -40,6 +41,8 @@ const CONTROLLERS: [&str; 2] = ["controller-0", "controller-1"];
 const XDS_PORTS: [u16; 2] = [18_000, 18_001];
 const ADMIN_PORTS: [u16; 2] = [9975, 9976];
 
+/// The name and the namespace of the controllers' ServiceAccount.
+const ACCOUNT: &str = "portcullis";
 /// The controllers' ClusterRole.
 const ROLE: &str = "portcullis";
 
@@ -133,6 +136,7 @@ impl Testbed {
         self.clients.shutdown().await;
         // The verdict on the previous schedule must not be reported for this one.
         *self.judge() = Judge::new(&self.world);
+        self.fixture.delete_undecodable_objects();
         self.write(World::default()).await;
         self.spread_pods().await.unwrap();
         self.await_convergence().await.unwrap();
@@ -263,7 +267,7 @@ impl Testbed {
 }
 
 fn install(fixture: &Fixture, engine: Engine) {
-    fixture.install_crds(&["envoyproxies", "securitypolicies"]);
+    fixture.install_all_crds();
     fixture.cluster.install_fleets().unwrap();
     fixture.kubectl(&["create", "namespace", SITE]);
     // `portcullis status` chooses its engine by the classes.

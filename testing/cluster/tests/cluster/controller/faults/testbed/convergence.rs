@@ -27,13 +27,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 const OBJECTS_INTERVAL: Duration = Duration::from_secs(3);
 
 impl Testbed {
-    /// Checks invariant 4, once no fault is left, and invariant 1 for the last time.
+    /// Checks invariant 4, once no fault is left, invariant 1 for the last time, and invariant 5.
     pub(in crate::controller::faults) async fn finish(&mut self) {
         self.judge().note("the faults have ended");
         if let Err(difference) = self.await_both_controllers().await {
             self.judge().violate(Invariant::AllConverges, "after the faults", &difference);
         }
         self.check_objects().await;
+        self.check_request_rates();
         self.judge().note("done");
     }
 

@@ -17,7 +17,7 @@ use portcullis_testkit::wait_for_async;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::{CONTROLLERS, ROLE, Testbed};
+use super::{ACCOUNT, CONTROLLERS, ROLE, Testbed};
 use crate::controller::faults::{
     schedule::{Fault, POLICIES, Restart, Step},
     world::Place,
@@ -52,6 +52,8 @@ impl Testbed {
             Step::Reconnect { pod, controller } => {
                 self.xds_relay.reconnect(self.addresses[&Place::Pod(pod)], controller);
             }
+            Step::CreateUndecodable => self.fixture.create_undecodable_objects(),
+            Step::DeleteUndecodable => self.fixture.delete_undecodable_objects(),
             Step::Backup => {
                 self.fixture.cluster.back_up_etcd().unwrap();
                 self.fixture.cluster.advance_etcd(BACKUP_AGE).unwrap();
@@ -90,6 +92,7 @@ impl Testbed {
                 // A watch is authorized only when it is opened.
                 self.api_relays.iter().for_each(|relay| relay.end_watches(plural));
             }
+            Fault::Throttled(seats) => self.fixture.throttle(ACCOUNT, seats),
         }
         if fault.rejects_policies() {
             let rejections = join_all(self.api_relays.iter().map(|relay| relay.await_rejection(POLICIES)));
@@ -113,6 +116,7 @@ impl Testbed {
                 self.api_relays.iter().for_each(|relay| relay.set_fault(plural, None));
             }
             Fault::Revoked(_) => self.write_role().await,
+            Fault::Throttled(_) => self.fixture.end_throttling(),
         }
     }
 
