@@ -21,11 +21,11 @@ metadata: {name: coredns, namespace: kube-system}
 data:
   # There is no cache, so that a new Service resolves at once. Other names do not exist: the cluster has no upstream.
   Corefile: |
-    cluster.local in-addr.arpa ip6.arpa {
+    $DOMAIN in-addr.arpa ip6.arpa {
         errors
         log
         ready
-        kubernetes cluster.local in-addr.arpa ip6.arpa {
+        kubernetes $DOMAIN in-addr.arpa ip6.arpa {
             pods insecure
         }
     }

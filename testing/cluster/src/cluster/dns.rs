@@ -13,15 +13,12 @@ use crate::{Error, network::FIRST_NODE, programs};
 /// The resolv.conf of processes in the cluster's namespace.
 const RESOLV_CONF: &str = "resolv.conf";
 
-/// Those processes' search domains, which are those of the controller's pod.
-const SEARCH: &str = "portcullis.svc.cluster.local svc.cluster.local cluster.local";
-
-/// CoreDNS's objects, with the placeholder `$CLUSTER_IP`.
+/// CoreDNS's objects, with the placeholders `$CLUSTER_IP` and `$DOMAIN`.
 const COREDNS: &str = include_str!("coredns.yaml");
 
 impl Cluster {
     /// Starts CoreDNS, and waits until a name resolves through its Service's ClusterIP.
-    pub(super) async fn start_dns(&self) -> Result<(), Error> {
+    pub(super) async fn start_dns(&self, domain: &str) -> Result<(), Error> {
         let program = Program {
             sources: Path::new(env!("CARGO_MANIFEST_DIR")).join("coredns"),
             name: "coredns",
@@ -32,14 +29,16 @@ impl Cluster {
         let link = self.folder.join(PROGRAMS).join("coredns");
         symlink(program.build()?, &link).map_err(Error::file(&link))?;
         let nameserver = self.network.primary().dns_service;
-        self.apply(&COREDNS.replace("$CLUSTER_IP", &nameserver.to_string()))?;
+        self.apply(&COREDNS.replace("$CLUSTER_IP", &nameserver.to_string()).replace("$DOMAIN", domain))?;
         self.wait(&["--namespace=kube-system", "deployment/coredns"], "condition=Available")?;
         let path = self.folder.join(RESOLV_CONF);
-        fs::write(&path, format!("search {SEARCH}\nnameserver {nameserver}\noptions ndots:5\n"))
+        // These are the search domains of the controller's pod.
+        let search = format!("portcullis.svc.{domain} svc.{domain} {domain}");
+        fs::write(&path, format!("search {search}\nnameserver {nameserver}\noptions ndots:5\n"))
             .map_err(Error::file(&path))?;
         let mut lookup = self.command_with_dns("getent");
         lookup
-            .args(["hosts", "kubernetes.default.svc.cluster.local."])
+            .args(["hosts", &format!("kubernetes.default.svc.{domain}.")])
             .env("RES_OPTIONS", "timeout:1 attempts:1");
         self.wait_until_ready(&format!("{FIRST_NODE}-kube-proxy"), async {
             while programs::output(&mut lookup).is_err() {

@@ -8,6 +8,7 @@ use std::{
 
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
+use portcullis_golang::{Output, Program};
 
 use super::{
     Cluster, make_folder,
@@ -29,13 +30,14 @@ const JOIN_CGROUPS: &str = r#"until [ "$1" = -- ]; do echo 0 > "$1"; shift; done
 
 impl Cluster {
     /// Starts a node as the process of its name. `init` is the binary `portcullis-test-node`.
-    pub(super) fn start_node(&mut self, node: &NodeNetwork, init: &Path) -> Result<(), Error> {
+    pub(super) fn start_node(&mut self, node: &NodeNetwork, init: &Path, domain: &str) -> Result<(), Error> {
         let folder = make_folder(&self.folder, node.name)?;
         let settings = Settings {
             folder: folder.clone(),
             addresses: node.addresses.clone(),
             registry: self.registry_address(),
             cluster_dns: self.network.options().dns.then(|| self.network.primary().dns_service),
+            cluster_domain: domain.to_owned(),
             client_ca: self.folder.join("ca.crt"),
         };
         settings.write()?;
@@ -81,6 +83,22 @@ impl Cluster {
             command.arg("--masquerade-all");
         }
         self.run(&format!("{}-kube-proxy", node.name), &mut command)
+    }
+
+    /// Starts kube-router's NetworkPolicy controller, whose rules are in the node's network namespace.
+    ///
+    /// The Kubernetes project's kube-network-policies needs a kernel with `CONFIG_NFT_QUEUE`, which small ones lack.
+    pub(super) fn start_policy_engine(&mut self, node: &NodeNetwork) -> Result<(), Error> {
+        let program = Program {
+            sources: Path::new(env!("CARGO_MANIFEST_DIR")).join("kube-router"),
+            name: "kube-router",
+            toolchain: "auto",
+            linker_flags: "-s -w",
+            output: Output::Package("."),
+        };
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &node.namespace]).arg(program.build()?).arg(node.name);
+        self.run(&format!("{}-kube-router", node.name), command.env("KUBECONFIG", self.kubeconfig()))
     }
 
     /// Where the nodes pull their images.

@@ -26,6 +26,8 @@ pub(super) const NODE_KUBECONFIG: &str = "node.kubeconfig";
 /// The directory of programs that the registry's images refer to.
 pub(super) const PROGRAMS: &str = "programs";
 
+const DEFAULT_DOMAIN: &str = "cluster.local";
+
 /// How long a component may take to be ready; on an idle machine none takes more than 10 s.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -53,6 +55,10 @@ pub struct Additions {
     pub kubernetes: Option<Kubernetes>,
     /// Whether it has a second node. That needs an IPv4 cluster.
     pub second_node: bool,
+    /// The DNS domain of Services, in place of `cluster.local`.
+    pub cluster_domain: Option<&'static str>,
+    /// Whether NetworkPolicies are enforced. That needs an IPv4 cluster, and another Go build.
+    pub enforces_network_policies: bool,
 }
 
 impl Cluster {
@@ -103,16 +109,20 @@ impl Cluster {
         if additions.second_node {
             nodes.push(network.add_second_node()?);
         }
-        nodes.iter().try_for_each(|node| cluster.start_node(node, &node_program))?;
+        let domain = additions.cluster_domain.unwrap_or(DEFAULT_DOMAIN);
+        nodes.iter().try_for_each(|node| cluster.start_node(node, &node_program, domain))?;
         if let Some(bundle) = &options.bundle {
             cluster.install(bundle)?;
         }
         for node in &nodes {
             cluster.await_node(node).await?;
+            if additions.enforces_network_policies {
+                cluster.start_policy_engine(node)?;
+            }
         }
         cluster.await_default_account().await?;
         if networking.dns {
-            cluster.start_dns().await?;
+            cluster.start_dns(domain).await?;
         }
         Ok(cluster)
     }

@@ -18,7 +18,10 @@ pub enum Kubernetes {
 
 impl Kubernetes {
     /// The release that [`KUBERNETES_VARIABLE`] names, or else the pinned one.
-    pub(crate) fn default_release() -> Result<Self, Error> {
+    ///
+    /// # Errors
+    /// If the pinned one cannot be built.
+    pub fn default_release() -> Result<Self, Error> {
         match env::var_os(KUBERNETES_VARIABLE) {
             Some(folder) => Ok(Self::Installed(folder.into())),
             None => Ok(Self::Built(program()?)),

@@ -30,6 +30,7 @@ pub(crate) struct Settings {
     /// Where all images are pulled from.
     pub(crate) registry: SocketAddr,
     pub(crate) cluster_dns: Option<IpAddr>,
+    pub(crate) cluster_domain: String,
     /// The CA of the API server's client certificate.
     pub(crate) client_ca: PathBuf,
 }
@@ -94,7 +95,7 @@ registry = {{config_path = "{folder}/registries"}}
             "authorization": {"mode": "AlwaysAllow"},
             "containerRuntimeEndpoint": format!("unix://{CONTAINERD_SOCKET}"),
             "clusterDNS": self.cluster_dns.as_slice(),
-            "clusterDomain": "cluster.local",
+            "clusterDomain": self.cluster_domain,
             "resolvConf": "",
             "maxPods": 500,
             // Tests wait for images, and for changes of mounted Secrets.
