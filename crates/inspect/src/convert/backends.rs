@@ -55,8 +55,11 @@ impl RuleConverter<'_, '_> {
     pub(super) fn backend_object(&mut self, key: &ClusterKey) -> Value {
         let EndpointsKey { origin: Origin { namespace, name, .. }, port, .. } = &key.endpoints;
         let endpoint = if !namespace.is_empty() {
-            self.differs("an HTTPS or gRPC Service is reached by its DNS name in cluster.local, so kube-proxy balances the load");
-            json!({"fqdn": {"hostname": format!("{name}.{namespace}.svc.cluster.local"), "port": port}})
+            self.differs(
+                "an HTTPS or gRPC Service is reached by its DNS name, so kube-proxy balances the load",
+            );
+            // A pod's search domains complete the name, whatever the cluster's domain is.
+            json!({"fqdn": {"hostname": format!("{name}.{namespace}.svc"), "port": port}})
         } else if name.parse::<IpAddr>().is_ok() {
             json!({"ip": {"address": name, "port": port}})
         } else {
