@@ -9,13 +9,14 @@ use std::{
     time::Duration,
 };
 
+use k8s_openapi::api::core::v1::Pod;
 use portcullis_cluster_testing::{
     Additions, Cluster, Networking, Options,
     control_plane::{self, Kubernetes},
     controller, image, is_possible,
     registry::Image,
 };
-use portcullis_golang::GATEWAY_API;
+use portcullis_golang::{GATEWAY_API, Module};
 use portcullis_testkit::{CertAndKey, wait_within, workspace};
 use portcullis_workspace::releases;
 use serde_json::{Value, json};
@@ -32,8 +33,13 @@ const REPOSITORY: &str = "registry.example/portcullis";
 /// The chart in the install page's command.
 const PUBLISHED_CHART: &str = "oci://IMAGE/charts/portcullis --version VERSION";
 
+/// The selector of the controllers' pods.
+pub(crate) const CONTROLLERS: &str = "app.kubernetes.io/name=portcullis";
+/// The selector of all fleets' pods.
+pub(crate) const FLEETS: &str = "portcullis.dev/fleet";
+
 /// For the controllers and then the fleets to be replaced, one pod at a time.
-const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Engine {
@@ -69,7 +75,7 @@ impl Release {
 }
 
 pub(crate) struct Installation {
-    cluster: Cluster,
+    pub(crate) cluster: Cluster,
     engine: Engine,
     /// The shell's working directory.
     folder: PathBuf,
@@ -95,10 +101,20 @@ impl Installation {
         };
         let additions = Additions {
             images: [releases::THIRD, releases::FOURTH, releases::FIFTH].map(earlier_image).into(),
-            kubernetes: Some(kubernetes.clone()),
-            second_node: true,
+            kubernetes: Some(kubernetes),
             ..Additions::default()
         };
+        Self::start_with(engine, additions).await
+    }
+
+    /// Like [`Self::start`], but with these additions in place of the earlier releases' images.
+    pub(crate) async fn start_with(engine: Engine, additions: Additions) -> Option<Self> {
+        if !is_possible() {
+            return None;
+        }
+        let kubernetes =
+            additions.kubernetes.clone().unwrap_or_else(|| Kubernetes::default_release().unwrap());
+        let additions = Additions { second_node: true, ..additions };
         let options = Options { name: format!("manual-{}", std::process::id()), bundle: None };
         let networking = Networking { dns: true, ..Networking::default() };
         let cluster = Cluster::start_with_additions(options, networking, additions).await.unwrap();
@@ -126,16 +142,37 @@ impl Installation {
         self.run("kubectl rollout status deployment/shop --timeout 120s");
     }
 
-    /// Installs the CRDs and that release's chart, as its install page says.
-    pub(crate) fn install(&self, release: Release) {
+    /// Installs the Gateway API's CRDs as the install page says, and Envoy Gateway's with these plural names.
+    pub(crate) fn install_crds(&self, extensions: &[&str]) {
         let crds = INSTALL.block("standard-install.yaml");
         let (command, url) = crds.trim().rsplit_once(' ').unwrap();
         let module = GATEWAY_API.at(url.rsplit('/').nth(1).unwrap()).folder().unwrap();
         self.run(&format!("{command} {}/config/crd/standard", module.display()));
-        let of_clone = format!("deploy/helm --set image.repository={REPOSITORY}");
+        for plural in extensions {
+            let crd = Module::envoy_gateway_crd(plural).unwrap();
+            self.run(&format!("kubectl apply --server-side -f {}", crd.display()));
+        }
+        self.cluster.wait_for_crds().unwrap();
+    }
+
+    /// Runs commands that name the published chart, with the chart of this clone.
+    pub(crate) fn run_helm(&self, commands: &str) {
+        self.run(&commands.replace(PUBLISHED_CHART, &chart_of_clone()));
+    }
+
+    /// Runs the install page's `helm install` with more options.
+    pub(crate) fn install_chart(&self, options: &str) {
+        let install = INSTALL.block("helm install");
+        self.run_helm(&install.replace("--create-namespace", &format!("--create-namespace {options}")));
+    }
+
+    /// Installs the CRDs and that release's chart, as its install page says.
+    pub(crate) fn install(&self, release: Release) {
+        self.install_crds(&[]);
+        let of_clone = chart_of_clone();
         let Release::Earlier { commit } = release else {
             assert!(INSTALL.0.contains(&of_clone), "the page says how to use the chart of a clone");
-            self.run(&INSTALL.block("helm install").replace(PUBLISHED_CHART, &of_clone));
+            self.install_chart("");
             return;
         };
 
@@ -174,7 +211,7 @@ impl Installation {
             .replace("portcullis check", "portcullis check --envoy")
     }
 
-    fn list(&self, arguments: &str) -> Vec<Value> {
+    pub(crate) fn list(&self, arguments: &str) -> Vec<Value> {
         let list: Value =
             serde_json::from_str(&self.run(&format!("kubectl get {arguments} --output json"))).unwrap();
         list["items"].as_array().unwrap().clone()
@@ -200,6 +237,31 @@ impl Installation {
             std::thread::sleep(Duration::from_secs(1));
             Err(self.run("kubectl get pods --all-namespaces --output wide"))
         });
+    }
+
+    /// Applies manifests.
+    pub(crate) fn apply(&self, manifests: &str) {
+        self.save("manifests.yaml", manifests);
+        self.run("kubectl apply -f manifests.yaml");
+    }
+
+    /// Waits until the Gateway `web` is programmed and its fleet is rolled out, and returns its load balancer.
+    pub(crate) fn await_gateway(&self, namespace: &str) -> LoadBalancer {
+        self.gateway_address(namespace);
+        let fleet = format!("deployment --namespace {namespace} --selector portcullis.dev/fleet");
+        self.run(&format!("kubectl rollout status {fleet} --timeout 180s"));
+        self.load_balancer(namespace)
+    }
+
+    /// The pods of a namespace that a selector matches.
+    pub(crate) fn pods(&self, namespace: &str, selector: &str) -> Vec<Pod> {
+        let pods = self.list(&format!("pods --namespace {namespace} --selector '{selector}'"));
+        serde_json::from_value(pods.into()).unwrap()
+    }
+
+    /// The ID of the process in a pod's only container.
+    pub(crate) fn process(&self, pod: &Pod) -> i32 {
+        self.cluster.container_process(pod, &pod.spec.as_ref().unwrap().containers[0].name).unwrap()
     }
 
     /// The nodes of the fleet's pods in a namespace, sorted.
@@ -265,6 +327,10 @@ impl Installation {
     }
 }
 
+fn chart_of_clone() -> String {
+    format!("deploy/helm --set image.repository={REPOSITORY}")
+}
+
 /// Creates a directory that has `deploy`, as a clone does, and the programs that the manual needs in `bin`.
 fn prepare_folder(folder: &Path, kubernetes: &Kubernetes) {
     let bin = folder.join("bin");
@@ -282,6 +348,6 @@ pub(crate) fn provided(variable: &str) -> PathBuf {
     env::var_os(variable).expect("run `cargo xtask test --only manual`").into()
 }
 
-fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     value.as_str().unwrap().to_owned()
 }

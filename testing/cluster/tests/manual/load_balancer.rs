@@ -41,6 +41,11 @@ impl LoadBalancer {
         Ok(line)
     }
 
+    /// Opens a connection to the next healthy node.
+    pub(crate) fn connect(&mut self) -> io::Result<TcpStream> {
+        connect(self.next_address()?)
+    }
+
     fn next_address(&mut self) -> io::Result<SocketAddr> {
         if Instant::now() >= self.next_check {
             self.check_health();
@@ -64,13 +69,18 @@ impl LoadBalancer {
     }
 }
 
-fn get(address: SocketAddr, host: &str, path: &str) -> io::Result<String> {
+pub(crate) fn get(address: SocketAddr, host: &str, path: &str) -> io::Result<String> {
     io::read_to_string(send(address, host, path)?)
 }
 
-fn send(address: SocketAddr, host: &str, path: &str) -> io::Result<TcpStream> {
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
+    Ok(stream)
+}
+
+fn send(address: SocketAddr, host: &str, path: &str) -> io::Result<TcpStream> {
+    let mut stream = connect(address)?;
     stream
         .write_all(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes())?;
     Ok(stream)

@@ -12,10 +12,15 @@
     reason = "a test fails by panicking"
 )]
 
+mod backup;
+mod cluster_domain;
 mod diff_recipes;
+mod drain;
 mod installation;
 mod load_balancer;
 mod manual;
+mod network_policies;
+mod platform_uids;
 mod requirements;
 mod traffic;
 

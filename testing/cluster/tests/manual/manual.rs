@@ -3,11 +3,16 @@
 /// The Markdown of a page.
 pub(crate) struct Page<'a>(pub(crate) &'a str);
 
+pub(crate) const BEFORE_PRODUCTION: Page<'_> =
+    Page(include_str!("../../../../docs/start/before-production.md"));
+pub(crate) const DRAIN: Page<'_> = Page(include_str!("../../../../docs/tasks/drain-a-node.md"));
 pub(crate) const DIFF: Page<'_> = Page(include_str!("../../../../docs/tasks/diff.md"));
 pub(crate) const HELM: Page<'_> = Page(include_str!("../../../../docs/start/helm.md"));
 pub(crate) const INSTALL: Page<'_> = Page(include_str!("../../../../docs/start/install.md"));
 pub(crate) const MIGRATION: Page<'_> =
     Page(include_str!("../../../../docs/start/migrate-from-ingress-nginx.md"));
+pub(crate) const NETWORK_POLICIES: Page<'_> =
+    Page(include_str!("../../../../docs/tasks/network-policies.md"));
 pub(crate) const UPGRADING: Page<'_> = Page(include_str!("../../../../docs/start/upgrading.md"));
 
 impl Page<'_> {
