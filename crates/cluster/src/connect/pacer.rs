@@ -2,7 +2,8 @@
 //!
 //! API Priority and Fairness gives us a number of seats that we cannot read, and rejects a request that finds none. Each rejection
 //! makes its `Retry-After` longer. So we begin with few concurrent requests, add one at a time while others wait, and halve the
-//! number after a rejection. An open watch holds no seat, and no slot here.
+//! number after a rejection. A rejection takes no time, so even one request at a time could collect hundreds of them in a second:
+//! all requests pause after one. An open watch holds no seat, and no slot here.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::limits::{
     INITIAL_CONCURRENCY, MAX_CONCURRENCY, MAX_REQUESTS_PER_SECOND, THROTTLED_GROWTH_INTERVAL,
-    THROTTLING_MEMORY,
+    THROTTLED_PAUSE, THROTTLING_MEMORY,
 };
 
 /// The cause of the problem, and of a request's failure.
@@ -111,6 +112,10 @@ impl Pacer {
         if priority != Priority::Lease {
             let allowed_at = self.lock().reserve_rate();
             wait_until(allowed_at).await;
+            let throttled_at = self.lock().throttled_at;
+            if let Some(throttled_at) = throttled_at {
+                wait_until(throttled_at + THROTTLED_PAUSE).await;
+            }
         }
         slot
     }

@@ -47,7 +47,7 @@ fn status(outcome: Result<Outcome<()>, BoxError>) -> Option<u16> {
 
 #[tokio::test(start_paused = true)]
 async fn a_burst_fits_into_few_seats_with_few_rejections() {
-    for (seats, max_rejections) in [(1, 12), (3, 5), (12, 1), (100, 0)] {
+    for (seats, max_rejections) in [(1, 7), (3, 3), (12, 1), (100, 0)] {
         let pacer = Pacer::new();
         let level = Level::new(seats);
         let requests = (0..1000).map(|_| send(&pacer, Priority::Read, || level.respond()));
@@ -55,6 +55,15 @@ async fn a_burst_fits_into_few_seats_with_few_rejections() {
         assert_eq!(statuses, [Some(200); 1000], "{seats} seats");
         assert!(level.rejections.get() <= max_rejections, "{seats} seats: {:?}", level.rejections);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_level_that_others_have_filled_rejects_one_request_a_second_however_many_wait() {
+    let pacer = Pacer::new();
+    let level = Level::new(0);
+    let requests = (0..1000).map(|_| send(&pacer, Priority::Read, || level.respond()));
+    assert!(timeout(Duration::from_millis(30_500), join_all(requests)).await.is_err());
+    assert_eq!(level.rejections.get(), 31);
 }
 
 #[tokio::test(start_paused = true)]
@@ -103,11 +112,11 @@ async fn retry_after_is_obeyed_except_for_the_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_long_retry_after_pauses_further_writes_but_no_read() {
+async fn a_long_retry_after_pauses_further_writes_but_reads_only_for_a_second() {
     let pacer = Pacer::new();
     let start = Instant::now();
     assert_eq!(status(send(&pacer, Priority::Write, || async { response(429, "", Some(30)) }).await), None);
-    for (priority, seconds) in [(Priority::Read, 0), (Priority::Write, 30)] {
+    for (priority, seconds) in [(Priority::Read, 1), (Priority::Write, 30)] {
         assert_eq!(status(send(&pacer, priority, || async { response(200, "", None) }).await), Some(200));
         assert_eq!(start.elapsed().as_secs(), seconds, "{priority:?}");
     }

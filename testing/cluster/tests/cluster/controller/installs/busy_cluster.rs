@@ -84,7 +84,9 @@ async fn an_upgrade_and_a_rollout_lose_no_request(engine: &str, class: &str) {
     let old_pods = fixture.pods_in(SHOP);
     fixture.install_release(RELEASE, "restricted", &values("two"));
     fixture.await_rollout(RELEASE, 2);
-    wait_for("the fleet rolls", || fixture.pods_in(SHOP) != old_pods);
+    let fleet = format!("deployment/web-{class}");
+    let is_updated = "--for=jsonpath={.spec.template.metadata.labels.revision}=two";
+    fixture.kubectl(&["wait", &fleet, "--namespace", SHOP, is_updated, "--timeout=300s"]);
     fixture.await_rollout(SHOP, 3);
     fixture.roll_backend("two");
     assert!(fixture.pods_in(SHOP).is_disjoint(&old_pods));
