@@ -2,7 +2,7 @@
 //! a file so that the proxy can start without a controller.
 //!
 //! The file is a format line, a SHA-256 checksum of the rest, the name of the fleet (the proxies that share one
-//! configuration), and one length-delimited `DeltaDiscoveryResponse` per type.
+//! configuration), and length-delimited `DeltaDiscoveryResponse`s, each with resources of one type.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -20,6 +20,8 @@ use crate::resource::ResourceType;
 const MAGIC: &[u8] = b"portcullis resources 1\n";
 /// Length in bytes of the checksum that follows it.
 const DIGEST_BYTES: usize = 32;
+/// The most resources in one response of the file. They are copied for it, and a small copy stays in the processor's cache.
+const RESOURCES_PER_RESPONSE: usize = 64;
 
 /// Resource versions by type and name.
 pub type Versions = HashMap<ResourceType, HashMap<String, String>>;
@@ -100,22 +102,20 @@ impl ResourceCache {
     /// Serializes the cache for a fleet. The result contains private keys.
     #[must_use]
     pub fn to_file(&self, fleet: &str) -> Vec<u8> {
-        let mut content = fleet.to_owned().encode_length_delimited_to_vec();
+        // The checksum is filled in last, so that the content is never copied.
+        let mut file = [MAGIC, &[0; DIGEST_BYTES]].concat();
+        file.extend(fleet.to_owned().encode_length_delimited_to_vec());
         for (kind, resources) in &self.types {
-            let resource = |(name, content): (&Arc<str>, &Content)| Resource {
-                name: name.to_string(),
-                version: content.version.to_string(),
-                resource: Some(Any { type_url: kind.url().to_owned(), value: content.body.to_vec() }),
-                ..Resource::default()
-            };
-            let response = DeltaDiscoveryResponse {
-                type_url: kind.url().to_owned(),
-                resources: resources.iter().map(resource).collect(),
-                ..DeltaDiscoveryResponse::default()
-            };
-            content.extend(response.encode_length_delimited_to_vec());
+            let resources = Vec::from_iter(resources.iter());
+            for part in resources.chunks(RESOURCES_PER_RESPONSE) {
+                file.extend(response(*kind, part).encode_length_delimited_to_vec());
+            }
         }
-        [MAGIC, Sha256::digest(&content).as_slice(), content.as_slice()].concat()
+
+        let (head, content) = file.split_at_mut(MAGIC.len() + DIGEST_BYTES);
+        let (_, digest) = head.split_at_mut(MAGIC.len());
+        digest.copy_from_slice(&Sha256::digest(content));
+        file
     }
 
     /// Reads a fleet's cache file. Resource types of other releases are skipped.
@@ -150,6 +150,20 @@ impl ResourceCache {
     }
 }
 
+fn response(kind: ResourceType, resources: &[(&Arc<str>, &Content)]) -> DeltaDiscoveryResponse {
+    let resource = |(name, content): &(&Arc<str>, &Content)| Resource {
+        name: name.to_string(),
+        version: content.version.to_string(),
+        resource: Some(Any { type_url: kind.url().to_owned(), value: content.body.to_vec() }),
+        ..Resource::default()
+    };
+    DeltaDiscoveryResponse {
+        type_url: kind.url().to_owned(),
+        resources: resources.iter().map(resource).collect(),
+        ..DeltaDiscoveryResponse::default()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,6 +189,17 @@ mod tests {
             ResourceCache::from_file(&ResourceCache::default().to_file(""), ""),
             Ok(ResourceCache::default())
         );
+    }
+
+    #[test]
+    fn a_type_with_more_resources_than_one_response_holds_round_trips() {
+        let mut cache = ResourceCache::default();
+        for number in 0..=2 * RESOURCES_PER_RESPONSE {
+            let name = number.to_string();
+            let resource = ReceivedResource { version: name.clone(), body: name.clone().into_bytes(), name };
+            cache.put(ResourceType::NativePort, &resource);
+        }
+        assert_eq!(ResourceCache::from_file(&cache.to_file("site/web"), "site/web"), Ok(cache));
     }
 
     #[test]

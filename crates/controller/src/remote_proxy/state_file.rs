@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use portcullis_ads::ResourceCache;
 use portcullis_io::{Operation, Retry};
@@ -17,7 +17,12 @@ use crate::FatalError;
 /// The name of the file.
 const FILE: &str = "configuration";
 /// The minimum time between writes. Changes within it are written together.
-const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest such time, which bounds how outdated the file is after a crash.
+const MAX_WRITE_INTERVAL: Duration = Duration::from_secs(5);
+/// The interval is this many times what a write took. Each write is of the whole configuration, so a large one that keeps changing
+/// would otherwise take a tenth of a core.
+const INTERVAL_FACTOR: u32 = 100;
 /// How long the final write may take at shutdown.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -109,16 +114,21 @@ async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<O
         }
         let Some(cache) = latest.borrow_and_update().clone() else { continue };
         let (to, fleet) = (file.clone(), Arc::clone(&fleet));
+        let started = Instant::now();
         let written = tokio::task::spawn_blocking(move || write(&to, &cache.to_file(&fleet))).await;
         retry.record(&written.unwrap_or_else(|error| Err(io::Error::other(error))));
         if is_closed {
             return;
         }
         tokio::select! {
-            () = sleep(WRITE_INTERVAL) => {}
+            () = sleep(write_interval(started.elapsed())) => {}
             () = closed(&latest) => {}
         }
     }
+}
+
+fn write_interval(write_time: Duration) -> Duration {
+    write_time.saturating_mul(INTERVAL_FACTOR).clamp(MIN_WRITE_INTERVAL, MAX_WRITE_INTERVAL)
 }
 
 /// Completes when all senders are dropped.
@@ -142,6 +152,12 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[test]
+    fn writes_take_a_hundredth_of_the_time_and_are_one_to_five_seconds_apart() {
+        let intervals = [1, 30, 2000].map(|millis| write_interval(Duration::from_millis(millis)).as_secs());
+        assert_eq!(intervals, [1, 3, 5]);
+    }
 
     /// The latest configuration is written even if shutdown follows at once, with mode 0600.
     #[tokio::test]
