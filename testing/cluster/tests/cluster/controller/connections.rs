@@ -234,7 +234,13 @@ async fn a_controller_keeps_working_when_its_token_is_replaced_and_revoked() {
 
     fs::write(&file, second).unwrap();
     fixture.kubectl(&["delete", "secret", "first", "--namespace=portcullis"]);
-    wait_for_async("a 401", async || fixture.log(CONTROLLER).contains("Unauthorized")).await;
+    // The controller's own 401 is not logged if a probe gets it.
+    let first = format!("--token={}", String::from_utf8(first).unwrap().trim());
+    wait_for_async("the first token gets 401", async || {
+        let output = fixture.cluster.kubectl().args(["get", "namespaces", &first]).output().unwrap();
+        String::from_utf8_lossy(&output.stderr).contains("You must be logged in")
+    })
+    .await;
     fixture.serve_site().await;
     assert!(!fixture.log(CONTROLLER).contains("lost leadership"));
 }
