@@ -7,10 +7,10 @@ use http::{Request, Uri};
 use kube::Client;
 use kube::client::Body;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::connect::Probe;
-use crate::limits::{CONFIRM_TIMEOUT, PROBE_INTERVAL, RECENT_PROBE, SILENCE_TIMEOUT};
+use crate::limits::{CONFIRM_TIMEOUT, MIN_PROBE_INTERVAL, PROBE_INTERVAL, SILENCE_TIMEOUT};
 use crate::message::ReadError;
 
 /// Everybody may request it, and API Priority and Fairness exempts it. Any response will do, so it need not wait for etcd.
@@ -122,7 +122,10 @@ impl Freshness {
         self.watches.borrow().states.values().any(|state| state.phase == Phase::Unreachable)
     }
 
-    /// Waits until a recent probe has got a response, and no watch has lost its connection. All callers share one probe.
+    /// Waits until a new probe has got a response, and no watch has lost its connection. Callers that wait together share the probe.
+    ///
+    /// No earlier probe counts, however recent: since then the connection may have failed, and the caller may have got a policy
+    /// from another controller.
     pub(crate) async fn confirm(&self) {
         let asked_at = Instant::now();
         self.confirmation.send_replace(Some(asked_at));
@@ -138,8 +141,9 @@ impl Freshness {
             let probed_at = if probe(&client).await { Some(sent_at) } else { None };
             self.watches.send_modify(|watches| watches.record_probe(probed_at));
 
-            let is_uncovered = |asked_at: &Option<Instant>| *asked_at > Some(sent_at + RECENT_PROBE);
+            let is_uncovered = |asked_at: &Option<Instant>| *asked_at > Some(sent_at);
             drop(timeout(PROBE_INTERVAL, confirmations.wait_for(is_uncovered)).await);
+            sleep_until(sent_at + MIN_PROBE_INTERVAL).await;
         }
     }
 
@@ -196,7 +200,7 @@ impl Watches {
         if self.states.is_empty() {
             return true;
         }
-        let is_probed = self.probed_at.is_some_and(|probed_at| probed_at + RECENT_PROBE >= asked_at);
+        let is_probed = self.probed_at.is_some_and(|probed_at| probed_at >= asked_at);
         let is_connected =
             |state: &WatchState| !matches!(state.phase, Phase::Reconnecting | Phase::Unreachable);
         is_probed && self.states.values().all(is_connected) && !self.is_disconnected()

@@ -47,6 +47,8 @@ pub(crate) const QUIET_WATCH_TIMEOUT: Duration = Duration::from_secs(630);
 pub(crate) const BOOKMARK_TIMEOUT: Duration = Duration::from_secs(90);
 /// The time between two probes of the connection.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// The shortest such time, when proxies connect or the Lease is acquired. Each of them waits for the next probe.
+pub(crate) const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a probe waits for its response. Every watch is reopened after that, so a busy API server must not exceed it.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection is idle before TCP tests it. That keeps NAT entries, and finds a dead peer that the probe does not use.
@@ -83,8 +85,6 @@ pub(crate) const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
 /// A request that fails after waiting this long discards the idle connections. Shorter than [`READ_TIMEOUT`].
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_secs(4);
-/// A probe that was sent this recently need not be repeated before the Lease is acquired or a proxy is accepted.
-pub(crate) const RECENT_PROBE: Duration = Duration::from_secs(2);
 /// How long acquiring the Lease or accepting a proxy waits for the probe, and for watches that reconnect.
 pub(crate) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often an outage that lasts is logged again.

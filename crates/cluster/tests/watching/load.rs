@@ -34,11 +34,17 @@ async fn proxies_that_connect_together_cost_one_probe() {
     };
     let [probes, watches, others] = counts();
     let freshness = watcher.inner.freshness();
-    for _ in 0..3 {
-        assert_eq!(join_all([(); 50].map(|()| freshness.confirmed_view())).await, [ClusterView::Current; 50]);
-        sleep(Duration::from_millis(500)).await;
-    }
+    assert_eq!(join_all([(); 50].map(|()| freshness.confirmed_view())).await, [ClusterView::Current; 50]);
     assert_eq!(counts(), [probes + 1, watches, others]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_from_just_before_the_connection_went_silent_confirms_nothing() {
+    let (fake, watcher) = synced_site().await;
+    let freshness = watcher.inner.freshness();
+    assert_eq!(freshness.confirmed_view().await, ClusterView::Current);
+    fake.state().latency = Duration::from_secs(3600);
+    assert_eq!(freshness.confirmed_view().await, ClusterView::Outdated);
 }
 
 #[tokio::test(start_paused = true)]
