@@ -63,7 +63,11 @@ impl Fixture {
     /// `portcullis`, whose ServiceAccount has the fixture's permissions.
     fn install_release(&self, release: &str, standard: &str, values: &str) {
         self.cluster.apply(&namespace(release, standard)).unwrap();
-        self.cluster.apply(&chart::render(release, release, values).unwrap()).unwrap();
+        // As with Helm, a pod does not start before its roles exist.
+        let manifests = chart::render(release, release, values).unwrap();
+        let mut documents = Vec::from_iter(manifests.split("\n---\n"));
+        documents.sort_by_key(|document| document.lines().any(|line| line == "kind: Deployment"));
+        self.cluster.apply(&documents.join("\n---\n")).unwrap();
     }
 
     /// Creates a Gateway and a backend in a new namespace, and asserts that ports 80 and 443 are served.

@@ -77,16 +77,23 @@ async fn a_revoked_permission_is_reported_and_not_fatal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_format_of_status_names_a_route_that_waits_for_an_unreadable_kind() {
-    let Some(mut fixture) = Fixture::start_dedicated("waiting-route").await else { return };
+    let Some(fixture) = Fixture::dedicated("waiting-route", Default::default()).await else { return };
+    fixture.install_crds(&["securitypolicies"]);
+    let mut fixture = fixture.with_controller().await;
     fixture.serve_site().await;
     let roles: Api<ClusterRole> = Api::all(fixture.client.clone());
     let mut role = roles.get("portcullis").await.unwrap();
     for resources in role.rules.iter_mut().flatten().filter_map(|rule| rule.resources.as_mut()) {
-        resources.retain(|resource| resource != "backendtlspolicies");
+        resources.retain(|resource| resource != "securitypolicies");
     }
     replace(&roles, role).await;
-    let is_reported = || fixture.log(CONTROLLER).lines().any(|line| warns_about(line, "backendtlspolicies"));
-    wait_for_async("the next watch is forbidden", async || is_reported()).await;
+    // The open watch stays authorized for minutes. The route's own check of the policies is not.
+    wait_for_async("the right is revoked", async || {
+        let mut can_list = fixture.cluster.kubectl();
+        can_list.args(["auth", "can-i", "list", "securitypolicies", "--all-namespaces"]);
+        can_list.arg("--as=system:serviceaccount:portcullis:portcullis").output().unwrap().stdout == b"no\n"
+    })
+    .await;
 
     fixture.cluster.apply(&route("new", "new.example")).unwrap();
     for format in ["table", "text", "json", "yaml"] {
