@@ -62,7 +62,7 @@ struct WatchState {
 enum Phase {
     Listing,
     Watching,
-    /// Its connection was lost, and it is being opened again.
+    /// The watch has lost its connection, and is being opened again.
     Reconnecting,
     /// The last request got an error response.
     Rejected,

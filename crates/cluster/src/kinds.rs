@@ -73,7 +73,7 @@ pub(crate) const fn is_used_by_reference(kind: Kind) -> bool {
 
 /// Whether a starting controller waits for this kind however long the API server fails to serve it.
 ///
-/// That includes routes and listeners: without one, its requests would go to a broader one, which may lack its protection.
+/// Routes and listeners are needed too: without one, its requests would go to a broader one, which may lack its protection.
 pub(crate) const fn is_needed_at_start(kind: Kind) -> bool {
     let protects_nothing =
         matches!(kind, Kind::BackendTrafficPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy);

@@ -67,8 +67,8 @@ pub(crate) const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
 pub(crate) const MAX_REQUESTS_PER_SECOND: u32 = 250;
 /// How long no request is sent after a rejection. The API server doubles `Retry-After` from three rejections a second, of all clients.
 pub(crate) const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
-/// While throttled, the concurrency grows by one in this time. It is several times the pause that one too many costs.
-pub(crate) const THROTTLED_GROWTH_INTERVAL: Duration = Duration::from_secs(5);
+/// After repeated rejections, the concurrency grows by one in this time. It is several times the pause that one too many costs.
+pub(crate) const MAX_GROWTH_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after a rejection a client counts as throttled.
 pub(crate) const THROTTLING_MEMORY: Duration = Duration::from_secs(30);
 /// The shortest wait before a request is repeated, and the wait if the response names none.

@@ -15,8 +15,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use crate::limits::{
-    INITIAL_CONCURRENCY, MAX_CONCURRENCY, MAX_REQUESTS_PER_SECOND, THROTTLED_GROWTH_INTERVAL,
-    THROTTLED_PAUSE, THROTTLING_MEMORY,
+    INITIAL_CONCURRENCY, MAX_CONCURRENCY, MAX_GROWTH_INTERVAL, MAX_REQUESTS_PER_SECOND, THROTTLED_PAUSE,
+    THROTTLING_MEMORY,
 };
 
 /// The cause of the problem, and of a request's failure.
@@ -66,6 +66,8 @@ struct State {
     halved_at: Option<Instant>,
     /// When a request was last rejected. `None` once that is [`THROTTLING_MEMORY`] ago.
     throttled_at: Option<Instant>,
+    /// The rejections since `throttled_at` was last `None`.
+    rejections: u32,
     writes_paused_until: Instant,
     /// When the requests so far will have been paid for, at [`MAX_REQUESTS_PER_SECOND`].
     paid_until: Instant,
@@ -91,6 +93,7 @@ impl Pacer {
             limit_changed_at: now,
             halved_at: None,
             throttled_at: None,
+            rejections: 0,
             writes_paused_until: now,
             paid_until: now,
             report: Retry::new(Operation::ThrottledRequests, ""),
@@ -124,6 +127,7 @@ impl Pacer {
     pub(super) fn accepted(&self) {
         let mut state = self.lock();
         if state.throttled_at.take_if(|at| at.elapsed() >= THROTTLING_MEMORY).is_some() {
+            state.rejections = 0;
             state.report.succeeded();
         }
 
@@ -132,8 +136,9 @@ impl Pacer {
             return;
         }
         state.successes += 1;
-        let is_too_soon =
-            state.throttled_at.is_some() && state.limit_changed_at.elapsed() < THROTTLED_GROWTH_INTERVAL;
+        // One rejection may be chance, but several show where the limit is.
+        let growth_interval = THROTTLED_PAUSE.saturating_mul(state.rejections).min(MAX_GROWTH_INTERVAL);
+        let is_too_soon = state.limit_changed_at.elapsed() < growth_interval;
         if state.successes >= state.limit && state.limit < MAX_CONCURRENCY && !is_too_soon {
             let limit = state.limit + 1;
             state.set_limit(limit);
@@ -144,6 +149,7 @@ impl Pacer {
     pub(super) fn throttled(&self, sent_at: Instant) {
         let mut state = self.lock();
         state.throttled_at = Some(Instant::now());
+        state.rejections = state.rejections.saturating_add(1);
         state.report.failed(THROTTLED);
 
         // Requests that were sent together are rejected together, for one cause.

@@ -1,7 +1,7 @@
 //! The HTTP transport to the API server: it adds the current credentials, paces requests, and detects silent connections.
 //!
 //! A quiet watch looks like a dead connection, and TCP keepalive proves nothing behind a proxy or load balancer. So a [`Probe`]
-//! keeps one connection of its own for as long as the watches keep theirs. When it gets no response, every watch is broken off.
+//! keeps one connection of its own for as long as the watches keep theirs. When it gets no response, every watch and request is broken off.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -139,14 +139,18 @@ impl Transport {
         let pool = self.current(pool, &credential)?;
         let mut pending = PendingRequest { pool: &pool, since: Some(Instant::now()) };
         let response = pool.client.send(Request::from_parts(head, Body::from(body)));
-        let response = timeout(max_wait, response).await.map_err(|_| Silence::NoResponse(max_wait))??;
+        let mut probe_failures = self.probe_failures.subscribe();
+        let response = tokio::select! {
+            response = timeout(max_wait, response) => response.map_err(|_| Silence::NoResponse(max_wait))??,
+            Ok(()) = probe_failures.changed() => return Err(Silence::ProbeFailed.into()),
+        };
         pending.since = None;
 
         if response.status() == StatusCode::UNAUTHORIZED {
             self.credentials.reject(&credential).await;
         }
         if is_watch && response.status().is_success() {
-            return Ok(response.map(|body| until_probe_fails(body, self.probe_failures.subscribe())));
+            return Ok(response.map(|body| until_probe_fails(body, probe_failures)));
         }
         Ok(response.map(|body| with_silence_timeout(body, Arc::clone(&pool))))
     }

@@ -47,7 +47,7 @@ fn status(outcome: Result<Outcome<()>, BoxError>) -> Option<u16> {
 
 #[tokio::test(start_paused = true)]
 async fn a_burst_fits_into_few_seats_with_few_rejections() {
-    for (seats, max_rejections) in [(1, 7), (3, 3), (12, 1), (100, 0)] {
+    for (seats, max_rejections) in [(1, 10), (3, 6), (12, 2), (100, 0)] {
         let pacer = Pacer::new();
         let level = Level::new(seats);
         let requests = (0..1000).map(|_| send(&pacer, Priority::Read, || level.respond()));
