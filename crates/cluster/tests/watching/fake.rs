@@ -348,19 +348,21 @@ impl State {
         }
         self.requests.push(path.to_owned());
         Some(match target.name {
-            Some(name) => {
-                let key = (target.namespace.unwrap_or_default().to_owned(), name.to_owned());
-                match self.objects.get(&target.resource).and_then(|objects| objects.get(&key)) {
-                    Some(object) => json_response(StatusCode::OK, &object.clone()),
-                    None => {
-                        let mut not_found = status(404, "NotFound", "not found");
-                        not_found["details"] = json!({"name": name});
-                        json_response(StatusCode::NOT_FOUND, &not_found)
-                    }
-                }
-            }
+            Some(name) => self.get(&target, name),
             None => self.list(&target, &query, is_metadata_only),
         })
+    }
+
+    fn get(&self, target: &Target<'_>, name: &str) -> FakeResponse {
+        let key = (target.namespace.unwrap_or_default().to_owned(), name.to_owned());
+        match self.objects.get(&target.resource).and_then(|objects| objects.get(&key)) {
+            Some(object) => json_response(StatusCode::OK, object),
+            None => {
+                let mut not_found = status(404, "NotFound", "not found");
+                not_found["details"] = json!({"name": name});
+                json_response(StatusCode::NOT_FOUND, &not_found)
+            }
+        }
     }
 
     fn list(
