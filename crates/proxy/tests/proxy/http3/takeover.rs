@@ -163,7 +163,9 @@ fn a_process_that_stops_closes_its_connections() {
     let newest = new.hand_over_to(&gateway, options_at(port, 1));
     drop(new);
     assert_eq!(client.quic.close_reason(), None, "the process that has it lives");
-    drop(old);
+    // The client runs meanwhile, as a real one does. Otherwise it would send its overdue acknowledgement to the newest
+    // process, whose stateless reset could then replace the reason of the close.
+    client.run(async { tokio::task::spawn_blocking(move || drop(old)).await.unwrap() });
     assert_eq!(client.closed_with(), NO_ERROR);
     assert_eq!(connect(&newest, &ca).get("a.test", "/").status, 200);
 }
