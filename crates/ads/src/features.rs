@@ -66,6 +66,9 @@ const FEATURES: [(ProxyFeature, &str); 13] = [
     (ProxyFeature::ClaimPaths, "claimPaths"),
 ];
 
+/// The name of [`ProxySupport::keeps_auth_path_prefix`]. [`ProxyFeature`] is released, and can have no further variant.
+const LITERAL_AUTH_PATH_PREFIX: &str = "literalAuthPathPrefix";
+
 /// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
 /// with it. Later features do not belong here.
 const IMPLIED_FEATURES: [(ProxyFeature, FilterKind); 2] = [
@@ -80,11 +83,13 @@ pub struct ProxySupport {
     pub filters: FilterKinds,
     /// One bit for each [`ProxyFeature`].
     features: u64,
+    keeps_auth_path_prefix: bool,
 }
 
 impl ProxySupport {
     fn new(filters: FilterKinds, features: impl Iterator<Item = ProxyFeature>) -> ProxySupport {
-        ProxySupport { filters, features: features.fold(0, |bits, feature| bits | 1 << feature as u32) }
+        let features = features.fold(0, |bits, feature| bits | 1 << feature as u32);
+        ProxySupport { filters, features, keeps_auth_path_prefix: false }
     }
 
     /// A proxy of this release with these filters. It has every feature, except those that go with a filter that it lacks.
@@ -94,7 +99,8 @@ impl ProxySupport {
             IMPLIED_FEATURES.iter().any(|&(implied, kind)| implied == feature && !filters.contains(kind))
         };
         let features = FEATURES.into_iter().map(|(feature, _)| feature);
-        ProxySupport::new(filters, features.filter(|feature| !is_lacking(*feature)))
+        let support = ProxySupport::new(filters, features.filter(|feature| !is_lacking(*feature)));
+        ProxySupport { keeps_auth_path_prefix: true, ..support }
     }
 
     /// Reads an announcement. Names of a later release are ignored.
@@ -111,14 +117,29 @@ impl ProxySupport {
         }
         let named =
             FEATURES.into_iter().filter(|(_, known)| names(FEATURE_PREFIX).any(|name| name == *known));
-        ProxySupport::new(filters, named.map(|(feature, _)| feature))
+        ProxySupport {
+            keeps_auth_path_prefix: names(FEATURE_PREFIX).any(|name| name == LITERAL_AUTH_PATH_PREFIX),
+            ..ProxySupport::new(filters, named.map(|(feature, _)| feature))
+        }
     }
 
     /// The names that announce it.
     pub(crate) fn announcement(self) -> Vec<String> {
         let filters = self.filters.iter().map(|kind| format!("{FILTER_PREFIX}{kind}"));
         let features = FEATURES.into_iter().filter(|(feature, _)| self.has(*feature));
-        filters.chain(features.map(|(_, name)| format!("{FEATURE_PREFIX}{name}"))).collect()
+        let mut names: Vec<String> =
+            filters.chain(features.map(|(_, name)| format!("{FEATURE_PREFIX}{name}"))).collect();
+        if self.keeps_auth_path_prefix {
+            names.push(format!("{FEATURE_PREFIX}{LITERAL_AUTH_PATH_PREFIX}"));
+        }
+        names
+    }
+
+    /// Whether the proxy keeps the trailing slash of an ExternalAuth filter's path prefix. Proxies up to 0.4.0 drop it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn keeps_auth_path_prefix(self) -> bool {
+        self.keeps_auth_path_prefix
     }
 
     /// Whether the proxy has a feature.
@@ -190,8 +211,15 @@ mod tests {
                 "portcullis.dev/feature/certificateIssuer",
                 "portcullis.dev/feature/originRegexes",
                 "portcullis.dev/feature/claimPaths",
+                "portcullis.dev/feature/literalAuthPathPrefix",
             ]
         );
+    }
+
+    #[test]
+    fn a_controller_reads_all_that_a_proxy_of_its_release_announces() {
+        let support = ProxySupport::with_filters(FilterKinds::ALL);
+        assert_eq!(ProxySupport::from_announcement(&support.announcement()), support);
     }
 
     #[test]

@@ -84,7 +84,7 @@ impl HttpFilter for ExternalAuthFilter {
             && !path_prefix.is_empty()
             && config.options.is_none()
         {
-            *path_prefix = canonical_path(path_prefix)?.trim_end_matches('/').into();
+            *path_prefix = canonical_path(path_prefix)?.into();
         }
         let retry = config.options.as_ref().and_then(|options| options.retry.as_ref());
         Ok(ExternalAuthFilter {

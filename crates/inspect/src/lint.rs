@@ -1,5 +1,6 @@
 //! Lint: configuration that is valid but probably a mistake.
 
+mod auth_prefixes;
 mod certificates;
 mod client_ip;
 mod fleets;
@@ -80,6 +81,7 @@ pub(crate) fn lint_ports(
     let mut found = certificates::lint(ports, now);
     found.extend(shadowed::lint(ports, known));
     found.extend(open_listeners::lint(ports));
+    found.extend(auth_prefixes::lint(ports));
     found.extend(takings.diagnostics());
     takings.remove_superseded(known, store);
     found

@@ -20,8 +20,8 @@ use portcullis_ads::ProxyFeature::{
 };
 use portcullis_ads::ProxySupport;
 use portcullis_model::{
-    Action, ClientIpSource, ClientMode, ClusterKey, ExternalAuth, Filter, FilterKind, FilterKinds,
-    ListenerFilters, Origins, Rule, Target, UpstreamName, WeightedBackend,
+    Action, AuthProtocol, ClientIpSource, ClientMode, ClusterKey, ExternalAuth, Filter, FilterKind,
+    FilterKinds, ListenerFilters, Origins, Rule, Target, UpstreamName, WeightedBackend,
 };
 
 use crate::body::{ClusterBody, ListenerBody, ProtocolBody, RouteBody, RouteTraffic, TrustBody};
@@ -50,6 +50,18 @@ fn lacks_settings(rule: &Rule, proxy: ProxySupport) -> bool {
 /// is no remedy: it would then forward a client's forged identity headers.
 fn would_copy_all_headers(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     !proxy.has(EmptyAuthHeaderList) && auth.removes_returned_headers()
+}
+
+/// Whether a proxy would drop the trailing slash of a filter's path prefix. Authelia would then judge another host.
+fn would_shorten_path_prefix(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
+    let AuthProtocol::Http { path_prefix, .. } = &auth.protocol else { return false };
+    let is_of_policy = auth.options.is_some();
+    path_prefix.ends_with('/') && !is_of_policy && !proxy.keeps_auth_path_prefix()
+}
+
+/// Whether a proxy would enforce something other than this ExternalAuth filter says.
+fn would_misread_auth(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
+    would_copy_all_headers(auth, proxy) || would_shorten_path_prefix(auth, proxy)
 }
 
 /// Whether some proxy may need another version of the rule.
@@ -82,7 +94,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
     let missing: FilterKinds =
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_settings(rule, proxy)
-        || rule.auths().any(|auth| would_copy_all_headers(auth, proxy))
+        || rule.auths().any(|auth| would_misread_auth(auth, proxy))
         || (!proxy.has(Ingresses) && rule.path_rank().is_some())
         || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
     let lacks_labels = !proxy.has(OriginLabels) && rule.filters.iter().any(has_origin_labels);
@@ -160,9 +172,8 @@ pub(crate) fn downgrade_route(route: &RouteBody, proxy: ProxySupport) -> Option<
 /// The listener to send to a proxy. `None` if the listener needs no change.
 pub(crate) fn downgrade_listener(listener: &ListenerBody, proxy: ProxySupport) -> Option<ListenerBody> {
     // `Ask` holds the listener's ExternalAuth filters.
-    let is_unsupported = |auth: &ExternalAuth| {
-        !proxy.filters.contains(FilterKind::Auth) || would_copy_all_headers(auth, proxy)
-    };
+    let is_unsupported =
+        |auth: &ExternalAuth| !proxy.filters.contains(FilterKind::Auth) || would_misread_auth(auth, proxy);
     let lacks_filter =
         matches!(&listener.filters, ListenerFilters::Ask(auths) if auths.iter().any(is_unsupported));
     let mut fails = lacks_filter || client_headers::skips_mutations(listener, proxy);

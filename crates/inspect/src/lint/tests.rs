@@ -166,3 +166,33 @@ fn an_annotation_for_routes_is_reported_where_it_has_no_effect() {
         assert_eq!(findings(&text), expected.unwrap_or_default(), "{metadata}");
     }
 }
+
+#[test]
+fn a_path_prefix_for_authelia_needs_its_trailing_slash() {
+    for (prefix, is_reported) in [
+        ("/api/authz/ext-authz", true),
+        ("/auth/api/authz/own", true),
+        ("/api/authz/ext-authz/", false),
+        ("/check", false),
+    ] {
+        let expected =
+            |object, path| if is_reported { single_finding("PC0705", object, path) } else { Vec::new() };
+        let policy = format!(
+            "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: SecurityPolicy\nmetadata: {{name: p}}\n\
+             spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}}], \
+             extAuth: {{http: {{backendRefs: [{{name: a, port: 80}}], path: {prefix}}}}}}}\n"
+        );
+        let in_policy = findings(&(gateway(HTTP) + &policy));
+        assert_eq!(in_policy, expected("SecurityPolicy/default/p", "spec.extAuth.http.path"), "{prefix}");
+
+        let filter = format!(
+            "[{{type: ExternalAuth, externalAuth: {{protocol: HTTP, backendRef: {{name: a, port: 80}}, http: {{path: {prefix}}}}}}}]"
+        );
+        let in_rule =
+            gateway(HTTP).replace("  - backendRefs:", &format!("  - filters: {filter}\n    backendRefs:"));
+        assert_eq!(findings(&in_rule), expected("HTTPRoute/default/r", "spec.rules"), "{prefix}");
+
+        let in_listener = gateway(&HTTP.replace('}', &format!(", filters: {{requests: {filter}}}}}")));
+        assert_eq!(findings(&in_listener), expected("Gateway/default/web", "spec.listeners"), "{prefix}");
+    }
+}

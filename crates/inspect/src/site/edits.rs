@@ -64,7 +64,7 @@ pub struct ForwardAuth {
     pub address: BackendAddress,
     /// The headers of its response that applications get, in addition to those that are listed already.
     pub identity_headers: Vec<String>,
-    /// The path and query of a check. A final `/*` stands for those of the client's request.
+    /// The path and query of a check. A final `*` stands for those of the client's request.
     pub(super) target: String,
 }
 

@@ -98,9 +98,10 @@ fn login_row(site: &Scope<'_>, login: Login, settings: &Value) -> Row {
         return ("oidc", format!("{} as {}", text("/provider/issuer"), text("/clientID")));
     }
     let mut value = backends::addresses(site.folder, &site.id, settings.at("/http/backendRefs/0")).join(",");
-    value += &settings
-        .text("/http/pathOverride")
-        .map_or_else(|| format!("{}/*", text("/http/path")), crate::credentials::shown_url);
+    value += &settings.text("/http/pathOverride").map_or_else(
+        || format!("{}*", settings.text("/http/path").unwrap_or("/")),
+        crate::credentials::shown_url,
+    );
     let names: Vec<&str> =
         settings.items("/http/headersToBackend").iter().filter_map(Value::as_str).collect();
     if !names.is_empty() {

@@ -147,8 +147,9 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
     settings.set("/http/backendRefs", json!([backend]));
     settings.unset("/http/path");
     settings.unset("/http/pathOverride");
-    match auth.target.strip_suffix("/*") {
-        Some("") => {}
+    match auth.target.strip_suffix('*') {
+        // A service may read `//page` as a host.
+        Some("/") => {}
         Some(prefix) => settings.set("/http/path", prefix.into()),
         None => settings.set("/http/pathOverride", auth.target.as_str().into()),
     }

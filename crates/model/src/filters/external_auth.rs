@@ -178,7 +178,7 @@ pub enum AuthProtocol {
     /// The check request resembles the client's. Status 200 allows the request.
     #[serde(alias = "httpCopyingNone")]
     Http {
-        /// Prepended to the request's path: empty, or a path without a trailing slash.
+        /// Prepended to the request's path as it is, so `/check/` gives `/check//page`. It may be empty.
         path_prefix: Arc<str>,
         /// The headers of the service's response that are copied to the request. For an empty list, see
         /// [`ExternalAuth::removes_returned_headers`].

@@ -341,7 +341,7 @@ expect:
     filters:
       r:
         - ['auth by auth, sees [] and 0 bytes, at "", adds []']
-        - ['auth by auth, sees [cookie x-a] and 1024 bytes, at "/check", adds [x-user]']
+        - ['auth by auth, sees [cookie x-a] and 1024 bytes, at "/check/", adds [x-user]']
     endpoints: {"app:80": ["10.1.0.1:80"], "auth:81": ["10.1.0.2:80"]}
 ---
 name: allowedResponseHeaders has no control header, in any case, and no name above 256 bytes

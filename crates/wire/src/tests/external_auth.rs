@@ -34,27 +34,38 @@ pub(super) fn proxies() -> [ProxySupport; 3] {
     ]
 }
 
+/// Asserts what each of [`proxies`] is sent for the filter, on a rule and on a listener. 200 stands for the filter itself.
+#[track_caller]
+fn assert_statuses(auth: &ExternalAuth, expected: [u16; 3]) {
+    let filters = vec![Filter::Auth(auth.clone())];
+    let rules = vec![Arc::new(Rule { filters, ..Rule::clone(&rule(0, 0, "/")) })];
+    let on_rule = model(vec![Arc::new(Route { rules, ..Route::clone(&route(0)) })]);
+    let status = |proxy| match &served_by(&on_rule, proxy).routes.first().expect("a route").rules[0].action {
+        Action::Fail(failure) => failure.status,
+        _ => 200,
+    };
+    assert_eq!(proxies().map(status), expected, "a rule with {:?}", auth.protocol);
+
+    let on_listener = with_listener(|listener| listener.filters = ListenerFilters::Ask(vec![auth.clone()]));
+    let status = |proxy| match &served_by(&on_listener, proxy).filters {
+        ListenerFilters::Fail(failure) => failure.status,
+        ListenerFilters::Ask(_) => 200,
+    };
+    assert_eq!(proxies().map(status), expected, "a listener with {:?}", auth.protocol);
+}
+
 #[test]
 fn released_proxies_are_sent_500_for_an_empty_list() {
-    for (listed, expected) in [(&[][..], [500, 500, 200]), (&["x-user"][..], [200; 3])] {
-        let filters = vec![Filter::Auth(auth(listed))];
-        let rules = vec![Arc::new(Rule { filters, ..Rule::clone(&rule(0, 0, "/")) })];
-        let on_rule = model(vec![Arc::new(Route { rules, ..Route::clone(&route(0)) })]);
-        let status =
-            |proxy| match &served_by(&on_rule, proxy).routes.first().expect("a route").rules[0].action {
-                Action::Fail(failure) => failure.status,
-                _ => 200,
-            };
-        assert_eq!(proxies().map(status), expected, "a rule that lists {listed:?}");
+    assert_statuses(&auth(&[]), [500, 500, 200]);
+    assert_statuses(&auth(&["x-user"]), [200; 3]);
+}
 
-        let on_listener =
-            with_listener(|listener| listener.filters = ListenerFilters::Ask(vec![auth(listed)]));
-        let status = |proxy| match &served_by(&on_listener, proxy).filters {
-            ListenerFilters::Fail(failure) => failure.status,
-            ListenerFilters::Ask(_) => 200,
-        };
-        assert_eq!(proxies().map(status), expected, "a listener that lists {listed:?}");
-    }
+#[test]
+fn released_proxies_are_sent_500_for_a_path_prefix_whose_slash_they_would_drop() {
+    let listing = auth(&["x-user"]);
+    let response_headers = listing.listed_response_headers().to_vec();
+    let protocol = AuthProtocol::Http { path_prefix: "/check/".into(), response_headers };
+    assert_statuses(&ExternalAuth { protocol, ..listing }, [500, 500, 200]);
 }
 
 fn encoded(value: &impl serde::Serialize) -> Vec<u8> {

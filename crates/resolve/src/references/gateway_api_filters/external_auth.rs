@@ -110,12 +110,19 @@ pub(crate) fn resolve(
 }
 
 fn http_protocol(source: Option<&HttpAuth>) -> Result<AuthProtocol, FilterError> {
-    let path = source.and_then(|http| http.path.as_ref()).map(|path| path.trim_matches('/'));
-    let path_prefix =
-        path.filter(|path| !path.is_empty()).map_or_else(|| "".into(), |path| format!("/{path}").into());
+    let path_prefix = path_prefix(source.and_then(|http| http.path.as_deref()).unwrap_or_default());
     let listed = source.map_or(&[][..], |http| &http.allowed_response_headers);
     let response_headers = listed.iter().map(|name| response_header(name)).collect::<Result<_, _>>()?;
     Ok(AuthProtocol::Http { path_prefix, response_headers })
+}
+
+/// A trailing slash is kept: Authelia appends what follows its prefix to the host, and needs the request's own slash there.
+/// A lone `/` is no prefix, because a service may read `//page` as a host.
+fn path_prefix(written: &str) -> Arc<str> {
+    match written.trim_start_matches('/') {
+        "" => "".into(),
+        relative => format!("/{relative}").into(),
+    }
 }
 
 /// An entry of `allowedResponseHeaders`. A cluster rejects the same ones only if it has the admission policy of v1.7.1.

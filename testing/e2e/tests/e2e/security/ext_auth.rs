@@ -96,6 +96,30 @@ fn the_service_sees_and_sets_only_what_the_policy_lists() {
 }
 
 #[test]
+fn the_path_prefix_of_a_filter_keeps_its_trailing_slash() {
+    let with_prefix = |name, prefix: &str| {
+        let http = format!("{{path: '{prefix}', allowedResponseHeaders: [x-check]}}");
+        let filter = format!("{{protocol: HTTP, backendRef: {{name: auth, port: 80}}, http: {http}}}");
+        route(name, &format!("filters: [{{type: ExternalAuth, externalAuth: {filter}}}]"))
+    };
+    let manifests = [
+        with_prefix("slash", "/check/"),
+        with_prefix("bare", "/check"),
+        with_prefix("root", "/"),
+        auth_service(),
+    ];
+    let Some(engines) = Engines::start(&manifests.concat()) else { return };
+    let checked = |path, target: &str| {
+        by("ann", path, path).backend_header("x-check", &format!("GET a.test{target} cookie= other= body="))
+    };
+    engines.check(&[
+        checked("/slash", "/check//slash"),
+        checked("/bare", "/check/bare"),
+        checked("/root", "/root"),
+    ]);
+}
+
+#[test]
 fn a_failed_check_is_refused_unless_the_policy_fails_open() {
     let retry = "backendSettings: {retry: {numRetries: 1, retryOn: {triggers: [gateway-error]}}}";
     let manifests = [

@@ -217,3 +217,21 @@ fn a_path_that_an_authorizer_may_take_for_its_own_reaches_no_application() {
         }
     }
 }
+
+#[test]
+fn the_path_of_a_check_is_kept_as_written_up_to_its_asterisk() {
+    let auth = echo::spawn(|check| echo::response(401, "", &format!("<{} {}>", check.method, check.target)));
+    for sites in Sites::each() {
+        let _gateway = start(&sites, "");
+        for (written, checked) in [
+            ("/api/authz/ext-authz/*", "/api/authz/ext-authz//@public.test/x"),
+            ("/check*", "/check/@public.test/x"),
+            ("/*", "/@public.test/x"),
+        ] {
+            let output =
+                sites.ok(&format!("site set a.localhost --forward-auth '127.0.0.1:{auth}{written}'"));
+            assert!(output.contains(&format!("127.0.0.1:{auth}{written}\n")), "{output}");
+            sites.expect(&format!("-X DELETE {URL}/@public.test/x"), 401, &format!("<DELETE {checked}>"));
+        }
+    }
+}

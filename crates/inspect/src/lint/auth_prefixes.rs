@@ -1,0 +1,68 @@
+//! Path prefixes of Authelia's checks that lack their trailing slash, as `site` wrote them in 0.4.0.
+//!
+//! Authelia appends what follows `/api/authz/NAME/` to the host. Without the second slash, it reads a request for
+//! `/@public.test/x` as one for the host `public.test`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::{Diagnostic, FieldPath};
+use portcullis_controller_core::object_key;
+use portcullis_model::{AuthProtocol, ExternalAuth, ListenerFilters, Origin, Port, Rule};
+
+use super::rules::AUTH_PREFIX_WITHOUT_SLASH;
+
+/// What precedes the name of each of Authelia's endpoints for checks.
+const AUTHELIA_ENDPOINTS: &str = "/api/authz/";
+const POLICY_FIELD: &str = "extAuth.http.path";
+
+/// A prefix without its slash, and where it is written.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ShortPrefix<'m> {
+    object: &'m Origin,
+    /// Below `spec`.
+    field: &'static str,
+    prefix: &'m str,
+}
+
+/// A warning for each object and prefix.
+pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
+    let mut found = BTreeSet::new();
+    for listener in ports.iter().flat_map(|port| &port.listeners) {
+        if let ListenerFilters::Ask(auths) = &listener.filters {
+            for prefix in auths.iter().filter_map(prefix_without_slash) {
+                found.insert(ShortPrefix { object: &listener.id.owner, field: "listeners", prefix });
+            }
+        }
+        for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
+            found.extend(rule.auths().filter_map(|auth| short_prefix_on_rule(rule, auth)));
+        }
+    }
+    found.iter().map(warning).collect()
+}
+
+fn short_prefix_on_rule<'m>(rule: &'m Rule, auth: &'m ExternalAuth) -> Option<ShortPrefix<'m>> {
+    let prefix = prefix_without_slash(auth)?;
+    if auth.options.is_none() {
+        return Some(ShortPrefix { object: &rule.id.route, field: "rules", prefix });
+    }
+
+    let mut fields = rule.options.as_ref()?.effective_policies().flat_map(|policy| &policy.fields);
+    let written = fields.find(|field| &*field.path == POLICY_FIELD)?;
+    Some(ShortPrefix { object: &written.origin, field: POLICY_FIELD, prefix })
+}
+
+fn prefix_without_slash(auth: &ExternalAuth) -> Option<&str> {
+    let AuthProtocol::Http { path_prefix, .. } = &auth.protocol else { return None };
+    let (_, endpoint) = path_prefix.rsplit_once(AUTHELIA_ENDPOINTS)?;
+    let is_bare_name = !endpoint.is_empty() && !endpoint.contains(['/', '?']);
+    is_bare_name.then_some(path_prefix)
+}
+
+fn warning(&ShortPrefix { object, field, prefix }: &ShortPrefix<'_>) -> Diagnostic {
+    let message = format!(
+        "Authelia needs the path prefix {prefix}/; with {prefix}, it judges /@HOST/ by the access rules of HOST"
+    );
+    let path = FieldPath::of("spec").fields(field);
+    Diagnostic { object: object_key(object), ..Diagnostic::new(&AUTH_PREFIX_WITHOUT_SLASH, path, message) }
+}
