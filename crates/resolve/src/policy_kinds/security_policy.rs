@@ -6,6 +6,7 @@ mod authorization;
 mod basic_auth;
 mod cors;
 mod csrf;
+mod discovery;
 mod ext_auth;
 mod jwt;
 mod oidc;

@@ -11,9 +11,12 @@ use portcullis_model::{
     ClaimHeader, Filter, HeaderName, JwksSource, JwtAuthentication, JwtProvider, JwtRequirement, KeySet,
     RemoteJwks, TokenLocation,
 };
+use serde_json::Value;
 use url::{Position, Url};
 
+use super::discovery;
 use crate::base::origin::origin;
+use crate::base::route_kinds::RouteProtocol;
 use crate::policy_kinds::conversion::PolicyContext;
 use crate::references::cluster_settings::service_retry;
 
@@ -75,10 +78,12 @@ fn provider(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtProvi
     if !name.chars().all(is_name) {
         cx.invalid::<()>(&path.field("name"), "may have only letters, digits, `-`, `_`, `.` and `/`");
     }
+    let mut issuer = issuer.clone().filter(|issuer| !issuer.is_empty());
     let jwks = match (remote_jwks, local_jwks) {
-        (Some(remote), None) => {
-            self::remote_jwks(cx, &path.field("remoteJWKS"), remote).map(Box::new).map(JwksSource::Remote)
-        }
+        (Some(remote), None) => self::remote_jwks(cx, &path.field("remoteJWKS"), remote).map(|remote| {
+            issuer = issuer.take().map(|written| remote.spelling_of_issuer(written));
+            JwksSource::Remote(Box::new(remote.keys))
+        }),
         (None, Some(local)) => self::local_jwks(cx, &path.field("localJWKS"), local).map(JwksSource::Local),
         _ => cx.invalid(path, "needs exactly one of remoteJWKS and localJWKS"),
     };
@@ -86,7 +91,7 @@ fn provider(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtProvi
     let claim_headers = cx.each(&path.field("claimToHeaders"), claim_to_headers, claim_header);
     Some(JwtProvider {
         name: Arc::clone(name),
-        issuer: issuer.clone().filter(|issuer| !issuer.is_empty()),
+        issuer,
         audiences: audiences.clone(),
         jwks: jwks?,
         locations,
@@ -114,19 +119,53 @@ fn local_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::LocalJ
     KeySet::parse(document.as_bytes()).map_or_else(|error| cx.invalid(&path, error), Some)
 }
 
-fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::RemoteJwks) -> Option<RemoteJwks> {
+/// A remote key set, and the discovery document that names it.
+struct RemoteKeys {
+    keys: RemoteJwks,
+    /// Null if the policy has the key set's own URL.
+    document: Value,
+}
+
+impl RemoteKeys {
+    /// The issuer as tokens have it. Discovery ignores a trailing slash, so a policy's `oidc` works with either spelling.
+    fn spelling_of_issuer(&self, written: Arc<str>) -> Arc<str> {
+        match self.document.get("issuer").and_then(Value::as_str) {
+            Some(discovered) if discovered.trim_end_matches('/') == written.trim_end_matches('/') => {
+                discovered.into()
+            }
+            _ => written,
+        }
+    }
+}
+
+fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::RemoteJwks) -> Option<RemoteKeys> {
     let api::RemoteJwks { uri, cache_duration, failed_refetch_duration, backend } = source;
     let uri_path = path.field("uri");
-    let url = Url::parse(uri).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let url = url.or_else(|| cx.invalid(&uri_path, "must be an http or https URL"))?;
-    let service = cx.url_service(path, backend, &uri_path, uri)?;
+    let mut url = http_url(uri).or_else(|| cx.invalid(&uri_path, "must be an http or https URL"))?;
+    let referenced = if backend.backend_refs.is_empty() {
+        None
+    } else {
+        Some(cx.service(path, backend, RouteProtocol::Http)?)
+    };
+
+    let mut document = Value::Null;
+    let mut keys_uri: &str = uri;
+    if let Some(issuer) = uri.strip_suffix(discovery::WELL_KNOWN_PATH) {
+        document = discovery::document(cx, &uri_path, issuer, referenced.as_ref())?;
+        keys_uri = document.get("jwks_uri").and_then(Value::as_str).unwrap_or_default();
+        url = http_url(keys_uri).or_else(|| {
+            cx.invalid(&uri_path, "the discovery document has no http or https URL in jwks_uri")
+        })?;
+    }
+    let service = referenced.or_else(|| cx.url_service(path, backend, &uri_path, keys_uri))?;
+
     let settings = backend.backend_settings.as_ref();
     let retry = settings.and_then(|settings| settings.retry.as_ref());
     let timeout = settings.and_then(|settings| settings.timeout.as_ref()?.http.as_ref()?.request_timeout);
     let timeout = cx.period(&path.fields("backendSettings.timeout.http.requestTimeout"), timeout);
     let cache_duration = fetch_interval(cx, &path.field("cacheDuration"), *cache_duration);
     let after_failure = fetch_interval(cx, &path.field("failedRefetchDuration"), *failed_refetch_duration);
-    Some(RemoteJwks {
+    let keys = RemoteJwks {
         cluster: service.cluster,
         authority: url[Position::BeforeHost..Position::AfterPort].into(),
         target: url[Position::BeforePath..Position::AfterQuery].into(),
@@ -134,7 +173,12 @@ fn remote_jwks(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Remot
         retry: retry.map(|retry| service_retry(cx, &path.fields("backendSettings.retry"), retry)),
         cache_duration: cache_duration.unwrap_or(DEFAULT_CACHE_DURATION),
         failed_refetch_duration: after_failure.unwrap_or(DEFAULT_FAILED_REFETCH_DURATION),
-    })
+    };
+    Some(RemoteKeys { keys, document })
+}
+
+fn http_url(text: &str) -> Option<Url> {
+    Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))
 }
 
 fn fetch_interval(

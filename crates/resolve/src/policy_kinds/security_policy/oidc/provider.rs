@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use portcullis_api::FieldPath;
 use portcullis_api::security_policy::oidc as api;
-use portcullis_model::{OidcProvider, Trust};
-use serde_json::{Value, json};
+use portcullis_model::OidcProvider;
+use serde_json::Value;
 use url::Url;
 
 use crate::base::route_kinds::RouteProtocol;
 use crate::policy_kinds::conversion::PolicyContext;
-use crate::references::backends::ServiceCluster;
+use crate::policy_kinds::security_policy::discovery;
 use crate::references::cluster_settings::service_retry;
-use crate::references::downloads::{self, Download};
 
 /// Envoy Gateway's time limit for a token request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,7 +35,7 @@ pub(super) fn provider(
         .map(|url| url.as_deref().filter(|url| !url.is_empty()));
     let document = match authorization.and(token) {
         Some(_) => Value::Null,
-        None => discover(cx, &path.field("issuer"), issuer.as_str(), referenced.as_ref())?,
+        None => discovery::document(cx, &path.field("issuer"), issuer.as_str(), referenced.as_ref())?,
     };
     let discovered = |name: &str| document.get(name).and_then(Value::as_str);
     let token_path = path.field("tokenEndpoint");
@@ -60,28 +59,6 @@ pub(super) fn provider(
             .unwrap_or(DEFAULT_TIMEOUT),
         retry: retry.map(|retry| service_retry(cx, &path.fields("backendSettings.retry"), retry)),
     })
-}
-
-/// The discovery document (OpenID Connect Discovery 1.0 §4). It comes from the issuer's own address, whose certificate is
-/// verified with the CAs of the backend in `backendRefs`, if that has any.
-fn discover(
-    cx: &mut PolicyContext<'_>,
-    path: &FieldPath,
-    issuer: &str,
-    backend: Option<&ServiceCluster>,
-) -> Option<Value> {
-    let issuer = issuer.trim_end_matches('/');
-    let trust = backend.and_then(|backend| cx.service_trust(backend)).unwrap_or(Trust::System);
-    Some(
-        match downloads::document(cx, path, &format!("{issuer}/.well-known/openid-configuration"), &trust)? {
-            Download::Done(content) => serde_json::from_slice(&content).unwrap_or_default(),
-            Download::Skipped => json!({
-                "authorization_endpoint": format!("{issuer}/not-discovered"),
-                "token_endpoint": format!("{issuer}/not-discovered"),
-                "end_session_endpoint": format!("{issuer}/not-discovered"),
-            }),
-        },
-    )
 }
 
 /// An endpoint's URL in normal form, which has a path and only visible ASCII.

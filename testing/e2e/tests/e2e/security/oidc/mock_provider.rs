@@ -26,6 +26,8 @@ struct State {
     /// How many of the next token requests get 503.
     failures: usize,
     token_requests: Vec<echo::Request>,
+    /// The body at its `jwks_uri`.
+    key_set: String,
 }
 
 impl MockProvider {
@@ -53,6 +55,10 @@ impl MockProvider {
         self.state.lock().unwrap().grants.insert(secret.to_owned(), response);
     }
 
+    pub(super) fn publish_keys(&self, key_set: String) {
+        self.state.lock().unwrap().key_set = key_set;
+    }
+
     pub(super) fn revoke_all(&self) {
         self.state.lock().unwrap().grants.clear();
     }
@@ -75,8 +81,12 @@ impl State {
                 "authorization_endpoint": format!("{ISSUER}/authorize"),
                 "token_endpoint": format!("{ISSUER}/token"),
                 "end_session_endpoint": format!("{ISSUER}/end-session"),
+                "jwks_uri": format!("{ISSUER}/keys"),
             });
             return echo::response(200, "", &document.to_string());
+        }
+        if request.target == "/keys" {
+            return echo::response(200, "", &self.key_set);
         }
         self.token_requests.push(request.clone());
         if let Some(left) = self.failures.checked_sub(1) {
