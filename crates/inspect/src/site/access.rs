@@ -5,6 +5,7 @@ use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
 use super::fields::Fields;
+use super::logins::IdTokenCheck;
 use super::manifest::{ENVOY_GATEWAY_API, Manifest, ObjectId, SECURITY_POLICY, TARGETS};
 use super::scope::Scope;
 
@@ -115,7 +116,9 @@ pub(super) fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> 
     match site.gateway_policies(SECURITY_POLICY).as_slice() {
         [] => add_site_policy(site, targets),
         [policy] => {
-            let is_own = policy.settings().all(|field| OWN_FIELDS.contains(&field));
+            let has_own_jwt = IdTokenCheck::of(policy) != IdTokenCheck::Off;
+            let is_own =
+                policy.settings().all(|field| OWN_FIELDS.contains(&field) || (field == "jwt" && has_own_jwt));
             if is_own && policy.targets().all(|(_, listener)| listener.is_some()) {
                 let missing = targets.into_iter().filter(|it| !policy.value.items(TARGETS).contains(it));
                 site.update(&policy.id, |policy| missing.for_each(|target| policy.push(TARGETS, target)))?;

@@ -13,7 +13,7 @@ use super::access::{allowed_networks, has_own_allow_list};
 use super::fields::{Fields, annotation};
 use super::folder::Folder;
 use super::listener_certificate::{DNS_PROVIDER, WILDCARD};
-use super::logins::Login;
+use super::logins::{IdTokenCheck, Login};
 use super::manifest::{GATEWAY, Manifest, RULES, SECURITY_POLICY, TRAFFIC_POLICY};
 use super::requirement::Requirement;
 use super::rules::{BACKENDS, only_prefix};
@@ -160,6 +160,7 @@ fn access_rows(site: &Scope<'_>) -> Vec<Row> {
         let is_listed = |field: &str| match field {
             "authorization" => networks.is_some(),
             "basicAuth" => passwords::path_of(policy).is_some(),
+            "jwt" => IdTokenCheck::of(policy) != IdTokenCheck::Off,
             _ => Login::ALL.iter().any(|login| login.field() == field && login.own(policy).is_some()),
         };
         if policy.settings().next().is_none() || !policy.settings().all(is_listed) {

@@ -1,8 +1,14 @@
 //! Single sign-on and forward authentication, which are fields of the site's SecurityPolicy.
 
+mod id_token;
+mod providers;
+
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
+#[cfg_attr(not(test), allow(unused_imports, reason = "for the rules of --oidc-allow"))]
+pub(super) use self::id_token::{ID_TOKEN_PROVIDER, IdTokenCheck, groups_claim, set_id_token_check};
+use self::providers::Provider;
 use super::edits::{ForwardAuth, Oidc};
 use super::fields::Fields;
 use super::manifest::{Manifest, RULES, SECRET, SECURITY_POLICY};
@@ -13,6 +19,9 @@ use super::{access, backends};
 
 /// The default, `/logout`, is a path of many applications.
 const LOGOUT_PATH: &str = "/oauth2/logout";
+
+const EVERYONE_NOTE: &str =
+    "everyone whom the provider logs in is let in; an allow list is checked after the login";
 
 /// What services for Traefik and Caddy read. The proxy sets those that describe the request.
 const CHECK_HEADERS: [&str; 9] = [
@@ -91,6 +100,9 @@ impl Login {
 
     pub(super) fn unset(self, site: &mut Scope<'_>) -> Result<(), FatalError> {
         if let Some(policy) = self.policy(site)? {
+            if self == Login::Oidc {
+                set_id_token_check(site, IdTokenCheck::Off)?;
+            }
             return access::unset_fields(site, &policy.id, &[&self.pointer()]);
         }
         if let Some(policy) =
@@ -104,6 +116,7 @@ impl Login {
 }
 
 pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalError> {
+    let check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::of);
     let mut settings = Login::Oidc.current(site)?.unwrap_or_else(|| {
         json!({
             "clientSecret": {"name": site.folder.free_name(&[SECRET], &format!("{}-oidc", site.id.name))},
@@ -112,8 +125,18 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
             "forwardIDToken": {"header": "x-id-token"},
         })
     });
+    let previous = Provider::of(&settings);
     settings.set("/provider/issuer", oidc.issuer.as_str().into());
     settings.set("/clientID", oidc.client_id.as_str().into());
+
+    let provider = Provider::of(&settings);
+    provider.ask_for_refresh_token(&mut settings, previous);
+    if check == IdTokenCheck::ClaimsWithGroups && provider != previous {
+        previous.stop_asking_for_groups(&mut settings);
+    }
+    if !settings.has("/denyRedirect") {
+        settings.set("/denyRedirect", deny_redirect());
+    }
 
     let secret = site.id.resolve(settings.at("/clientSecret"), SECRET);
     let directory = site.gateway().directory().to_owned();
@@ -126,10 +149,26 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
 
     let callback = format!("https://{}/oauth2/callback", site.host);
     site.notes.push(format!("register the redirect URI {callback}, with the port if browsers use one"));
-    site.notes.push(
-        "everyone whom the provider logs in is let in; an allow list is checked after the login".to_owned(),
-    );
-    Login::Oidc.store(site, settings)
+    if provider.needs_offline_scope() {
+        site.notes.push(
+            "allow the client the scope offline_access and refresh tokens, which keep users logged in"
+                .to_owned(),
+        );
+    }
+    site.notes.push(EVERYONE_NOTE.to_owned());
+
+    Login::Oidc.store(site, settings)?;
+    set_id_token_check(site, check)
+}
+
+/// Matches a browser's requests other than navigations. They cannot show a login page, and each login that they started
+/// would leave its cookies behind.
+fn deny_redirect() -> Value {
+    json!({"headers": [
+        {"name": "sec-fetch-mode", "type": "RegularExpression", "value": "cors|no-cors|same-origin|websocket"},
+        // Chromium opens a WebSocket without Sec-Fetch-Mode.
+        {"name": "sec-websocket-version", "type": "Exact", "value": "13"},
+    ]})
 }
 
 pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Result<(), FatalError> {

@@ -2,6 +2,7 @@
 
 mod hand_edits;
 mod sequences;
+mod single_sign_on;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,0 +1,110 @@
+//! What OpenID providers need for refresh tokens and groups. `site` contacts no server, so it goes by the issuer's URL.
+
+use serde_json::Value;
+
+use crate::site::fields::Fields;
+
+const OFFLINE_SCOPE: &str = "offline_access";
+const GROUPS_SCOPE: &str = "groups";
+
+const AUTHORIZATION_ENDPOINT: &str = "/provider/authorizationEndpoint";
+/// Google issues a refresh token only for these parameters, and only at a login that asks for consent.
+const GOOGLE_OFFLINE_ENDPOINT: &str =
+    "https://accounts.google.com/o/oauth2/v2/auth?access_type=offline&prompt=consent";
+
+const ENTRA_HOSTS: [&str; 4] =
+    ["login.microsoftonline.com", "login.microsoftonline.us", "login.windows.net", "sts.windows.net"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Provider {
+    Authentik,
+    Cognito,
+    Entra,
+    GitLab,
+    Google,
+    Keycloak,
+    /// A custom authorization server of Okta.
+    OktaCustom,
+    /// One that follows OpenID Connect Core 1.0 §11, such as Authelia, Auth0, Dex or Okta's own server.
+    Other,
+}
+
+impl Provider {
+    /// The provider of a policy's `oidc`.
+    pub(super) fn of(oidc: &Value) -> Provider {
+        let issuer = oidc.text("/provider/issuer").unwrap_or_default().to_ascii_lowercase();
+        let location = issuer.split_once("://").map_or(&*issuer, |(_, location)| location);
+        let (host, path) = location.split_once('/').unwrap_or((location, ""));
+        let segments: Vec<&str> = path.split('/').filter(|segment| !segment.is_empty()).collect();
+
+        if host == "accounts.google.com" {
+            return Provider::Google;
+        }
+        if host.contains("cognito-idp.") {
+            return Provider::Cognito;
+        }
+        if ENTRA_HOSTS.contains(&host) || host.ends_with(".ciamlogin.com") {
+            return Provider::Entra;
+        }
+        match segments.as_slice() {
+            [.., "realms", _] => Provider::Keycloak,
+            [.., "application", "o", _] => Provider::Authentik,
+            ["oauth2", _] => Provider::OktaCustom,
+            [] if host.starts_with("gitlab.") => Provider::GitLab,
+            _ => Provider::Other,
+        }
+    }
+
+    /// Whether a refresh token takes the scope `offline_access`. Keycloak would issue one that outlives a logout, and the
+    /// others reject the scope.
+    pub(super) fn needs_offline_scope(self) -> bool {
+        !matches!(self, Provider::Cognito | Provider::GitLab | Provider::Google | Provider::Keycloak)
+    }
+
+    /// The claim of the ID token that lists a user's groups.
+    pub(super) fn groups_claim(self) -> &'static str {
+        match self {
+            Provider::Cognito => "cognito:groups",
+            Provider::GitLab => "groups_direct",
+            _ => "groups",
+        }
+    }
+
+    /// Makes `oidc` ask this provider for a refresh token, and no longer in the way that the `previous` one needed.
+    pub(super) fn ask_for_refresh_token(self, oidc: &mut Value, previous: Provider) {
+        // Otherwise the user has added the scope.
+        if self.needs_offline_scope() || previous.needs_offline_scope() {
+            set_scope(oidc, OFFLINE_SCOPE, self.needs_offline_scope());
+        }
+
+        if self == Provider::Google {
+            if !oidc.has(AUTHORIZATION_ENDPOINT) {
+                oidc.set(AUTHORIZATION_ENDPOINT, GOOGLE_OFFLINE_ENDPOINT.into());
+            }
+        } else if oidc.text(AUTHORIZATION_ENDPOINT) == Some(GOOGLE_OFFLINE_ENDPOINT) {
+            oidc.unset(AUTHORIZATION_ENDPOINT);
+        }
+    }
+
+    /// Makes `oidc` ask for groups. The known providers have no scope for them, and most reject an unknown one.
+    pub(super) fn ask_for_groups(self, oidc: &mut Value) {
+        if self == Provider::Other {
+            set_scope(oidc, GROUPS_SCOPE, true);
+        }
+    }
+
+    /// Undoes [`Self::ask_for_groups`].
+    pub(super) fn stop_asking_for_groups(self, oidc: &mut Value) {
+        if self == Provider::Other {
+            set_scope(oidc, GROUPS_SCOPE, false);
+        }
+    }
+}
+
+fn set_scope(oidc: &mut Value, scope: &str, is_wanted: bool) {
+    if !is_wanted {
+        oidc.remove_items("/scopes", |listed| listed == scope);
+    } else if !oidc.items("/scopes").iter().any(|listed| listed == scope) {
+        oidc.push("/scopes", scope.into());
+    }
+}
