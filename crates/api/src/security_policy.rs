@@ -18,6 +18,10 @@ use crate::{
     schema::object,
 };
 
+/// On a SecurityPolicy: with `true`, the HTTP service of its `extAuth` is checked with GET, and any 2xx allows the request.
+#[doc(hidden)]
+pub const FORWARD_AUTH_ANNOTATION: &str = "portcullis.dev/forward-auth";
+
 object! {
     /// The spec of a SecurityPolicy.
     pub struct SecurityPolicySpec {

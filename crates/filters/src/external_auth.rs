@@ -15,7 +15,7 @@ use portcullis_model::{
     AuthProtocol, ExtAuthOptions, ExternalAuth, FilterKind, HeaderName, HeaderValue, Reason, canonical_path,
 };
 
-use self::http::ReturnedHeaders;
+use self::http::{Convention, ReturnedHeaders};
 use self::query::QueryChanges;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
@@ -34,6 +34,7 @@ const STATUS_ON_ERROR: u16 = 503;
 pub(crate) struct ExternalAuthFilter {
     service: ServiceId,
     protocol: AuthProtocol,
+    convention: Convention,
     request_headers: Vec<HeaderName>,
     /// In bytes; 0 if the body is not sent to the service.
     body_limit: usize,
@@ -87,7 +88,9 @@ impl HttpFilter for ExternalAuthFilter {
             *path_prefix = canonical_path(path_prefix)?.into();
         }
         let retry = config.options.as_ref().and_then(|options| options.retry.as_ref());
+        let is_forward_auth = context.scope.rule.is_some_and(|rule| rule.checks_as_forward_auth(config));
         Ok(ExternalAuthFilter {
+            convention: if is_forward_auth { Convention::ForwardAuth } else { Convention::ExtAuthz },
             service: context.services.add_with_retry(&config.cluster, retry),
             protocol,
             request_headers: config.request_headers.clone(),
@@ -171,7 +174,8 @@ impl ExternalAuthFilter {
                     Some(target) => target.as_bytes().to_vec(),
                     None => [path_prefix.as_bytes(), &request.path_and_query()].concat(),
                 };
-                http::check_request(request, client, &target, allowed, body.len()).map(|head| (head, body))
+                http::check_request(request, self.convention, client, &target, allowed, body.len())
+                    .map(|head| (head, body))
             }
             AuthProtocol::Grpc => grpc::check_request(host, allowed, &body, options),
         };
@@ -192,7 +196,7 @@ impl ExternalAuthFilter {
                 } else {
                     ReturnedHeaders::Copy(response_headers)
                 };
-                Some(http::decision(response, returned))
+                Some(http::decision(response, self.convention, returned))
             }
             AuthProtocol::Grpc => grpc::decision(&response),
         };

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 use crate::{
-    ClientOptions, EffectiveField, EffectivePolicy, Listener, ListenerProtocol, NamedTlsValue, Origin, Rule,
-    RuleOptions,
+    AuthProtocol, ClientOptions, EffectiveField, EffectivePolicy, ExternalAuth, Listener, ListenerProtocol,
+    NamedTlsValue, Origin, Rule, RuleOptions,
 };
 
 const RULE_EXTRAS: &str = "extras";
@@ -30,6 +30,10 @@ pub struct RuleExtras {
     /// Whether the route asks for [`Rule::forwards_accept_encoding`].
     #[serde(skip_serializing_if = "is_default")]
     pub keeps_accept_encoding: bool,
+    /// Whether the HTTP service of a SecurityPolicy's `extAuth` is checked as by Traefik and Caddy: with GET, and any 2xx
+    /// allows the request. An older proxy checks with the request's method, and allows only on 200.
+    #[serde(skip_serializing_if = "is_default")]
+    pub checks_as_forward_auth: bool,
 }
 
 impl RuleOptions {
@@ -58,6 +62,14 @@ impl Rule {
     #[must_use]
     pub fn extras(&self) -> RuleExtras {
         self.options.as_ref().map(|options| options.extras()).unwrap_or_default()
+    }
+
+    /// Whether [`RuleExtras::checks_as_forward_auth`] applies to this one of the rule's filters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checks_as_forward_auth(&self, auth: &ExternalAuth) -> bool {
+        let is_of_policy = auth.options.is_some();
+        is_of_policy && auth.protocol != AuthProtocol::Grpc && self.extras().checks_as_forward_auth
     }
 }
 
@@ -126,7 +138,11 @@ mod tests {
 
     #[test]
     fn extras_survive_serialization_and_are_no_policy() {
-        let extras = RuleExtras { realm: Some("A \"b\"".into()), keeps_accept_encoding: true };
+        let extras = RuleExtras {
+            realm: Some("A \"b\"".into()),
+            keeps_accept_encoding: true,
+            checks_as_forward_auth: true,
+        };
         let mut options = RuleOptions::default();
         options.set_extras(&extras);
 

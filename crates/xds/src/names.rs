@@ -89,6 +89,8 @@ pub(crate) fn cluster(
         ClusterVariant::Plain => "",
         ClusterVariant::Retries => "?retries",
         ClusterVariant::SingleUse => "?single-use",
+        ClusterVariant::ForwardAuth => "?forward-auth",
+        ClusterVariant::SingleUseForwardAuth => "?single-use-forward-auth",
         ClusterVariant::Mirror => "?mirror",
         ClusterVariant::TokenRequests => "?token",
         ClusterVariant::Checked => "?checked",

@@ -89,6 +89,10 @@ pub(crate) enum ClusterVariant {
     Retries,
     /// Each connection carries one request.
     SingleUse,
+    /// For checks of forward authentication, whose method and status it changes.
+    ForwardAuth,
+    /// Both of the above.
+    SingleUseForwardAuth,
     /// For mirrored requests, from which it removes what Envoy adds.
     Mirror,
     /// For an OIDC provider's token endpoint. It uses HTTP/2 only if the backend's settings ask for it.
@@ -380,9 +384,9 @@ impl RuleContext<'_> {
         self.upstreams.use_cluster(key, self.listener)
     }
 
-    /// The name of the cluster variant whose connections are not reused.
-    pub(crate) fn single_use_cluster(&self, key: &ClusterKey) -> String {
-        self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::SingleUse)
+    /// The name of a variant of the cluster.
+    pub(crate) fn cluster_variant(&self, key: &ClusterKey, variant: ClusterVariant) -> String {
+        self.upstreams.use_cluster_variant(key, self.listener, variant)
     }
 
     /// The name of the cluster variant for OIDC token requests.

@@ -1,4 +1,4 @@
-//! Authorization over HTTP: status 200 allows the request.
+//! Authorization over HTTP: the response's status decides.
 
 use std::net::IpAddr;
 
@@ -23,6 +23,31 @@ const NOT_IDENTITY: KnownSet = KnownSet::of(&[
     Known::XRequestId,
 ]);
 
+/// The method of a check, and the statuses that allow the request.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Convention {
+    /// Envoy's: the request's own method, and 200.
+    ExtAuthz,
+    /// Traefik's and Caddy's: GET, and any 2xx.
+    ForwardAuth,
+}
+
+impl Convention {
+    fn method(self, request: &RequestHead) -> &[u8] {
+        match self {
+            Convention::ExtAuthz => request.method_name(),
+            Convention::ForwardAuth => b"GET",
+        }
+    }
+
+    fn allows(self, status: u16) -> bool {
+        match self {
+            Convention::ExtAuthz => status == 200,
+            Convention::ForwardAuth => (200..300).contains(&status),
+        }
+    }
+}
+
 /// What the headers of the service's response do to an allowed request.
 #[derive(Clone, Copy)]
 pub(super) enum ReturnedHeaders<'a> {
@@ -32,18 +57,19 @@ pub(super) enum ReturnedHeaders<'a> {
     Remove,
 }
 
-/// The head of the check request: the client's method, host and allowed headers, with this path and query.
+/// The head of the check request: the client's host and allowed headers, with this path and query.
 ///
 /// Source: HTTPAuthConfig: Host, method, path, Content-Length and Authorization are always sent.
 pub(super) fn check_request(
     request: &RequestHead,
+    convention: Convention,
     client: IpAddr,
     target: &[u8],
     allowed_headers: &[HeaderName],
     body_length: usize,
 ) -> Result<RequestHead, HeadError> {
     let pseudo = PseudoFields {
-        method: request.method_name(),
+        method: convention.method(request),
         scheme: Some(b"http"),
         authority: request.authority().or_else(|| request.fields.known_value(Known::Host)),
         path: Some(target),
@@ -99,9 +125,10 @@ const PROTECTED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
 /// Source: HTTPAuthConfig.allowedResponseHeaders.
 pub(super) fn decision(
     Subresponse { head, body, .. }: Subresponse,
+    convention: Convention,
     returned: ReturnedHeaders<'_>,
 ) -> Decision {
-    if head.status() != 200 {
+    if !convention.allows(head.status()) {
         return Decision::deny(head.status(), head.fields, body);
     }
     let mut mutations = Mutations::default();

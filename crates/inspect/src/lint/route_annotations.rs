@@ -4,6 +4,7 @@ use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION,
 use portcullis_api::http_route::{
     ERROR_PAGES_ANNOTATION, KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION,
 };
+use portcullis_api::security_policy::FORWARD_AUTH_ANNOTATION;
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_store::Store;
@@ -11,7 +12,8 @@ use portcullis_store::Store;
 use super::rules::ANNOTATION_WITHOUT_EFFECT;
 
 /// Each annotation, with the kinds that read it.
-const ANNOTATIONS: [(&str, &[Kind]); 6] = [
+const ANNOTATIONS: [(&str, &[Kind]); 7] = [
+    (FORWARD_AUTH_ANNOTATION, &[Kind::SecurityPolicy]),
     (ERROR_PAGES_ANNOTATION, HTTP_ROUTES),
     (KEEP_ACCEPT_ENCODING_ANNOTATION, HTTP_ROUTES),
     (MAX_BODY_SIZE_ANNOTATION, HTTP_ROUTES),

@@ -3,6 +3,7 @@
 mod id_token;
 mod providers;
 
+use portcullis_api::security_policy::FORWARD_AUTH_ANNOTATION;
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 pub(super) use self::id_token::{ID_TOKEN_PROVIDER, IdTokenCheck, groups_claim, set_id_token_check};
 use self::providers::Provider;
 use super::edits::{ForwardAuth, Oidc};
-use super::fields::Fields;
+use super::fields::{Fields, annotation};
 use super::manifest::{Manifest, RULES, SECRET, SECURITY_POLICY};
 use super::rules::{BACKENDS, only_prefix};
 use super::scope::Scope;
@@ -100,8 +101,9 @@ impl Login {
 
     pub(super) fn unset(self, site: &mut Scope<'_>) -> Result<(), FatalError> {
         if let Some(policy) = self.policy(site)? {
-            if self == Login::Oidc {
-                set_id_token_check(site, IdTokenCheck::Off)?;
+            match self {
+                Login::Oidc => set_id_token_check(site, IdTokenCheck::Off)?,
+                Login::ForwardAuth => set_forward_auth_convention(site, false)?,
             }
             return access::unset_fields(site, &policy.id, &[&self.pointer()]);
         }
@@ -181,6 +183,8 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
     let gateway = site.gateway().clone();
     let backend = backends::write(site.folder, &gateway, &name, &auth.address)?;
 
+    let has_same_target =
+        current.as_ref().and_then(|old| old.text("/http/pathOverride")) == Some(&auth.target);
     let mut settings =
         current.unwrap_or_else(|| json!({"headersToExtAuth": CHECK_HEADERS, "statusOnError": 503}));
     settings.set("/http/backendRefs", json!([backend]));
@@ -198,7 +202,25 @@ pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Resu
             settings.push("/http/headersToBackend", name);
         }
     }
-    Login::ForwardAuth.store(site, settings)
+    // A service that gets the request's path is written for Envoy, and judges the method of the check.
+    let has_fixed_target = settings.has("/http/pathOverride");
+    Login::ForwardAuth.store(site, settings)?;
+
+    // A check that 0.4.0 wrote keeps its meaning when the command is repeated.
+    if has_same_target {
+        return Ok(());
+    }
+    set_forward_auth_convention(site, has_fixed_target)
+}
+
+/// Sets whether checks use GET, and any 2xx allows the request.
+fn set_forward_auth_convention(site: &mut Scope<'_>, is_on: bool) -> Result<(), FatalError> {
+    let Some(policy) = Login::ForwardAuth.policy(site)? else { return Ok(()) };
+    let field = annotation(FORWARD_AUTH_ANNOTATION);
+    site.update(
+        &policy.id,
+        |policy| if is_on { policy.set(&field, "true".into()) } else { policy.unset(&field) },
+    )
 }
 
 /// The paths that are forwarded to the service of forward authentication, for its login pages.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use portcullis_api::backend_traffic_policy::PolicyMergeType;
 use portcullis_api::extension_policy::EnvoyExtensionPolicySpec;
 use portcullis_api::security_policy::SecurityPolicySpec;
+use portcullis_api::security_policy::ext_auth::ExtAuth;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{Cluster, Failure, Filter};
 use serde_json::Value;
@@ -67,6 +68,13 @@ impl MergedSpec {
         }
     }
 
+    fn ext_auth(&self) -> Option<&ExtAuth> {
+        match self {
+            MergedSpec::Security(spec) => spec.ext_auth.as_ref(),
+            MergedSpec::Extension(_) => None,
+        }
+    }
+
     fn merge_type(&self) -> Option<&PolicyMergeType> {
         match self {
             MergedSpec::Security(spec) => spec.merge_type.as_ref(),
@@ -98,6 +106,8 @@ struct FiltersOf {
 struct PolicyFilters {
     /// If the policy fails closed, the response of the rules that it governs.
     filters: Result<Vec<Filter>, Failure>,
+    /// For [`RuleExtras`](portcullis_model::RuleExtras).
+    checks_as_forward_auth: bool,
     /// The clusters of the services that have `backendSettings`.
     clusters: Vec<Arc<Cluster>>,
     findings: Vec<Finding>,
@@ -151,7 +161,12 @@ impl Query for FiltersOf {
         let spec = match MergedSpec::of(view, &self.scope.stack) {
             Ok(spec) => spec,
             Err(error) => {
-                return PolicyFilters { filters: failure(), clusters: Vec::new(), findings: vec![error] };
+                return PolicyFilters {
+                    filters: failure(),
+                    checks_as_forward_auth: false,
+                    clusters: Vec::new(),
+                    findings: vec![error],
+                };
             }
         };
         let policies = self.scope.stack.policies();
@@ -159,9 +174,16 @@ impl Query for FiltersOf {
             PolicyContext::new(Validator::for_objects(view, &policies), &self.scope, spec.settings());
         let mut filters = self.convert(&mut cx, &spec);
         filters.shrink_to_fit();
+        let checks_as_forward_auth = spec.ext_auth().is_some_and(|ext_auth| {
+            security_policy::checks_as_forward_auth(
+                &mut cx,
+                &FieldPath::of("spec").field("extAuth"),
+                ext_auth,
+            )
+        });
         let filters = if cx.fails_closed() { failure() } else { Ok(filters) };
         let (clusters, findings) = cx.finish();
-        PolicyFilters { filters, clusters, findings }
+        PolicyFilters { filters, checks_as_forward_auth, clusters, findings }
     }
 }
 

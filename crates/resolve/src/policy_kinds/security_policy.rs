@@ -17,7 +17,7 @@ use portcullis_model::{Filter, L4Route};
 
 use crate::policy_kinds::conversion::PolicyContext;
 
-pub(crate) use ext_auth::describe_route;
+pub(crate) use ext_auth::{checks_as_forward_auth, describe_route};
 
 /// The filters for HTTP and gRPC rules. The model decides their order.
 pub(crate) fn filters(

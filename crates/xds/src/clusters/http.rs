@@ -17,7 +17,7 @@ use portcullis_model::{Cluster, Trust, UpstreamName, UpstreamProtocol, UpstreamT
 
 use super::{load_balancing, overload};
 use crate::connection_options::{self, PING_TIMEOUT, unless_zero};
-use crate::filters::{mirror, oidc};
+use crate::filters::{external_auth, mirror, oidc};
 use crate::routes::{ClusterVariant, UsedCluster, default_retries};
 use crate::settings::MAX_HEADER_FIELDS;
 use crate::values::{duration, http_filter, number};
@@ -106,7 +106,9 @@ fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
 fn common(used: &UsedCluster) -> CommonOptions {
     let options = &used.cluster.policy.connection;
     let idle = if used.cluster.key.protocol == UpstreamProtocol::Http1 { HTTP1_IDLE } else { HTTP2_IDLE };
-    let max_requests = if used.variant == ClusterVariant::SingleUse { Some(1) } else { options.max_requests };
+    let is_single_use =
+        matches!(used.variant, ClusterVariant::SingleUse | ClusterVariant::SingleUseForwardAuth);
+    let max_requests = if is_single_use { Some(1) } else { options.max_requests };
     CommonOptions {
         idle_timeout: Some(duration(options.idle_timeout.unwrap_or(idle))),
         max_connection_duration: options.max_duration.and_then(unless_zero),
@@ -132,6 +134,9 @@ fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> V
     let mut filters: Vec<HttpFilter> = address_filter.into_iter().chain(admission).chain(injectors).collect();
     filters.extend(super::picked::upstream_filter(used));
     filters.extend((used.variant == ClusterVariant::TokenRequests).then(oidc::upstream_filter));
+    if matches!(used.variant, ClusterVariant::ForwardAuth | ClusterVariant::SingleUseForwardAuth) {
+        filters.push(external_auth::forward_auth_upstream_filter());
+    }
     if used.variant == ClusterVariant::Mirror {
         filters.extend(mirror::upstream_filters());
     } else if !filters.is_empty() {

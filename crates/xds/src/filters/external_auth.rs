@@ -11,6 +11,8 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ext_authz_
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation, HeaderMutationPerRoute, Mutations,
 };
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::Lua;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use portcullis_model::{ExternalAuth, Rule};
 use sha2::{Digest, Sha256};
 
@@ -18,8 +20,8 @@ pub(crate) use context::with_route_metadata;
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
-use crate::routes::RuleContext;
-use crate::values::{any, hex};
+use crate::routes::{ClusterVariant, RuleContext};
+use crate::values::{any, boolean, hex, http_filter, text};
 
 /// Bytes of the configuration's digest in a filter name.
 const NAME_BYTES: usize = 8;
@@ -31,9 +33,23 @@ enum Owner {
     Rule,
 }
 
+/// The variants of a service's cluster that its checks use.
+#[derive(Clone, Copy)]
+struct CheckClusters {
+    pooled: ClusterVariant,
+    /// For credentials that authenticate the connection.
+    single_use: ClusterVariant,
+}
+
+const PLAIN_CLUSTERS: CheckClusters =
+    CheckClusters { pooled: ClusterVariant::Plain, single_use: ClusterVariant::SingleUse };
+const FORWARD_AUTH_CLUSTERS: CheckClusters =
+    CheckClusters { pooled: ClusterVariant::ForwardAuth, single_use: ClusterVariant::SingleUseForwardAuth };
+
 impl Translate for &ExternalAuth {
-    fn http_filters(&self, index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        filters(self, index, Owner::Rule, context)
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let clusters = if rule.checks_as_forward_auth(self) { FORWARD_AUTH_CLUSTERS } else { PLAIN_CLUSTERS };
+        filters(self, index, Owner::Rule, clusters, context)
     }
 }
 
@@ -42,19 +58,26 @@ pub(super) fn for_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) ->
     auths
         .iter()
         .enumerate()
-        .flat_map(|(index, auth)| filters(auth, index, Owner::Listener, context))
+        .flat_map(|(index, auth)| filters(auth, index, Owner::Listener, PLAIN_CLUSTERS, context))
         .collect()
 }
 
 /// The filters for one ExternalAuth. Their names sort in running order, and are equal for rules with equal settings.
-fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-    let pooled = check::config(auth, context.cluster(&auth.cluster), owner);
+fn filters(
+    auth: &ExternalAuth,
+    index: usize,
+    owner: Owner,
+    clusters: CheckClusters,
+    context: &RuleContext<'_>,
+) -> Vec<EnvoyFilter> {
+    let pooled = check::config(auth, context.cluster_variant(&auth.cluster, clusters.pooled), owner);
     let digest = Sha256::digest(any(&pooled).value);
     let hex = hex(digest.get(..NAME_BYTES).unwrap_or_default());
     // NTLM and Negotiate credentials need a second `ext_authz` filter, whose connections are not reused, and a
     // `detection` filter that selects one of the two.
     let (detection, checks) = if single_use::is_needed(auth) {
-        let unpooled = check::config(auth, context.single_use_cluster(&auth.cluster), owner);
+        let unpooled =
+            check::config(auth, context.cluster_variant(&auth.cluster, clusters.single_use), owner);
         (Some(single_use::detection()), single_use::split(pooled, unpooled).into())
     } else {
         (None, vec![pooled])
@@ -81,6 +104,13 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
         config,
     };
     parts.enumerate().map(named).collect()
+}
+
+/// The upstream filter of [`FORWARD_AUTH_CLUSTERS`].
+pub(crate) fn forward_auth_upstream_filter() -> HttpFilter {
+    let default_source_code = Some(text(include_str!("external_auth/forward_auth.lua").to_owned()));
+    let lua = Lua { default_source_code, clear_route_cache: Some(boolean(false)), ..Lua::default() };
+    http_filter("envoy.filters.http.lua", &lua)
 }
 
 /// A filter that applies these header mutations on the routes that enable it.

@@ -84,6 +84,14 @@ impl Comparison<'_, '_> {
         };
         let compressing = with(FilterKind::Compression).both();
         let authenticating = with(FilterKind::BasicAuth).both();
+        let checking = with(FilterKind::Auth).both();
+        if let Some(rules) = checking {
+            let convention = rules.map(|rule| {
+                let is_forward_auth = rule.auths().any(|auth| rule.checks_as_forward_auth(auth));
+                is_forward_auth.then_some("checks with GET, and allows on any 2xx")
+            });
+            self.worded("external authorization", &convention, |_, words| (*words).to_owned());
+        }
         if let Some(rules) = compressing {
             let removal =
                 rules.map(|rule| (!rule.forwards_accept_encoding()).then_some("removes Accept-Encoding"));

@@ -39,7 +39,8 @@ pub(super) struct SetOptions {
     /// The client ID for --oidc, whose redirect URI is /oauth2/callback on the site
     #[arg(long, value_name = "ID", requires = "oidc")]
     oidc_client_id: Option<String>,
-    /// Forward a request only if this URL responds with 200; a final * stands for the request's path
+    /// Forward a request only if a GET of this URL gets 2xx, as in Traefik and Caddy. A final * stands for the request's path;
+    /// the check then has the request's method, and needs 200
     #[arg(long, value_name = "URL")]
     forward_auth: Option<ForwardAuth>,
     /// Add to the headers of that response that the application gets, such as Remote-User; a client's own are removed (comma-separated)

@@ -279,7 +279,9 @@ impl RoutePlace<'_> {
             options.forwarding = own.forwarding;
             options.catch_all = own.catch_all;
             options.proxying = own.proxying;
-            options.set_extras(&own.extras());
+            let mut extras = own.extras();
+            extras.checks_as_forward_auth = options.extras().checks_as_forward_auth;
+            options.set_extras(&extras);
             options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }
         rule.options = rule.options.map(intern_options);

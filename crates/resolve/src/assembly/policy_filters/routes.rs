@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::Kind;
-use portcullis_model::{Action, EffectivePolicy, Failure, Filter, L4Route, Rule, RuleOptions};
+use portcullis_model::{Action, EffectivePolicy, Failure, Filter, L4Route, Rule, RuleExtras, RuleOptions};
 
 use super::{FiltersOf, MergedSpec, PolicyFilters, Traffic};
 use crate::attachment::policy_attachment::{PolicyStack, l4_protocol, provenance};
@@ -24,11 +24,14 @@ pub(crate) struct FilterApplier<'a> {
 impl FilterApplier<'_> {
     /// A rule that fails every request gets no filters, since one of them could respond in its place.
     pub(crate) fn rule(&mut self, rule: &mut Rule, policies: &[AppliedPolicy]) {
+        let mut extras = RuleExtras::default();
         for applied in policies {
             if matches!(rule.action, Action::Fail(_)) {
                 break;
             }
-            match &self.filters(PolicyStack::of(applied), Traffic::Http).filters {
+            let resolved = self.filters(PolicyStack::of(applied), Traffic::Http);
+            extras.checks_as_forward_auth |= resolved.checks_as_forward_auth;
+            match &resolved.filters {
                 Ok(filters) => add_filters(rule, filters),
                 Err(failure) => (rule.filters, rule.action) = (Vec::new(), Action::Fail(failure.clone())),
             }
@@ -36,7 +39,9 @@ impl FilterApplier<'_> {
         security_policy::describe_route(self.place.view, self.place.route, rule);
         let provenance = |applied| self.place.view.get(&Provenance { applied });
         let filter_policies = policies.iter().cloned().map(provenance).collect();
-        rule.options = Some(Arc::new(RuleOptions { filter_policies, ..RuleOptions::default() }));
+        let mut options = RuleOptions { filter_policies, ..RuleOptions::default() };
+        options.set_extras(&extras);
+        rule.options = Some(Arc::new(options));
     }
 
     /// The authorization is that of the most specific policy that has one.

@@ -6,6 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_api::backend_cluster::BackendCluster;
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::references::LocalObjectKeyRef;
+use portcullis_api::security_policy::FORWARD_AUTH_ANNOTATION;
 use portcullis_api::security_policy::ext_auth::{self as api, ContextExtensionValueType};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
@@ -77,6 +78,31 @@ fn convert(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) 
         body_limit: body_to_ext_auth.as_ref().map_or(0, body_limit),
     };
     Some(external_auth::filter(service, request, options))
+}
+
+/// Whether [`FORWARD_AUTH_ANNOTATION`] is on. In merged settings, that of the policy which names the service counts.
+pub(crate) fn checks_as_forward_auth(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::ExtAuth,
+) -> bool {
+    let Some(http) = &source.http else { return false };
+    let service_field = if http.backend.backend_refs.is_empty() { "backendRef" } else { "backendRefs" };
+    let author = cx.author(&path.field("http").field(service_field));
+    let annotations = cx.view.object(&author).and_then(|policy| policy.metadata().annotations.as_ref());
+
+    match annotations
+        .and_then(|annotations| annotations.get(FORWARD_AUTH_ANNOTATION))
+        .map(|value| value.trim())
+    {
+        Some("true") => true,
+        None | Some("false") => false,
+        Some(_) => {
+            let path = FieldPath::of("metadata").field("annotations").key(FORWARD_AUTH_ANNOTATION);
+            cx.ignored(&path, "it must be true or false");
+            false
+        }
+    }
 }
 
 fn body_limit(source: &api::BodyToExtAuth) -> u32 {

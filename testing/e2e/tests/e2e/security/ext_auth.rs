@@ -120,6 +120,63 @@ fn the_path_prefix_of_a_filter_keeps_its_trailing_slash() {
 }
 
 #[test]
+fn an_annotated_policy_checks_with_get_and_allows_on_any_2xx() {
+    // The service responds with the status in the cookie.
+    let port = echo::spawn(|check| {
+        let status = check.header("cookie").unwrap().parse().unwrap();
+        let original = check.header("x-forwarded-method").unwrap();
+        let headers =
+            format!("x-check: {} for {original}\r\nlocation: /login\r\nset-cookie: a=1\r\n", check.method);
+        echo::response(status, &headers, if status == 204 { "" } else { "text" })
+    });
+    let settings =
+        ext_auth("auth", "pathOverride: /verify", "headersToExtAuth: [cookie, x-forwarded-method]");
+    let annotated = |name, value: &str| {
+        let metadata = format!("metadata: {{annotations: {{portcullis.dev/forward-auth: '{value}'}}, ");
+        policy("SecurityPolicy", "HTTPRoute", name, &settings).replace("metadata: {", &metadata)
+    };
+    let own_filter = "filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: auth, port: 80}, \
+                      http: {allowedHeaders: [cookie, x-forwarded-method], allowedResponseHeaders: [x-second]}}}]";
+    // The route's own options, and another policy's, must not displace the annotation.
+    let with_options = route("options", "")
+        .replace("metadata: {", "metadata: {annotations: {portcullis.dev/keep-accept-encoding: 'true'}, ")
+        + &policy("BackendTrafficPolicy", "HTTPRoute", "options", "timeout: {http: {requestTimeout: 60s}}");
+    let manifests = [
+        route("a", "") + &annotated("a", "true"),
+        route("mistaken", "") + &annotated("mistaken", "yes"),
+        route("both", own_filter) + &annotated("both", "true"),
+        with_options + &annotated("options", "true"),
+        secured_route("bare", &settings),
+        manifests::service("auth", port),
+    ];
+    let Some(engines) = Engines::start(&manifests.concat()) else { return };
+
+    let post = |name, path, status| Case::new(name, "POST", path).header("cookie", status).body("form");
+    engines.check(&[
+        post("202 allows", "/a", "202")
+            .backend_header("x-check", "GET for POST")
+            .backend_body("form")
+            .response_header("set-cookie", "a=1"),
+        post("so does 204", "/a", "204").backend_header("x-check", "GET for POST"),
+        post("on a connection of its own", "/a", "202")
+            .header("authorization", "NTLM abc")
+            .backend_header("x-check", "GET for POST"),
+        post("with other options", "/options", "202").backend_header("x-check", "GET for POST"),
+        Case::new("HEAD", "HEAD", "/a").header("cookie", "202").status(200),
+        post("a redirect is passed on", "/a", "302")
+            .status(302)
+            .response_header("location", "/login")
+            .response_body("text"),
+        post("a 5xx is a failure", "/a", "500").status(403),
+        post("a bare policy has the request's method", "/bare", "200")
+            .backend_header("x-check", "POST for POST"),
+        post("and needs 200", "/bare", "202").status(403),
+        post("as with a mistaken value", "/mistaken", "202").status(403),
+        post("and in the route's own filter", "/both", "202").status(403),
+    ]);
+}
+
+#[test]
 fn a_failed_check_is_refused_unless_the_policy_fails_open() {
     let retry = "backendSettings: {retry: {numRetries: 1, retryOn: {triggers: [gateway-error]}}}";
     let manifests = [

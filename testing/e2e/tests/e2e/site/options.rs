@@ -235,3 +235,25 @@ fn the_path_of_a_check_is_kept_as_written_up_to_its_asterisk() {
         }
     }
 }
+
+#[test]
+fn a_new_check_is_that_of_traefik_and_an_existing_one_keeps_its_meaning() {
+    let auth = echo::spawn(|check| echo::response(202, &format!("x-method: {}\r\n", check.method), ""));
+    let option = |path: &str| format!("--forward-auth 127.0.0.1:{auth}{path} --auth-header X-Method");
+    let post = format!("-d form {URL}/");
+    for sites in Sites::each() {
+        let _gateway = start(&sites, &option("/verify"));
+        sites.expect(&post, 200, "x-method: get");
+
+        // As 0.4.0 wrote it.
+        sites.ok("cp -r gateway new; sed -i '/^  annotations:$/{N;/forward-auth/d}' gateway/*/gateway.yaml");
+        sites.ok(&format!("site set a.localhost {}", option("/verify")));
+        assert!(!sites.read("gateway/a.localhost/gateway.yaml").contains("portcullis.dev/forward-auth"));
+        sites.expect(&post, 403, "");
+        let (_, difference) = sites.shell("portcullis diff gateway new");
+        assert!(difference.contains("checks with GET, and allows on any 2xx"), "{difference}");
+
+        sites.ok(&format!("site set a.localhost {}", option("/other")));
+        sites.expect(&post, 200, "x-method: get");
+    }
+}
