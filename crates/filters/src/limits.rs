@@ -118,6 +118,10 @@ pub(crate) const MAX_HASHING_QUEUE: usize = 256;
 /// The longest password that MD5-crypt and SHA-crypt verify, in bytes. Their time grows with it. `htpasswd` has the same limit.
 pub(crate) const MAX_CRYPT_PASSWORD_BYTES: usize = 256;
 
+/// The unfinished logins whose cookies a browser keeps for one policy, beside one for requests that are no navigation. Each
+/// has two cookies, and Chromium evicts beyond 180 for all hosts of a domain.
+pub(crate) const LOGIN_SLOTS: u8 = 16;
+
 /// How long requests with a refresh token that has been replaced get the same new tokens, in seconds.
 pub(crate) const REFRESH_REUSE_SECONDS: u64 = 10;
 

@@ -22,7 +22,7 @@ use portcullis_model::{HeaderName, OidcAuthentication, Reason, StringMatch};
 
 use self::cookies::SetCookies;
 use self::keys::{CookieKeys, CookieSecret};
-use self::login::Login;
+use self::login::{Login, LoginSlots, LoginSlotsKey};
 use self::refresh::RefreshesKey;
 use self::session::{RefreshToken, Session};
 use self::tokens::{Grant, TokenEndpoint};
@@ -45,6 +45,7 @@ pub(crate) struct OidcFilter {
     keys: Arc<SharedState<CookieSecret>>,
     token_endpoint: TokenEndpoint,
     refreshes: Arc<SharedState<RefreshesKey>>,
+    login_slots: Arc<SharedState<LoginSlotsKey>>,
     needs_id_token: bool,
     access_token_header: Option<HeaderName>,
     namespace: Arc<str>,
@@ -76,6 +77,10 @@ impl HttpFilter for OidcFilter {
                 .scope
                 .registry
                 .get_or_insert(RefreshesKey(context.scope.namespace()), Default::default),
+            login_slots: context
+                .scope
+                .registry
+                .get_or_insert(LoginSlotsKey(context.scope.namespace()), LoginSlots::new),
             needs_id_token: context.scope.rule.is_some_and(|rule| config.needs_id_token(rule)),
             access_token_header: HeaderName::new("authorization").filter(|_| config.forward_access_token),
             namespace: context.scope.namespace(),
@@ -150,8 +155,11 @@ impl OidcFilter {
             }
             return Ok(Session::from(tokens));
         }
+
+        let client = host.client_address().ip();
+        let slot = self.login_slots.next(host.request(), client);
         // `denyRedirect` may have regular expressions.
-        let reply = run_limited(host, &self.namespace, |request| start_login(cx, request)).await?;
+        let reply = run_limited(host, &self.namespace, |request| start_login(cx, request, slot)).await?;
         Err(reply.ok_or_else(internal_error)?.into())
     }
 
@@ -207,13 +215,15 @@ impl OidcFilter {
 }
 
 /// The response to a request without a session. `None` if the system has no random numbers.
-fn start_login(cx: &SessionContext<'_>, request: &RequestHead) -> Option<LocalReply> {
+fn start_login(cx: &SessionContext<'_>, request: &RequestHead, slot: u8) -> Option<LocalReply> {
     if matches_any(&cx.config.deny_redirect, request) {
         return Some(unauthorized(request, Reason::OidcLoginRequired));
     }
-    let (login, mut cookies) = (Login::start(request)?, SetCookies::new(&cx.config.cookies));
-    let state = login.write(cx, &mut cookies)?;
-    let location = urls::authorization(cx.config, request, &login, &state);
+
+    let login = Login::start(cx, request, slot)?;
+    let mut cookies = SetCookies::new(&cx.config.cookies);
+    login.write(cx, &mut cookies)?;
+    let location = urls::authorization(cx.config, request, &login, &login.state);
     Some(cookies.add_to(redirect(&location, Reason::OidcLoginRequired)))
 }
 

@@ -27,7 +27,7 @@ fn part_name(name: &str, index: usize) -> String {
     if index == 0 { name.to_owned() } else { format!("{name}.{index}") }
 }
 
-/// Removes the filter's cookies from a request, including those with the number of a part or the ID of a login.
+/// Removes the filter's cookies from a request, including those with the number of a part or the slot of a login.
 pub(super) fn remove_all(names: &OidcCookieNames, request: &mut RequestHead) {
     let is_variant = |name: &[u8], base: &str| match name.strip_prefix(base.as_bytes()) {
         Some([]) => true,

@@ -1,8 +1,16 @@
 //! A login in progress: what the proxy has to remember between the redirect to the provider and the callback.
 //!
-//! The `state` parameter has the login's ID, its expiry and the URL to return to. Two cookies that are named after the ID
-//! have the nonce and the code verifier. All three are encrypted. So a callback is valid only in the browser that started the
-//! login (RFC 6749 §10.12), nobody can change where it leads, and logins in several tabs do not disturb each other.
+//! The `state` parameter has the login's slot, its expiry and the URL to return to. Two cookies that are named after the slot
+//! have the nonce, which is the signature of the state, and the code verifier. All three are encrypted. So a callback is valid
+//! only in the browser that started the login (RFC 6749 §10.12), and nobody can change where it leads.
+//!
+//! Logins in several tabs take different slots, and do not disturb each other. A later login overwrites the cookies of its
+//! slot, so unfinished ones cannot fill the browser's cookie jar.
+
+use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use aws_lc_rs::{digest, rand};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
@@ -11,13 +19,64 @@ use portcullis_model::OidcAuthentication;
 
 use super::cookies::SetCookies;
 use super::{SessionContext, urls};
+use crate::limits::LOGIN_SLOTS;
 use crate::request_values::{cookie, query_parameter};
+use crate::state::StateKey;
 
 const STATE: &str = "state";
+/// Stands in the nonce's signature where a session's has the expiry, so that neither is valid as the other.
+const NONCE: &str = "nonce";
+
+/// The slot of requests that are no navigation. A page that polls must not overwrite the login in another tab.
+const BACKGROUND_SLOT: u8 = LOGIN_SLOTS;
+/// Releases up to 0.4.0 have a random ID of this many digits in place of a slot, and a random nonce.
+const RANDOM_ID_DIGITS: usize = 16;
+/// The groups of client addresses that count their logins separately.
+const COUNTERS: usize = 256;
+
+/// Names the [`LoginSlots`] of a namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct LoginSlotsKey(pub(super) Arc<str>);
+
+impl StateKey for LoginSlotsKey {
+    type State = LoginSlots;
+}
+
+/// Gives each client's logins the slots in turn. A browser sends a login's cookies only to the callback, so a request does not
+/// show which slots are taken.
+pub(super) struct LoginSlots {
+    hasher: RandomState,
+    counters: [AtomicU8; COUNTERS],
+}
+
+impl LoginSlots {
+    /// The counters start at random, since a client's next login may start on another replica.
+    pub(super) fn new() -> LoginSlots {
+        let starts = random().unwrap_or([0; COUNTERS]);
+        LoginSlots { hasher: RandomState::new(), counters: starts.map(AtomicU8::new) }
+    }
+
+    /// The slot for a login that this request starts.
+    pub(super) fn next(&self, request: &RequestHead, client: IpAddr) -> u8 {
+        if !may_be_navigation(request) {
+            return BACKGROUND_SLOT;
+        }
+        let counter = self.counters.get(self.hasher.hash_one(client) as usize % COUNTERS);
+        counter.map_or(0, |counter| counter.fetch_add(1, Ordering::Relaxed) % LOGIN_SLOTS)
+    }
+}
+
+/// Source: Fetch Metadata Request Headers §2.2. Chromium opens a WebSocket without `Sec-Fetch-Mode`.
+fn may_be_navigation(request: &RequestHead) -> bool {
+    let is_websocket = request.fields.get(b"sec-websocket-version").is_some();
+    !is_websocket && request.fields.get(b"sec-fetch-mode").is_none_or(|mode| mode == b"navigate")
+}
 
 pub(super) struct Login {
-    /// Hexadecimal digits.
-    id: String,
+    /// Hexadecimal digits, which end the names of its cookies.
+    slot: String,
+    /// The `state` parameter.
+    pub(super) state: String,
     /// The URL that the browser first requested.
     pub(super) return_url: String,
     /// The value that the ID token has to repeat (OpenID Connect Core 1.0 §3.1.2.1).
@@ -28,42 +87,53 @@ pub(super) struct Login {
 
 impl Login {
     /// A new login for this request. `None` if the system has no random numbers.
-    pub(super) fn start(request: &RequestHead) -> Option<Login> {
-        Some(Login {
-            id: format!("{:016x}", u64::from_be_bytes(random()?)),
-            return_url: urls::requested(request),
-            nonce: BASE64_URL_SAFE_NO_PAD.encode(random::<16>()?),
-            code_verifier: BASE64_URL_SAFE_NO_PAD.encode(random::<32>()?),
-        })
+    pub(super) fn start(cx: &SessionContext<'_>, request: &RequestHead, slot: u8) -> Option<Login> {
+        let slot = format!("{slot:x}");
+        let return_url = urls::requested(request);
+
+        // The callback needs both cookies.
+        let [nonce_ttl, verifier_ttl] = cookie_lifetimes(cx.config);
+        let state = cx.seal_for(nonce_ttl.min(verifier_ttl), STATE, &format!("{slot} {return_url}"))?;
+
+        let nonce = cx.sign([NONCE, &state, ""]);
+        let code_verifier = BASE64_URL_SAFE_NO_PAD.encode(random::<32>()?);
+        Some(Login { slot, state, return_url, nonce, code_verifier })
     }
 
-    /// Sets its cookies, and returns its `state` parameter.
-    pub(super) fn write(&self, cx: &SessionContext<'_>, cookies: &mut SetCookies<'_>) -> Option<String> {
-        let OidcAuthentication { login_ttl, code_verifier_ttl, callback_path, .. } = cx.config;
-        let nonce_ttl = login_ttl.as_secs();
-        let verifier_ttl = code_verifier_ttl.unwrap_or(*login_ttl).as_secs();
-        let [nonce, verifier] = cookie_names(cx, &self.id);
-        cookies.set(&nonce, &cx.seal(&nonce, &self.nonce)?, callback_path, nonce_ttl);
-        cookies.set(&verifier, &cx.seal(&verifier, &self.code_verifier)?, callback_path, verifier_ttl);
-        // The callback needs both cookies.
-        cx.seal_for(nonce_ttl.min(verifier_ttl), STATE, &format!("{} {}", self.id, self.return_url))
+    /// Sets its cookies. `None` if the system has no random numbers.
+    pub(super) fn write(&self, cx: &SessionContext<'_>, cookies: &mut SetCookies<'_>) -> Option<()> {
+        let path = &cx.config.callback_path;
+        let [nonce_ttl, verifier_ttl] = cookie_lifetimes(cx.config);
+        let [nonce, verifier] = cookie_names(cx, &self.slot);
+        cookies.set(&nonce, &cx.seal(&nonce, &self.nonce)?, path, nonce_ttl);
+        cookies.set(&verifier, &cx.seal(&verifier, &self.code_verifier)?, path, verifier_ttl);
+        Some(())
     }
 
     /// The login that a callback belongs to. `None` unless this browser started it, and it has not expired.
     pub(super) fn read(cx: &SessionContext<'_>, request: &RequestHead) -> Option<Login> {
-        let state = cx.open_unexpired(STATE, &query_parameter(request, STATE)?)?;
-        let (id, return_url) = state.split_once(' ')?;
-        let [nonce, code_verifier] = cookie_names(cx, id).map(|name| cx.open(&name, cookie(request, &name)?));
+        let state = String::from_utf8(query_parameter(request, STATE)?).ok()?;
+        let opened = cx.open_unexpired(STATE, state.as_bytes())?;
+        let (slot, return_url) = opened.split_once(' ')?;
+        let [nonce, code_verifier] =
+            cookie_names(cx, slot).map(|name| cx.open(&name, cookie(request, &name)?));
+        let nonce = nonce?;
+
+        // All browsers have the same slots, so the names of the cookies do not tie them to this state.
+        if slot.len() != RANDOM_ID_DIGITS && !cx.verify([NONCE, &state, ""], nonce.as_bytes()) {
+            return None;
+        }
         Some(Login {
-            id: id.to_owned(),
+            slot: slot.to_owned(),
+            state,
             return_url: return_url.to_owned(),
-            nonce: nonce?,
+            nonce,
             code_verifier: code_verifier?,
         })
     }
 
     pub(super) fn delete_cookies(&self, cx: &SessionContext<'_>, cookies: &mut SetCookies<'_>) {
-        for name in cookie_names(cx, &self.id) {
+        for name in cookie_names(cx, &self.slot) {
             cookies.delete(&name, &cx.config.callback_path);
         }
     }
@@ -75,9 +145,14 @@ impl Login {
 }
 
 /// The names of the cookies with the nonce and the code verifier.
-fn cookie_names(cx: &SessionContext<'_>, id: &str) -> [String; 2] {
+fn cookie_names(cx: &SessionContext<'_>, slot: &str) -> [String; 2] {
     let names = &cx.config.cookies.names;
-    [&names.nonce, &names.code_verifier].map(|name| format!("{name}.{id}"))
+    [&names.nonce, &names.code_verifier].map(|name| format!("{name}.{slot}"))
+}
+
+/// The lifetimes of the same two cookies, in seconds.
+fn cookie_lifetimes(config: &OidcAuthentication) -> [u64; 2] {
+    [config.login_ttl, config.code_verifier_ttl.unwrap_or(config.login_ttl)].map(|ttl| ttl.as_secs())
 }
 
 fn random<const BYTES: usize>() -> Option<[u8; BYTES]> {

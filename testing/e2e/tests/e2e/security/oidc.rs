@@ -10,6 +10,7 @@ mod key;
 mod mock_provider;
 mod real_provider;
 mod refresh;
+mod unfinished_logins;
 mod upgrade;
 mod validation;
 
