@@ -122,8 +122,12 @@ pub(crate) const MAX_CRYPT_PASSWORD_BYTES: usize = 256;
 /// has two cookies, and Chromium evicts beyond 180 for all hosts of a domain.
 pub(crate) const LOGIN_SLOTS: u8 = 16;
 
-/// How long requests with a refresh token that has been replaced get the same new tokens, in seconds.
+/// How long requests with a refresh token that has been replaced get the same new tokens, in seconds. It counts from the
+/// first response that has their cookies.
 pub(crate) const REFRESH_REUSE_SECONDS: u64 = 10;
+
+/// The same while no response has had them, as during a long poll. It counts from the refresh.
+pub(crate) const UNSENT_REFRESH_REUSE_SECONDS: u64 = 3600;
 
 /// The refreshes of a namespace that are kept for that. Each has up to three tokens.
 pub(crate) const MAX_RECENT_REFRESHES: usize = 256;

@@ -13,7 +13,6 @@ mod session;
 mod tokens;
 mod urls;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -23,7 +22,7 @@ use portcullis_model::{HeaderName, OidcAuthentication, Reason, StringMatch};
 use self::cookies::SetCookies;
 use self::keys::{CookieKeys, CookieSecret};
 use self::login::{Login, LoginSlots, LoginSlotsKey};
-use self::refresh::RefreshesKey;
+use self::refresh::{RefreshesKey, UnsentRotation};
 use self::session::{RefreshToken, Session};
 use self::tokens::{Grant, TokenEndpoint};
 use crate::budget::run_limited;
@@ -63,7 +62,7 @@ struct SessionContext<'f> {
 
 impl HttpFilter for OidcFilter {
     type Config = Arc<OidcAuthentication>;
-    type State = Infallible;
+    type State = Option<Box<UnsentRotation>>;
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let secret = CookieSecret(config.cookies.key.clone());
@@ -91,7 +90,7 @@ impl HttpFilter for OidcFilter {
         &self,
         host: &mut impl Host,
         response_edits: &mut HeaderEdits,
-    ) -> Result<Next<Infallible>, Stop> {
+    ) -> Result<Next<Self::State>, Stop> {
         host.trusted_headers().note(&self.config.id_token_header);
         let request = host.request();
         if self.passes_through(request) {
@@ -106,13 +105,13 @@ impl HttpFilter for OidcFilter {
         if request.path() == self.config.callback_path.as_bytes() {
             return Err(Box::pin(self.finish_login(&cx, host)).await?.into());
         }
-        let session = match Session::read(&cx, request) {
-            Some(session) => session,
+        let (session, rotation) = match Session::read(&cx, request) {
+            Some(session) => (session, None),
             None => Box::pin(self.renew_session(&cx, host, response_edits)).await?,
         };
         self.forward_tokens(&session, host.request());
         host.trusted_headers().note(&self.access_token_header);
-        Ok(Next::Continue)
+        Ok(if rotation.is_some() { Next::ContinueWith(rotation) } else { Next::Continue })
     }
 }
 
@@ -141,19 +140,23 @@ impl OidcFilter {
         cx: &SessionContext<'_>,
         host: &mut impl Host,
         response_edits: &mut HeaderEdits,
-    ) -> Result<Session, Stop> {
+    ) -> Result<(Session, Option<Box<UnsentRotation>>), Stop> {
         if let Some(refresh_token) = RefreshToken::read(cx, host.request())
-            && let Some(tokens) =
+            && let Some(mut renewal) =
                 self.refreshes.refresh(cx, host, &self.token_endpoint, &refresh_token).await?
-            && let tokens = refresh_token.complete(cx, host.request(), tokens)
-            && (tokens.id.is_some() || !self.needs_id_token)
         {
-            let mut cookies = SetCookies::new(&self.config.cookies);
-            session::write(cx, &tokens, host.request(), &mut cookies).ok_or_else(internal_error)?;
-            for line in cookies.into_lines() {
-                response_edits.push(HeaderAction::Append, b"set-cookie", line.as_bytes());
+            renewal.tokens = refresh_token.complete(cx, host.request(), renewal.tokens);
+            if renewal.tokens.id.is_some() || !self.needs_id_token {
+                let mut cookies = SetCookies::new(&self.config.cookies);
+                session::write(cx, &renewal.tokens, host.request(), &mut cookies)
+                    .ok_or_else(internal_error)?;
+                let lines = cookies.into_lines();
+                for line in &lines {
+                    response_edits.push(HeaderAction::Append, b"set-cookie", line.as_bytes());
+                }
+                let rotation = UnsentRotation::new(&self.refreshes, &renewal, lines).map(Box::new);
+                return Ok((Session::from(renewal.tokens), rotation));
             }
-            return Ok(Session::from(tokens));
         }
 
         let client = host.client_address().ip();

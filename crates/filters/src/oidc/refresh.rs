@@ -2,16 +2,24 @@
 //!
 //! A page sends many requests with the same expired session, and many providers accept a refresh token only once. Some then
 //! revoke the whole session (RFC 9700 §4.14.2).
+//!
+//! The browser learns the new refresh token only from a response, which a long poll holds back. So a rotation is shared until
+//! its cookies have been sent. By then the new token may have been rotated too, and the late response must not bring it back.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 
-use super::SessionContext;
+use aws_lc_rs::digest::{SHA256, digest};
+use portcullis_http1::Known;
+
 use super::session::RefreshToken;
-use super::tokens::{Grant, TokenEndpoint, Tokens};
-use crate::filter::Stop;
+use super::tokens::{Grant, NewRefreshToken, TokenEndpoint, Tokens};
+use super::{SessionContext, unix_time};
+use crate::filter::{Response, ResponseHooks, Stop};
 use crate::host::Host;
-use crate::limits::{MAX_RECENT_REFRESHES, REFRESH_REUSE_SECONDS};
+use crate::limits::{MAX_RECENT_REFRESHES, REFRESH_REUSE_SECONDS, UNSENT_REFRESH_REUSE_SECONDS};
 use crate::state::{SharedState, StateKey, StateRegistry, lock};
 
 /// Names the [`Refreshes`] of a namespace.
@@ -22,28 +30,52 @@ impl StateKey for RefreshesKey {
     type State = Refreshes;
 }
 
-/// The refreshes that are in progress or have just ended, on any worker.
+/// The refreshes that are in progress or are still shared, on any worker.
 #[derive(Default)]
 pub(super) struct Refreshes {
     by_cookie: StateRegistry,
-    /// Keeps those that replaced their token, for the requests that left the browser before the new cookies reached it.
-    /// Each has its expiry, in seconds since the Unix epoch.
-    recent: Mutex<VecDeque<(u64, Arc<SharedState<CookieDigest>>)>>,
+    /// Keeps those that rotated their token, for the requests that leave the browser before the new cookies reach it.
+    rotations: Mutex<VecDeque<SharedRefresh>>,
 }
 
 /// Identifies a session by its encrypted refresh token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct CookieDigest(pub(super) Box<[u8]>);
+pub(super) struct CookieDigest(Box<[u8]>);
 
-impl StateKey for CookieDigest {
-    type State = tokio::sync::Mutex<Option<RefreshResult>>;
+impl CookieDigest {
+    pub(super) fn of(sealed: &[u8]) -> CookieDigest {
+        CookieDigest(digest(&SHA256, sealed).as_ref().into())
+    }
 }
 
-pub(super) struct RefreshResult {
-    /// `None` if the refresh failed.
-    tokens: Option<Tokens>,
-    /// Until when other requests use it, in seconds since the Unix epoch.
-    expires: u64,
+impl StateKey for CookieDigest {
+    type State = Refresh;
+}
+
+type SharedRefresh = Arc<SharedState<CookieDigest>>;
+
+/// The exchange of one refresh token.
+#[derive(Default)]
+pub(super) struct Refresh {
+    /// Locked during the token request. `None` if that failed.
+    tokens: tokio::sync::Mutex<Option<Tokens>>,
+    /// Until when other requests use `tokens`, in seconds since the Unix epoch. 0 before the first token request.
+    shared_until: AtomicU64,
+    /// Whether the provider has replaced the token.
+    is_rotated: AtomicBool,
+}
+
+impl Refresh {
+    fn is_shared(&self, now: u64) -> bool {
+        now < self.shared_until.load(Ordering::Relaxed)
+    }
+}
+
+/// The result of a refresh, for one request.
+pub(super) struct Renewal {
+    pub(super) tokens: Tokens,
+    /// The rotations that lead from the request's refresh token to that of `tokens`.
+    rotations: Vec<SharedRefresh>,
 }
 
 impl Refreshes {
@@ -54,24 +86,131 @@ impl Refreshes {
         host: &mut impl Host,
         endpoint: &TokenEndpoint,
         token: &RefreshToken,
-    ) -> Result<Option<Tokens>, Stop> {
-        let shared = self.by_cookie.get_or_insert(token.cookie.clone(), Default::default);
-        let mut result = host.wait_for(shared.lock()).await?;
-        if let Some(result) = result.as_ref().filter(|result| cx.now < result.expires) {
-            return Ok(result.tokens.clone());
-        }
-        let tokens = endpoint.request(cx, host, Grant::Refresh(&token.value)).await?.ok();
-        let expires = super::unix_time() + REFRESH_REUSE_SECONDS;
-        if tokens.iter().flat_map(|tokens| &tokens.refresh).any(|new| new.value != token.value) {
-            let mut recent = lock(&self.recent);
-            while recent.len() >= MAX_RECENT_REFRESHES
-                || recent.front().is_some_and(|(end, _)| *end <= cx.now)
-            {
-                recent.pop_front();
+    ) -> Result<Option<Renewal>, Stop> {
+        let mut rotations = Vec::new();
+        // The replacement of the request's token, if the tokens that came with it have expired since.
+        let mut replacement: Option<NewRefreshToken> = None;
+        loop {
+            let (cookie, value) = match &replacement {
+                Some(new) => (CookieDigest::of(new.sealed.as_bytes()), &new.token.value),
+                None => (token.cookie.clone(), &token.value),
+            };
+            let refresh = self.by_cookie.get_or_insert(cookie, Refresh::default);
+            let mut shared = host.wait_for(refresh.tokens.lock()).await?;
+
+            let is_requested = !refresh.is_shared(cx.now);
+            if is_requested {
+                *shared = endpoint.request(cx, host, Grant::Refresh(value)).await?.ok();
+                self.share(&refresh, shared.as_ref(), value);
             }
-            recent.push_back((expires, Arc::clone(&shared)));
+            let Some(mut tokens) = shared.clone() else { return Ok(None) };
+            let is_rotated = refresh.is_rotated.load(Ordering::Relaxed);
+            drop(shared);
+
+            if is_rotated {
+                rotations.push(refresh);
+            }
+            if is_requested || !is_rotated || cx.now < tokens.expires() {
+                tokens.refresh = tokens.refresh.or(replacement);
+                return Ok(Some(Renewal { tokens, rotations }));
+            }
+            replacement = tokens.refresh;
         }
-        *result = Some(RefreshResult { tokens: tokens.clone(), expires });
-        Ok(tokens)
+    }
+
+    /// Shares the response to a token request with the refresh token `used`.
+    fn share(&self, refresh: &SharedRefresh, tokens: Option<&Tokens>, used: &str) {
+        let new_token = tokens.and_then(|tokens| tokens.refresh.as_ref());
+        let is_rotated = new_token.is_some_and(|new| new.token.value != used);
+        let seconds = if is_rotated { UNSENT_REFRESH_REUSE_SECONDS } else { REFRESH_REUSE_SECONDS };
+
+        refresh.shared_until.store(unix_time() + seconds, Ordering::Relaxed);
+        // A provider that rejects the token for being reused does not undo its rotation.
+        if tokens.is_some() {
+            refresh.is_rotated.store(is_rotated, Ordering::Relaxed);
+        }
+        if is_rotated {
+            self.keep(refresh);
+        }
+    }
+
+    /// Keeps a rotation for as long as it is shared, or until later ones need its place.
+    fn keep(&self, refresh: &SharedRefresh) {
+        let now = unix_time();
+        let mut rotations = lock(&self.rotations);
+        rotations.retain(|kept| kept.is_shared(now) && !Arc::ptr_eq(kept, refresh));
+        if rotations.len() >= MAX_RECENT_REFRESHES {
+            rotations.pop_front();
+        }
+        rotations.push_back(Arc::clone(refresh));
+    }
+}
+
+/// The cookies of a rotation, on their way to the browser with one response.
+pub(crate) struct UnsentRotation {
+    refreshes: Arc<SharedState<RefreshesKey>>,
+    /// The rotations that the cookies complete.
+    rotations: Vec<SharedRefresh>,
+    /// The exchange of the refresh token that the cookies have.
+    next: SharedRefresh,
+    /// The values of their Set-Cookie headers.
+    lines: Vec<String>,
+}
+
+impl UnsentRotation {
+    /// `None` if the renewal has rotated no token.
+    pub(super) fn new(
+        refreshes: &Arc<SharedState<RefreshesKey>>,
+        renewal: &Renewal,
+        lines: Vec<String>,
+    ) -> Option<UnsentRotation> {
+        if renewal.rotations.is_empty() {
+            return None;
+        }
+        let cookie = CookieDigest::of(renewal.tokens.refresh.as_ref()?.sealed.as_bytes());
+        Some(UnsentRotation {
+            refreshes: Arc::clone(refreshes),
+            rotations: renewal.rotations.clone(),
+            next: refreshes.by_cookie.get_or_insert(cookie, Refresh::default),
+            lines,
+        })
+    }
+
+    fn remove_cookies(&self, response: &mut Response<'_>) {
+        let fields = &mut response.head.fields;
+        let is_own = |value: &[u8]| self.lines.iter().any(|line| line.as_bytes() == value);
+        let others: Vec<Vec<u8>> = fields
+            .known_values(Known::SetCookie)
+            .filter(|value| !is_own(value))
+            .map(<[u8]>::to_vec)
+            .collect();
+
+        fields.remove_known(Known::SetCookie);
+        for value in others {
+            fields.push_known(Known::SetCookie, &value);
+        }
+    }
+}
+
+/// It is `None` once the cookies have been sent, so that a WebSocket or a stream does not keep the tokens.
+impl ResponseHooks for Option<Box<UnsentRotation>> {
+    fn poll_response_head(
+        &mut self,
+        _: &mut Context<'_>,
+        response: &mut Response<'_>,
+    ) -> Poll<Result<(), Stop>> {
+        let Some(unsent) = self.take() else { return Poll::Ready(Ok(())) };
+        if unsent.next.is_rotated.load(Ordering::Relaxed) {
+            unsent.remove_cookies(response);
+            return Poll::Ready(Ok(()));
+        }
+
+        let shared_until = unix_time() + REFRESH_REUSE_SECONDS;
+        for rotation in &unsent.rotations {
+            rotation.shared_until.fetch_min(shared_until, Ordering::Relaxed);
+            // Later rotations may have taken its place during a long poll.
+            unsent.refreshes.keep(rotation);
+        }
+        Poll::Ready(Ok(()))
     }
 }

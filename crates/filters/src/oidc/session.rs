@@ -3,7 +3,6 @@
 //! The refresh token is not part of the signature, because it outlives the other cookies. It is always encrypted. A second
 //! signature ties the ID token to it, so that a refresh can keep an ID token that the provider does not replace.
 
-use aws_lc_rs::digest::{SHA256, digest};
 use portcullis_http1::RequestHead;
 
 use super::SessionContext;
@@ -58,7 +57,7 @@ impl RefreshToken {
         let name = &cx.config.cookies.names.refresh_token;
         let sealed = read_split(request, name)?;
         let value = cx.open_unexpired(name, &sealed)?;
-        Some(RefreshToken { value, cookie: CookieDigest(digest(&SHA256, &sealed).as_ref().into()) })
+        Some(RefreshToken { value, cookie: CookieDigest::of(&sealed) })
     }
 
     /// Adds the request's ID token to a refresh that has none (OpenID Connect Core 1.0 §12.2), if it is still valid.
@@ -102,7 +101,7 @@ pub(super) fn write(
     cookies: &mut SetCookies<'_>,
 ) -> Option<()> {
     let names = &cx.config.cookies.names;
-    let expires = tokens.issued.saturating_add(tokens.access.lifetime).to_string();
+    let expires = tokens.expires().to_string();
     let id_token = tokens.id.as_ref().map_or("", |token| &token.value);
     let signature = cx.sign([&expires, &tokens.access.value, id_token]);
     cookies.set(&names.hmac, &signature, "/", tokens.access.lifetime);
@@ -117,7 +116,8 @@ pub(super) fn write(
             None => cookies.delete_split(request, name),
         }
     }
-    let refresh_token = tokens.refresh.as_ref().map(|token| &token.value).or(tokens.refreshed_with.as_ref());
+    let refresh_token =
+        tokens.refresh.as_ref().map(|new| &new.token.value).or(tokens.refreshed_with.as_ref());
     if let Some((refresh_token, id)) = refresh_token.zip(tokens.id.as_ref()) {
         cookies.set(
             &second_signature_name(cx),
@@ -128,14 +128,7 @@ pub(super) fn write(
     }
     let name = &names.refresh_token;
     match &tokens.refresh {
-        Some(token) => {
-            cookies.set_split(
-                request,
-                name,
-                &cx.seal_for(token.lifetime, name, &token.value)?,
-                token.lifetime,
-            );
-        }
+        Some(new) => cookies.set_split(request, name, &new.sealed, new.token.lifetime),
         // A refresh need not replace its token (RFC 6749 §6). After a login, the token may be another user's.
         None if tokens.refreshed_with.is_some() => {}
         None => cookies.delete_split(request, name),

@@ -38,7 +38,7 @@ pub(super) enum Grant<'g> {
 pub(super) struct Tokens {
     pub(super) access: Token,
     pub(super) id: Option<Token>,
-    pub(super) refresh: Option<Token>,
+    pub(super) refresh: Option<NewRefreshToken>,
     /// The refresh token that was exchanged for them. `None` after a login.
     pub(super) refreshed_with: Option<String>,
     /// In seconds since the Unix epoch.
@@ -51,6 +51,14 @@ pub(super) struct Token {
     pub(super) value: String,
     /// In seconds.
     pub(super) lifetime: u64,
+}
+
+/// A refresh token that the provider has just issued.
+#[derive(Clone)]
+pub(super) struct NewRefreshToken {
+    pub(super) token: Token,
+    /// The value of its cookie. It is encrypted once, since its next refresh is shared by that value.
+    pub(super) sealed: String,
 }
 
 impl TokenEndpoint {
@@ -137,6 +145,13 @@ fn request_head(config: &OidcAuthentication, body_length: usize) -> Option<Reque
 }
 
 impl Tokens {
+    /// When their session ends, in seconds since the Unix epoch. The `Max-Age` of the ID token's cookie is not enough for
+    /// that: it starts when the response arrives, which may be long after the refresh.
+    pub(super) fn expires(&self) -> u64 {
+        let id_lifetime = self.id.as_ref().map_or(u64::MAX, |token| token.lifetime);
+        self.issued.saturating_add(self.access.lifetime.min(id_lifetime))
+    }
+
     /// `None` if the response is malformed or any of its tokens is unacceptable.
     fn parse(cx: &SessionContext<'_>, body: &[u8], grant: Grant<'_>) -> Option<Tokens> {
         let response: Value = serde_json::from_slice(body).ok()?;
@@ -154,7 +169,11 @@ impl Tokens {
         let refresh = match text("refresh_token").zip(cx.config.refresh_token_ttl) {
             Some((token, default)) => {
                 let expires = claims(token).and_then(|claims| seconds(&claims, "exp")).filter(|exp| *exp > 0);
-                Some(Token::new(token, expires.map_or(default.as_secs(), |exp| exp.saturating_sub(cx.now)))?)
+                let token =
+                    Token::new(token, expires.map_or(default.as_secs(), |exp| exp.saturating_sub(cx.now)))?;
+                let sealed =
+                    cx.seal_for(token.lifetime, &cx.config.cookies.names.refresh_token, &token.value)?;
+                Some(NewRefreshToken { token, sealed })
             }
             None => None,
         };

@@ -7,6 +7,7 @@ mod flow;
 mod forgeries;
 mod jwt_cookie;
 mod key;
+mod long_polls;
 mod mock_provider;
 mod real_provider;
 mod refresh;

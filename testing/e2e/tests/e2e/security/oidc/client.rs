@@ -1,6 +1,8 @@
 //! A client that keeps cookies, ignoring their attributes, and goes through a login step by step.
 
 use std::collections::BTreeMap;
+use std::io::Write;
+use std::net::TcpStream;
 
 use portcullis_e2e::http::Response;
 use portcullis_e2e::{Case, Engine, Engines};
@@ -28,9 +30,7 @@ impl<'t> Client<'t> {
     pub(super) fn get_with(&mut self, target: &str, headers: &[(&str, &str)]) -> Response {
         let mut case = Case::get(target, target).header("host", self.host);
         if !self.cookies.is_empty() {
-            let pairs: Vec<String> =
-                self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            case = case.header("cookie", &pairs.join("; "));
+            case = case.header("cookie", &self.cookie_header());
         }
         let case = headers.iter().fold(case, |case, (name, value)| case.header(name, value));
         let response = self.engines.send(self.engine, &case);
@@ -40,6 +40,23 @@ impl<'t> Client<'t> {
         }
         self.cookies.retain(|_, value| value != "deleted");
         response
+    }
+
+    /// Sends a request, and returns its connection without waiting for the response.
+    pub(super) fn begin_get(&self, target: &str) -> TcpStream {
+        let mut connection = TcpStream::connect(self.engines.address(self.engine)).unwrap();
+        let head = format!(
+            "GET {target} HTTP/1.1\r\nhost: {}\r\ncookie: {}\r\n\r\n",
+            self.host,
+            self.cookie_header()
+        );
+        connection.write_all(head.as_bytes()).unwrap();
+        connection
+    }
+
+    fn cookie_header(&self) -> String {
+        let pairs: Vec<String> = self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        pairs.join("; ")
     }
 
     /// Requests a page without a session, and returns the parameters of the authentication request.
