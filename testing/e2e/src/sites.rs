@@ -111,10 +111,16 @@ impl Sites {
         running
     }
 
+    /// The port at which the gateway serves HTTPS.
+    #[must_use]
+    pub fn https_port(&self) -> u16 {
+        443 + self.offset
+    }
+
     /// The status, then the output of curl, which trusts `cas.pem`. Its connections to port 443 go to the gateway.
     #[must_use]
     pub fn curl(&self, arguments: &str) -> (u16, String) {
-        let port = 443 + self.offset;
+        let port = self.https_port();
         let options = format!(
             "-sS -m 20 --noproxy '*' --cacert cas.pem --connect-to :443:127.0.0.1:{port} -w '\\n%{{http_code}}'"
         );

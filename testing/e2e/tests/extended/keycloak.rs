@@ -2,6 +2,7 @@
 
 #[path = "../e2e/security/oidc/browser_login.rs"]
 mod browser_login;
+mod site_session;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -107,6 +108,8 @@ fn install(home: &Path, site: &Site) {
     assert!(tar.status().unwrap().success());
     fs::create_dir_all(home.join("data/import")).unwrap();
     fs::write(home.join(format!("data/import/{REALM}-realm.json")), realm(site).to_string()).unwrap();
+    let file = format!("data/import/{}-realm.json", site_session::REALM);
+    fs::write(home.join(file), site_session::realm().to_string()).unwrap();
     fs::write(home.join("tls.crt"), &site.certificate.certificate).unwrap();
     fs::write(home.join("tls.key"), &site.certificate.key).unwrap();
 }
@@ -120,5 +123,7 @@ fn a_browser_logs_in_refreshes_and_logs_out() {
     let _keycloak = Keycloak::start(&site);
     for engine in Engine::ALL {
         site.check_login(engine, &format!("https://localhost:{}/realms/{REALM}", site.provider_port));
+        // Keycloak takes minutes to start, so this is no test of its own.
+        site_session::check(&site, engine);
     }
 }

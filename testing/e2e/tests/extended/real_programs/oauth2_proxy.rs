@@ -165,3 +165,23 @@ fn as_the_forward_authentication_of_a_site_it_decides_by_the_real_path() {
         sites.expect("-b jar -d form https://a.test/private", 200, "Some(\"ann\")");
     }
 }
+
+#[test]
+fn a_site_takes_its_endpoint_for_traefik_which_responds_with_202() {
+    let port = ports::free();
+    let Some(_server) = start(port, &["--reverse-proxy", "--skip-auth-route=^/oauth2/"]) else { return };
+    let app = echo::spawn(|request| {
+        echo::response(200, "", &format!("{:?}", request.header("x-auth-request-user")))
+    });
+    for sites in Sites::each() {
+        sites.ok(&format!(
+            "site add a.test --to 127.0.0.1:{app} --forward-auth 127.0.0.1:{port}/oauth2/auth \
+             --auth-header X-Auth-Request-User --path /oauth2=127.0.0.1:{port}; cp gateway/a.test/ca.crt cas.pem"
+        ));
+        let _gateway = sites.run("");
+
+        sites.expect("https://a.test/private", 401, "");
+        sites.expect("-c jar -d username=ann -d password=password https://a.test/oauth2/sign_in", 302, "");
+        sites.expect("-b jar -d form https://a.test/private", 200, "Some(\"ann\")");
+    }
+}

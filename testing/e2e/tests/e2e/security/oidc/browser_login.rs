@@ -125,7 +125,7 @@ impl Site {
     }
 }
 
-fn log_in(browser: &mut Browser) {
+pub(crate) fn log_in(browser: &mut Browser) {
     let script = format!(
         "{{ const form = document.forms[0]; form.username.value = '{USER}'; form.password.value = '{PASSWORD}'; form.submit() }}"
     );
