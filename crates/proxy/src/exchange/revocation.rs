@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, TargetForm};
 use portcullis_model::{
-    Action, AuthorizationRule, BindAddress, CpuLimit, FailureReason, Filter, Listener, ListenerFilters,
-    OpenRequest, Protections, Rule,
+    Action, AuthorizationRule, BindAddress, CpuLimit, FailureReason, Filter, HostPattern, HostRank, Listener,
+    ListenerFilters, Match, OpenRequest, Protections, Route, Rule, WeightedBackend,
 };
 use portcullis_routing::{Authority, Request, Scheme};
 
@@ -34,6 +34,7 @@ struct MatchedRequest {
     scheme: Scheme,
     client: IpAddr,
     listener: Local<Listener>,
+    route: Arc<Route>,
     rule: Arc<Rule>,
 }
 
@@ -50,6 +51,7 @@ impl<D> Exchange<'_, D> {
             scheme: if self.ctx.client.tls_listener.is_some() { Scheme::Https } else { Scheme::Http },
             client: self.record.client.ip().to_canonical(),
             listener: matched.listener.clone(),
+            route: Arc::clone(matched.entry.route()),
             rule: Arc::clone(matched.entry.rule()),
         });
     }
@@ -97,31 +99,58 @@ impl MatchedRequest {
 
         let listener = table.listener();
         let rule = matched.entry().rule();
-        if matches!(listener.filters, ListenerFilters::Fail(_)) || !self.is_continued_by(rule) {
+        if matches!(listener.filters, ListenerFilters::Fail(_)) || !self.may_be_served_by(rule) {
             return false;
         }
+
+        // A broader rule that is left after a deletion does not stand for the deleted one, unless it leads to the same place.
+        let is_successor = self.is_for_no_more_hosts(listener, matched.entry().route(), &authority.host)
+            && rule.matches.get(matched.match_index()).is_some_and(|used| self.had_match(rule, used));
+        if !is_successor && !self.has_destination_of(rule) {
+            return false;
+        }
+
         let passed = Protections::of_request(&self.listener, &self.rule);
         !Protections::of_request(listener, rule).revokes(&passed, self)
     }
 
-    /// Whether a rule stands for its own. A broader route that is left after its deletion, and leads elsewhere, does not.
-    fn is_continued_by(&self, rule: &Rule) -> bool {
-        let old = &*self.rule;
-        let may_serve = match &rule.action {
+    /// Whether the action of the rule that matches now lets the tunnel stay.
+    fn may_be_served_by(&self, rule: &Rule) -> bool {
+        match &rule.action {
             // A rule from which the route is recomputed need not forward.
-            action if *action == old.action => true,
+            action if *action == self.rule.action => true,
             Action::Forward(_) => true,
             // That is how backends are drained.
             Action::Fail(failure) => {
                 matches!(failure.reason, FailureReason::ZeroWeight | FailureReason::NoBackends)
             }
             Action::Redirect(_) | Action::Respond(_) => false,
+        }
+    }
+
+    /// Whether the listener and the route that match now name the request's host as precisely as the original ones did.
+    fn is_for_no_more_hosts(&self, listener: &Listener, route: &Route, host: &str) -> bool {
+        listener.hostname.rank() >= self.listener.hostname.rank()
+            && host_rank(route, host) >= host_rank(&self.route, host)
+    }
+
+    /// Whether the original rule had the match by which `rule` takes the request, in the same namespace.
+    fn had_match(&self, rule: &Rule, used: &Match) -> bool {
+        // The default backend of an Ingress has the same match as the path `/`.
+        let ranks = rule.path_rank().zip(self.rule.path_rank());
+        let is_other_ingress_path = ranks.is_some_and(|(new, old)| new.source != old.source);
+        rule.id.route.namespace == self.rule.id.route.namespace
+            && self.rule.matches.contains(used)
+            && !is_other_ingress_path
+    }
+
+    /// Whether `rule` sends requests to a port of a backend that the original rule had, with the same rewrites.
+    fn has_destination_of(&self, rule: &Rule) -> bool {
+        let was_backend = |new: &WeightedBackend| {
+            self.rule.backends().iter().any(|old| old.origin == new.origin && old.port == new.port)
         };
-        let is_renamed = rule.id.route.namespace == old.id.route.namespace
-            && rule.matches.iter().any(|one| old.matches.contains(one));
-        let shares_backend =
-            rule.backends().iter().any(|new| old.backends().iter().any(|old| old.origin == new.origin));
-        may_serve && (is_renamed || shares_backend)
+        rule.backends().iter().any(|new| new.weight > 0 && was_backend(new))
+            && rewrites(rule).eq(rewrites(&self.rule))
     }
 
     fn path(&self) -> &str {
@@ -147,6 +176,15 @@ impl OpenRequest for MatchedRequest {
     fn keeps_credential(&self, old: &Filter, new: &Filter) -> bool {
         portcullis_filters::keeps_credential(&self.head, old, new)
     }
+}
+
+/// The rank of the most specific of a route's hostnames that matches `host`.
+fn host_rank(route: &Route, host: &str) -> Option<HostRank> {
+    route.hostnames.iter().filter(|pattern| pattern.matches(host)).map(HostPattern::rank).max()
+}
+
+fn rewrites(rule: &Rule) -> impl Iterator<Item = &Filter> {
+    rule.filters.iter().filter(|filter| matches!(filter, Filter::Rewrite(_) | Filter::DynamicRewrite(_)))
 }
 
 /// A request that has been matched is UTF-8.

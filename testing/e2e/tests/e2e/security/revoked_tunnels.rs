@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use portcullis_e2e::manifests::{http_gateway, route, secret, secured_route, service};
+use portcullis_e2e::manifests::{http_gateway, route, route_with_rules, secret, secured_route, service};
 use portcullis_e2e::{Engine, Engines};
 use portcullis_testkit::backend;
 
@@ -12,6 +12,8 @@ use portcullis_testkit::backend;
 const ANN: &str = "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n";
 const BOB: &str = "bob:{SHA}JfOwpCDy5ASLqp0M24rdutzyYk8=\n";
 const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\n";
+const TO_APP: &str = "backendRefs: [{name: app, port: 80}]";
+const TO_LANDING: &str = "backendRefs: [{name: landing, port: 80}]";
 
 fn first_line_of_head(stream: &TcpStream) -> String {
     let lines = BufReader::new(stream).lines().map(Result::unwrap);
@@ -48,10 +50,38 @@ fn allowing(networks: &str) -> String {
 /// The name of a route, and its objects before and after.
 type Edit = (&'static str, String, String);
 
-fn revoking_edits() -> [Edit; 7] {
+/// A route for the path `/NAME` of these hosts. `destination` has further fields of its rule.
+fn for_hosts(name: &str, hostnames: &str, destination: &str) -> String {
+    let rule = format!("{{matches: [{{path: {{value: /NAME}}}}], {destination}}}");
+    route_with_rules(name, &rule).replace("spec: {", &format!("spec: {{hostnames: [{hostnames}], "))
+}
+
+/// The deletion of a route for `a.test`, after which a route for these hosts takes its requests.
+fn deleted_beside(name: &'static str, hostnames: &str, destination: &str) -> Edit {
+    let broader = for_hosts("NAME-broader", hostnames, destination);
+    (name, for_hosts("NAME", "a.test", TO_APP) + &broader, broader)
+}
+
+fn revoking_edits() -> [Edit; 13] {
     let plain = || route("NAME", "");
+    let rewrite = "filters: [{type: URLRewrite, urlRewrite: {hostname: public.test}}]";
+    let with_shared_match = |name: &str, path: &str, destination: &str| {
+        let matches = format!("matches: [{{path: {{value: {path}}}}}, {{path: {{value: /NAME-shared}}}}]");
+        route_with_rules(name, &format!("{{{matches}, {destination}}}"))
+    };
+    let sharing = with_shared_match("NAME-broader", "/NAME, type: RegularExpression", TO_LANDING);
     [
         ("deleted", plain(), String::new()),
+        deleted_beside("beside-wildcard", "'*.test'", TO_LANDING),
+        deleted_beside("beside-any-host", "", TO_LANDING),
+        deleted_beside("beside-other-port", "'*.test'", "backendRefs: [{name: app, port: 81}]"),
+        deleted_beside(
+            "beside-no-weight",
+            "'*.test'",
+            "backendRefs: [{name: landing, port: 80}, {name: app, port: 80, weight: 0}]",
+        ),
+        deleted_beside("beside-rewrite", "'*.test'", &format!("{TO_APP}, {rewrite}")),
+        ("beside-other-match", with_shared_match("NAME", "/NAME, type: Exact", TO_APP) + &sharing, sharing),
         ("password", plain(), with_users(BOB)),
         ("changed-password", with_users(ANN), with_users(&BOB.replace("bob", "ann"))),
         ("removed-key", with_keys(&[("a", "one"), ("b", "two")]), with_keys(&[("b", "two")])),
@@ -66,8 +96,11 @@ fn revoking_edits() -> [Edit; 7] {
     ]
 }
 
-fn harmless_edits() -> [Edit; 7] {
+fn harmless_edits() -> [Edit; 10] {
     [
+        ("moved", for_hosts("NAME", "a.test", TO_APP), for_hosts("NAME-new", "a.test, b.test", TO_LANDING)),
+        ("narrowed", for_hosts("NAME", "'*.test'", TO_APP), for_hosts("NAME-new", "a.test", TO_LANDING)),
+        deleted_beside("beside-same-backend", "'*.test'", TO_APP),
         ("renamed", with_users(ANN), with_users(ANN).replace("name: NAME", "name: new-name")),
         ("edited", route("NAME", ""), route("NAME", "timeouts: {request: 9s}")),
         ("further-user", with_users(ANN), with_users(&[ANN, BOB].concat())),
@@ -85,11 +118,12 @@ fn a_websocket_is_closed_only_if_it_has_lost_its_route_or_lacks_a_protection() {
         write!(stream, "HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}\r\n").unwrap();
         let _ = std::io::copy(&mut &stream, &mut &stream);
     });
-    let edits = [revoking_edits(), harmless_edits()].concat();
+    let edits = [&revoking_edits()[..], &harmless_edits()].concat();
     let before: String = edits.iter().map(|(name, before, _)| before.replace("NAME", name)).collect();
     let after: String = edits.iter().map(|(name, _, after)| after.replace("NAME", name)).collect();
     let last = route("last", "");
-    let manifests = |_, port| http_gateway(port) + &service("app", app.port()) + &before + &last;
+    let services = service("app", app.port()) + &service("landing", app.port());
+    let manifests = |_, port| http_gateway(port) + &services + &before + &last;
     let engines =
         Engines::start_each(&[Engine::Native], |_| vec!["--limit=revoked-client-time=200ms"], manifests)
             .unwrap();
