@@ -22,6 +22,9 @@ use crate::{
 #[doc(hidden)]
 pub const FORWARD_AUTH_ANNOTATION: &str = "portcullis.dev/forward-auth";
 
+/// The annotation of a SecurityPolicy that lets requests skip its authentication: `all`, or a list of addresses and networks.
+pub const SKIP_AUTHENTICATION_ANNOTATION: &str = "portcullis.dev/skip-authentication";
+
 object! {
     /// The spec of a SecurityPolicy.
     pub struct SecurityPolicySpec {

@@ -11,6 +11,7 @@ use portcullis_http1::RequestHead;
 use portcullis_model::{ClusterKey, Filter, FilterKind, FilterOrder, Listener, PathError, Retry};
 
 use crate::active::{ActiveFilters, FilterStates};
+use crate::authentication_skip::SkippableFilters;
 use crate::background::BackgroundFetch;
 use crate::context::{ChainScope, CompileContext, Services};
 use crate::ext_proc::EndpointPickerFilter;
@@ -30,6 +31,7 @@ pub struct Chain {
     /// The configuration of each of a rule's `filters`, to recognize it in the chain of a recomputed route.
     /// `None` for those that the listener implies.
     configs: Box<[Option<RuleFilter>]>,
+    skippable: Option<Box<SkippableFilters>>,
     router: RouterStep,
     services: Services,
     redirects_internally: bool,
@@ -90,6 +92,7 @@ impl Chain {
         let recomputes_route = configs.iter().flatten().any(|filter| filter.recomputes_route());
         Ok(Chain {
             filters: compiled.into(),
+            skippable: scope.rule.and_then(|rule| SkippableFilters::new(rule, &configs)),
             configs: configs.into_iter().map(|filter| RuleFilter::new(scope.rule?, filter?)).collect(),
             router,
             services: context.services,
@@ -178,6 +181,9 @@ impl Chain {
     /// it returns false and changes nothing.
     pub fn try_on_request(&self, request: &mut RequestHead, client: IpAddr) -> bool {
         let Some((last, earlier)) = self.filters.split_last() else { return true };
+        if self.skippable.is_some() {
+            return false;
+        }
         // Only the last may change the request, because a change could not be undone if a later filter needs the host.
         earlier.iter().all(|filter| filter.passes_unchanged(request))
             && last.try_on_request_head(request, client)
@@ -198,6 +204,11 @@ impl Chain {
         for (index, filter) in self.filters.iter().enumerate() {
             if let Some(earlier) = self.passed_earlier(index, states) {
                 earlier.restore_headers(host.request());
+                continue;
+            }
+            if let Some(skippable) = &self.skippable
+                && skippable.try_skip(index, host)
+            {
                 continue;
             }
             if self.recomputes_route {

@@ -15,6 +15,7 @@
 mod active;
 mod api_key_auth;
 mod attributes;
+mod authentication_skip;
 mod authorization;
 mod background;
 mod bandwidth_limit;

@@ -34,6 +34,8 @@ use crate::host::Host;
 use crate::request_values::{query_parameter, set_trusted_header, strip_scheme};
 use crate::state::SharedState;
 
+pub(crate) use self::cookies::remove_all as remove_cookies;
+
 /// The body of every 401, as in Envoy. The reason code tells the cause.
 const FAILURE_MESSAGE: &str = "OAuth flow failed.";
 

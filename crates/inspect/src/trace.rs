@@ -11,6 +11,7 @@
 
 mod access_control;
 mod action;
+mod authentication_skip;
 mod candidates;
 mod endpoint_picker;
 mod evaluation;
@@ -39,6 +40,7 @@ use portcullis_routing::{ListenerTable, Scheme};
 use crate::effective_policies::PolicyView;
 pub(crate) use access_control::{l4_protected_by, protected_by, request_check_policies};
 pub(crate) use action::{duration, filter_view, retry as retry_view};
+pub(crate) use authentication_skip::describe_skip;
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
 use evaluation::Arrival;
 pub use explainer::Explainer;
@@ -118,7 +120,7 @@ fn trace(
     if detail != Detail::Outcome {
         return evaluation::record(model, arrival, rule, explanation);
     }
-    action::record(model, listener, rule, &query.path, &query, explanation);
+    action::record(model, listener, rule, &query.path, &query, preparation::Client::Unspecified, explanation);
     if query.is_grpc() {
         explanation.convert_to_grpc();
     }

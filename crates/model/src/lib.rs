@@ -113,6 +113,8 @@ pub use protection::{
     ProtectionComparer, ProtectionLoss, Protections, Reach, Requirement, RequirementError, Requirements,
     list_items,
 };
+#[doc(hidden)]
+pub use protection::{AuthenticationSkip, ConditionalProtection, SkippingClients};
 pub use reason::Reason;
 pub use retry::{ResendPolicy, Retry, RetryOptions, RetryTrigger};
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};

@@ -19,6 +19,7 @@
 //! [`Rule::guaranteed_categories`]: crate::Rule::guaranteed_categories
 //! [`Rule::protections`]: crate::Rule::protections
 
+mod authentication_skip;
 mod authorization;
 mod backend_tls;
 mod category;
@@ -37,6 +38,7 @@ mod set;
 mod settings;
 mod snippets;
 
+pub use authentication_skip::{AuthenticationSkip, SkippingClients};
 pub use backend_tls::Encryption;
 pub use category::ProtectionCategory;
 pub use comparison::{ProtectionComparer, ProtectionLoss};
@@ -44,5 +46,5 @@ pub use exemptions::{Exemptions, list_items};
 pub use guarantees::ListenerGuards;
 pub use requirements::{Requirement, RequirementError, Requirements};
 pub use revocation::OpenRequest;
-pub use rules::Protection;
+pub use rules::{ConditionalProtection, Protection};
 pub use set::{Access, Protections, Reach};

@@ -78,7 +78,9 @@ impl RuleOptions {
 
     /// Those of them that only add filters.
     pub fn policies_of_filters(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
-        self.filter_policies.iter().filter(|policy| !policy.holds_extras())
+        self.filter_policies
+            .iter()
+            .filter(|policy| !policy.holds_extras() && !policy.holds_authentication_skip())
     }
 }
 

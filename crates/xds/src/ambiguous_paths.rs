@@ -50,7 +50,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherTyp
 use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMatcher};
-use portcullis_model::{Action, Listener, MAX_PATH_VARIANTS, Protection, Rule};
+use portcullis_model::{Action, ConditionalProtection, Listener, MAX_PATH_VARIANTS, Protection, Rule};
 use prost::Message;
 use prost::bytes::Bytes;
 
@@ -137,15 +137,7 @@ fn filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
 /// The metadata of a rule's routes: its protections, the paths that its authorization rules are stricter for, whether it
 /// responds without a backend, and its identity if it is of an Ingress. None if there is nothing to say.
 pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata> {
-    let protections = rule.protections().map(|protection| match protection {
-        Protection::Closed => flag("closed"),
-        Protection::ExternalAuth(auth) => flag(format!("auth/{}", names::digest(auth))),
-        Protection::Filter(filter) => flag(format!("{}/{}", filter.kind(), names::digest(filter))),
-        Protection::RateLimit { limit, paths } => {
-            let name = format!("limit/{}", names::digest(&(limit, paths)));
-            (name, paths.map_or(Kind::BoolValue(true), path_condition::encode))
-        }
-    });
+    let protections = rule.conditional_protections().map(protection_field);
     let is_local = !matches!(rule.action, Action::Forward(_));
     let restricted = rule.authorization().and_then(path_condition::restricted_paths);
     let restricted = restricted.map(|conditions| ("restricted".to_owned(), conditions));
@@ -158,6 +150,23 @@ pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata
         fields.push(("ingress".to_owned(), Kind::StringValue(identity)));
     }
     (!fields.is_empty()).then(|| Metadata::default().with(filter_name(listener), fields))
+}
+
+/// A name that is equal for equal protections, and the paths that the protection covers.
+fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
+    let (name, paths) = match conditional.protection {
+        Protection::Closed => flag("closed"),
+        Protection::ExternalAuth(auth) => flag(format!("auth/{}", names::digest(auth))),
+        Protection::Filter(filter) => flag(format!("{}/{}", filter.kind(), names::digest(filter))),
+        Protection::RateLimit { limit, paths } => {
+            let name = format!("limit/{}", names::digest(&(limit, paths)));
+            (name, paths.map_or(Kind::BoolValue(true), path_condition::encode))
+        }
+    };
+    match conditional.skipped_by {
+        Some(networks) => (format!("{name}/{}", names::digest(&networks)), paths),
+        None => (name, paths),
+    }
 }
 
 /// The metadata of a virtual host: the hostnames whose rules are not all protected alike. Only there is a path rejected for

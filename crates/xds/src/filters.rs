@@ -8,6 +8,7 @@
 
 mod api_key_auth;
 mod authentication;
+pub(crate) mod authentication_skip;
 pub(crate) mod authorization;
 mod basic_auth;
 pub(crate) mod body_limits;

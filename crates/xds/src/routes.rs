@@ -370,7 +370,7 @@ pub(crate) struct RuleContext<'m> {
     /// Whether requests arrive over TLS.
     pub(crate) tls: bool,
     pub(crate) listener: &'m Listener,
-    /// Whether any rule of the virtual host has routes recomputed.
+    /// Whether any rule of the virtual host has routes recomputed, or has skipping routes.
     pub(crate) recomputes_routes: bool,
     /// Whether the listener responds to a load balancer's probes.
     pub(crate) responds_to_probes: bool,

@@ -28,7 +28,7 @@ fn part_name(name: &str, index: usize) -> String {
 }
 
 /// Removes the filter's cookies from a request, including those with the number of a part or the slot of a login.
-pub(super) fn remove_all(names: &OidcCookieNames, request: &mut RequestHead) {
+pub(crate) fn remove_all(names: &OidcCookieNames, request: &mut RequestHead) {
     let is_variant = |name: &[u8], base: &str| match name.strip_prefix(base.as_bytes()) {
         Some([]) => true,
         Some([b'.', suffix @ ..]) => suffix.iter().all(u8::is_ascii_hexdigit),

@@ -61,6 +61,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
         page.row("route", &object(route));
     }
     page.list("filters", explanation.filters.iter().map(filter));
+    page.list("skips", explanation.skip_authentication.iter().map(|skip| skip.text()));
     page.list("timeouts", timeouts(explanation));
     page.list("retries", explanation.retry.iter().map(retry));
     page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));

@@ -1,10 +1,10 @@
-//! The annotations of routes where they have no effect: misspelt, on another kind, or as labels.
+//! The annotations of routes and policies where they have no effect: misspelt, on another kind, or as labels.
 
 use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_api::http_route::{
     ERROR_PAGES_ANNOTATION, KEEP_ACCEPT_ENCODING_ANNOTATION, MAX_BODY_SIZE_ANNOTATION,
 };
-use portcullis_api::security_policy::FORWARD_AUTH_ANNOTATION;
+use portcullis_api::security_policy::{FORWARD_AUTH_ANNOTATION, SKIP_AUTHENTICATION_ANNOTATION};
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_store::Store;
@@ -12,7 +12,7 @@ use portcullis_store::Store;
 use super::rules::ANNOTATION_WITHOUT_EFFECT;
 
 /// Each annotation, with the kinds that read it.
-const ANNOTATIONS: [(&str, &[Kind]); 7] = [
+const ANNOTATIONS: [(&str, &[Kind]); 8] = [
     (FORWARD_AUTH_ANNOTATION, &[Kind::SecurityPolicy]),
     (ERROR_PAGES_ANNOTATION, HTTP_ROUTES),
     (KEEP_ACCEPT_ENCODING_ANNOTATION, HTTP_ROUTES),
@@ -32,6 +32,7 @@ const ANNOTATIONS: [(&str, &[Kind]); 7] = [
     ),
     (REQUIRE_EXCEPT_ANNOTATION, &[Kind::Gateway, Kind::ListenerSet]),
     (ADDRESS_NAMESPACES_ANNOTATION, &[Kind::GatewayClass, Kind::Gateway, Kind::ListenerSet]),
+    (SKIP_AUTHENTICATION_ANNOTATION, &[Kind::SecurityPolicy]),
 ];
 const HTTP_ROUTES: &[Kind] = &[Kind::HttpRoute, Kind::GrpcRoute];
 /// The edit distance up to which a key counts as a misspelling.
@@ -46,7 +47,7 @@ fn lint_object(object: &Object) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     for (field, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
         for (key, _) in entries.iter().flatten() {
-            let nearest = nearest_within(MAX_TYPOS, key, ANNOTATIONS.into_iter().map(|(name, _)| name));
+            let nearest = nearest_annotation(key);
             let Some((meant, kinds)) = ANNOTATIONS.into_iter().find(|(name, _)| Some(*name) == nearest)
             else {
                 continue;
@@ -64,4 +65,13 @@ fn lint_object(object: &Object) -> Vec<Diagnostic> {
         }
     }
     found
+}
+
+/// The annotation that a key is, or was meant to be.
+fn nearest_annotation(key: &str) -> Option<&'static str> {
+    // Abbreviations such as `skip-auth`, and the name without its prefix, are too far away to count as typos.
+    if key.starts_with("portcullis.dev/skip-") || key == "skip-authentication" {
+        return Some(SKIP_AUTHENTICATION_ANNOTATION);
+    }
+    nearest_within(MAX_TYPOS, key, ANNOTATIONS.into_iter().map(|(name, _)| name))
 }

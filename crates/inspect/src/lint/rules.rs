@@ -78,7 +78,7 @@ rules! {
         "check that instance and its node, or replace it";
     BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",
         "lower it, and limit large uploads with the route's annotation portcullis.dev/max-body-size, unless the proxy runs with a higher --limit copied-bytes";
-    ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation for routes is misspelt or in the wrong place, so it has no effect",
+    ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation is misspelt or in the wrong place, so it has no effect",
         "write it in metadata.annotations of each object that it is meant for";
     PROBES_PER_HOST = "PC0742" Info: "a backend's health check is repeated for each hostname of its routes",
         "set healthCheck.active.http.hostname in the BackendTrafficPolicy, so that the routes share one probe";

@@ -158,6 +158,8 @@ fn an_annotation_for_routes_is_reported_where_it_has_no_effect() {
         ("r", "annotations", "portcullis.dev/maxBodySize", Some(route)),
         ("r", "labels", "portcullis.dev/error-pages", Some(route)),
         ("a", "annotations", "portcullis.dev/max-body-size", Some("Service/default/a")),
+        ("r", "annotations", "portcullis.dev/skip-authentication", Some(route)),
+        ("r", "annotations", "portcullis.dev/skip-auth", Some(route)),
     ] {
         let metadata = format!("metadata: {{name: {name}, {field}: {{{key}: 1Mi}}}}");
         let text = gateway(HTTP).replace(&format!("metadata: {{name: {name}}}"), &metadata);

@@ -8,9 +8,22 @@ use portcullis_model::{
     ProtectionCategory, Rule,
 };
 
+use super::authentication_skip::is_skipped;
+use super::preparation::Client;
+
 /// What controls access to a rule on a listener: the policies that can deny a request access, and for each ExternalAuth filter the
 /// kind `ExternalAuth` with the namespace and name of its service. `None` if the rule lets no request pass.
 pub(crate) fn protected_by(listener: &Listener, rule: &Rule, is_preflight: bool) -> Option<BTreeSet<Origin>> {
+    protected_without(listener, rule, is_preflight, |filter| is_skipped(rule, filter, Client::Unspecified))
+}
+
+/// Like [`protected_by`], without the filters that the request skips.
+pub(super) fn protected_without(
+    listener: &Listener,
+    rule: &Rule,
+    is_preflight: bool,
+    is_skipped: impl Fn(&Filter) -> bool,
+) -> Option<BTreeSet<Origin>> {
     // The protections of a direct response run before it, whatever its status.
     if matches!(rule.action, Action::Fail(_)) && rule.denies_every_request() {
         return None;
@@ -18,6 +31,7 @@ pub(crate) fn protected_by(listener: &Listener, rule: &Rule, is_preflight: bool)
     // The CORS filter responds to a preflight request, so the filters after it do not run.
     let runs = |filter: &&Filter| !(is_preflight && matches!(filter, Filter::Cors(_)));
     let filters = listener.filter_chain(rule, None).rule.into_iter().take_while(runs);
+    let filters = filters.filter(|filter| !is_skipped(filter));
     let mut protections: BTreeSet<Origin> = filters.flat_map(|filter| origins(filter, rule)).collect();
     if let ListenerFilters::Ask(filters) = &listener.filters {
         protections.extend(filters.iter().map(auth_service));

@@ -11,11 +11,13 @@ use portcullis_model::{
     Retry, RewriteUrl, Rule, Selection, Substitution, Target, WeightedBackend,
 };
 
+use super::authentication_skip::{SkipView, is_skipped};
 use super::explanation::{
     BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, Object, Outcome,
     RetryView, TimeoutsView, TopologyHint,
 };
 use super::matching::RuleMatch;
+use super::preparation::Client;
 use super::query::RequestQuery;
 use super::{
     access_control, endpoint_picker, extension_filters, ingress_filters, policy_filters, security_filters,
@@ -42,15 +44,20 @@ pub(super) fn record(
     found: RuleMatch<'_>,
     matched_path: &str,
     query: &RequestQuery,
+    client: Client,
     explanation: &mut Explanation,
 ) {
     let rule = found.rule();
     explanation.set_rule(&found.matched);
     explanation.served_by = Some((Arc::clone(listener), Arc::clone(rule)));
-    explanation.protected_by = access_control::protected_by(listener, rule, found.is_preflight);
+    let skips = |filter: &Filter| is_skipped(rule, filter, client);
+    explanation.protected_by = access_control::protected_without(listener, rule, found.is_preflight, skips);
     let prefix_len = found.matched.prefix_len();
     let url = Url { authority: query.authority(), path: &query.path, matched_path, prefix_len };
-    explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);
+    let mut filters = listener.filter_chain(rule, None).rule;
+    filters.retain(|filter| !skips(filter));
+    explanation.filters = url.views(&filters, query);
+    explanation.skip_authentication = SkipView::new(rule, client);
     explanation.timeouts = timeouts(rule);
     explanation.retry = rule.retry.as_deref().map(retry);
     let policies = rule.options.iter().flat_map(|options| options.effective_policies());

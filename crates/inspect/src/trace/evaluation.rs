@@ -25,6 +25,7 @@ use portcullis_routing::ListenerTable;
 use self::host::SimulatedHost;
 use self::snippets::Marker;
 use self::unknown_inputs::UnknownInputs;
+use super::authentication_skip::is_skipped;
 use super::explanation::{EarlierRule, Explanation, Rejection};
 use super::matching::RuleMatch;
 use super::preparation::QuerySource;
@@ -117,7 +118,16 @@ pub(super) fn record<'t>(
         apply_forwarded_host(rule, arrival.received, evaluation.host.request());
     }
     let query = evaluation.host.query();
-    action::record(model, arrival.table.listener(), evaluation.host.rule, &matched_path, &query, explanation);
+    let client = arrival.source.client;
+    action::record(
+        model,
+        arrival.table.listener(),
+        evaluation.host.rule,
+        &matched_path,
+        &query,
+        client,
+        explanation,
+    );
     // The later protections do not cover what a filter serves before them. An error serves nothing.
     if matches!(&stop, Some(Stop::Reply(reply)) if response::is_served(reply)) {
         explanation.protected_by = evaluation.protections_met_since(chain_start);
@@ -191,6 +201,10 @@ impl<'t> Evaluation<'t> {
             if passed.contains(&filter) {
                 continue;
             }
+            if is_skipped(rule, filter, self.arrival.source.client) {
+                self.skip(filter);
+                continue;
+            }
             self.met.push(filter);
             let result = self.apply(filter).and_then(|()| self.host.has_route_changed());
             if let Err(stop) = result {
@@ -215,7 +229,8 @@ impl<'t> Evaluation<'t> {
     fn protections_met_since(&self, start: usize) -> Option<BTreeSet<Origin>> {
         let filters = self.met.iter().skip(start).copied().cloned().collect();
         let rule = Rule { filters, ..Rule::clone(self.host.rule.rule()) };
-        access_control::protected_by(self.listener(), &rule, self.host.rule.is_preflight)
+        // The request has not met the filters that it skips.
+        access_control::protected_without(self.listener(), &rule, self.host.rule.is_preflight, |_| false)
     }
 
     /// The proxy decides this outside the chain.

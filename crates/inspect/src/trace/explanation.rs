@@ -81,6 +81,9 @@ pub struct Explanation {
     pub matched: Option<MatchView>,
     /// The rule's filters, in the order in which they run.
     pub filters: Vec<FilterView>,
+    /// The clients that skip the rule's authentication.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) skip_authentication: Option<super::authentication_skip::SkipView>,
     /// The rule's timeouts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<TimeoutsView>,
@@ -601,6 +604,7 @@ impl Explanation {
             rule: None,
             matched: None,
             filters: Vec::new(),
+            skip_authentication: None,
             timeouts: None,
             retry: None,
             policies: Vec::new(),

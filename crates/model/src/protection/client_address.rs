@@ -25,7 +25,8 @@ fn categories_by_address(protections: &Protections) -> impl Iterator<Item = Prot
         Filter::Directives(directives) => snippets::denies_by_address(directives),
         _ => rate_limits::goes_by_address(filter),
     };
-    protections.filters.iter().filter(reads_address).filter_map(Filter::enforced_category)
+    let skipped = protections.skipping.is_some().then_some(ProtectionCategory::Authentication);
+    protections.filters.iter().filter(reads_address).filter_map(Filter::enforced_category).chain(skipped)
 }
 
 fn trusts_more_proxy_headers(old: &ClientOptions, new: &ClientOptions) -> bool {

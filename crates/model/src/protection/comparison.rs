@@ -123,6 +123,7 @@ fn weakened_categories(old: &Protections, new: &Protections) -> BTreeSet<Protect
     use ProtectionCategory::{Authentication, BackendTls, ClientCertificate, Extension, RateLimit, Snippet};
     let checks = [
         (Authentication, has_fewer(Authentication, &old.filters, &new.filters)),
+        (Authentication, skips_more_authentication(old, new)),
         (Extension, has_fewer(Extension, &old.filters, &new.filters)),
         (RateLimit, rate_limits::limit_less(&old.filters, &new.filters)),
         (Snippet, snippets::deny_less(&old.filters, &new.filters)),
@@ -147,6 +148,18 @@ fn has_fewer(category: ProtectionCategory, old: &[Filter], new: &[Filter]) -> bo
     let old = kinds(old);
     let new = kinds(new);
     new.len() < old.len() && new.iter().all(|kind| old.contains(kind))
+}
+
+/// Whether a client in the networks that skip authentication passes fewer checks than it used to.
+fn skips_more_authentication(old: &Protections, new: &Protections) -> bool {
+    let Some(now) = &new.skipping else { return false };
+    let required_before = match &old.skipping {
+        Some(before) if client_address::covers(before.networks.as_slice(), now.networks.as_slice()) => {
+            &before.remaining
+        }
+        Some(_) | None => &old.filters,
+    };
+    has_fewer(ProtectionCategory::Authentication, required_before, &now.remaining)
 }
 
 /// The categories of the edited filters whose successors are all weaker.

@@ -33,6 +33,7 @@ impl Rule {
     #[must_use]
     pub fn guaranteed_categories(&self, listener: &ListenerGuards) -> BTreeSet<ProtectionCategory> {
         let mut categories = listener.0.clone();
+        let is_public = self.authentication_skip().is_some_and(|skip| skip.clients.is_public());
         for filter in self.filters.iter().chain(common_filters(self.backends())) {
             match filter {
                 Filter::Authorization(rules) | Filter::AddressFilter(rules) => {
@@ -41,6 +42,7 @@ impl Rule {
                 Filter::BodyLimit(_) | Filter::RequestBuffer(_) => {
                     categories.insert(ProtectionCategory::BodyLimit);
                 }
+                _ if is_public && self.may_skip(filter) => {}
                 _ if self.can_be_bypassed(filter) => {}
                 _ => categories.extend(filter.enforced_category()),
             }

@@ -19,8 +19,10 @@ pub(super) fn left_to_clients(old: &Protections, new: &Protections) -> Vec<Prote
     if !old.forwards || !new.forwards {
         return categories;
     }
-    let kept = identity_headers(&new.filters);
-    if identity_headers(&old.filters).iter().any(|name| !kept.contains(name) && !is_replaced(name, new)) {
+    // A skipped filter still removes the client's headers.
+    let kept = [identity_headers(&new.filters), identity_headers(&new.skipped)].concat();
+    let trusted = [identity_headers(&old.filters), identity_headers(&old.skipped)].concat();
+    if trusted.iter().any(|name| !kept.contains(name) && !is_replaced(name, new)) {
         categories.push(ProtectionCategory::Authentication);
     }
     let described_certificate = old.validation.is_some() && xfcc_mode(old) == XfccMode::SanitizeSet;
@@ -49,29 +51,32 @@ fn has_forgeable_condition(old: &Protections, new: &Protections) -> bool {
 fn identity_headers(filters: &[Filter]) -> Vec<String> {
     let mut names: Vec<&str> = Vec::new();
     for filter in filters {
-        match filter {
-            Filter::Auth(auth) => names.extend(auth.listed_response_headers().iter().map(HeaderName::as_str)),
-            Filter::ApiKeyAuth(auth) => names.extend(auth.client_id_header.iter().map(HeaderName::as_str)),
-            Filter::BasicAuth(auth) => names.extend(auth.username_header.iter().map(HeaderName::as_str)),
-            Filter::Jwt(jwt) => names.extend(jwt.claim_headers().map(HeaderName::as_str)),
-            Filter::Oidc(oidc) => {
-                names.extend(oidc.id_token_header.iter().map(HeaderName::as_str));
-                if oidc.forward_access_token {
-                    names.push(AUTHORIZATION);
-                }
+        names.extend(set_by(filter));
+        if let Filter::ForwardAuth(auth) = filter {
+            for (variable, _) in &auth.variables {
+                let part = TemplatePart::Variable(variable.clone());
+                let using = proxy_headers(filters).filter(|(_, value)| value.0.contains(&part));
+                names.extend(using.map(|(name, _)| name.as_str()));
             }
-            Filter::ForwardAuth(auth) => {
-                names.extend(auth.response_headers.iter().map(HeaderName::as_str));
-                for (variable, _) in &auth.variables {
-                    let part = TemplatePart::Variable(variable.clone());
-                    let using = proxy_headers(filters).filter(|(_, value)| value.0.contains(&part));
-                    names.extend(using.map(|(name, _)| name.as_str()));
-                }
-            }
-            _ => {}
         }
     }
     names.into_iter().map(|name| name.replace('_', "-")).collect()
+}
+
+/// The identity headers that one filter sets itself.
+pub(super) fn set_by(filter: &Filter) -> Vec<&str> {
+    match filter {
+        Filter::Auth(auth) => auth.listed_response_headers().iter().map(HeaderName::as_str).collect(),
+        Filter::ApiKeyAuth(auth) => auth.client_id_header.iter().map(HeaderName::as_str).collect(),
+        Filter::BasicAuth(auth) => auth.username_header.iter().map(HeaderName::as_str).collect(),
+        Filter::Jwt(jwt) => jwt.claim_headers().map(HeaderName::as_str).collect(),
+        Filter::Oidc(oidc) => {
+            let access_token = oidc.forward_access_token.then_some(AUTHORIZATION);
+            oidc.id_token_header.iter().map(HeaderName::as_str).chain(access_token).collect()
+        }
+        Filter::ForwardAuth(auth) => auth.response_headers.iter().map(HeaderName::as_str).collect(),
+        _ => Vec::new(),
+    }
 }
 
 fn proxy_headers(filters: &[Filter]) -> impl Iterator<Item = &(HeaderName, Template)> {

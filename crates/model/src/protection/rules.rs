@@ -45,21 +45,55 @@ impl Protection<'_> {
     }
 }
 
+/// A protection that some clients may skip. It is another protection than the same filter with other such clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct ConditionalProtection<'r> {
+    /// The protection.
+    pub protection: Protection<'r>,
+    /// The networks whose clients skip it, as text that is equal for equal networks.
+    pub skipped_by: Option<&'r str>,
+}
+
+impl<'r> ConditionalProtection<'r> {
+    fn for_everyone(protection: Protection<'r>) -> ConditionalProtection<'r> {
+        ConditionalProtection { protection, skipped_by: None }
+    }
+}
+
 impl Rule {
     /// The protections of the rule and of its backends. Both engines and `explain` take them from here.
     pub fn protections(&self) -> impl Iterator<Item = Protection<'_>> {
-        self.access_controls().chain(self.filters.iter().flat_map(rate_limits))
+        self.conditional_protections().map(|conditional| conditional.protection)
     }
 
     /// The protections that no proxy may go without: all but the rate limits of policies.
     pub fn access_controls(&self) -> impl Iterator<Item = Protection<'_>> {
+        self.conditional_access_controls().map(|control| control.protection)
+    }
+
+    /// Its [`protections`](Rule::protections), each with the clients that skip it.
+    #[doc(hidden)]
+    pub fn conditional_protections(&self) -> impl Iterator<Item = ConditionalProtection<'_>> {
+        let limits = self.filters.iter().flat_map(rate_limits).map(ConditionalProtection::for_everyone);
+        self.conditional_access_controls().chain(limits)
+    }
+
+    /// Its [`access_controls`](Rule::access_controls), each with the clients that skip it.
+    #[doc(hidden)]
+    pub fn conditional_access_controls(&self) -> impl Iterator<Item = ConditionalProtection<'_>> {
         let backends = self.backends();
         let filters = self.filters.iter().chain(backends.iter().flat_map(|backend| &backend.filters));
-        let from_filters = filters.filter_map(|filter| match filter {
-            Filter::Auth(auth) => Some(Protection::ExternalAuth(auth)),
-            _ => filter.is_access_control().then_some(Protection::Filter(filter)),
+        let from_filters = filters.filter_map(|filter| {
+            let protection = match filter {
+                _ if !filter.is_access_control() || self.is_skipped_by_all(filter) => return None,
+                Filter::Auth(auth) => Protection::ExternalAuth(auth),
+                _ => Protection::Filter(filter),
+            };
+            Some(ConditionalProtection { protection, skipped_by: self.skip_condition(filter) })
         });
-        self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
+        let closed = self.denies_every_request().then_some(Protection::Closed);
+        closed.into_iter().map(ConditionalProtection::for_everyone).chain(from_filters)
     }
 
     /// The categories that its policies configure. A rule that fails every request has no filters, but gets these once it
@@ -70,6 +104,7 @@ impl Rule {
         let is_configured = |kind: &FilterKind| {
             let mut fields = policies().flat_map(|policy| &policy.fields);
             kind.policy_field().is_some_and(|prefix| fields.any(|field| field.path.starts_with(prefix)))
+                && !self.always_skips(*kind)
         };
         let kinds = FilterKind::VARIANTS.iter().copied().filter(is_configured);
         kinds.filter_map(FilterKind::protection_category).collect()
@@ -92,13 +127,14 @@ impl Rule {
     #[must_use]
     pub fn lacks_protection_of(&self, path: &str, other: &Rule, other_path: &str) -> bool {
         let forwards = matches!(self.action, Action::Forward(_));
-        let is_required = |protection: &Protection<'_>| {
+        let is_required = |ConditionalProtection { protection, .. }: &ConditionalProtection<'_>| {
             (forwards || !matches!(protection, Protection::RateLimit { .. })) && protection.covers(other_path)
         };
-        let is_present =
-            |required: Protection<'_>| required.covers(path) && self.protections().any(|own| own == required);
-        let has_all =
-            other.protections().filter(is_required).all(is_present) && self.has_authorized_backends_of(other);
+        let is_present = |required: ConditionalProtection<'_>| {
+            required.protection.covers(path) && self.conditional_protections().any(|own| own == required)
+        };
+        let has_all = other.conditional_protections().filter(is_required).all(is_present)
+            && self.has_authorized_backends_of(other);
         !self.denies_every_request() && !has_all
     }
 
@@ -125,7 +161,7 @@ impl Rule {
         let authorizes_paths = self.authorization().is_some_and(AuthorizationRules::depends_on_path);
         !limits_paths
             && !authorizes_paths
-            && self.protections().eq(other.protections())
+            && self.conditional_protections().eq(other.conditional_protections())
             && self.has_authorized_backends_of(other)
     }
 

@@ -1,13 +1,15 @@
 //! All that a request or a connection must pass.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::ProtectionCategory;
 use super::backend_tls::{BackendConnections, ClientStream};
 use crate::{
-    Action, AuthorizationRules, ClientMode, ClientOptions, ClientValidation, Filter, FilterKinds,
-    HostPattern, L4Route, Listener, ListenerFilters, ListenerProtocol, Model, Rule, WeightedBackend,
+    Action, AuthorizationRules, ClientMode, ClientNetworks, ClientOptions, ClientValidation, Filter,
+    FilterKinds, HostPattern, L4Route, Listener, ListenerFilters, ListenerProtocol, Model, Rule,
+    SkippingClients, WeightedBackend,
 };
 
 /// The protections that a request or a connection must pass. The default is that of a request which no rule takes.
@@ -17,6 +19,10 @@ use crate::{
 pub struct Protections {
     /// Those of the listener and the rule, also the ones that protect nothing: they may replace a client's headers.
     pub(super) filters: Vec<Filter>,
+    /// The rule's filters that the request skips. They are not among `filters`.
+    pub(super) skipped: Vec<Filter>,
+    /// The clients that skip some of `filters`, if the set is not that of one client.
+    pub(super) skipping: Option<SkippingNetworks>,
     /// The listener's validation of client certificates.
     pub(super) validation: Option<Arc<ClientValidation>>,
     /// That of the request's host.
@@ -32,6 +38,14 @@ pub struct Protections {
     is_closed: bool,
     is_denial: bool,
     redirects_to_https: bool,
+}
+
+/// The networks whose clients skip authentication.
+#[derive(Clone, Debug)]
+pub(super) struct SkippingNetworks {
+    pub(super) networks: ClientNetworks,
+    /// The filters that these clients still have to pass.
+    pub(super) remaining: Vec<Filter>,
 }
 
 /// What a request gets if it passes its protections.
@@ -63,6 +77,28 @@ impl Protections {
     /// Those of the requests that `rule` takes on `listener`, without [backend TLS](Self::with_backend_tls).
     #[must_use]
     pub fn of_request(listener: &Listener, rule: &Rule) -> Protections {
+        match rule.authentication_skip().map(|skip| skip.clients) {
+            Some(clients) if clients.is_public() => {
+                Protections::of_filters(listener, rule, |it| rule.may_skip(it))
+            }
+            Some(SkippingClients::Networks(networks)) => {
+                let remaining = Protections::of_filters(listener, rule, |it| rule.may_skip(it)).filters;
+                let skipping = Some(SkippingNetworks { networks, remaining });
+                Protections { skipping, ..Protections::of_filters(listener, rule, |_| false) }
+            }
+            Some(SkippingClients::All) | None => Protections::of_filters(listener, rule, |_| false),
+        }
+    }
+
+    /// Like [`of_request`](Self::of_request), for one client. `address` is `None` if the client's address cannot be read.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn of_client(listener: &Listener, rule: &Rule, address: Option<IpAddr>) -> Protections {
+        let skips = rule.authentication_skip().is_some_and(|skip| skip.clients.contains(address));
+        Protections::of_filters(listener, rule, |filter| skips && rule.may_skip(filter))
+    }
+
+    fn of_filters(listener: &Listener, rule: &Rule, is_skipped: impl Fn(&Filter) -> bool) -> Protections {
         let mut protections = Protections::of_listener(listener);
         match &listener.filters {
             ListenerFilters::Ask(auths) => {
@@ -70,7 +106,14 @@ impl Protections {
             }
             ListenerFilters::Fail(_) => protections.add_denial(),
         }
-        protections.filters.extend(rule.filters.iter().chain(common_filters(rule.backends())).cloned());
+        for filter in rule.filters.iter().chain(common_filters(rule.backends())) {
+            if is_skipped(filter) {
+                protections.skipped.push(filter.clone());
+            } else {
+                protections.filters.push(filter.clone());
+            }
+        }
+
         protections.is_closed |= rule.denies_every_request();
         protections.is_denial |= rule.is_denial();
         protections.forwards = matches!(rule.action, Action::Forward(_));

@@ -33,6 +33,8 @@ struct MatchedRequest {
     head: RequestHead,
     scheme: Scheme,
     client: IpAddr,
+    /// Whether a trusted proxy has named a client whose address cannot be read. `client` is then that proxy.
+    is_client_unknown: bool,
     listener: Local<Listener>,
     route: Arc<Route>,
     rule: Arc<Rule>,
@@ -50,6 +52,7 @@ impl<D> Exchange<'_, D> {
             head: self.scratch.request.clone(),
             scheme: if self.ctx.client.tls_listener.is_some() { Scheme::Https } else { Scheme::Http },
             client: self.record.client.ip().to_canonical(),
+            is_client_unknown: self.record.is_client_unknown,
             listener: matched.listener.clone(),
             route: Arc::clone(matched.entry.route()),
             rule: Arc::clone(matched.entry.rule()),
@@ -110,8 +113,9 @@ impl MatchedRequest {
             return false;
         }
 
-        let passed = Protections::of_request(&self.listener, &self.rule);
-        !Protections::of_request(listener, rule).revokes(&passed, self)
+        let address = if self.is_client_unknown { None } else { Some(self.client) };
+        let passed = Protections::of_client(&self.listener, &self.rule, address);
+        !Protections::of_client(listener, rule, address).revokes(&passed, self)
     }
 
     /// Whether the action of the rule that matches now lets the tunnel stay.

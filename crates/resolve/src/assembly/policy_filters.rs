@@ -3,6 +3,7 @@
 //!
 //! Each kind converts its own settings: see [`security_policy`] and [`extension_policy`].
 
+mod authentication_skip;
 mod routes;
 mod status;
 

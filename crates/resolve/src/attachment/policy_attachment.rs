@@ -26,6 +26,6 @@ pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
 pub(crate) use ancestors::{ancestors_of, capacity, is_backend_used, pool_status, xbackend_status};
 pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
 pub(crate) use covered_listeners::{CoveredListener, covered_listeners, l4_protocol};
-pub(crate) use provenance::{provenance, settings};
+pub(crate) use provenance::{provenance, settings, skip_annotation};
 pub(crate) use stack::{PolicyStack, merge_error};
 pub(crate) use status::{PolicyUse, policy_outcome};

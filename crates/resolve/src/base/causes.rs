@@ -354,6 +354,12 @@ causes! {
     SELECTOR_INVALID = "PC0463" Warning "",
         "a selector of the policy is invalid, so it selects more than intended",
         "correct its matchExpressions; until then it excludes nothing, so that no target is left unprotected";
+    SKIP_AUTHENTICATION_INVALID = "PC0468" Warning "InvalidAnnotation",
+        "the value of portcullis.dev/skip-authentication is invalid, so no request skips authentication",
+        "write all, or up to 256 addresses and networks with commas between them, such as 192.168.0.0/16, 2001:db8::1";
+    SKIP_AUTHENTICATION_UNUSED = "PC0469" Warning "IgnoredField",
+        "portcullis.dev/skip-authentication has no effect on a policy's authentication, or the policy has none",
+        "to skip the authentication of the Gateway's policy, set mergeType: StrategicMerge; otherwise remove the annotation";
     // HTTPRouteFilters, session persistence and experimental backends.
     ROUTE_FILTER_NOT_FOUND = "PC0470" Error "BackendNotFound",
         "the HTTPRouteFilter does not exist, so the requests that it applies to fail",

@@ -3,6 +3,7 @@
 mod cel;
 mod geo_ip;
 pub(crate) mod predicate;
+pub(super) mod shadow;
 mod unknown_client;
 
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType};
 use portcullis_model::{
-    AuthorizationAction, AuthorizationRule, AuthorizationRules, HeaderPrincipal, Invertible,
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, ClientNetworks, HeaderPrincipal, Invertible,
     JWT_METADATA_NAMESPACE, JwtPrincipal, PathMatch, Rule,
 };
 
@@ -68,6 +69,15 @@ pub(super) fn rbac_filter(name: &str, rules: &AuthorizationRules, context: &Rule
     let per_route = Some(any(&RbacPerRoute { rbac: Some(rbac) }));
     let config = SwitchedConfig { config: any(&Rbac::default()), per_route, per_host: None };
     EnvoyFilter { name: name.to_owned(), scope: Scope::VirtualHost, config }
+}
+
+/// True for a client whose address can be read, and is in these networks.
+pub(super) fn is_known_client_in(networks: &ClientNetworks, context: &RuleContext<'_>) -> Predicate {
+    let is_listed = predicate::client_in(networks.as_slice());
+    match unknown_client::predicate(&context.listener.client.client_ip) {
+        Some(is_unknown) => predicate::both(negated_if(true, is_unknown), is_listed),
+        None => is_listed,
+    }
 }
 
 /// A matcher for the rules. `action` gives the configuration of an action, from the name of its rule.

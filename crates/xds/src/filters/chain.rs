@@ -9,7 +9,7 @@
 //! change which rule matches, after Envoy has created the request's filters. So a virtual host has the filters of all
 //! its rules, disabled, and each route enables its own. Where there is no listener filter, filters that protect
 //! nothing are created only by their own routes ([`EnvoyFilter::with_settings`]). A rule that has routes recomputed
-//! ([`recompute`]) has the same effect on its virtual host as a listener filter.
+//! ([`recompute`]), or has skipping routes ([`authentication_skip`]), has the same effect on its virtual host as a listener filter.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +29,7 @@ use portcullis_model::{
 };
 use prost::Message;
 
+use super::authentication_skip::{self, SkipCondition, SkippableFilters};
 use super::authorization::is_geo_ip_lookup;
 use super::{
     dynamic_rewrite, external_auth, forwarding, implied, proxying, recompute, response_edits, route_guard,
@@ -43,7 +44,7 @@ use crate::values::{any, boolean, text};
 const PLACEHOLDER: &str = "portcullis.external_auth";
 
 /// A `typed_per_filter_config` map, by filter name.
-type PerFilterConfig = BTreeMap<String, Any>;
+pub(crate) type PerFilterConfig = BTreeMap<String, Any>;
 
 /// One Envoy HTTP filter.
 pub(super) struct EnvoyFilter {
@@ -156,7 +157,13 @@ pub(crate) fn for_virtual_host<'r>(
     if !is_route_final(context) && rules.clone().any(ambiguous_paths::is_needed_for) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
-    let mut rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| filters_in_order(rule, context)).collect();
+    let mut rule_filters = BTreeMap::new();
+    for rule in rules {
+        rule_filters.extend(filters_in_order(rule, SkippableFilters::on_ordinary_routes(rule), context));
+        if SkipCondition::new(rule).is_some() {
+            rule_filters.extend(filters_in_order(rule, SkippableFilters::Skipped, context));
+        }
+    }
     rule_filters.extend(implied_in_order(context.listener));
     if context.listener.moves(ImpliedFilter::HeaderMutation) {
         configs.extend([disable(LATE_HEADERS_FALLBACK)]);
@@ -174,8 +181,17 @@ pub(crate) fn for_virtual_host<'r>(
 
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
 pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
+    for_rule_with(rule, SkippableFilters::on_ordinary_routes(rule), context)
+}
+
+/// Like [`for_rule`], for the rule's skipping routes.
+pub(crate) fn for_skipping_routes(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
+    for_rule_with(rule, SkippableFilters::Skipped, context)
+}
+
+fn for_rule_with(rule: &Rule, skippable: SkippableFilters, context: &RuleContext<'_>) -> PerFilterConfig {
     let routing_filters = routing_filters(rule, context).map(|(_, filter)| filter);
-    let filters = routing_filters.chain(filters_in_order(rule, context).into_values());
+    let filters = routing_filters.chain(filters_in_order(rule, skippable, context).into_values());
     let mut configs = for_route(filters.collect(), context);
     configs.extend(secret_parameters::route_config(rule));
     configs
@@ -190,8 +206,8 @@ pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilte
     if rule.filters.iter().all(|filter| order.position(filter.kind()) >= cors) {
         return configs;
     }
-    let earlier =
-        filters_in_order(rule, context).into_iter().take_while(|((position, _), _)| *position < cors);
+    let filters = filters_in_order(rule, SkippableFilters::on_ordinary_routes(rule), context);
+    let earlier = filters.into_iter().take_while(|((position, _), _)| *position < cors);
     configs.extend(for_route(earlier.map(|(_, filter)| filter).collect(), context));
     configs
 }
@@ -231,7 +247,11 @@ fn disable(name: &str) -> (String, Any) {
 }
 
 /// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has none.
-fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
+fn filters_in_order(
+    rule: &Rule,
+    skippable: SkippableFilters,
+    context: &RuleContext<'_>,
+) -> BTreeMap<(usize, String), EnvoyFilter> {
     let mut filters_in_order = BTreeMap::new();
     let moves = &context.listener.tuning.filter_order;
     let is_plain = rule.filter_kinds().is_empty() && moves.is_empty() && rule.proxying().is_none();
@@ -244,7 +264,12 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
     sorted.retain(|filter| routing_oidc.is_none() || filter.kind() != FilterKind::Oidc);
     for same_kind in sorted.chunk_by(|one, next| one.kind() == next.kind()) {
         for (index, filter) in same_kind.iter().enumerate() {
-            for part in translator(filter).http_filters(index, rule, context) {
+            let parts = if skippable == SkippableFilters::Skipped && rule.may_skip(filter) {
+                authentication_skip::removals(filter, context)
+            } else {
+                translator(filter).http_filters(index, rule, context)
+            };
+            for part in parts {
                 let position = match filter {
                     Filter::Authorization(_) if is_geo_ip_lookup(&part) => {
                         order.implied_position(ImpliedFilter::GeoIp)
@@ -280,7 +305,11 @@ fn routing_filters(
     rule: &Rule,
     context: &RuleContext<'_>,
 ) -> impl Iterator<Item = ((usize, String), EnvoyFilter)> + use<> {
-    recompute::routing_filters(rule, context).into_iter().map(|(position, filter)| filter.at(position))
+    let mut filters = recompute::routing_filters(rule, context);
+    if let Some(condition) = SkipCondition::new(rule) {
+        filters.extend(condition.routing_filters(context).map(|filter| (usize::MAX, filter)));
+    }
+    filters.into_iter().map(|(position, filter)| filter.at(position))
 }
 
 /// The filters that a listener implies, with the keys of [`filters_in_order`].

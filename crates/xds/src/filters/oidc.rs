@@ -60,6 +60,12 @@ impl Translate for &OidcAuthentication {
     }
 }
 
+/// The filter that removes the policy's cookies from a request that skips the login.
+pub(super) fn cookie_removal(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> EnvoyFilter {
+    let key = names::digest(&oidc.cookies.names);
+    EnvoyFilter::script("skipped/oauth2_cookies", &key, cookie_script(oidc, &key, "remove"), context)
+}
+
 /// The script that runs one function of [`COOKIES`]. `key` is the digest of the filter.
 fn cookie_script(oidc: &OidcAuthentication, key: &str, function: &str) -> String {
     let names = lua_set(&oidc.cookies.names.all());

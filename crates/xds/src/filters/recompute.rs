@@ -63,7 +63,7 @@ pub(super) fn guard(kind: FilterKind, oidc: Option<&Filter>) -> EnvoyFilter {
 }
 
 /// A filter that runs a script on the routes that enable it. The script's context has the digest of `oidc`, or "".
-fn script(name: String, source: &str, oidc: Option<&Filter>) -> EnvoyFilter {
+pub(super) fn script(name: String, source: &str, oidc: Option<&Filter>) -> EnvoyFilter {
     const SCRIPT: &str = "script";
     let lua = Lua { source_codes: [(SCRIPT.to_owned(), text(source.to_owned()))].into(), ..Lua::default() };
     let context = [("oidc".to_owned(), oidc.map(names::digest).unwrap_or_default().into())];

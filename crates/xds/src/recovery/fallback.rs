@@ -170,7 +170,8 @@ pub(crate) fn protects_more(rule: &Rule, earlier: Option<&Rule>) -> bool {
     let fails = |rule: &Rule| matches!(rule.action, Action::Fail(_));
     let is_as_strict = |earlier: &Rule| {
         earlier.matches == rule.matches
-            && (fails(earlier) || earlier.access_controls().eq(rule.access_controls()))
+            && (fails(earlier)
+                || earlier.conditional_access_controls().eq(rule.conditional_access_controls()))
     };
     rule.has_access_control() && !earlier.is_some_and(is_as_strict)
 }

@@ -19,6 +19,8 @@ use super::matching::{self, route_match};
 use super::proto::{Action, Route};
 use super::ranked::RankedMatch;
 use super::{RuleContext, retry, split, timeouts, tracing, tunnels};
+use crate::filters::authentication_skip::SkipCondition;
+use crate::filters::chain::PerFilterConfig;
 use crate::filters::dynamic_rewrite::check as rewrite_check;
 use crate::filters::{
     self, HeaderSettings, RouterSettings, body_limits, chain, credential, custom_response, endpoint_picker,
@@ -34,9 +36,22 @@ const LOAD_REPORT_HEADERS: [&str; 3] =
 
 /// The routes of a match, to be tried in this order.
 pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
+    let ordinary = routes_with(chain::for_rule(ranked.rule, context), ranked, context);
+    let Some(condition) = SkipCondition::new(ranked.rule) else { return ordinary };
+
+    // A match tree relies on each skipping route being right before its ordinary one.
+    let skipping = routes_with(chain::for_skipping_routes(ranked.rule, context), ranked, context);
+    let pairs = skipping.into_iter().zip(ordinary);
+    pairs.flat_map(|(skipping, ordinary)| [condition.restrict(skipping), ordinary]).collect()
+}
+
+fn routes_with(
+    typed_per_filter_config: PerFilterConfig,
+    ranked: &RankedMatch<'_>,
+    context: &RuleContext<'_>,
+) -> Vec<Route> {
     let rule = &**ranked.rule;
     let envoy_match = ranked.restrict(route_match(ranked.matched));
-    let typed_per_filter_config = chain::for_rule(rule, context);
     let metadata = credential::with_placeholder(ambiguous_paths::rule_metadata(rule, context.listener), rule);
     let metadata = filters::external_auth::with_route_metadata(metadata, rule);
     let metadata = browser_pages::with_pages(metadata, rule);

@@ -17,6 +17,7 @@ use super::{
     rule, tree, virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
+use crate::filters::authentication_skip::SkipCondition;
 use crate::filters::{chain, forwarding, recompute, response_override};
 use crate::listeners::upgrades;
 use crate::patches::needs_route_lists;
@@ -101,8 +102,9 @@ impl Table<'_> {
                 let Scheme { tls, port_offset } = self.scheme;
                 let upstream_scope = self.upstream_scope;
                 let routes = group.routes.iter().flat_map(|host| host.routes());
-                let recomputes_routes =
-                    routes.flat_map(|route| &route.rules).any(|rule| recompute::is_requested(rule));
+                let recomputes_routes = routes
+                    .flat_map(|route| &route.rules)
+                    .any(|rule| recompute::is_requested(rule) || SkipCondition::new(rule).is_some());
                 let context = RuleContext {
                     hostname: pattern,
                     port_offset,

@@ -157,10 +157,15 @@ impl Entry {
 /// The entries of a route list. If a tree cannot express a route, its requests must not reach a later one, so all
 /// get 500.
 fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
-    let has_fraction =
-        |route: &Route| route.r#match.as_ref().is_some_and(|matched| matched.runtime_fraction.is_some());
-    // A weighted split is one entry: its routes with a threshold, and the next route, which has none.
-    routes.chunk_by(move |one, _| has_fraction(one)).map(|group| {
+    let shares_entry_with_next = |route: &Route| {
+        route
+            .r#match
+            .as_ref()
+            .is_some_and(|it| it.runtime_fraction.is_some() || !it.dynamic_metadata.is_empty())
+    };
+    // A weighted split is one entry: its routes with a threshold, and the next route, which has none. So are a route
+    // that skips authentication and its ordinary route.
+    routes.chunk_by(move |one, _| shares_entry_with_next(one)).map(|group| {
         match group.first().and_then(|route| Conditions::new(route.r#match.as_ref()?)) {
             Some(conditions) => Entry { conditions, action: action(group) },
             None => Entry { conditions: Conditions::everything(), action: action(&[rule::catch_all(500)]) },
@@ -168,14 +173,13 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
     })
 }
 
-/// Routes as a tree's action. The tree has evaluated their match, so only the weight threshold remains.
+/// Routes as a tree's action. The tree has evaluated their match, so only the weight threshold and the metadata remain.
 fn action(group: &[Route]) -> TypedExtensionConfig {
     let bare = |route: &Route| {
-        let fraction = route.r#match.as_ref().and_then(|matched| matched.runtime_fraction.clone());
-        Route {
-            r#match: Some(RouteMatch { runtime_fraction: fraction, ..matching::everything() }),
-            ..route.clone()
-        }
+        let mut bare = route.clone();
+        let RouteMatch { runtime_fraction, dynamic_metadata, .. } = bare.r#match.take().unwrap_or_default();
+        bare.r#match = Some(RouteMatch { runtime_fraction, dynamic_metadata, ..matching::everything() });
+        bare
     };
     let typed_config = match group {
         [only] => any(&bare(only)),

@@ -15,6 +15,7 @@ mod oidc;
 mod requirements;
 mod revoked_tunnels;
 mod secrets;
+mod skipped_authentication;
 
 use portcullis_e2e::{Engine, Engines, program};
 

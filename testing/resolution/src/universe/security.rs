@@ -44,6 +44,10 @@ pub(super) fn security_policy(name: &'static str, picks: &mut Picks<'_>) -> Valu
         {"authorization": allow(json!({"clientIPGeoLocations": [{"country": "DE"}]}))},
     ]));
     policy["SecurityPolicy"] = json!(name);
+    if picks.chance(4) {
+        let clients = picks.of(&["all", "10.0.0.0/8", "nobody"]);
+        policy["annotations"] = json!({"portcullis.dev/skip-authentication": clients});
+    }
     attached(policy, name, picks)
 }
 

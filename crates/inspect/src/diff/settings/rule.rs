@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use portcullis_model::{
-    Action, CustomResponse, FilterKind, Forward, PathRewrite, Retry, Rule, RuleOptions, Timeouts,
+    Action, CustomResponse, FilterKind, Forward, PathRewrite, ProtectionCategory, Retry, Rule, RuleOptions,
+    Timeouts,
 };
 
 use super::{Both, Comparison, Side};
-use crate::trace::{duration, retry_view, words};
+use crate::trace::{describe_skip, duration, retry_view, words};
 
 /// The parts of a rule that are compared here. A side without a rule has the default.
 #[derive(Default)]
@@ -69,6 +70,7 @@ impl Comparison<'_, '_> {
         }
         self.fields("rule", "", &options);
         self.extras();
+        self.authentication_skip();
         self.proxying();
         self.forwarding();
         self.rule_filters();
@@ -100,6 +102,13 @@ impl Comparison<'_, '_> {
         if let Some(rules) = authenticating {
             self.worded("realm", &rules.map(|rule| rule.extras().realm), |_, realm| format!("{realm:?}"));
         }
+    }
+
+    fn authentication_skip(&mut self) {
+        let skips = self.treatments.map(|it| it.rule.and_then(Rule::authentication_skip));
+        self.of_protection(Some(ProtectionCategory::Authentication), |this| {
+            this.worded("authentication", &skips, |_, skip| describe_skip(skip));
+        });
     }
 
     /// Against a route, the idle timeout stands for the timeouts of an Ingress.

@@ -409,3 +409,36 @@ fn the_order_of_rules_matters_only_between_different_actions() {
     assert!(Diff::between(&ordered([0, 1, 2]), &ordered([0, 2, 1])).is_empty());
     assert!(Diff::between(&ordered([0, 1, 2]), &ordered([1, 0, 2])).loses_protection());
 }
+
+#[test]
+fn authentication_is_lost_or_weakened_if_more_clients_skip_it() {
+    let site = |clients: &str| {
+        let spec = json!({"basicAuth": {"users": {"name": "users"}, "forwardUsernameHeader": "x-user"}});
+        let mut objects = policy("SecurityPolicy", &spec);
+        if !clients.is_empty() {
+            objects[1]["metadata"]["annotations"] = json!({"portcullis.dev/skip-authentication": clients});
+        }
+        objects
+    };
+    for (old, new, expected) in [
+        ("", "all", "lost authentication"),
+        ("", "0.0.0.0/0", "lost authentication"),
+        ("10.0.0.0/8", "all", "lost authentication"),
+        ("", "10.0.0.0/8", "weakened authentication"),
+        ("10.0.0.0/16", "10.0.0.0/8", "weakened authentication"),
+        ("10.0.0.0/8", "10.0.0.0/8, ::1", "weakened authentication"),
+        ("10.0.0.0/8", "10.0.0.0/16", NONE),
+        ("10.0.0.0/8", "", NONE),
+        ("all", "10.0.0.0/8", NONE),
+    ] {
+        assert_eq!(losses(&site(old), &site(new)), expected, "{old:?} to {new:?}");
+        assert_eq!(changes(&site(old), &site(new)).len(), 1, "{old:?} to {new:?}");
+    }
+
+    // The client's own identity header now reaches the backend.
+    assert_eq!(losses(&site("all"), &site("all")[..1]), "weakened authentication");
+
+    let trusting = client_policy(&json!({"clientIPDetection": {"xForwardedFor": {"numTrustedHops": 1}}}));
+    let behind_proxy = [site("10.0.0.0/8"), vec![trusting]].concat();
+    assert_eq!(losses(&site("10.0.0.0/8"), &behind_proxy), "weakened authentication");
+}

@@ -76,7 +76,7 @@ impl Contender<'_> {
         self.is_isolated == other.is_isolated
             && self.access.serves == other.access.serves
             && self.access.categories == other.access.categories
-            && self.ordered.rule.protections().eq(other.ordered.rule.protections())
+            && self.ordered.rule.conditional_protections().eq(other.ordered.rule.conditional_protections())
     }
 
     /// Whether only the ranks of their matches decide between both.

@@ -452,3 +452,21 @@ fn a_request_id_that_the_listener_keeps_is_authorized() {
         assert_rows(&manifests, &[(request, "backend: a", expected)]);
     }
 }
+
+#[test]
+fn authentication_protects_a_request_unless_its_client_skips_it() {
+    let skipped_by = |name: &str, clients: &str| {
+        let annotations = format!("annotations: {{portcullis.dev/skip-authentication: '{clients}'}}");
+        secured(name, BASIC)
+            .replace("SecurityPolicy, metadata: {", &format!("SecurityPolicy, metadata: {{{annotations}, "))
+    };
+    assert_rows(
+        &with_gateway(&[skipped_by("lan", "10.0.0.0/8"), skipped_by("open", "all"), users()]),
+        &[
+            ("{url: 'http://lan.test/', clientAddress: 10.0.0.1}", "protectedBy: []", ""),
+            ("{url: 'http://lan.test/', clientAddress: 192.0.2.1}", "protectedBy: lan", ""),
+            ("http://lan.test/", "protectedBy: lan", ""),
+            ("http://open.test/", "protectedBy: []", ""),
+        ],
+    );
+}

@@ -135,7 +135,22 @@ impl Evaluation<'_> {
         self.run(filter)
     }
 
+    /// Does what the proxy does in place of a filter that the client skips.
+    pub(super) fn skip(&mut self, filter: &Filter) {
+        if let Filter::Oidc(oidc) = filter {
+            self.check_login_paths(oidc);
+        }
+        for name in filter.headers_removed_by_skip() {
+            self.host.request().fields.remove_with_aliases(name.as_str().as_bytes());
+        }
+    }
+
     fn pass_login(&mut self, oidc: &OidcAuthentication) {
+        self.check_login_paths(oidc);
+        self.grant(oidc.token_headers().filter(|name| *name != "cookie"));
+    }
+
+    fn check_login_paths(&mut self, oidc: &OidcAuthentication) {
         let path = self.host.path();
         if path == *oidc.callback_path || path == *oidc.logout_path {
             self.cannot_judge(
@@ -144,7 +159,6 @@ impl Evaluation<'_> {
                 format!("the OIDC filter responds to {path} itself"),
             );
         }
-        self.grant(oidc.token_headers().filter(|name| *name != "cookie"));
     }
 
     /// The listener's filters have set their headers before route matching. They may also limit the body.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portcullis_api::Kind;
 use portcullis_model::{Action, EffectivePolicy, Failure, Filter, L4Route, Rule, RuleExtras, RuleOptions};
 
+use super::authentication_skip::AuthenticationSkipOf;
 use super::{FiltersOf, MergedSpec, PolicyFilters, Traffic};
 use crate::attachment::policy_attachment::{PolicyStack, l4_protocol, provenance};
 use crate::attachment::policy_hierarchy::AppliedPolicy;
@@ -38,7 +39,11 @@ impl FilterApplier<'_> {
         }
         security_policy::describe_route(self.place.view, self.place.route, rule);
         let provenance = |applied| self.place.view.get(&Provenance { applied });
-        let filter_policies = policies.iter().cloned().map(provenance).collect();
+        let mut filter_policies: Vec<_> = policies.iter().cloned().map(provenance).collect();
+        if let Some(applied) = policies.iter().find(|applied| applied.policy.kind == Kind::SecurityPolicy) {
+            let skip = self.place.view.get(&AuthenticationSkipOf { stack: PolicyStack::of(applied) });
+            filter_policies.extend(skip.record.clone());
+        }
         let mut options = RuleOptions { filter_policies, ..RuleOptions::default() };
         options.set_extras(&extras);
         rule.options = Some(Arc::new(options));

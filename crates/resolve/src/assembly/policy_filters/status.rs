@@ -2,6 +2,7 @@
 
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
+use super::authentication_skip::AuthenticationSkipOf;
 use super::routes::carries_no_http;
 use super::{FiltersOf, Traffic, http_only_fields};
 use crate::attachment::gateways::parent_of;
@@ -47,6 +48,10 @@ fn findings(view: &View<'_>, key: &ObjectKey, policy_use: &PolicyUse<'_>) -> Vec
         }
         found.retain(|finding| !findings.contains(finding));
         findings.append(&mut found);
+    }
+    if key.kind == Kind::SecurityPolicy {
+        let skip = view.get(&AuthenticationSkipOf { stack: PolicyStack::new(key, merged_into) });
+        findings.extend(skip.warning.clone());
     }
     findings
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use portcullis_api::field_path::leaves;
 use portcullis_api::intern::intern;
+use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey, constraints, is_sensitive};
 use portcullis_model::{EffectiveField, EffectivePolicy};
 use serde_json::Value;
@@ -21,6 +22,12 @@ pub(crate) fn settings(view: &View<'_>, policy: &ObjectKey) -> Value {
         Some(Object::EnvoyExtensionPolicy(policy)) => policy.spec.settings(),
         _ => Value::Null,
     }
+}
+
+/// The value of an admitted SecurityPolicy's annotation `portcullis.dev/skip-authentication`.
+pub(crate) fn skip_annotation<'v>(view: &'v View<'_>, policy: &ObjectKey) -> Option<&'v str> {
+    let Some(Object::SecurityPolicy(policy)) = view.object(policy) else { return None };
+    policy.metadata.annotations.as_ref()?.get(SKIP_AUTHENTICATION_ANNOTATION).map(String::as_str)
 }
 
 /// Attributes each field of `effective` to the first of `in_effect` that sets it. Both lists of policies begin with

@@ -11,7 +11,7 @@ use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use serde_json::Value;
 
 use super::covered_listeners::{CoveredListener, covered_listeners};
-use super::provenance::settings;
+use super::provenance::{settings, skip_annotation};
 use super::stack::PolicyStack;
 use super::status::PolicyUse;
 use crate::attachment::policy_hierarchy::{has_merge_type, section_policies};
@@ -64,7 +64,7 @@ fn sets_nothing(view: &View<'_>, policy: &ObjectKey) -> bool {
         && *view.get(&IsEmpty { policy: policy.clone() })
 }
 
-/// Query: whether a policy has no settings. Its targets share the result.
+/// Query: whether a policy has no settings, and skips no authentication. Its targets share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct IsEmpty {
     policy: ObjectKey,
@@ -75,6 +75,7 @@ impl Query for IsEmpty {
 
     fn compute(&self, view: &View<'_>) -> bool {
         settings(view, &self.policy).as_object().is_some_and(serde_json::Map::is_empty)
+            && skip_annotation(view, &self.policy).is_none()
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn all_networks() -> [IpNet; 2] {
 }
 
 /// True for every client.
-pub(super) fn always() -> Predicate {
+pub(crate) fn always() -> Predicate {
     client_in(&all_networks())
 }
 
@@ -45,11 +45,11 @@ pub(super) fn any_of(predicates: impl IntoIterator<Item = Predicate>) -> Option<
     combined(predicates.into_iter().collect(), MatchType::OrMatcher)
 }
 
-pub(super) fn both(one: Predicate, other: Predicate) -> Predicate {
+pub(crate) fn both(one: Predicate, other: Predicate) -> Predicate {
     Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate: vec![one, other] })) }
 }
 
-pub(super) fn either(one: Predicate, other: Predicate) -> Predicate {
+pub(crate) fn either(one: Predicate, other: Predicate) -> Predicate {
     Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate: vec![one, other] })) }
 }
 
@@ -61,7 +61,7 @@ fn combined(mut predicate: Vec<Predicate>, operator: fn(PredicateList) -> MatchT
     Some(Predicate { match_type: Some(operator(PredicateList { predicate })) })
 }
 
-pub(super) fn negated_if(invert: bool, predicate: Predicate) -> Predicate {
+pub(crate) fn negated_if(invert: bool, predicate: Predicate) -> Predicate {
     if invert {
         Predicate { match_type: Some(MatchType::NotMatcher(Box::new(predicate))) }
     } else {
@@ -69,11 +69,11 @@ pub(super) fn negated_if(invert: bool, predicate: Predicate) -> Predicate {
     }
 }
 
-pub(super) fn header_equals(name: &str, value: &str, ignore_case: bool) -> Predicate {
+pub(crate) fn header_equals(name: &str, value: &str, ignore_case: bool) -> Predicate {
     header(name, MatchPattern::Exact(value.to_owned()), ignore_case)
 }
 
-pub(super) fn header_starts_with(name: &str, prefix: &str) -> Predicate {
+pub(crate) fn header_starts_with(name: &str, prefix: &str) -> Predicate {
     header(name, MatchPattern::Prefix(prefix.to_owned()), false)
 }
 

@@ -39,3 +39,10 @@ local function restore(handle)
   headers:remove("cookie")
   if #all > 0 then headers:add("cookie", table.concat(all, "; ")) end
 end
+
+local function remove(handle)
+  local headers = handle:headers()
+  local kept = cookies(headers, is_applications)
+  headers:remove("cookie")
+  if #kept > 0 then headers:add("cookie", table.concat(kept, "; ")) end
+end

@@ -33,6 +33,12 @@ fn with_users(users: &str) -> String {
     secured_route("NAME", "basicAuth: {users: {name: NAME}}") + &secret("NAME", &[(".htpasswd", users)])
 }
 
+fn skipped_by(clients: &str, users: &str) -> String {
+    let annotations = format!("annotations: {{portcullis.dev/skip-authentication: '{clients}'}}");
+    with_users(users)
+        .replace("SecurityPolicy\nmetadata: {", &format!("SecurityPolicy\nmetadata: {{{annotations}, "))
+}
+
 fn with_keys(keys: &[(&str, &str)]) -> String {
     secured_route(
         "NAME",
@@ -62,7 +68,7 @@ fn deleted_beside(name: &'static str, hostnames: &str, destination: &str) -> Edi
     (name, for_hosts("NAME", "a.test", TO_APP) + &broader, broader)
 }
 
-fn revoking_edits() -> [Edit; 13] {
+fn revoking_edits() -> [Edit; 15] {
     let plain = || route("NAME", "");
     let rewrite = "filters: [{type: URLRewrite, urlRewrite: {hostname: public.test}}]";
     let with_shared_match = |name: &str, path: &str, destination: &str| {
@@ -85,6 +91,8 @@ fn revoking_edits() -> [Edit; 13] {
         ("password", plain(), with_users(BOB)),
         ("changed-password", with_users(ANN), with_users(&BOB.replace("bob", "ann"))),
         ("removed-key", with_keys(&[("a", "one"), ("b", "two")]), with_keys(&[("b", "two")])),
+        ("no-longer-open", skipped_by("all", ANN), with_users(ANN)),
+        ("no-longer-skipping", skipped_by("127.0.0.0/8", ANN), skipped_by("10.0.0.0/8", ANN)),
         ("allow-list", plain(), allowing("10.0.0.0/8")),
         ("narrower-list", allowing("127.0.0.0/8, 10.0.0.0/8"), allowing("10.0.0.0/8")),
         (
@@ -96,7 +104,7 @@ fn revoking_edits() -> [Edit; 13] {
     ]
 }
 
-fn harmless_edits() -> [Edit; 10] {
+fn harmless_edits() -> [Edit; 12] {
     [
         ("moved", for_hosts("NAME", "a.test", TO_APP), for_hosts("NAME-new", "a.test, b.test", TO_LANDING)),
         ("narrowed", for_hosts("NAME", "'*.test'", TO_APP), for_hosts("NAME-new", "a.test", TO_LANDING)),
@@ -107,6 +115,8 @@ fn harmless_edits() -> [Edit; 10] {
         ("other-user", with_users(&[ANN, BOB].concat()), with_users(ANN)),
         ("other-key", with_keys(&[("a", "one"), ("b", "two")]), with_keys(&[("a", "one")])),
         ("listed", route("NAME", ""), allowing("127.0.0.0/8")),
+        ("skipping", route("NAME", ""), skipped_by("127.0.0.0/8", BOB)),
+        ("others-skipping", with_users(ANN), skipped_by("10.0.0.0/8", ANN)),
         ("opened", with_users(ANN), route("NAME", "")),
     ]
 }

@@ -1,0 +1,69 @@
+//! Lets some clients skip the authentication filters of a rule's SecurityPolicy. Their requests lose what a backend trusts to
+//! come from those filters.
+
+use std::sync::Arc;
+
+use portcullis_model::{Filter, HeaderName, OidcAuthentication, Rule, SkippingClients};
+
+use crate::host::Host;
+use crate::oidc;
+use crate::request_values::set_trusted_header;
+
+/// The filters of a chain that some clients skip.
+#[derive(Debug)]
+pub(crate) struct SkippableFilters {
+    clients: SkippingClients,
+    /// The callback and logout paths of a skippable OIDC filter.
+    unskippable_paths: Vec<Arc<str>>,
+    /// For each filter of the chain. `None` for those that no client skips.
+    filters: Box<[Option<SkippableFilter>]>,
+}
+
+#[derive(Debug)]
+struct SkippableFilter {
+    identity_headers: Vec<HeaderName>,
+    oidc: Option<Arc<OidcAuthentication>>,
+}
+
+impl SkippableFilters {
+    /// `configs` has the configuration of each filter of the chain that is borrowed from `rule`.
+    pub(crate) fn new(rule: &Rule, configs: &[Option<&Filter>]) -> Option<Box<SkippableFilters>> {
+        let clients = rule.authentication_skip()?.clients;
+        let skippable =
+            |config: &Option<&Filter>| config.filter(|it| rule.may_skip(it)).map(SkippableFilter::new);
+        Some(Box::new(SkippableFilters {
+            clients,
+            unskippable_paths: rule.unskippable_paths(),
+            filters: configs.iter().map(skippable).collect(),
+        }))
+    }
+
+    /// Whether the request skips the chain's filter at this index. If so, it has lost that filter's headers and cookies.
+    pub(crate) fn try_skip(&self, index: usize, host: &mut impl Host) -> bool {
+        let Some(Some(filter)) = self.filters.get(index) else { return false };
+        let address = if host.is_client_unknown() { None } else { Some(host.client_address().ip()) };
+        let request = host.request();
+        let is_unskippable = self.unskippable_paths.iter().any(|path| path.as_bytes() == request.path());
+        if is_unskippable || !self.clients.contains(address) {
+            return false;
+        }
+
+        for name in &filter.identity_headers {
+            set_trusted_header(request, name, None);
+        }
+        if let Some(oidc) = &filter.oidc {
+            oidc::remove_cookies(&oidc.cookies.names, request);
+        }
+        true
+    }
+}
+
+impl SkippableFilter {
+    fn new(filter: &Filter) -> SkippableFilter {
+        let oidc = match filter {
+            Filter::Oidc(oidc) => Some(Arc::clone(oidc)),
+            _ => None,
+        };
+        SkippableFilter { identity_headers: filter.headers_removed_by_skip(), oidc }
+    }
+}

@@ -1,0 +1,57 @@
+//! Whether a request skips the authentication of its rule.
+
+use portcullis_model::{AuthenticationSkip, Filter, FilterKind, Rule};
+use serde::Serialize;
+
+use super::preparation::Client;
+
+/// The clients that skip a rule's authentication.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SkipView {
+    /// The fields of the SecurityPolicy that they skip.
+    fields: Vec<&'static str>,
+    /// `all clients`, or their networks.
+    clients: String,
+    /// Whether the request is theirs. Its rule's `filters` then lack the skipped ones.
+    applies: bool,
+}
+
+impl SkipView {
+    pub(super) fn new(rule: &Rule, client: Client) -> Option<SkipView> {
+        let skip = rule.authentication_skip()?;
+        Some(SkipView {
+            fields: fields(&skip),
+            clients: skip.clients.to_string(),
+            applies: applies(&skip, client),
+        })
+    }
+
+    pub(crate) fn text(&self) -> String {
+        let verdict = if self.applies { "" } else { ", but not for this request" };
+        format!("{} for {}{verdict}", self.fields.join(", "), self.clients)
+    }
+}
+
+/// A skip in words, such as `skips basicAuth for 10.0.0.0/8`.
+pub(crate) fn describe_skip(skip: &AuthenticationSkip) -> String {
+    format!("skips {} for {}", fields(skip).join(", "), skip.clients)
+}
+
+/// Whether a client skips `filter`, which is borrowed from `rule`.
+pub(super) fn is_skipped(rule: &Rule, filter: &Filter, client: Client) -> bool {
+    rule.may_skip(filter) && rule.authentication_skip().is_some_and(|skip| applies(&skip, client))
+}
+
+fn applies(skip: &AuthenticationSkip, client: Client) -> bool {
+    match client {
+        // A query without an address stands for a client from the internet.
+        Client::Unspecified => skip.clients.is_public(),
+        Client::At(address) => skip.clients.contains(Some(address)),
+        Client::Behind(_) => skip.clients.contains(None),
+    }
+}
+
+fn fields(skip: &AuthenticationSkip) -> Vec<&'static str> {
+    skip.kinds.iter().map(|kind| if kind == FilterKind::Auth { "extAuth" } else { kind.name() }).collect()
+}

@@ -1,0 +1,129 @@
+//! Lets some clients skip the authentication of a rule. Its Envoy filters then give way to the [`removals`].
+//!
+//! Envoy cannot skip a filter of a route's chain by a condition. So if only some requests skip it, each route of the rule is
+//! preceded by a *skipping route*, which enables the removals in place of the authentication:
+//!
+//! 1. Every request first matches the ordinary route, since the skipping route requires an entry in the dynamic metadata.
+//! 2. An RBAC filter in shadow mode tests the client's address as authorization rules do, and writes that entry.
+//! 3. A script has the routes matched again.
+//!
+//! No header carries the decision, so no client can forge it. If a step fails, the request is authenticated.
+
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutation, HeaderMutationPerRoute,
+};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
+use portcullis_model::{Action, Filter, PathMatch, Rule, SkippingClients};
+
+use super::authentication::{remove_trusted_header, request_mutations};
+use super::authorization::predicate::{always, both, either, header_equals, header_starts_with, negated_if};
+use super::authorization::{self, shadow};
+use super::chain::EnvoyFilter;
+use super::{oidc, recompute};
+use crate::names;
+use crate::routes::RuleContext;
+use crate::routes::proto::Route;
+use crate::values::any;
+
+/// The name of the condition whose result selects the skipping routes.
+const CONDITION: &str = "skip_authentication";
+const MATCH_AGAIN: &str = "function envoy_on_request(handle) handle:clearRouteCache() end";
+
+/// Whether the requests of a route skip its rule's skippable filters.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SkippableFilters {
+    Run,
+    Skipped,
+}
+
+/// The requests that take the skipping routes of a rule.
+pub(crate) struct SkipCondition {
+    clients: SkippingClients,
+    unskippable_paths: Vec<String>,
+}
+
+impl SkippableFilters {
+    /// What happens on the ordinary routes of a rule.
+    pub(super) fn on_ordinary_routes(rule: &Rule) -> SkippableFilters {
+        if rule.authentication_skip().is_some() && SkipCondition::new(rule).is_none() {
+            SkippableFilters::Skipped
+        } else {
+            SkippableFilters::Run
+        }
+    }
+}
+
+impl SkipCondition {
+    /// `None` if the rule needs no skipping routes, because all of its requests are treated alike.
+    pub(crate) fn new(rule: &Rule) -> Option<SkipCondition> {
+        let clients = rule.authentication_skip()?.clients;
+        let paths = rule.unskippable_paths();
+        let unskippable_paths: Vec<String> =
+            paths.iter().filter(|path| may_match(rule, path)).map(ToString::to_string).collect();
+
+        let is_for_all = clients == SkippingClients::All && unskippable_paths.is_empty();
+        if is_for_all || matches!(rule.action, Action::Fail(_)) {
+            return None;
+        }
+        Some(SkipCondition { clients, unskippable_paths })
+    }
+
+    /// The filters that move a request to the skipping route. Their names sort in running order, after those of [`recompute`].
+    pub(super) fn routing_filters(&self, context: &RuleContext<'_>) -> [EnvoyFilter; 2] {
+        [
+            shadow::filter("routing/skip/0-test", CONDITION, self.predicate(context), &self.digest()),
+            recompute::script("routing/skip/1-match_again".to_owned(), MATCH_AGAIN, None),
+        ]
+    }
+
+    /// Restricts a route to the requests that meet this condition.
+    pub(crate) fn restrict(&self, mut route: Route) -> Route {
+        if let Some(matched) = &mut route.r#match {
+            matched.dynamic_metadata.push(shadow::has_result(CONDITION, &self.digest()));
+        }
+        route
+    }
+
+    /// Identifies the condition. A request that is moved to another rule must not skip by the first rule's result.
+    fn digest(&self) -> String {
+        names::digest(&(self.clients.to_string(), &self.unskippable_paths))
+    }
+
+    fn predicate(&self, context: &RuleContext<'_>) -> Predicate {
+        let mut skips = match &self.clients {
+            SkippingClients::All => always(),
+            SkippingClients::Networks(networks) => authorization::is_known_client_in(networks, context),
+        };
+        for path in &self.unskippable_paths {
+            let with_query = header_starts_with(":path", &format!("{path}?"));
+            skips = both(skips, negated_if(true, either(header_equals(":path", path, false), with_query)));
+        }
+        skips
+    }
+}
+
+/// Errs on the side of true.
+fn may_match(rule: &Rule, path: &str) -> bool {
+    rule.matches.iter().any(|matched| match &matched.path {
+        PathMatch::Exact(_) | PathMatch::Prefix(_) => matched.path.matches(path),
+        PathMatch::Regex(_) | PathMatch::Call(_) => true,
+    })
+}
+
+/// The filters that take the place of a skipped one. They remove what a backend trusts to come from it, and their names sort
+/// after those of a route's own filters of its kind.
+pub(super) fn removals(filter: &Filter, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    let mut removals = Vec::new();
+    let headers = filter.headers_removed_by_skip();
+    if !headers.is_empty() {
+        let actions = headers.iter().map(|name| remove_trusted_header(name.as_str()));
+        let settings = any(&HeaderMutationPerRoute { mutations: Some(request_mutations(actions)) });
+        let kind = format!("skipped/{}", filter.kind());
+        let idle = any(&HeaderMutation::default());
+        removals.push(EnvoyFilter::with_settings(&kind, &names::digest(&headers), idle, settings, context));
+    }
+    if let Filter::Oidc(config) = filter {
+        removals.push(oidc::cookie_removal(config, context));
+    }
+    removals
+}
