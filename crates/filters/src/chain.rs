@@ -18,6 +18,7 @@ use crate::ext_proc::EndpointPickerFilter;
 use crate::filter::Stop;
 use crate::grpc_web::GrpcWebFilter;
 use crate::host::{Host, ServiceId};
+use crate::https_login;
 use crate::implied;
 use crate::passed::{PassedFilter, RuleFilter};
 use crate::registry::CompiledFilter;
@@ -224,7 +225,8 @@ impl Chain {
             }
             if let Err(stop) = result {
                 self.on_local_reply(index, host, states);
-                return Err(stop);
+                let Some(kind) = filter.model_kind() else { return Err(stop) };
+                return Err(https_login::redirect_challenge(kind, stop, host));
             }
             if self.recomputes_route
                 && let Some(Some(config)) = self.configs.get(index)

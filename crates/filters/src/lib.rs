@@ -45,6 +45,7 @@ mod grpc_web;
 mod header_edits;
 mod header_mutations;
 mod host;
+mod https_login;
 mod implied;
 mod jwt;
 mod limits;

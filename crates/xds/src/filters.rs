@@ -30,6 +30,7 @@ mod forward_auth;
 pub(crate) mod forwarding;
 mod grpc_json_transcoder;
 mod headers;
+mod https_login;
 mod implied;
 mod jwt;
 mod lua;

@@ -101,6 +101,13 @@ impl Serialize for ProtectionCategory {
 }
 
 impl FilterKind {
+    /// Whether a filter of this kind may ask a visitor to log in: for a password, or by a redirect.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn may_ask_for_login(self) -> bool {
+        matches!(self, FilterKind::Auth | FilterKind::BasicAuth | FilterKind::Oidc | FilterKind::ForwardAuth)
+    }
+
     /// How it restricts which requests reach the backend, if it does. This is its category, as metrics group it.
     #[inline]
     #[must_use]

@@ -32,8 +32,8 @@ use prost::Message;
 use super::authentication_skip::{self, SkipCondition, SkippableFilters};
 use super::authorization::is_geo_ip_lookup;
 use super::{
-    dynamic_rewrite, external_auth, forwarding, implied, proxying, recompute, response_edits, route_guard,
-    secret_parameters, session, translator,
+    dynamic_rewrite, external_auth, forwarding, https_login, implied, proxying, recompute, response_edits,
+    route_guard, secret_parameters, session, translator,
 };
 use crate::ambiguous_paths;
 use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
@@ -144,7 +144,8 @@ pub(crate) fn for_virtual_host<'r>(
     };
     let (mut chain, mut configs) = (Vec::new(), PerFilterConfig::new());
     chain.extend(secret_parameters::filter(rules.clone()));
-    for filter in external_auth::for_listener(auths, context) {
+    let checks = external_auth::for_listener(auths, context);
+    for filter in https_login::around("listener", FilterKind::Auth, checks, context) {
         chain.push(filter.extension());
         configs.extend(filter.config.per_route.map(|config| (filter.name, config)));
     }
@@ -267,7 +268,8 @@ fn filters_in_order(
             let parts = if skippable == SkippableFilters::Skipped && rule.may_skip(filter) {
                 authentication_skip::removals(filter, context)
             } else {
-                translator(filter).http_filters(index, rule, context)
+                let parts = translator(filter).http_filters(index, rule, context);
+                https_login::around("rule", filter.kind(), parts, context)
             };
             for part in parts {
                 let position = match filter {

@@ -12,7 +12,7 @@ use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRout
 use portcullis_model::{Action, Filter, FilterKind, FilterOrder, Rule};
 
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
-use super::{jwt, translator};
+use super::{https_login, jwt, translator};
 use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, json_struct, text};
@@ -51,7 +51,7 @@ pub(super) fn routing_filters(rule: &Rule, context: &RuleContext<'_>) -> Vec<(us
                 Filter::Jwt(authentication) => jwt::routing_filters(authentication, context),
                 _ => translator(filter).http_filters(0, rule, context),
             };
-            originals.into_iter().map(copy)
+            https_login::around("rule", filter.kind(), originals, context).into_iter().map(copy)
         });
     copies.chain([(usize::MAX, script("routing/match_again".to_owned(), MATCH_AGAIN, oidc))]).collect()
 }

@@ -9,6 +9,7 @@ mod cors;
 mod csrf;
 mod ext_auth;
 mod forged_credentials;
+mod https_login;
 mod jwt;
 mod listener_filters;
 mod oidc;

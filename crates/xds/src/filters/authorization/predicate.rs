@@ -78,7 +78,7 @@ pub(crate) fn header_starts_with(name: &str, prefix: &str) -> Predicate {
 }
 
 /// The whole value matches a regular expression.
-pub(super) fn header_matches(name: &str, regex: String) -> Predicate {
+pub(crate) fn header_matches(name: &str, regex: String) -> Predicate {
     let engine_type = Some(EngineType::GoogleRe2(GoogleRe2 {}));
     header(name, MatchPattern::SafeRegex(RegexMatcher { regex, engine_type }), false)
 }
@@ -90,7 +90,7 @@ fn header(name: &str, pattern: MatchPattern, ignore_case: bool) -> Predicate {
 
 /// The client's address is in one of these networks. A trusted proxy may write an IPv4 address in its IPv6-mapped
 /// form, which Envoy does not convert.
-pub(super) fn client_in(networks: &[IpNet]) -> Predicate {
+pub(crate) fn client_in(networks: &[IpNet]) -> Predicate {
     let mapped = networks.iter().filter_map(|network| {
         let IpNet::V4(network) = network else { return None };
         let address: Ipv6Addr = network.addr().to_ipv6_mapped();
@@ -100,7 +100,7 @@ pub(super) fn client_in(networks: &[IpNet]) -> Predicate {
     custom(&SourceIpInput {}, &Ip { cidr_ranges, stat_prefix: "authorization".to_owned() })
 }
 
-pub(super) fn client_port_is(port: u16) -> Predicate {
+pub(crate) fn client_port_is(port: u16) -> Predicate {
     let matcher =
         StringMatcher { match_pattern: Some(MatchPattern::Exact(port.to_string())), ignore_case: false };
     single(&SourcePortInput {}, Matcher::ValueMatch(matcher))

@@ -1,0 +1,92 @@
+//! Redirects a visitor to HTTPS in place of a login, if a trusted proxy says that the visitor came by `http://`.
+//!
+//! Only the response of a filter shows whether it asks for a login. So a script before the filter replaces that response,
+//! unless a marker after the filter has recorded that the request passed it.
+
+use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config as HeaderToMetadata;
+use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::config::{
+    KeyValuePair, Rule as HeaderRule,
+};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
+use portcullis_model::{ClientIpSource, FilterKind};
+
+use super::authorization::predicate::{
+    both, client_in, client_port_is, either, header_equals, header_matches, negated_if,
+};
+use super::authorization::shadow;
+use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
+use super::recompute;
+use crate::routes::RuleContext;
+use crate::values::any;
+
+const SCRIPT: &str = include_str!("https_login.lua");
+/// The name of the condition that the visitor came by `http://`.
+const CONDITION: &str = "plaintext_visitor";
+/// The script's namespace in the dynamic metadata, and the key there that says whether the request is being checked.
+const NAMESPACE: &str = "portcullis.https_login";
+const STEP: &str = "step";
+
+/// The Envoy filters of one filter, between those that replace its challenge. The names of these begin with `owner`, and sort
+/// before and after all others that do.
+pub(super) fn around(
+    owner: &str,
+    kind: FilterKind,
+    checks: Vec<EnvoyFilter>,
+    context: &RuleContext<'_>,
+) -> Vec<EnvoyFilter> {
+    if !kind.may_ask_for_login() || !context.tls || checks.is_empty() {
+        return checks;
+    }
+    let Some(is_plaintext) = came_by_http(context) else { return checks };
+
+    let (results, result_key) = (shadow::NAMESPACE, shadow::key(CONDITION));
+    let source = format!(
+        "local RESULTS, RESULT_KEY, NAMESPACE, STEP = '{results}', '{result_key}', '{NAMESPACE}', '{STEP}'\n{SCRIPT}"
+    );
+    let mut filters = vec![
+        shadow::filter(&format!("{owner}/-https_login/{kind}/0-test"), CONDITION, is_plaintext, "true"),
+        recompute::script(format!("{owner}/-https_login/{kind}/1-redirect"), &source, None),
+    ];
+    filters.extend(checks);
+    filters.push(marker(format!("{owner}/~https_login/{kind}")));
+    filters
+}
+
+/// True if a trusted proxy says so. `None` if the listener trusts none.
+fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
+    // Browsers send this header only to secure origins (Fetch Metadata §3). The proxy is then wrong, and a redirect would loop.
+    let is_secure_origin = header_matches("sec-fetch-site", r"\C*".to_owned());
+    let says_http =
+        both(header_equals("x-forwarded-proto", "http", true), negated_if(true, is_secure_origin));
+
+    let client = &context.listener.client;
+    match &client.client_ip.source {
+        _ if client.scheme.trusts_any_peer => Some(says_http),
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => None,
+        ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
+        ClientIpSource::TrustedHops(_) | ClientIpSource::Header { .. } => Some(says_http),
+        // Envoy keeps the header of any peer. An address that a trusted one has named has port 0, and any other is the peer's.
+        ClientIpSource::TrustedCidrs(networks) => {
+            Some(both(says_http, either(client_port_is(0), client_in(networks))))
+        }
+    }
+}
+
+/// Records that the request has passed. Every request has the header.
+fn marker(name: String) -> EnvoyFilter {
+    let entry = KeyValuePair {
+        metadata_namespace: NAMESPACE.to_owned(),
+        key: STEP.to_owned(),
+        value: "passed".to_owned(),
+        ..KeyValuePair::default()
+    };
+    let rule =
+        HeaderRule { header: ":method".to_owned(), on_header_present: Some(entry), ..HeaderRule::default() };
+    let enabled = HeaderToMetadata { request_rules: vec![rule], ..HeaderToMetadata::default() };
+    let config = SwitchedConfig {
+        config: any(&HeaderToMetadata::default()),
+        per_route: Some(any(&enabled)),
+        per_host: None,
+    };
+    EnvoyFilter { name, scope: Scope::VirtualHost, config }
+}
