@@ -6,6 +6,7 @@
 //! Read in this order: [`lookup_host`] (one lookup), [`Settings`] (the system's files), [`Resolver`] (the queries).
 #![forbid(unsafe_code)]
 
+mod cname_chain;
 mod resolver;
 mod settings;
 #[cfg(test)]
@@ -17,6 +18,8 @@ use std::net::{IpAddr, SocketAddr};
 use portcullis_io::LoadAttempt;
 use tokio::sync::mpsc;
 
+#[doc(hidden)]
+pub use cname_chain::CnameChain;
 pub use resolver::{Answer, LookupError, Resolver};
 pub use settings::Settings;
 

@@ -15,7 +15,7 @@ use hickory_resolver::proto::rr::{Name, RecordType};
 use hickory_resolver::{Hosts, TokioResolver};
 use tokio::time::timeout;
 
-use crate::Settings;
+use crate::{CnameChain, Settings};
 
 /// How long the addresses of one family wait for those of the other (RFC 8305 §3, "Resolution Delay").
 const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
@@ -270,7 +270,12 @@ impl Resolver {
 }
 
 fn answer(name: &Name, lookup: &Lookup) -> Option<Answer> {
-    let addresses: Vec<IpAddr> = lookup.answers().iter().filter_map(|record| record.data.ip_addr()).collect();
+    let query = lookup.query();
+    let mut absolute = name.clone();
+    absolute.set_fqdn(true);
+    let chain = CnameChain::new(&absolute, lookup.answers());
+    let records = chain.records(query.query_type());
+    let addresses: Vec<IpAddr> = records.filter_map(|record| record.data.ip_addr()).collect();
     let valid_until = lookup.valid_until();
     (!addresses.is_empty()).then(|| Answer::new(name.to_ascii(), addresses, valid_until))
 }

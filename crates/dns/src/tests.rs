@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
-use portcullis_testkit::dns::{DnsServer, Fault};
+use portcullis_testkit::dns::{DnsServer, Fault, NOERROR, Query, Record, ScriptedServer};
 use portcullis_testkit::{Stopwatch, wait_for_async};
 
 use super::*;
@@ -12,6 +12,12 @@ fn two_servers() -> ([DnsServer; 2], Settings) {
     let servers = [(); 2].map(|()| DnsServer::start((Ipv4Addr::LOCALHOST, 0).into(), 30));
     let nameservers = servers.iter().map(|server| server.address).collect();
     (servers, Settings { nameservers, ..Settings::default() })
+}
+
+fn scripted(script: impl Fn(&Query) -> Vec<Vec<u8>> + Send + Sync + 'static) -> (ScriptedServer, Settings) {
+    let server = ScriptedServer::start((Ipv4Addr::LOCALHOST, 0).into(), script);
+    let settings = Settings { nameservers: vec![server.address], ..Settings::default() };
+    (server, settings)
 }
 
 async fn resolve(settings: &Settings, name: &str) -> String {
@@ -93,5 +99,24 @@ async fn a_fallbacks_address_expires_within_a_second_if_a_nameserver_was_passed_
         public.set("db.test", &["127.0.0.2"]);
         let answer = Resolver::new(&settings).unwrap().lookup("db.test", None, |_| ()).await.unwrap();
         assert_eq!(answer.valid_until <= Instant::now() + Duration::from_secs(1), expires, "{fault:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_addresses_of_the_cname_chain_are_used() {
+    let own = Record::address("db.test", "127.0.0.1");
+    let other = Record::address("other.test", "127.0.0.66");
+    let alias = Record::cname("db.test", "a.test");
+    let target = Record::address("B.Test", "127.0.0.2");
+    let not_found = "the name does not exist or has no address";
+    for (answers, expected) in [
+        (vec![other.clone(), own.clone()], "[127.0.0.1]"),
+        (vec![own, Record::cname("unrelated.test", "other.test"), other.clone()], "[127.0.0.1]"),
+        (vec![alias.clone(), other.clone(), Record::cname("a.test", "b.test"), target], "[127.0.0.2]"),
+        (vec![alias, Record::cname("a.test", "db.test"), other.clone()], not_found),
+        (vec![other], not_found),
+    ] {
+        let (_server, settings) = scripted(move |query| vec![query.response(NOERROR, &answers)]);
+        assert_eq!(resolve(&settings, "db.test").await, expected);
     }
 }

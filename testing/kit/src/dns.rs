@@ -1,15 +1,34 @@
-//! A DNS server over UDP, with A and AAAA records and fault injection.
+//! A DNS server over UDP, with A and AAAA records and fault injection. [`ScriptedServer`] sends anything else.
+
+mod scripted;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// Record types and response codes (RFC 1035 §3.2.2 and §4.1.1, RFC 3596 §2.1).
-const A: u16 = 1;
-const AAAA: u16 = 28;
-const SERVFAIL: u8 = 2;
-const NXDOMAIN: u8 = 3;
+pub use scripted::{Query, Record, ScriptedServer, Transport};
+
+/// The record type of an IPv4 address (RFC 1035 §3.2.2).
+pub const A: u16 = 1;
+/// The record type of a zone's nameserver.
+pub const NS: u16 = 2;
+/// The record type of an alias.
+pub const CNAME: u16 = 5;
+/// The record type of text.
+pub const TXT: u16 = 16;
+/// The record type of an IPv6 address (RFC 3596 §2.1).
+pub const AAAA: u16 = 28;
+
+/// The response code of success (RFC 1035 §4.1.1).
+pub const NOERROR: u8 = 0;
+/// The response code of a server that cannot find out.
+pub const SERVFAIL: u8 = 2;
+/// The response code for a name that does not exist.
+pub const NXDOMAIN: u8 = 3;
+/// The response code of a server that does not serve the client or the name.
+pub const REFUSED: u8 = 5;
+
 const HEADER_BYTES: usize = 12;
 
 /// How queries fail.

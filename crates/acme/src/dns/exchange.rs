@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
+use portcullis_dns::CnameChain;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
@@ -19,7 +20,8 @@ pub(super) fn parse_name(text: &str) -> Result<Name, DnsError> {
     Name::from_ascii(text).map_err(|_| DnsError::InvalidName(text.to_owned()))
 }
 
-/// The answer of the first server that has one. It is empty if the name does not exist.
+/// A name's records of one type, or those of the names that its CNAME records lead to. The first server that knows
+/// decides. The list is empty if the name does not exist.
 pub(super) async fn query(servers: &[SocketAddr], name: &Name, kind: RecordType) -> io::Result<Vec<Record>> {
     let mut request = Message::query();
     request.metadata.recursion_desired = true;
@@ -29,7 +31,9 @@ pub(super) async fn query(servers: &[SocketAddr], name: &Name, kind: RecordType)
     for server in servers {
         match send(*server, &request).await {
             Ok(response) => match response.metadata.response_code {
-                ResponseCode::NoError | ResponseCode::NXDomain => return Ok(response.answers),
+                ResponseCode::NoError | ResponseCode::NXDomain => {
+                    return Ok(CnameChain::new(name, &response.answers).records(kind).cloned().collect());
+                }
                 code => failure = io::Error::other(format!("{server}: {code}")),
             },
             Err(error) => failure = io::Error::other(format!("{server}: {error}")),

@@ -84,7 +84,7 @@ impl Resolvers {
         let answer = query(&self.0, name, kind)
             .await
             .map_err(|cause| DnsError::Lookup { name: name.to_ascii(), cause })?;
-        let own = answer.into_iter().filter(|record| record.name == *name && record.record_type() == kind);
+        let own = answer.into_iter().filter(|record| record.name == *name);
         let targets = own.filter_map(|record| match record.data {
             RData::CNAME(target) => Some(target.0),
             RData::NS(target) => Some(target.0),
@@ -146,5 +146,36 @@ impl Nameserver {
         Ok(answer.iter().any(
             |record| matches!(&record.data, RData::TXT(text) if text.txt_data.concat() == value.as_bytes()),
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use portcullis_testkit::dns::{NOERROR, Record, ScriptedServer};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn records_of_other_names_are_neither_addresses_nor_the_challenges_record() {
+        let answers = [
+            Record::address("other.test", "127.0.0.66"),
+            Record::address("ns.app.test", "127.0.0.1"),
+            Record::txt("other.test", "misplaced"),
+            Record::txt("_acme-challenge.app.test", "ours"),
+        ];
+        let server = ScriptedServer::start((Ipv4Addr::LOCALHOST, 0).into(), move |query| {
+            vec![query.response(NOERROR, &answers)]
+        });
+
+        let name = parse_name("ns.app.test.").unwrap();
+        let addresses = Resolvers::new(&[server.address]).addresses(&name).await;
+        assert_eq!(addresses, [server.address]);
+
+        let nameserver = Nameserver { name, addresses };
+        let record_name = parse_name("_acme-challenge.app.test.").unwrap();
+        assert!(nameserver.has(&record_name, "ours").await.unwrap());
+        assert!(!nameserver.has(&record_name, "misplaced").await.unwrap());
     }
 }

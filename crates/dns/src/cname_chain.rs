@@ -1,0 +1,45 @@
+//! Which records of an answer section are about the name that was queried (RFC 1034 §3.6.2, RFC 5452 §6).
+
+use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
+
+/// The CNAME records that are followed from one name. It also ends a loop.
+pub(crate) const MAX_CNAMES: usize = 16;
+
+/// A name, and the names that an answer section's CNAME records lead to from there.
+#[doc(hidden)]
+pub struct CnameChain<'a> {
+    answers: &'a [Record],
+    names: Vec<&'a Name>,
+}
+
+impl<'a> CnameChain<'a> {
+    /// Follows the CNAME records from `name`, in whatever order they are listed.
+    #[must_use]
+    pub fn new(name: &'a Name, answers: &'a [Record]) -> CnameChain<'a> {
+        let mut names = vec![name];
+        let mut current = name;
+        while names.len() <= MAX_CNAMES
+            && let Some(target) = cname_target(current, answers)
+        {
+            names.push(target);
+            current = target;
+        }
+        CnameChain { answers, names }
+    }
+
+    /// The records of this type that belong to a name of the chain.
+    pub fn records(&self, kind: RecordType) -> impl Iterator<Item = &'a Record> {
+        self.answers.iter().filter(move |record| {
+            record.record_type() == kind
+                && record.dns_class == DNSClass::IN
+                && self.names.contains(&&record.name)
+        })
+    }
+}
+
+fn cname_target<'a>(name: &Name, answers: &'a [Record]) -> Option<&'a Name> {
+    answers.iter().find_map(|record| match &record.data {
+        RData::CNAME(target) if record.name == *name && record.dns_class == DNSClass::IN => Some(&target.0),
+        _ => None,
+    })
+}
