@@ -2,8 +2,7 @@
 
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 
-/// The CNAME records that are followed from one name. It also ends a loop.
-pub(crate) const MAX_CNAMES: usize = 16;
+use crate::limits::MAX_CNAMES;
 
 /// A name, and the names that an answer section's CNAME records lead to from there.
 #[doc(hidden)]
@@ -25,6 +24,14 @@ impl<'a> CnameChain<'a> {
             current = target;
         }
         CnameChain { answers, names }
+    }
+
+    /// The last CNAME record's target. There is none without a CNAME record, or if the chain is endless.
+    pub(crate) fn target(&self) -> Option<&'a Name> {
+        if self.names.len() > MAX_CNAMES {
+            return None;
+        }
+        self.names.iter().skip(1).next_back().copied()
     }
 
     /// The records of this type that belong to a name of the chain.

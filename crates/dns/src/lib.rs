@@ -3,11 +3,18 @@
 //! Nothing in the product may call `getaddrinfo`, also not by connecting to a `(&str, u16)`: it loads the modules that
 //! `nsswitch.conf` names, and those crash a statically linked binary.
 //!
-//! Read in this order: [`lookup_host`] (one lookup), [`Settings`] (the system's files), [`Resolver`] (the queries).
+//! Read in this order: [`lookup_host`] (one lookup), [`Settings`] (the system's files), [`Resolver`] (which names and
+//! nameservers are queried), `nameserver` (one nameserver's addresses), `exchange` and `response` (one query).
 #![forbid(unsafe_code)]
 
 mod cname_chain;
+#[doc(hidden)]
+pub mod exchange;
+mod hosts;
+mod limits;
+mod nameserver;
 mod resolver;
+mod response;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -21,6 +28,8 @@ use tokio::sync::mpsc;
 #[doc(hidden)]
 pub use cname_chain::CnameChain;
 pub use resolver::{Answer, LookupError, Resolver};
+#[doc(hidden)]
+pub use response::{Response, ResponseError};
 pub use settings::Settings;
 
 /// The addresses of a name or an IP address, IPv4 first. It reads the system's files each time, and caches nothing.

@@ -1,34 +1,18 @@
 //! DNS queries, in the order that `/etc/hosts` and `resolv.conf(5)` prescribe.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures::future::{Either, select};
-use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts};
-use hickory_resolver::lookup::Lookup;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
-use hickory_resolver::net::{DnsError, NetError};
-use hickory_resolver::proto::op::Query;
-use hickory_resolver::proto::rr::{Name, RecordType};
-use hickory_resolver::{Hosts, TokioResolver};
+use hickory_proto::rr::{Name, RecordType};
 use tokio::time::timeout;
 
-use crate::{CnameChain, Settings};
-
-/// How long the addresses of one family wait for those of the other (RFC 8305 §3, "Resolution Delay").
-const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
-
-/// The TTL of `localhost`, which never changes.
-const LOCALHOST_TTL: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// How long a name's first lookup waits for a nameserver that is not the last. The default timeout would use up the
-/// connect timeout of the requests that wait for it.
-const QUICK_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The TTL of an answer for which a nameserver was passed over.
-const PROVISIONAL_TTL: Duration = Duration::from_secs(1);
+use crate::Settings;
+use crate::hosts::Hosts;
+use crate::limits::{MAX_TTL, PROVISIONAL_TTL, QUICK_TIMEOUT, RESOLUTION_DELAY};
+use crate::nameserver::Nameserver;
 
 /// How long a search waits for a silent nameserver.
 enum SearchMode {
@@ -49,8 +33,7 @@ impl SearchMode {
 
 /// A stub resolver without a cache.
 pub struct Resolver {
-    /// A client for each nameserver. One client for all would share one timeout among them, and give up at a SERVFAIL.
-    nameservers: Vec<TokioResolver>,
+    nameservers: Vec<Nameserver>,
     attempts: usize,
     hosts: Hosts,
     search: Vec<Name>,
@@ -94,46 +77,17 @@ pub enum LookupError {
     NoResponse(String),
 }
 
-fn lookup_error(error: NetError) -> LookupError {
-    match error {
-        NetError::Dns(DnsError::NoRecordsFound(_)) => LookupError::NotFound,
-        NetError::Dns(error) => LookupError::ErrorResponse(error.to_string()),
-        error => LookupError::NoResponse(error.to_string()),
-    }
-}
-
-/// A client that queries one nameserver once.
-fn client(nameserver: SocketAddr, settings: &Settings) -> Result<TokioResolver, LookupError> {
-    let mut server = NameServerConfig::udp_and_tcp(nameserver.ip());
-    for connection in &mut server.connections {
-        connection.port = nameserver.port();
-    }
-
-    let mut options = ResolverOpts::default();
-    options.timeout = settings.timeout;
-    options.attempts = 0;
-    options.edns0 = settings.edns0;
-    options.cache_size = 0;
-    options.use_hosts_file = ResolveHosts::Never;
-
-    let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
-    let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-    builder.with_options(options).build().map_err(lookup_error)
-}
-
 impl Resolver {
     /// Opens no socket yet.
     ///
     /// # Errors
-    /// When the client of a nameserver cannot be set up.
+    /// None at present.
     pub fn new(settings: &Settings) -> Result<Resolver, LookupError> {
-        let nameservers = settings.nameservers.iter().map(|nameserver| client(*nameserver, settings));
-        let mut hosts = Hosts::default();
-        let _ = hosts.read_hosts_conf(settings.hosts.as_bytes()); // it skips invalid lines, and text has no I/O errors
+        let nameservers = settings.nameservers.iter().map(|address| Nameserver::new(*address, settings));
         Ok(Resolver {
-            nameservers: nameservers.collect::<Result<_, _>>()?,
+            nameservers: nameservers.collect(),
             attempts: settings.attempts.max(1),
-            hosts,
+            hosts: Hosts::parse(&settings.hosts),
             search: settings.search.iter().filter_map(|domain| Name::from_ascii(domain).ok()).collect(),
             ndots: settings.ndots,
         })
@@ -154,13 +108,13 @@ impl Resolver {
         on_partial: impl Fn(Answer),
     ) -> Result<Answer, LookupError> {
         let name = Name::from_ascii(name).map_err(|_| LookupError::NotFound)?;
-        if let Some(answer) = self.lookup_hosts(&name) {
-            return Ok(answer);
+        if let Some(addresses) = self.hosts.addresses(&name) {
+            return Ok(Answer::new(name.to_ascii(), addresses, Instant::now() + MAX_TTL));
         }
         // RFC 6761 §6.3.
         if name.is_localhost() {
             let loopback = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
-            return Ok(Answer::new(name.to_ascii(), loopback, Instant::now() + LOCALHOST_TTL));
+            return Ok(Answer::new(name.to_ascii(), loopback, Instant::now() + MAX_TTL));
         }
 
         if previous.is_none() {
@@ -197,13 +151,6 @@ impl Resolver {
         Err(failure)
     }
 
-    fn lookup_hosts(&self, name: &Name) -> Option<Answer> {
-        let lookup = |kind| answer(name, &self.hosts.lookup_static_host(&Query::query(name.clone(), kind))?);
-        let [v4, v6] =
-            [RecordType::A, RecordType::AAAA].map(|kind| lookup(kind).ok_or(LookupError::NotFound));
-        merge(v4, v6).ok()
-    }
-
     /// The absolute names to query. A name with at least `ndots` dots is tried as it is before the search domains,
     /// and any other after them.
     fn candidates(&self, name: &Name) -> Vec<Name> {
@@ -226,6 +173,9 @@ impl Resolver {
         mode: &SearchMode,
         on_partial: &impl Fn(Answer),
     ) -> Result<Answer, LookupError> {
+        if is_reserved(name) {
+            return Err(LookupError::NotFound);
+        }
         let v4 = pin!(self.query(name, RecordType::A, mode));
         let v6 = pin!(self.query(name, RecordType::AAAA, mode));
         let (Either::Left((first, mut other)) | Either::Right((first, mut other))) = select(v4, v6).await;
@@ -245,20 +195,20 @@ impl Resolver {
         let nameservers = self.nameservers.iter().enumerate().skip(mode.skipped_nameservers());
         let queries = nameservers.len().saturating_mul(self.attempts);
         for (index, nameserver) in nameservers.cycle().take(queries) {
-            let querying = nameserver.lookup(name.clone(), kind);
+            let querying = nameserver.lookup(name, kind);
             let result = match mode {
                 SearchMode::Quick(skipped) if index + 1 < self.nameservers.len() => {
-                    let result = timeout(QUICK_TIMEOUT, querying).await.unwrap_or(Err(NetError::Timeout));
+                    let result = timeout(QUICK_TIMEOUT, querying).await;
                     // Some nameservers drop only AAAA queries.
-                    if matches!(result, Err(NetError::Timeout)) && kind == RecordType::A {
+                    if result.is_err() && kind == RecordType::A {
                         skipped.fetch_max(index + 1, Ordering::Relaxed);
                     }
-                    result
+                    result.unwrap_or_else(|_| Err(nameserver.timed_out()))
                 }
                 SearchMode::Quick(_) | SearchMode::Strict => querying.await,
             };
-            match result.map_err(lookup_error) {
-                Ok(lookup) => return answer(name, &lookup).ok_or(LookupError::NotFound),
+            match result {
+                Ok(answer) => return Ok(answer),
                 Err(LookupError::NotFound) => return Err(LookupError::NotFound),
                 // An error response lets the search continue, even if another nameserver is silent.
                 Err(_) if matches!(failure, LookupError::ErrorResponse(_)) => {}
@@ -269,15 +219,10 @@ impl Resolver {
     }
 }
 
-fn answer(name: &Name, lookup: &Lookup) -> Option<Answer> {
-    let query = lookup.query();
-    let mut absolute = name.clone();
-    absolute.set_fqdn(true);
-    let chain = CnameChain::new(&absolute, lookup.answers());
-    let records = chain.records(query.query_type());
-    let addresses: Vec<IpAddr> = records.filter_map(|record| record.data.ip_addr()).collect();
-    let valid_until = lookup.valid_until();
-    (!addresses.is_empty()).then(|| Answer::new(name.to_ascii(), addresses, valid_until))
+/// Names that no nameserver may be asked for (RFC 6761 §6.4, RFC 7686 §2).
+fn is_reserved(name: &Name) -> bool {
+    let Some(top_level) = name.iter().next_back() else { return false };
+    top_level.eq_ignore_ascii_case(b"invalid") || top_level.eq_ignore_ascii_case(b"onion")
 }
 
 /// Combines the results of the two address families.

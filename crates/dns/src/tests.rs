@@ -1,9 +1,12 @@
-//! The order of nameservers, with DNS servers on loopback.
+//! Lookups against DNS servers on loopback.
 
 use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use portcullis_testkit::dns::{DnsServer, Fault, NOERROR, Query, Record, ScriptedServer};
+use portcullis_testkit::dns::{
+    A, DnsServer, Fault, NOERROR, Query, REFUSED, Record, ScriptedServer, Transport,
+};
 use portcullis_testkit::{Stopwatch, wait_for_async};
 
 use super::*;
@@ -18,6 +21,22 @@ fn scripted(script: impl Fn(&Query) -> Vec<Vec<u8>> + Send + Sync + 'static) -> 
     let server = ScriptedServer::start((Ipv4Addr::LOCALHOST, 0).into(), script);
     let settings = Settings { nameservers: vec![server.address], ..Settings::default() };
     (server, settings)
+}
+
+/// The transports of the A queries, without retransmissions.
+fn transports(server: &ScriptedServer) -> Vec<Transport> {
+    let queries = server.take_queries().into_iter().filter(|query| query.kind == A);
+    let mut transports: Vec<Transport> = queries.map(|query| query.transport).collect();
+    transports.dedup();
+    transports
+}
+
+fn many_records(count: u8) -> Vec<Record> {
+    (1..=count).map(|host| Record::address("db.test", &format!("127.0.0.{host}"))).collect()
+}
+
+fn many_addresses(count: u8) -> String {
+    format!("{:?}", (1..=count).map(|host| Ipv4Addr::new(127, 0, 0, host)).collect::<Vec<_>>())
 }
 
 async fn resolve(settings: &Settings, name: &str) -> String {
@@ -119,4 +138,101 @@ async fn only_the_addresses_of_the_cname_chain_are_used() {
         let (_server, settings) = scripted(move |query| vec![query.response(NOERROR, &answers)]);
         assert_eq!(resolve(&settings, "db.test").await, expected);
     }
+}
+
+#[tokio::test]
+async fn a_datagram_over_512_bytes_is_used_without_edns_or_the_tc_bit() {
+    for count in [25, 250] {
+        let (server, settings) = scripted(move |query| vec![query.response(NOERROR, &many_records(count))]);
+        assert_eq!(resolve(&settings, "db.test").await, many_addresses(count));
+        assert_eq!(transports(&server), [Transport::Udp]);
+    }
+}
+
+#[tokio::test]
+async fn a_truncated_datagram_is_followed_by_tcp_with_or_without_the_tc_bit() {
+    let cut_short = |query: &Query| query.response(NOERROR, &many_records(40))[..512].to_vec();
+    for datagram in [Query::truncated_response, cut_short] {
+        let (server, settings) = scripted(move |query| match query.transport {
+            Transport::Udp => vec![datagram(query)],
+            Transport::Tcp => vec![query.response(NOERROR, &many_records(40))],
+        });
+        assert_eq!(resolve(&settings, "db.test").await, many_addresses(40));
+        assert_eq!(transports(&server), [Transport::Udp, Transport::Tcp]);
+    }
+}
+
+#[tokio::test]
+async fn a_datagram_with_another_id_or_question_is_ignored() {
+    // The offsets of the ID, of the QR bit, and of the question's first letter.
+    for (offset, bits) in [(0, 0x01), (2, 0x80), (13, 0x01)] {
+        let (_server, settings) = scripted(move |query| {
+            let mut forged = query.response(NOERROR, &[Record::address("db.test", "127.0.0.66")]);
+            forged[offset] ^= bits;
+            vec![Vec::new(), forged, query.response(NOERROR, &many_records(1))]
+        });
+        assert_eq!(resolve(&settings, "db.test").await, "[127.0.0.1]", "{offset}");
+    }
+}
+
+#[tokio::test]
+async fn a_lost_datagram_is_sent_again_within_the_same_attempt() {
+    let has_lost_one = AtomicBool::new(false);
+    let (_server, mut settings) = scripted(move |query| {
+        if query.kind == A && !has_lost_one.swap(true, Ordering::Relaxed) {
+            return Vec::new();
+        }
+        vec![query.response(NOERROR, &many_records(1))]
+    });
+    settings.attempts = 1;
+    assert_eq!(resolve(&settings, "db.test").await, "[127.0.0.1]");
+}
+
+#[tokio::test]
+async fn a_cname_without_its_target_is_followed_and_its_ttl_counts() {
+    let (_server, settings) = scripted(|query| {
+        let record = match query.name.as_str() {
+            "db.test" => {
+                let mut alias = Record::cname("db.test", "a.test");
+                alias.ttl = 7;
+                alias
+            }
+            _ => Record::address("a.test", "127.0.0.2"),
+        };
+        vec![query.response(NOERROR, &[record])]
+    });
+
+    let ttl = Duration::from_secs(7);
+    let start = Instant::now();
+    let answer = first_answer(&settings, "db.test").await.unwrap();
+    assert_eq!(answer.name, "db.test.");
+    assert_eq!(answer.addresses, [Ipv4Addr::new(127, 0, 0, 2)]);
+    assert!((start + ttl..=Instant::now() + ttl).contains(&answer.valid_until));
+}
+
+#[tokio::test]
+async fn an_error_names_the_nameserver_that_refuses_or_does_not_recurse() {
+    let without_question = |query: &Query| [&query.response(REFUSED, &[])[..4], &[0; 8]].concat();
+    let lame: fn(&Query) -> Vec<u8> = Query::lame_response;
+    let cases = [(lame, " does not offer recursion"), (without_question, ": Query Refused")];
+    for (response, cause) in cases {
+        let (server, settings) = scripted(move |query| vec![response(query)]);
+        let expected = format!("the DNS server responded with an error: {}{cause}", server.address);
+        assert_eq!(resolve(&settings, "db.test").await, expected);
+    }
+}
+
+#[tokio::test]
+async fn reserved_names_are_not_queried() {
+    let (server, settings) = scripted(|query| vec![query.response(NOERROR, &[])]);
+    for name in ["db.invalid", "db.Onion."] {
+        assert_eq!(resolve(&settings, name).await, "the name does not exist or has no address");
+    }
+    assert_eq!(transports(&server), []);
+}
+
+#[tokio::test]
+async fn the_hosts_file_joins_the_lines_of_a_name_whatever_its_case() {
+    let hosts = "\u{feff}::9 db\n127.0.0.9\tother DB. #x\n# 127.0.0.66 db\n".into();
+    assert_eq!(resolve(&Settings { hosts, ..Settings::default() }, "Db").await, "[127.0.0.9, ::9]");
 }

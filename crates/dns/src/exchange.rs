@@ -1,0 +1,92 @@
+//! One query to one server, over UDP or TCP. The caller sets the timeout.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use hickory_proto::op::{Message, Query};
+use hickory_proto::rr::{Name, RecordType};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UdpSocket};
+use tokio::time::timeout;
+
+use crate::limits::{FIRST_RETRANSMISSION_DELAY, MAX_DATAGRAM_BYTES};
+use crate::response::{Response, ResponseError};
+
+/// A recursive query with a random ID. The name must be absolute.
+#[must_use]
+pub fn request(name: &Name, kind: RecordType) -> Message {
+    let mut request = Message::query();
+    request.metadata.recursion_desired = true;
+    request.add_query(Query::query(name.clone(), kind));
+    request
+}
+
+/// Queries over UDP, and then over TCP if the response is incomplete.
+///
+/// # Errors
+/// When the server cannot be reached, or its response over TCP is unusable.
+pub async fn query(server: SocketAddr, request: &Message) -> io::Result<Response> {
+    match query_over_udp(server, request).await? {
+        Some(response) => Ok(response),
+        None => query_over_tcp(server, request).await,
+    }
+}
+
+/// Returns `None` if the response is incomplete.
+async fn query_over_udp(server: SocketAddr, request: &Message) -> io::Result<Option<Response>> {
+    // Each query has its own random port, and the kernel drops datagrams from other senders (RFC 5452 §9).
+    let any: IpAddr =
+        if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind(SocketAddr::new(any, 0)).await?;
+    socket.connect(server).await?;
+
+    let encoded = request.to_vec().map_err(io::Error::other)?;
+    let mut delay = FIRST_RETRANSMISSION_DELAY;
+    loop {
+        socket.send(&encoded).await?;
+        if let Ok(result) = timeout(delay, receive(&socket, request)).await {
+            return result;
+        }
+        delay = delay.saturating_mul(2);
+    }
+}
+
+async fn receive(socket: &UdpSocket, request: &Message) -> io::Result<Option<Response>> {
+    loop {
+        // Thousands of queries may wait at once, so the buffer is allocated only when there is a datagram.
+        socket.peek_sender().await?;
+        let mut datagram = Vec::with_capacity(MAX_DATAGRAM_BYTES);
+        socket.recv_buf(&mut datagram).await?;
+
+        match Response::decode(request, &datagram) {
+            Ok(response) => return Ok(Some(response)),
+            // Some forwarders cut a datagram short without setting the TC bit.
+            Err(ResponseError::Truncated | ResponseError::Malformed(_)) => return Ok(None),
+            Err(ResponseError::Unrelated) => {}
+        }
+    }
+}
+
+/// Queries over TCP only.
+///
+/// # Errors
+/// When the server cannot be reached, or its response is unusable.
+pub async fn query_over_tcp(server: SocketAddr, request: &Message) -> io::Result<Response> {
+    let encoded = send_over_tcp(&[server], request).await?;
+    Response::decode(request, &encoded).map_err(io::Error::other)
+}
+
+/// Sends any message to a server with these addresses, and returns the encoded response (RFC 1035 §4.2.2).
+///
+/// # Errors
+/// When the server cannot be reached, or closes the connection early.
+pub async fn send_over_tcp(addresses: &[SocketAddr], request: &Message) -> io::Result<Vec<u8>> {
+    let encoded = request.to_vec().map_err(io::Error::other)?;
+    let length = u16::try_from(encoded.len()).map_err(io::Error::other)?;
+    let mut stream = TcpStream::connect(addresses).await?;
+    stream.write_all(&[length.to_be_bytes().as_slice(), &encoded].concat()).await?;
+
+    let mut response = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut response).await?;
+    Ok(response)
+}
