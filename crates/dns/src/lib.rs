@@ -3,8 +3,9 @@
 //! Nothing in the product may call `getaddrinfo`, also not by connecting to a `(&str, u16)`: it loads the modules that
 //! `nsswitch.conf` names, and those crash a statically linked binary.
 //!
-//! Read in this order: [`lookup_host`] (one lookup), [`Settings`] (the system's files), [`Resolver`] (which names and
-//! nameservers are queried), `nameserver` (one nameserver's addresses), `exchange` and `response` (one query).
+//! Read in this order: [`lookup_host`] (one lookup), [`Settings`] (the system's files), [`Resolver`] (local names),
+//! `search_list` and `search` (which names and nameservers are queried), `nameserver` (one nameserver's addresses),
+//! `exchange` and `response` (one query).
 #![forbid(unsafe_code)]
 
 mod cname_chain;
@@ -13,8 +14,11 @@ pub mod exchange;
 mod hosts;
 mod limits;
 mod nameserver;
+mod resolv_conf;
 mod resolver;
 mod response;
+mod search;
+mod search_list;
 mod settings;
 #[cfg(test)]
 mod tests;

@@ -30,3 +30,18 @@ pub(crate) const MAX_DATAGRAM_BYTES: usize = 65_535;
 
 /// The response size that EDNS advertises. It fits IPv6's smallest MTU.
 pub(crate) const EDNS_PAYLOAD_BYTES: u16 = 1232;
+
+/// The port of every nameserver in `resolv.conf`.
+pub(crate) const DNS_PORT: u16 = 53;
+
+/// The `nameserver` lines that count. This limit and the next three are those of resolv.conf(5).
+pub(crate) const MAX_NAMESERVERS: usize = 3;
+
+/// The highest `ndots`.
+pub(crate) const MAX_NDOTS: u8 = 15;
+
+/// The highest `timeout`.
+pub(crate) const MAX_TIMEOUT_SECONDS: u8 = 30;
+
+/// The highest `attempts`.
+pub(crate) const MAX_ATTEMPTS: u8 = 5;

@@ -16,11 +16,12 @@ pub(crate) struct Nameserver {
     address: SocketAddr,
     timeout: Duration,
     edns0: bool,
+    is_tcp_only: bool,
 }
 
 impl Nameserver {
     pub(crate) fn new(address: SocketAddr, settings: &Settings) -> Nameserver {
-        Nameserver { address, timeout: settings.timeout, edns0: settings.edns0 }
+        Nameserver { address, timeout: settings.timeout, edns0: settings.edns0, is_tcp_only: settings.use_vc }
     }
 
     /// The A or AAAA records of an absolute name.
@@ -58,7 +59,11 @@ impl Nameserver {
             request.set_edns(edns);
         }
 
-        let result = timeout(self.timeout, exchange::query(self.address, &request)).await;
+        let result = if self.is_tcp_only {
+            timeout(self.timeout, exchange::query_over_tcp(self.address, &request)).await
+        } else {
+            timeout(self.timeout, exchange::query(self.address, &request)).await
+        };
         let response = result.map_err(|_| self.timed_out())?.map_err(|error| self.no_response(&error))?;
         match response.code {
             ResponseCode::NoError if response.is_lame => {

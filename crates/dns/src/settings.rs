@@ -1,13 +1,13 @@
 //! What `/etc/resolv.conf` and `/etc/hosts` say.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
+use std::{env, fs, io};
 
-use hickory_resolver::proto::rr::Name;
-use hickory_resolver::system_conf;
 use portcullis_io::{LoadAttempt, is_absent};
 
-const DNS_PORT: u16 = 53;
+use crate::limits::DNS_PORT;
+use crate::resolv_conf;
 
 /// The settings of a [`Resolver`](crate::Resolver). The defaults are those of resolv.conf(5), without a nameserver.
 #[derive(Clone, Debug)]
@@ -25,7 +25,18 @@ pub struct Settings {
     pub(crate) timeout: Duration,
     /// How often the list of nameservers is gone through.
     pub(crate) attempts: usize,
+    /// Whether queries advertise a larger datagram size.
     pub(crate) edns0: bool,
+    /// Whether only IPv4 addresses are queried.
+    pub(crate) no_aaaa: bool,
+    /// Whether a name without a dot is queried only with the search domains.
+    pub(crate) no_tld_query: bool,
+    /// Whether each lookup starts at the next nameserver.
+    pub(crate) rotate: bool,
+    /// Whether the AAAA query waits for the result of the A query.
+    pub(crate) single_request: bool,
+    /// Whether all queries use TCP.
+    pub(crate) use_vc: bool,
 }
 
 impl Default for Settings {
@@ -38,35 +49,66 @@ impl Default for Settings {
             timeout: Duration::from_secs(5),
             attempts: 2,
             edns0: false,
+            no_aaaa: false,
+            no_tld_query: false,
+            rotate: false,
+            single_request: false,
+            use_vc: false,
         }
     }
 }
 
 impl Settings {
-    /// Reads both files. Without a usable `resolv.conf`, only the hosts file and `localhost` resolve.
+    /// Reads both files, `LOCALDOMAIN`, `RES_OPTIONS` and the machine's hostname.
+    ///
+    /// If `resolv.conf` names no nameserver, this machine's is used. That counts as an error, so that a caller reads the
+    /// file again: a DHCP client may not have written it yet.
     #[must_use]
     pub fn system() -> LoadAttempt<Settings> {
         let mut settings = Settings::default();
         let mut failure = None;
-        match std::fs::read("/etc/hosts") {
-            Ok(bytes) => settings.hosts = String::from_utf8_lossy(&bytes).into_owned(),
+        match read_text("/etc/hosts") {
+            Ok(text) => settings.hosts = text,
             Err(error) if is_absent(&error) => {}
             Err(error) => failure = Some(format!("/etc/hosts: {error}")),
         }
-        match system_conf::read_system_conf() {
-            Ok((config, options)) => {
-                let nameservers = config.name_servers().iter();
-                settings.nameservers =
-                    nameservers.map(|server| SocketAddr::new(server.ip, DNS_PORT)).collect();
-                settings.search = config.search.iter().map(Name::to_ascii).collect();
-                settings.ndots = options.ndots;
-                // As in glibc, `timeout:0` is one second.
-                settings.timeout = options.timeout.max(Duration::from_secs(1));
-                settings.attempts = options.attempts;
-                settings.edns0 = options.edns0;
-            }
-            Err(error) => failure = Some(format!("/etc/resolv.conf: {error}")),
+
+        // Each source overrides those before it.
+        if let Some((_host, domain)) = rustix::system::uname().nodename().to_string_lossy().split_once('.') {
+            settings.search = vec![domain.to_owned()];
+        }
+        let file = read_text("/etc/resolv.conf");
+        if let Ok(text) = &file {
+            resolv_conf::apply_file(&mut settings, text);
+        }
+        if let Some(domains) = env::var_os("LOCALDOMAIN") {
+            settings.search = resolv_conf::search_list(&domains.to_string_lossy());
+        }
+        if let Some(options) = env::var_os("RES_OPTIONS") {
+            resolv_conf::apply_options(&mut settings, &options.to_string_lossy());
+        }
+
+        if settings.nameservers.is_empty() {
+            settings.nameservers.push((Ipv4Addr::LOCALHOST, DNS_PORT).into());
+            failure = Some(match file {
+                Ok(_) => "/etc/resolv.conf: no valid nameserver line".to_owned(),
+                Err(error) => format!("/etc/resolv.conf: {error}"),
+            });
         }
         LoadAttempt { value: settings, error: failure }
     }
+
+    /// What the text of a `resolv.conf` says by itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_resolv_conf(text: &str) -> Settings {
+        let mut settings = Settings::default();
+        resolv_conf::apply_file(&mut settings, text);
+        settings
+    }
+}
+
+/// A comment in another encoding must not make the file unreadable.
+fn read_text(path: &str) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
 }

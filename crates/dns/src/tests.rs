@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use portcullis_testkit::dns::{
-    A, DnsServer, Fault, NOERROR, Query, REFUSED, Record, ScriptedServer, Transport,
+    A, AAAA, DnsServer, Fault, NOERROR, NXDOMAIN, Query, REFUSED, Record, ScriptedServer, Transport,
 };
 use portcullis_testkit::{Stopwatch, wait_for_async};
 
@@ -235,4 +235,100 @@ async fn reserved_names_are_not_queried() {
 async fn the_hosts_file_joins_the_lines_of_a_name_whatever_its_case() {
     let hosts = "\u{feff}::9 db\n127.0.0.9\tother DB. #x\n# 127.0.0.66 db\n".into();
     assert_eq!(resolve(&Settings { hosts, ..Settings::default() }, "Db").await, "[127.0.0.9, ::9]");
+}
+
+#[tokio::test]
+async fn rotate_starts_each_lookup_at_the_next_nameserver() {
+    let ([first, second], mut settings) = two_servers();
+    resolv_conf::apply_options(&mut settings, "rotate");
+    first.set("db.test", &["127.0.0.1"]);
+    second.set("db.test", &["127.0.0.2"]);
+
+    let resolver = Resolver::new(&settings).unwrap();
+    let mut addresses = Vec::new();
+    for _ in 0..4 {
+        addresses.extend(resolver.lookup("db.test", Some("db.test."), |_| ()).await.unwrap().addresses);
+    }
+    assert_ne!(addresses[0], addresses[1]);
+    assert_eq!(addresses[..2], addresses[2..]);
+}
+
+#[tokio::test]
+async fn options_select_the_transport_the_record_types_and_edns() {
+    use Transport::{Tcp, Udp};
+    for (options, expected) in [
+        ("", &[(A, Udp, false), (AAAA, Udp, false)][..]),
+        ("use-vc", &[(A, Tcp, false), (AAAA, Tcp, false)]),
+        ("edns0 no-aaaa", &[(A, Udp, true)]),
+    ] {
+        let (server, mut settings) = scripted(|query| vec![query.response(NXDOMAIN, &[])]);
+        resolv_conf::apply_options(&mut settings, options);
+        assert_eq!(resolve(&settings, "db.test").await, "the name does not exist or has no address");
+
+        let queries = server.take_queries();
+        let mut seen: Vec<_> =
+            queries.iter().map(|query| (query.kind, query.transport, query.has_edns)).collect();
+        seen.sort_unstable();
+        seen.dedup();
+        assert_eq!(seen, expected, "{options}");
+    }
+}
+
+#[tokio::test]
+async fn single_request_sends_aaaa_only_after_the_response_for_a() {
+    for option in ["single-request", "single-request-reopen"] {
+        let has_lost_one = AtomicBool::new(false);
+        let (server, mut settings) = scripted(move |query| {
+            if has_lost_one.swap(true, Ordering::Relaxed) {
+                vec![query.response(NXDOMAIN, &[])]
+            } else {
+                Vec::new()
+            }
+        });
+        resolv_conf::apply_options(&mut settings, option);
+        assert_eq!(resolve(&settings, "db.test").await, "the name does not exist or has no address");
+
+        let mut kinds: Vec<u16> = server.take_queries().iter().map(|query| query.kind).collect();
+        kinds.dedup();
+        assert_eq!(kinds, [A, AAAA], "{option}");
+    }
+}
+
+/// A resolver whose nameserver has every name outside `a.test`, but drops the queries for which `is_dropped` holds.
+fn dropping(is_dropped: fn(&Query) -> bool) -> Resolver {
+    let (_server, mut settings) = scripted(move |query| {
+        if is_dropped(query) {
+            Vec::new()
+        } else if query.name.ends_with(".a.test") {
+            vec![query.response(NXDOMAIN, &[])]
+        } else {
+            vec![query.response(NOERROR, &[Record::address(&query.name, "127.0.0.1")])]
+        }
+    });
+    resolv_conf::apply_file(&mut settings, "search a.test b.test\noptions timeout:1 attempts:2");
+    Resolver::new(&settings).unwrap()
+}
+
+async fn absolute_name(resolver: &Resolver, name: &str, previous: Option<&str>) -> Option<String> {
+    resolver.lookup(name, previous, |_| ()).await.ok().map(|answer| answer.name)
+}
+
+#[tokio::test]
+async fn the_search_domains_follow_a_timeout_for_the_name_itself_unless_it_had_the_answer() {
+    let resolver = dropping(|query| query.name == "db.x");
+    assert_eq!(absolute_name(&resolver, "db.x", None).await.as_deref(), Some("db.x.b.test."));
+    assert_eq!(absolute_name(&resolver, "db.x", Some("db.x.")).await, None);
+}
+
+#[tokio::test]
+async fn the_name_itself_follows_a_timeout_for_a_search_domain_unless_a_later_one_had_the_answer() {
+    let resolver = dropping(|query| query.name == "db.a.test");
+    assert_eq!(absolute_name(&resolver, "db", None).await.as_deref(), Some("db."));
+    assert_eq!(absolute_name(&resolver, "db", Some("db.b.test.")).await, None);
+}
+
+#[tokio::test]
+async fn dropped_aaaa_queries_do_not_end_the_search() {
+    let resolver = dropping(|query| query.kind == AAAA);
+    assert_eq!(absolute_name(&resolver, "db", None).await.as_deref(), Some("db.b.test."));
 }

@@ -1,0 +1,157 @@
+//! One pass over the names that a lookup may query, and over the nameservers for each.
+
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use futures::future::select;
+use hickory_proto::rr::{Name, RecordType};
+use tokio::time::timeout;
+
+use crate::limits::{QUICK_TIMEOUT, RESOLUTION_DELAY};
+use crate::nameserver::Nameserver;
+use crate::search_list::Candidate;
+use crate::{Answer, LookupError};
+
+type LookupResult = Result<Answer, LookupError>;
+
+/// How long a search waits for a silent nameserver.
+pub(crate) enum SearchMode {
+    /// For its timeout, in every query.
+    Strict,
+    /// Once, for [`QUICK_TIMEOUT`]. This many nameservers have been passed over since.
+    Quick(AtomicUsize),
+}
+
+impl SearchMode {
+    pub(crate) fn skipped_nameservers(&self) -> usize {
+        match self {
+            SearchMode::Strict => 0,
+            SearchMode::Quick(skipped) => skipped.load(Ordering::Relaxed),
+        }
+    }
+}
+
+/// Which address families are queried, and when.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AddressQueries {
+    /// A and AAAA at once.
+    Concurrent,
+    /// AAAA after the result for A.
+    Sequential,
+    /// Only A.
+    Ipv4Only,
+}
+
+/// The nameservers of one search, and how they are queried.
+pub(crate) struct Search<'a> {
+    /// In the order in which they are queried.
+    pub(crate) nameservers: Vec<&'a Nameserver>,
+    pub(crate) attempts: usize,
+    pub(crate) address_queries: AddressQueries,
+    pub(crate) mode: SearchMode,
+}
+
+impl Search<'_> {
+    /// The addresses of the first candidate that has any. A failure never leads past `previous`.
+    pub(crate) async fn run(
+        &self,
+        mut candidates: VecDeque<Candidate>,
+        previous: Option<&str>,
+        on_partial: &impl Fn(Answer),
+    ) -> LookupResult {
+        let is_previous = |candidate: &Candidate| previous == Some(&candidate.name.to_ascii());
+        let mut failure = LookupError::NotFound;
+        while let Some(candidate) = candidates.pop_front() {
+            let (first, second) = self.query_families(&candidate.name, on_partial).await;
+            let is_silent = match (&first, &second) {
+                (Err(LookupError::NoResponse(_)), Err(LookupError::NoResponse(_))) => true,
+                (Err(LookupError::NoResponse(_)), _) => self.address_queries == AddressQueries::Ipv4Only,
+                _ => false,
+            };
+            match merge(first, second) {
+                Ok(answer) => return Ok(answer),
+                Err(LookupError::NotFound) => continue,
+                Err(error) => failure = error,
+            }
+            if is_previous(&candidate) {
+                break;
+            }
+
+            // Each further search domain would cost another timeout. The name itself is still tried.
+            if is_silent && candidate.has_search_domain {
+                if candidates.iter().any(|later| later.has_search_domain && is_previous(later)) {
+                    break;
+                }
+                candidates.retain(|later| !later.has_search_domain);
+            }
+        }
+        Err(failure)
+    }
+
+    /// The results for A and AAAA, in the order of their arrival.
+    async fn query_families(
+        &self,
+        name: &Name,
+        on_partial: &impl Fn(Answer),
+    ) -> (LookupResult, LookupResult) {
+        let v4 = pin!(self.query(name, RecordType::A));
+        let v6 = pin!(self.query(name, RecordType::AAAA));
+        let (first, mut other) = match self.address_queries {
+            AddressQueries::Concurrent => select(v4, v6).await.into_inner(),
+            AddressQueries::Sequential => (v4.await, v6),
+            AddressQueries::Ipv4Only => return (v4.await, Err(LookupError::NotFound)),
+        };
+
+        if let Ok(second) = timeout(RESOLUTION_DELAY, &mut other).await {
+            return (first, second);
+        }
+        if let Ok(answer) = &first {
+            on_partial(Answer { is_partial: true, ..answer.clone() });
+        }
+        (first, other.await)
+    }
+
+    /// Queries the nameservers in order. The first that knows decides, also that the name does not exist: a public
+    /// fallback does not know private names.
+    async fn query(&self, name: &Name, kind: RecordType) -> LookupResult {
+        let mut failure = LookupError::NoResponse("no nameserver is configured".to_owned());
+        let nameservers = self.nameservers.iter().enumerate().skip(self.mode.skipped_nameservers());
+        let queries = nameservers.len().saturating_mul(self.attempts);
+        for (index, nameserver) in nameservers.cycle().take(queries) {
+            let querying = nameserver.lookup(name, kind);
+            let result = match &self.mode {
+                SearchMode::Quick(skipped) if index + 1 < self.nameservers.len() => {
+                    let result = timeout(QUICK_TIMEOUT, querying).await;
+                    // Some nameservers drop only AAAA queries.
+                    if result.is_err() && kind == RecordType::A {
+                        skipped.fetch_max(index + 1, Ordering::Relaxed);
+                    }
+                    result.unwrap_or_else(|_| Err(nameserver.timed_out()))
+                }
+                SearchMode::Quick(_) | SearchMode::Strict => querying.await,
+            };
+            match result {
+                Ok(_) | Err(LookupError::NotFound) => return result,
+                // An error response lets the search continue, even if another nameserver is silent.
+                Err(_) if matches!(failure, LookupError::ErrorResponse(_)) => {}
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+}
+
+/// Combines the results of the two address families.
+fn merge(one: LookupResult, other: LookupResult) -> LookupResult {
+    match (one, other) {
+        (Ok(mut one), Ok(other)) => {
+            one.addresses.extend(other.addresses);
+            Ok(Answer { valid_until: one.valid_until.min(other.valid_until), ..one })
+        }
+        (Ok(answer), Err(error)) | (Err(error), Ok(answer)) => {
+            Ok(Answer { is_partial: !matches!(error, LookupError::NotFound), ..answer })
+        }
+        (Err(LookupError::NotFound), Err(error)) | (Err(error), Err(_)) => Err(error),
+    }
+}

@@ -1,0 +1,91 @@
+//! The absolute names that a name may stand for, by `search`, `ndots` and `no-tld-query`.
+
+use std::collections::VecDeque;
+
+use hickory_proto::rr::Name;
+
+use crate::Settings;
+
+/// The search domains, and when they apply.
+pub(crate) struct SearchList {
+    domains: Vec<Name>,
+    ndots: usize,
+    /// Whether a name without a dot is also queried as it is, after the search domains.
+    queries_top_level: bool,
+}
+
+/// An absolute name to query.
+pub(crate) struct Candidate {
+    pub(crate) name: Name,
+    /// False for the name as it was given.
+    pub(crate) has_search_domain: bool,
+}
+
+impl SearchList {
+    /// Skips the domains that are no valid names.
+    pub(crate) fn new(settings: &Settings) -> SearchList {
+        // Without its leading dot, `.` is empty, and so stands for the name as it is.
+        let parse = |domain: &String| Name::from_ascii(domain.strip_prefix('.').unwrap_or(domain)).ok();
+        SearchList {
+            domains: settings.search.iter().filter_map(parse).collect(),
+            ndots: settings.ndots,
+            queries_top_level: !settings.no_tld_query || settings.search.is_empty(),
+        }
+    }
+
+    /// A name with at least `ndots` dots is tried as it is before the search domains, and any other after them.
+    pub(crate) fn candidates(&self, name: &Name) -> VecDeque<Candidate> {
+        let mut absolute = name.clone();
+        absolute.set_fqdn(true);
+        let dots = name.iter().len().saturating_sub(1);
+
+        let mut names = Vec::new();
+        if name.is_fqdn() || dots >= self.ndots {
+            names.push(absolute.clone());
+        }
+        if !name.is_fqdn() {
+            names.extend(self.domains.iter().filter_map(|domain| name.clone().append_domain(domain).ok()));
+        }
+        if dots > 0 || self.queries_top_level {
+            names.push(absolute.clone());
+        }
+
+        let mut candidates: VecDeque<Candidate> = VecDeque::new();
+        for name in names {
+            if !is_reserved(&name) && candidates.iter().all(|earlier| earlier.name != name) {
+                candidates.push_back(Candidate { has_search_domain: name != absolute, name });
+            }
+        }
+        candidates
+    }
+}
+
+/// Names that no nameserver may be asked for (RFC 6761 §6.4, RFC 7686 §2).
+fn is_reserved(name: &Name) -> bool {
+    let Some(top_level) = name.iter().next_back() else { return false };
+    top_level.eq_ignore_ascii_case(b"invalid") || top_level.eq_ignore_ascii_case(b"onion")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_search_list_and_its_options_decide_the_names_and_their_order() {
+        for (resolv_conf, name, expected) in [
+            ("search .a.test b..test c.test.", "db", "db.a.test. db.c.test. db."),
+            ("search a.test a.test", "db.x", "db.x. db.x.a.test."),
+            ("search a.test", "db.", "db."),
+            ("search a.test . c.test", "db", "db.a.test. db. db.c.test."),
+            ("search a.test\noptions no-tld-query", "db", "db.a.test."),
+            ("search a.test\noptions no-tld-query ndots:2", "db.x", "db.x.a.test. db.x."),
+            ("search a.test\noptions no-tld-query ndots:0", "db", "db. db.a.test."),
+            ("options no-tld-query", "db", "db."),
+        ] {
+            let list = SearchList::new(&Settings::from_resolv_conf(resolv_conf));
+            let candidates = list.candidates(&Name::from_ascii(name).unwrap());
+            let names: Vec<String> = candidates.iter().map(|candidate| candidate.name.to_ascii()).collect();
+            assert_eq!(names.join(" "), expected, "{resolv_conf}");
+        }
+    }
+}
