@@ -18,6 +18,7 @@ mod chunks;
 mod client_hello;
 mod credentials;
 mod dashboard;
+mod dns;
 mod edits;
 mod envoy_statistics;
 mod flows;
@@ -53,7 +54,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 27] = [
+pub const TARGETS: [Target; 28] = [
     Target { name: "api_responses", body: api_responses::run },
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
@@ -61,6 +62,7 @@ pub const TARGETS: [Target; 27] = [
     Target { name: "client_hello", body: client_hello::run },
     Target { name: "credentials", body: credentials::run },
     Target { name: "dashboard", body: dashboard::run },
+    Target { name: "dns", body: dns::run },
     Target { name: "edits", body: edits::run },
     Target { name: "envoy_statistics", body: envoy_statistics::run },
     Target { name: "flows", body: flows::run },
