@@ -97,7 +97,7 @@ impl DnsSolver {
         }))
     }
 
-    async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), AcmeError> {
+    async fn apply(&self, action: RecordAction, record: &TxtRecord) -> Result<(), DnsError> {
         match &self.challenge.provider {
             DnsProvider::Cloudflare(token) => Cloudflare::new(token).apply(action, record).await?,
             DnsProvider::Rfc2136 { host, port, key_name, algorithm, key } => {
@@ -108,7 +108,7 @@ impl DnsSolver {
                 let path = self.program.as_deref().ok_or(DnsError::NoProgram)?;
                 program::apply(path, entries, action, record).await?;
             }
-            _ => return Err(AcmeError::Unexpected("the DNS provider is not supported")),
+            _ => return Err(DnsError::UnsupportedProvider),
         }
         Ok(())
     }
@@ -122,25 +122,36 @@ impl DnsSession<'_> {
         let zone = resolvers.zone_of(&name).await?;
         let record = TxtRecord { zone: zone.name.to_ascii(), name: name.to_ascii(), value };
 
-        // A CA repeats the value of a challenge that is still pending.
+        // An earlier order that put this name in another zone was misled, and its record cannot be removed there.
         let mut records = self.remove_leftovers().await?;
+        records.retain(|earlier| earlier.name != record.name || earlier.zone == record.zone);
+
+        // A CA repeats the value of a challenge that is still pending.
         records.retain(|earlier| *earlier != record);
         records.insert(0, record.clone());
         records.truncate(MAX_LEFTOVER_RECORDS);
         self.store(&records)?;
 
-        self.solver.apply(RecordAction::Add, &record).await?;
+        let explain = |error| resolvers.explain(error, &zone);
+        self.solver.apply(RecordAction::Add, &record).await.map_err(explain)?;
         tracing::info!(name = %record.name, "created the challenge's TXT record; waiting for the nameservers");
-        Ok(zone.wait_for(&name, &record.value).await?)
+        Ok(zone.wait_for(&name, &record.value).await.map_err(explain)?)
     }
 
-    /// Returns those that could not be removed.
+    /// Returns the records whose removal is to be retried.
     async fn remove_leftovers(&self) -> Result<Vec<TxtRecord>, AcmeError> {
         let mut remaining = Vec::new();
         for record in self.solver.stored()? {
-            if let Err(error) = self.solver.apply(RecordAction::Remove, &record).await {
-                tracing::warn!(name = %record.name, error = %error.to_line(), "cannot remove the challenge's TXT record");
-                remaining.push(record);
+            match self.solver.apply(RecordAction::Remove, &record).await {
+                Ok(()) => {}
+                Err(error) if error.is_unknown_zone() => {
+                    tracing::info!(name = %record.name, zone = %record.zone, "forgetting a TXT record in a zone that the provider does not have");
+                }
+                Err(error) => {
+                    let error = AcmeError::from(error).to_line();
+                    tracing::warn!(name = %record.name, %error, "cannot remove the challenge's TXT record");
+                    remaining.push(record);
+                }
             }
         }
         self.store(&remaining)?;
@@ -155,6 +166,10 @@ impl DnsSession<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
+    use portcullis_testkit::dns::{NOERROR, Record, ScriptedServer};
+
     use super::*;
     use crate::manager::tests::golden_state;
 
@@ -177,5 +192,55 @@ mod tests {
         solver.session().await.unwrap().locked.write("[{").unwrap();
         solver.clean_up().await;
         assert_eq!(solver.records_file.read().unwrap().as_deref(), Some("[]"));
+    }
+
+    /// A resolver that knows one zone, whose nameserver it is too.
+    fn resolver_with_zone(zone: &str) -> ScriptedServer {
+        let answers = [Record::ns(zone, "ns.test"), Record::address("ns.test", "127.0.0.1")];
+        ScriptedServer::start((Ipv4Addr::LOCALHOST, 0).into(), move |query| {
+            vec![query.response(NOERROR, &answers)]
+        })
+    }
+
+    /// A solver for `app.test` whose provider fails at everything.
+    fn failing_solver(resolver: &ScriptedServer, state_dir: &Path) -> DnsSolver {
+        let challenge = DnsChallenge::new(DnsProvider::Program([].into()), vec![resolver.address]);
+        DnsSolver::new("app.test", challenge, Some("false".into()), state_dir)
+    }
+
+    async fn publishing_error(solver: &DnsSolver, value: &str) -> String {
+        solver.session().await.unwrap().publish(value.into()).await.err().unwrap().to_string()
+    }
+
+    #[tokio::test]
+    async fn an_error_names_the_zone_the_resolvers_and_the_remedy() {
+        let folder = tempfile::tempdir().unwrap();
+        let remedy = "set public resolvers with `site set HOST --acme --dns-resolvers` or acmeDNSResolvers";
+
+        let router = resolver_with_zone("test");
+        let expected = format!(
+            "false failed: exit status: 1: no message. The resolvers ({}) put the record in the zone test. \
+             If the CA sees another zone or other nameservers, {remedy}",
+            router.address
+        );
+        assert_eq!(publishing_error(&failing_solver(&router, folder.path()), "ours").await, expected);
+
+        let router = resolver_with_zone("other.test");
+        let expected = format!(
+            "the resolvers ({}) know no zone with nameservers for _acme-challenge.app.test.; {remedy}",
+            router.address
+        );
+        assert_eq!(publishing_error(&failing_solver(&router, folder.path()), "ours").await, expected);
+    }
+
+    #[tokio::test]
+    async fn a_record_that_cannot_be_removed_is_kept_unless_its_zone_was_wrong() {
+        let folder = tempfile::tempdir().unwrap();
+        publishing_error(&failing_solver(&resolver_with_zone("test"), folder.path()), "misled").await;
+
+        let solver = failing_solver(&resolver_with_zone("app.test"), folder.path());
+        publishing_error(&solver, "ours").await;
+        publishing_error(&solver, "later").await;
+        assert_eq!(solver.stored().unwrap(), [TxtRecord { value: "later".into(), ..record() }, record()]);
     }
 }

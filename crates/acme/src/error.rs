@@ -12,6 +12,10 @@ use crate::limits::MAX_ERROR_CHARS;
 /// The prefix of ACME's problem types (RFC 8555 §6.7).
 const PROBLEM_PREFIX: &str = "urn:ietf:params:acme:error:";
 
+/// The remedy for resolvers that see another zone than the CA does.
+const SET_RESOLVERS: &str =
+    "set public resolvers with `site set HOST --acme --dns-resolvers` or acmeDNSResolvers";
+
 /// Why a certificate was not obtained. No message contains key material.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AcmeError {
@@ -44,20 +48,52 @@ pub(crate) enum DnsError {
     Lookup { name: String, cause: io::Error },
     #[error("the CNAME records of {0} form a loop or too long a chain")]
     CnameChain(String),
-    #[error("the resolvers know no zone with nameservers for {0}: check acmeDNSResolvers")]
-    NoZone(String),
+    #[error("the resolvers ({resolvers}) know no zone with nameservers for {name}; {SET_RESOLVERS}")]
+    NoZone { name: String, resolvers: String },
+    /// A failure that a wrong zone may have caused, as when a home router responds for the domain itself.
     #[error(
-        "{server} still lacks the TXT record of {name}: if it has a private copy of the zone, set acmeDNSResolvers"
+        "{cause}. The resolvers ({resolvers}) put the record in the zone {zone}. If the CA sees another zone or other \
+         nameservers, {SET_RESOLVERS}"
     )]
+    InZone { cause: Box<DnsError>, zone: String, resolvers: String },
+    #[error("{server} still lacks the TXT record of {name}")]
     NotPropagated { name: String, server: String },
     #[error("the DNS update at {server} failed: {cause}")]
     Update { server: String, cause: io::Error },
+    #[error(
+        "{server} has rejected the key: check the key's name, secret and algorithm, that it may update the zone, and the clock"
+    )]
+    KeyRejected { server: String },
+    #[error("{server} has refused the update: check that it has the zone, and that the key may update it")]
+    UpdateRefused { server: String },
+    #[error("{server} does not have the zone")]
+    NotAuthoritative { server: String },
+    #[error("Cloudflare: the token has no zone {0}, where it needs Zone:Read and DNS:Edit")]
+    NoCloudflareZone(String),
     #[error("Cloudflare: {0}")]
     Cloudflare(String),
     #[error("acmeDNSProvider is program, so `run` needs --acme-dns-program")]
     NoProgram,
     #[error("{} failed: {cause}", path.display())]
     Program { path: PathBuf, cause: io::Error },
+    #[error("the DNS provider is not supported")]
+    UnsupportedProvider,
+}
+
+impl DnsError {
+    /// Whether the provider says that it does not have the record's zone.
+    pub(crate) fn is_unknown_zone(&self) -> bool {
+        matches!(self, DnsError::NotAuthoritative { .. } | DnsError::NoCloudflareZone(_))
+    }
+
+    /// Whether a wrong zone can be the reason.
+    pub(crate) fn depends_on_zone(&self) -> bool {
+        self.is_unknown_zone()
+            || matches!(
+                self,
+                DnsError::UpdateRefused { .. } | DnsError::Program { .. } | DnsError::NotPropagated { .. }
+            )
+    }
 }
 
 impl AcmeError {

@@ -78,9 +78,7 @@ impl<'a> Cloudflare<'a> {
         let zones: Vec<Resource> =
             self.call(Method::GET, &format!("zones?name={name}"), Bytes::new()).await?;
         let id = zones.into_iter().find(|zone| zone.name == name).map(|zone| zone.id);
-        id.ok_or_else(|| {
-            failure(format!("the token has no zone {name}: it needs Zone:Read and DNS:Edit there"))
-        })
+        id.ok_or_else(|| DnsError::NoCloudflareZone(name.to_owned()))
     }
 
     async fn call<T: DeserializeOwned>(

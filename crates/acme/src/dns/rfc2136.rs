@@ -41,29 +41,36 @@ pub(super) async fn apply(
         RecordAction::Add => update_message::append(records, zone, false, false),
         RecordAction::Remove => update_message::delete_by_rdata(records, zone, false),
     };
-    send(host, port, signer, update)
-        .await
-        .map_err(|cause| DnsError::Update { server: host.to_owned(), cause })
+
+    let server = host.to_owned();
+    let response = match send(host, port, signer, update).await {
+        Ok(response) => response,
+        Err(cause) => return Err(DnsError::Update { server, cause }),
+    };
+
+    // NOTAUTH is about the key if it comes with a TSIG error (RFC 8945 §5.2), and else about the zone (RFC 2136 §3.1.1).
+    let has_tsig_error = response.signature.as_ref().is_some_and(|signature| signature.data.error.is_some());
+    match response.metadata.response_code {
+        ResponseCode::NoError => Ok(()),
+        _ if has_tsig_error => Err(DnsError::KeyRejected { server }),
+        ResponseCode::NotAuth | ResponseCode::NotZone => Err(DnsError::NotAuthoritative { server }),
+        ResponseCode::Refused => Err(DnsError::UpdateRefused { server }),
+        code => Err(DnsError::Update { server, cause: io::Error::other(code.to_string()) }),
+    }
 }
 
-async fn send(host: &str, port: u16, signer: &TSigner, mut update: Message) -> io::Result<()> {
+async fn send(host: &str, port: u16, signer: &TSigner, mut update: Message) -> io::Result<Message> {
     let addresses = portcullis_dns::lookup_host(host, port).await?;
     let now = Timestamp::now().as_second().unsigned_abs();
     let verifier = update.finalize(signer, now).map_err(io::Error::other)?;
-    let response = over_tcp(&addresses, &update).await?;
+    let encoded = over_tcp(&addresses, &update).await?;
+    let response = Message::from_vec(&encoded).map_err(io::Error::other)?;
 
-    // A server cannot sign its rejection of an unknown key, so the code is read first.
-    match Message::from_vec(&response).map_err(io::Error::other)?.metadata.response_code {
-        ResponseCode::NoError => {}
-        code @ (ResponseCode::NotAuth | ResponseCode::Refused) => {
-            let advice =
-                "check the key's name, secret and algorithm, that it may update the zone, and the clock";
-            return Err(io::Error::other(format!("{code}; {advice}")));
-        }
-        code => return Err(io::Error::other(code.to_string())),
+    // A server cannot sign its rejection of an unknown key, so only a success is verified.
+    if response.metadata.response_code == ResponseCode::NoError
+        && let Some(mut verifier) = verifier
+    {
+        verifier.verify(&encoded).map_err(io::Error::other)?;
     }
-    if let Some(mut verifier) = verifier {
-        verifier.verify(&response).map_err(io::Error::other)?;
-    }
-    Ok(())
+    Ok(response)
 }

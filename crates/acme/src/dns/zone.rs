@@ -76,7 +76,20 @@ impl Resolvers {
             }
             candidate = candidate.base_name();
         }
-        Err(DnsError::NoZone(name.to_ascii()))
+        Err(DnsError::NoZone { name: name.to_ascii(), resolvers: self.list() })
+    }
+
+    /// Adds the zone, and who has named it, to an error that a wrong zone can cause.
+    pub(super) fn explain(&self, error: DnsError, zone: &Zone) -> DnsError {
+        if !error.depends_on_zone() {
+            return error;
+        }
+        let zone = zone.name.to_ascii().trim_end_matches('.').to_owned();
+        DnsError::InZone { cause: Box::new(error), zone, resolvers: self.list() }
+    }
+
+    fn list(&self) -> String {
+        self.0.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(", ")
     }
 
     /// What a name's own CNAME or NS records point to.

@@ -6,6 +6,7 @@ use std::process::{Child, Command};
 
 use portcullis_e2e::sites::Sites;
 use portcullis_e2e::{Backend, Engine, ports};
+use portcullis_testkit::dns::{NOERROR, Record, ScriptedServer};
 use portcullis_testkit::wait_for;
 
 use super::{LONG_LIFETIME, Pebble, loopback};
@@ -62,6 +63,10 @@ impl Fixture {
         format!("site add {host} --to {} {ca} --dns-resolvers 127.0.0.1:{}", self.app.address, self.port)
     }
 
+    fn rfc2136(&self) -> String {
+        format!("--acme-dns rfc2136 --dns-server 127.0.0.1:{} --dns-key acme", self.port)
+    }
+
     fn wait_for_records(&self, expected: &[&str]) {
         wait_for("the zone's TXT records", || {
             let (_, zone) = self.sites.shell("knotc -c knot.conf zone-read example.test");
@@ -100,8 +105,8 @@ pub(crate) fn hook_call(sites: &Sites, index: usize) -> String {
 #[test]
 fn sites_share_one_wildcard_by_rfc_2136_once_the_key_is_right() {
     for fixture in Engine::ALL.into_iter().filter_map(Fixture::start) {
-        let Fixture { sites, pebble, app, port, .. } = &fixture;
-        let provider = format!("--acme-dns rfc2136 --dns-server 127.0.0.1:{port} --dns-key acme");
+        let Fixture { sites, pebble, app, .. } = &fixture;
+        let provider = fixture.rfc2136();
         sites.ok(&format!("echo d3Jvbmc= | {} {provider} --wildcard", fixture.add("a.example.test")));
         sites.ok(&format!("site add b.example.test --to {}", app.address));
         let _gateway = sites.run("");
@@ -160,4 +165,32 @@ fn a_program_publishes_the_record_which_is_awaited_and_removed_after_a_crash_or_
     sites.expect("https://delegated.example.test", 200, "hello");
     assert_removes_previous(5);
     assert_eq!(pebble.logged("POST /chalZ/"), 1);
+}
+
+/// The router responds for all of `example.test` itself, and so hides that zone's NS records.
+#[test]
+fn behind_a_home_router_the_error_names_the_wrong_zone_whose_record_is_forgotten() {
+    let Some(fixture) = Fixture::start(Engine::Native) else { return };
+    let sites = &fixture.sites;
+    let router = ScriptedServer::start(loopback(0), |query| {
+        let answers = [Record::ns("test", "ns.test"), Record::address(&query.name, "127.0.0.1")];
+        vec![query.response(NOERROR, &answers)]
+    });
+    let knot = loopback(fixture.port).to_string();
+    let add = fixture.add("a.example.test").replace(&knot, &router.address.to_string());
+    sites.ok(&format!("echo {TSIG_SECRET} | {add} {}", fixture.rfc2136()));
+
+    let _gateway = sites.run("");
+    fixture.wait_for_log(&format!(
+        "127.0.0.1 does not have the zone. The resolvers ({}) put the record in the zone test. If the CA sees another \
+         zone or other nameservers, set public resolvers with `site set HOST --acme --dns-resolvers` or acmeDNSResolvers",
+        router.address
+    ));
+    wait_for("the record is forgotten", || {
+        sites.read("state/acme/v1/_dns/a.example.test/records.json") == "[]"
+    });
+
+    sites.ok(&format!("site set a.example.test --acme --dns-resolvers {knot}"));
+    sites.expect("https://a.example.test", 200, "hello");
+    assert!(!sites.read("run.log").contains("cannot remove"));
 }
