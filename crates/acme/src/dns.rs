@@ -4,12 +4,13 @@
 //! records with a value of ours are removed.
 //!
 //! Read in this order: `zone` (where a record belongs, and when it is visible), the providers `rfc2136`, `cloudflare` and
-//! `program`, and `exchange` (DNS messages).
+//! `program`, `validation` (when the CA may look), and `exchange` (DNS messages).
 
 mod cloudflare;
 mod exchange;
 mod program;
 mod rfc2136;
+mod validation;
 mod zone;
 
 use std::io;
@@ -22,6 +23,7 @@ use crate::error::{AcmeError, DnsError};
 use crate::limits::MAX_LEFTOVER_RECORDS;
 use crate::storage::{LockedFile, StateFile};
 use cloudflare::Cloudflare;
+pub(crate) use validation::Validation;
 use zone::Resolvers;
 
 /// In seconds. Cloudflare allows no less.
@@ -48,13 +50,14 @@ pub(crate) struct DnsSolver {
     challenge: DnsChallenge,
     program: Option<PathBuf>,
     records_file: StateFile,
+    state_dir: PathBuf,
 }
 
 /// The exclusive right to change a domain's records. A domain and its wildcard share their name, and some providers keep only
 /// one value for it.
 pub(crate) struct DnsSession<'s> {
     solver: &'s DnsSolver,
-    locked: LockedFile<'s>,
+    locked: LockedFile,
 }
 
 impl DnsSolver {
@@ -66,7 +69,7 @@ impl DnsSolver {
     ) -> DnsSolver {
         let domain = hostname.trim_start_matches("*.").to_owned();
         let records_file = StateFile::dns_records(state_dir, &domain);
-        DnsSolver { domain, challenge, program, records_file }
+        DnsSolver { domain, challenge, program, records_file, state_dir: state_dir.to_owned() }
     }
 
     pub(crate) async fn session(&self) -> Result<DnsSession<'_>, AcmeError> {
@@ -115,8 +118,8 @@ impl DnsSolver {
 }
 
 impl DnsSession<'_> {
-    /// Creates the record, and waits until the nameservers of its zone have it.
-    pub(crate) async fn publish(&self, value: String) -> Result<(), AcmeError> {
+    /// Creates the record, and waits until the CA can see it. The caller keeps the result until the CA has validated it.
+    pub(crate) async fn publish(&self, value: String) -> Result<Validation, AcmeError> {
         let resolvers = Resolvers::new(&self.solver.challenge.resolvers);
         let name = resolvers.record_name(&self.solver.domain).await?;
         let zone = resolvers.zone_of(&name).await?;
@@ -135,7 +138,10 @@ impl DnsSession<'_> {
         let explain = |error| resolvers.explain(error, &zone);
         self.solver.apply(RecordAction::Add, &record).await.map_err(explain)?;
         tracing::info!(name = %record.name, "created the challenge's TXT record; waiting for the nameservers");
-        Ok(zone.wait_for(&name, &record.value).await.map_err(explain)?)
+        zone.wait_for(&name, &record.value).await.map_err(explain)?;
+
+        let time_file = StateFile::dns_validation(&self.solver.state_dir, &record.name);
+        Validation::begin(&time_file, &record.name).await
     }
 
     /// Returns the records whose removal is to be retried.

@@ -65,6 +65,9 @@ pub(crate) const SILENT_SERVER_WAIT: Duration = Duration::from_secs(60);
 /// How often nameservers are asked for the record.
 pub(crate) const PROPAGATION_INTERVAL: Duration = Duration::from_secs(2);
 
+/// How long a CA may cache a name's TXT records, or their absence. It is Let's Encrypt's limit, and our records' TTL.
+pub(crate) const CA_CACHE_TIME: Duration = Duration::from_secs(60);
+
 /// The time for one run of `--acme-dns-program`.
 pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(120);
 

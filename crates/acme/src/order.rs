@@ -11,7 +11,7 @@ use rcgen::{CertificateSigningRequest, KeyPair};
 use tokio::time::Instant;
 
 use crate::certificate::{self, IssuedCertificate};
-use crate::dns::DnsSession;
+use crate::dns::{DnsSession, Validation};
 use crate::error::AcmeError;
 use crate::limits::{CHALLENGE_DELAY, POLL_TIMEOUT, VALIDATED_ORDER_LIFETIME};
 use crate::manager::{ChallengeResponse, Reporter};
@@ -80,8 +80,11 @@ async fn validate(
     (request, challenge): (&AcmeRequest, Challenge<'_>),
     reporter: &Reporter,
 ) -> Result<ValidatedOrder, AcmeError> {
-    respond_to_challenges(&mut order, (request, challenge), reporter).await?;
-    if order.poll_ready(&POLLING).await? != OrderStatus::Ready {
+    let dns_validation = respond_to_challenges(&mut order, (request, challenge), reporter).await?;
+    let status = order.poll_ready(&POLLING).await?;
+    drop(dns_validation);
+
+    if status != OrderStatus::Ready {
         return Err(validation_error(&mut order).await);
     }
     let (key, signing_request) = certificate::signing_request(&request.hostname)?;
@@ -111,12 +114,14 @@ async fn create(
     Ok(account.new_order(&NewOrder::new(&identifiers)).await?)
 }
 
-/// Serves the challenge of each pending authorization, and asks the CA to validate it.
+/// Serves the challenge of each pending authorization, and asks the CA to validate it. With DNS-01, the caller keeps the
+/// result until the CA has finished.
 async fn respond_to_challenges(
     order: &mut Order,
     (request, challenge): (&AcmeRequest, Challenge<'_>),
     reporter: &Reporter,
-) -> Result<(), AcmeError> {
+) -> Result<Option<Validation>, AcmeError> {
+    let mut dns_validation = None;
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
@@ -135,12 +140,16 @@ async fn respond_to_challenges(
             Challenge::Listener(challenge) => {
                 reporter.publish(response(&offered, (request, challenge))?).await;
             }
-            Challenge::Dns(session) => session.publish(offered.key_authorization().dns_value()).await?,
+            Challenge::Dns(session) => {
+                // A second authorization would otherwise wait for the first one's lock.
+                drop(dns_validation.take());
+                dns_validation = Some(session.publish(offered.key_authorization().dns_value()).await?);
+            }
         }
         tokio::time::sleep(CHALLENGE_DELAY).await;
         offered.set_ready().await?;
     }
-    Ok(())
+    Ok(dns_validation)
 }
 
 fn response(

@@ -189,7 +189,7 @@ impl Renewer {
     }
 
     /// Until this succeeds, a restart orders another certificate.
-    fn store(&mut self, locked: &LockedFile<'_>) {
+    fn store(&mut self, locked: &LockedFile) {
         let Some(current) = &self.current else { return };
         match locked.write(&current.issued.pem.0) {
             Ok(()) => self.storing.succeeded(),

@@ -4,6 +4,7 @@
 //! acme/v1/ISSUER/account.json                            the account's URL and key
 //! acme/v1/ISSUER/certificates/HOSTNAME/certificate.pem   the key, then the chain
 //! acme/v1/_dns/DOMAIN/records.json                       the TXT records that may still exist
+//! acme/v1/_dns-validations/RECORD/time                   when a CA last validated this record name
 //! ```
 //!
 //! Only the owner can read them. A file is replaced whole, so readers need no lock, and a certificate never appears without
@@ -21,15 +22,15 @@ use crate::error::AcmeError;
 use crate::limits::LOCK_POLL_INTERVAL;
 
 /// A file of the state directory.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct StateFile {
     directory: PathBuf,
     name: &'static str,
 }
 
 /// The exclusive right to replace a [`StateFile`]. It ends when this is dropped, or the process exits.
-pub(crate) struct LockedFile<'f> {
-    file: &'f StateFile,
+pub(crate) struct LockedFile {
+    file: StateFile,
     _lock: File,
 }
 
@@ -51,6 +52,12 @@ impl StateFile {
         StateFile { directory: state_dir.join("acme/v1/_dns").join(domain), name: "records.json" }
     }
 
+    /// The time of the last validation of a record name, whichever domain and CA it was for.
+    pub(crate) fn dns_validation(state_dir: &Path, record_name: &str) -> StateFile {
+        let directory = state_dir.join("acme/v1/_dns-validations").join(record_name.trim_end_matches('.'));
+        StateFile { directory, name: "time" }
+    }
+
     pub(crate) fn path(&self) -> PathBuf {
         self.directory.join(self.name)
     }
@@ -64,14 +71,14 @@ impl StateFile {
     }
 
     /// Creates its directory, and waits until no other task or process holds its lock.
-    pub(crate) async fn lock(&self) -> Result<LockedFile<'_>, AcmeError> {
+    pub(crate) async fn lock(&self) -> Result<LockedFile, AcmeError> {
         let failed = || AcmeError::storage(&self.directory);
         DirBuilder::new().recursive(true).mode(0o700).create(&self.directory).map_err(failed())?;
         let lock = File::options().append(true).create(true).mode(0o600).open(self.directory.join("lock"));
         let lock = lock.map_err(failed())?;
         loop {
             match lock.try_lock() {
-                Ok(()) => return Ok(LockedFile { file: self, _lock: lock }),
+                Ok(()) => return Ok(LockedFile { file: self.clone(), _lock: lock }),
                 Err(TryLockError::WouldBlock) => tokio::time::sleep(LOCK_POLL_INTERVAL).await,
                 Err(TryLockError::Error(error)) => return Err(failed()(error)),
             }
@@ -79,7 +86,7 @@ impl StateFile {
     }
 }
 
-impl LockedFile<'_> {
+impl LockedFile {
     /// Replaces the content, atomically and durably.
     pub(crate) fn write(&self, content: &str) -> Result<(), AcmeError> {
         let write = || -> io::Result<()> {

@@ -2,16 +2,24 @@
 
 mod upgrade;
 
+use std::collections::HashMap;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use portcullis_e2e::sites::Sites;
 use portcullis_e2e::{Backend, Engine, ports};
 use portcullis_testkit::dns::{NOERROR, Record, ScriptedServer};
-use portcullis_testkit::wait_for;
+use portcullis_testkit::{backend, wait_for, wait_within};
 
 use super::{LONG_LIFETIME, Pebble, loopback};
 
 const TSIG_SECRET: &str = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LTAxMjM=";
+
+/// How long Let's Encrypt caches a DNS response.
+const CA_CACHE_TIME: Duration = Duration::from_secs(60);
 
 const ZONE: &str = "$TTL 60
 @ SOA ns admin 1 60 60 60 60
@@ -33,6 +41,11 @@ struct Fixture {
 
 impl Fixture {
     fn start(engine: Engine) -> Option<Fixture> {
+        Fixture::with_ca_resolver(engine, |knot| knot)
+    }
+
+    /// `ca_resolver` gets Knot's address, and returns the one that the CA queries.
+    fn with_ca_resolver(engine: Engine, ca_resolver: fn(SocketAddr) -> SocketAddr) -> Option<Fixture> {
         if !portcullis_workspace::skip::has_program("knotd") || !portcullis_golang::is_usable() {
             return None;
         }
@@ -49,7 +62,7 @@ impl Fixture {
                  zone:\n  - domain: example.test\n    storage: {home}\n    acl: acme\n"
             ),
         );
-        let pebble = Pebble::with_dns(&sites.path(""), LONG_LIFETIME, None, loopback(port));
+        let pebble = Pebble::with_dns(&sites.path(""), LONG_LIFETIME, None, ca_resolver(loopback(port)));
         sites.write("cas.pem", &pebble.root_pem());
         let knot = Command::new("knotd").arg("-c").arg(sites.path("knot.conf")).spawn().unwrap();
         let fixture = Fixture { knot, port, pebble, app: Backend::named("hello"), sites };
@@ -119,6 +132,10 @@ fn sites_share_one_wildcard_by_rfc_2136_once_the_key_is_right() {
         sites.expect("https://c.example.test", 200, "hello");
         assert_eq!(pebble.logged("Issued certificate serial"), 1);
 
+        // The domain has the wildcard's record name. Pebble caches nothing, so its order need not wait for a minute.
+        sites.ok(
+            "echo 2020-01-01T00:00:00Z > state/acme/v1/_dns-validations/_acme-challenge.example.test/time",
+        );
         sites.ok(&format!("site add example.test --to {}", app.address));
         sites.ok(&format!("echo {TSIG_SECRET} | {} {provider}", fixture.add("delegated.example.test")));
         sites.expect("https://example.test", 200, "hello");
@@ -193,4 +210,48 @@ fn behind_a_home_router_the_error_names_the_wrong_zone_whose_record_is_forgotten
     sites.ok(&format!("site set a.example.test --acme --dns-resolvers {knot}"));
     sites.expect("https://a.example.test", 200, "hello");
     assert!(!sites.read("run.log").contains("cannot remove"));
+}
+
+/// A resolver over TCP that repeats each response of `server` for [`CA_CACHE_TIME`].
+fn caching_resolver(server: SocketAddr) -> SocketAddr {
+    // A message starts with its length and its ID, which have two bytes each.
+    let read_message = |stream: &mut TcpStream| {
+        let mut length = [0; 2];
+        stream.read_exact(&mut length).unwrap();
+        let mut message = vec![0; u16::from_be_bytes(length).into()];
+        stream.read_exact(&mut message).unwrap();
+        [length.as_slice(), &message].concat()
+    };
+    let cache = Arc::new(Mutex::new(HashMap::<Vec<u8>, (Instant, Vec<u8>)>::new()));
+    backend::spawn(move |mut client| {
+        let query = read_message(&mut client);
+        let mut cache = cache.lock().unwrap();
+        cache.retain(|_, (received, _)| received.elapsed() < CA_CACHE_TIME);
+        let (_, response) = cache.entry(query[4..].to_vec()).or_insert_with(|| {
+            let mut upstream = TcpStream::connect(server).unwrap();
+            upstream.write_all(&query).unwrap();
+            (Instant::now(), read_message(&mut upstream))
+        });
+        response[2..4].copy_from_slice(&query[2..4]);
+        client.write_all(response).unwrap();
+    })
+}
+
+#[test]
+fn a_domain_and_its_wildcard_fail_no_validation_at_a_ca_that_caches_for_a_minute() {
+    let Some(fixture) = Fixture::with_ca_resolver(Engine::Native, caching_resolver) else { return };
+    let Fixture { sites, pebble, .. } = &fixture;
+    let provider = fixture.rfc2136();
+    sites.ok(&format!("echo {TSIG_SECRET} | {} {provider} --wildcard", fixture.add("a.example.test")));
+    sites.ok(&format!("echo {TSIG_SECRET} | {} {provider}", fixture.add("example.test")));
+
+    let _gateway = sites.run("");
+    wait_within(3 * CA_CACHE_TIME, "both certificates", || {
+        let log = sites.read("run.log");
+        assert!(!log.contains("the certificate order failed"), "{log}");
+        pebble.logged("Issued certificate serial") == 2
+    });
+    sites.expect("https://a.example.test", 200, "hello");
+    sites.expect("https://example.test", 200, "hello");
+    assert_eq!(pebble.logged("POST /chalZ/"), 2);
 }
