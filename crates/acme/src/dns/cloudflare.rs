@@ -45,6 +45,13 @@ struct Resource {
     content: String,
 }
 
+impl Resource {
+    /// The API may return an internationalised name in Unicode.
+    fn has_name(&self, ascii: &str) -> bool {
+        self.name == ascii || idna::domain_to_ascii(&self.name).is_ok_and(|name| name == ascii)
+    }
+}
+
 impl<'a> Cloudflare<'a> {
     pub(super) fn new(token: &'a str) -> Cloudflare<'a> {
         Cloudflare { api: API, token }
@@ -56,7 +63,7 @@ impl<'a> Cloudflare<'a> {
         let path = format!("zones/{}/dns_records", self.zone_id(record.zone.trim_end_matches('.')).await?);
         let mut ours: Vec<Resource> =
             self.call(Method::GET, &format!("{path}?type=TXT&name={name}"), Bytes::new()).await?;
-        ours.retain(|found| found.name == name && found.content.trim_matches('"') == record.value);
+        ours.retain(|found| found.has_name(name) && found.content.trim_matches('"') == record.value);
 
         match action {
             RecordAction::Add if ours.is_empty() => {
@@ -74,11 +81,23 @@ impl<'a> Cloudflare<'a> {
         Ok(())
     }
 
+    /// By its clients' reports, the API finds an internationalised zone only by its name in Unicode (go-acme/lego#831).
     async fn zone_id(&self, name: &str) -> Result<String, DnsError> {
-        let zones: Vec<Resource> =
-            self.call(Method::GET, &format!("zones?name={name}"), Bytes::new()).await?;
-        let id = zones.into_iter().find(|zone| zone.name == name).map(|zone| zone.id);
-        id.ok_or_else(|| DnsError::NoCloudflareZone(name.to_owned()))
+        let mut spellings = vec![name.to_owned()];
+        if let (unicode, Ok(())) = idna::domain_to_unicode(name)
+            && unicode != name
+        {
+            spellings.push(unicode);
+        }
+
+        for spelling in spellings {
+            let zones: Vec<Resource> =
+                self.call(Method::GET, &format!("zones?name={spelling}"), Bytes::new()).await?;
+            if let Some(zone) = zones.into_iter().find(|zone| zone.has_name(name)) {
+                return Ok(zone.id);
+            }
+        }
+        Err(DnsError::NoCloudflareZone(name.to_owned()))
     }
 
     async fn call<T: DeserializeOwned>(
@@ -111,7 +130,7 @@ fn failure(cause: impl std::fmt::Display) -> DnsError {
     DnsError::Cloudflare(cause.to_string())
 }
 
-/// The mock follows the API's documentation. No test has contacted Cloudflare.
+/// The mock follows the API's documentation, and its clients' reports on Unicode. No test has contacted Cloudflare.
 #[cfg(test)]
 mod tests {
     use std::io::{BufRead, BufReader, Read, Write};
@@ -126,9 +145,17 @@ mod tests {
         match request_line.trim_end_matches(" HTTP/1.1") {
             "GET /zones?name=app.test" => json!([{"id": "z", "name": "app.test"}]),
             "GET /zones/z/dns_records?type=TXT&name=_acme-challenge.app.test" => json!(records),
+            // One of these zones is found by its name in Unicode, and the other by its name in Punycode.
+            "GET /zones?name=b%C3%BCcher.test" => json!([{"id": "z", "name": "bücher.test"}]),
+            "GET /zones?name=xn--fa-hia.test" => json!([{"id": "z", "name": "faß.test"}]),
+            other if other.starts_with("GET /zones?") => json!([]),
+            other if other.starts_with("GET /zones/z/dns_records?type=TXT&name=_acme-challenge.xn--") => {
+                json!(records)
+            }
             "POST /zones/z/dns_records" => {
                 let mut new: Value = serde_json::from_slice(body).unwrap();
                 new["id"] = "new".into();
+                new["name"] = idna::domain_to_unicode(new["name"].as_str().unwrap()).0.into();
                 records.push(new.clone());
                 new
             }
@@ -181,5 +208,32 @@ mod tests {
         let error =
             Cloudflare { api: &api, token: "wrong" }.apply(RecordAction::Add, &record()).await.unwrap_err();
         assert_eq!(error.to_string(), "Cloudflare: Invalid access token (code 9109)");
+    }
+
+    #[tokio::test]
+    async fn a_zone_and_a_record_are_found_although_their_names_are_in_unicode() {
+        let records = Arc::new(Mutex::new(Vec::new()));
+        let api = mock(Arc::clone(&records));
+        for zone in ["xn--bcher-kva.test.", "xn--fa-hia.test."] {
+            let record = TxtRecord { zone: zone.into(), name: format!("_acme-challenge.{zone}"), ..record() };
+            for (action, count) in [(RecordAction::Add, 1), (RecordAction::Add, 1), (RecordAction::Remove, 0)]
+            {
+                Cloudflare { api: &api, token: "right" }.apply(action, &record).await.unwrap();
+                assert_eq!(records.lock().unwrap().len(), count, "{zone}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_zone_that_the_token_lacks_is_an_unknown_zone() {
+        let api = mock(Arc::default());
+        let record = TxtRecord { zone: "test.".into(), ..record() };
+        let error =
+            Cloudflare { api: &api, token: "right" }.apply(RecordAction::Add, &record).await.unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "Cloudflare: the token has no zone test, where it needs Zone:Read and DNS:Edit"
+        );
+        assert!(error.is_unknown_zone());
     }
 }
