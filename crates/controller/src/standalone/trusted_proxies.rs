@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use portcullis_model::{ClientIpSource, Filter, Listener, Model};
+use portcullis_model::{ClientIpSource, Filter, Listener, Model, Rule, SkippingClients};
 use portcullis_proxy::ProxyOptions;
 
 pub(super) struct PeerAddressWarning {
@@ -50,11 +50,19 @@ impl PeerAddressWarning {
 }
 
 fn has_address_rules(listener: &Listener) -> bool {
-    let rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
-    rules.flat_map(|rule| &rule.filters).any(|filter| match filter {
+    let mut rules = listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules);
+    rules.any(|rule| rule.filters.iter().any(has_networks) || skips_login_by_address(rule))
+}
+
+fn has_networks(filter: &Filter) -> bool {
+    match filter {
         Filter::Authorization(access) | Filter::AddressFilter(access) => {
             access.rules.iter().any(|rule| rule.client_networks.is_some())
         }
         _ => false,
-    })
+    }
+}
+
+fn skips_login_by_address(rule: &Rule) -> bool {
+    rule.authentication_skip().is_some_and(|skip| skip.clients != SkippingClients::All)
 }

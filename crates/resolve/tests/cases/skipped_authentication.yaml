@@ -12,6 +12,8 @@ given:
     mergeType: StrategicMerge
 expect:
   SecurityPolicy/own: {ancestors: [{ref: gw, Accepted: True/Accepted, Merged: True/Merged}], findings: []}
+  # A proxy that does not know the annotation runs these filters.
+  model: {filters: {r: [[csrf, basicAuth]]}}
 then:
   - given: [{SecurityPolicy: own, annotations: {portcullis.dev/skip-authentication: "10.0.0.0/8, lan"}, targetRefs: *api, mergeType: StrategicMerge}]
     expect:

@@ -246,3 +246,13 @@ fn an_open_rule_loses_the_identity_headers_of_each_kind_of_authentication() {
     let Some((engines, _state)) = start(&yaml) else { return };
     engines.check(&cases);
 }
+
+#[test]
+fn the_option_for_trusted_proxies_warns_of_a_list_that_sees_the_proxy() {
+    let yaml = echo::service("app") + &users() + &skipping_route("a", NETWORKS, BASIC_AUTH);
+    let options = |_| vec!["--trusted-proxies", "127.0.0.1"];
+    let engines =
+        Engines::start_each(&[Engine::Native], options, |_, port| manifests::http_gateway(port) + &yaml)
+            .unwrap();
+    engines.wait_for_log(Engine::Native, "the allow lists of Gateway/default/web see the proxy's");
+}
