@@ -123,6 +123,10 @@ impl Report {
 fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut found = offline.diagnostics();
     let mut lint = lint::lint(&offline.store, offline.resolver.resolved(), now, &mut found);
+    lint.extend(lint::path_aliases::lint(
+        &offline.resolver.resolved().model,
+        &offline.resolver.engine().source,
+    ));
     lint.extend(lint::lint_fleets(&offline.store, &offline.resolver));
     if offline.resolver.engine().has(Capability::NamespaceBudgets) {
         lint.extend(lint::lint_for_native(&offline.resolver.resolved().model));

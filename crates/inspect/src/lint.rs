@@ -50,7 +50,6 @@ pub(crate) fn lint(
     let ports = distinct_ports(&resolved.model);
     let mut found = lint_ports(&ports, store, now, known);
     found.extend(lint_tenants(&ports, &resolved.model, store));
-    found.extend(path_aliases::lint(&resolved.model));
     found.extend(host_certificates::lint(&ports, store, resolved));
     found.extend(health_checks::lint(&resolved.model));
     found.extend(route_annotations::lint(store));

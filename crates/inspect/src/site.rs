@@ -6,13 +6,19 @@
 //! Read in this order:
 //! - The files: `folder`, `file`, `manifest` and `fields` (objects in memory), `yaml_edit` and `yaml_text` (their text), `commit`.
 //! - The request: `settings` and `edits`, `scope` (the objects of one site), `change` (which calls the next).
-//! - The settings: `access`, `logins`, `passwords` with `password_rules`, `password_header` and `users`, `applications` with
-//!   `backends` and `rules`, `headers`, `traffic`, `maintenance`, `certificate_change` with `listener_certificate` and `certificates`,
-//!   `www`, `policy_file`, `trusted_proxies`, `require_annotation` and `removal`.
+//! - Who gets in: `access` with `access_rules` and `oidc_users`, `logins`, `passwords` with `password_header` and `users`, and
+//!   `require_annotation`.
+//! - The same for paths: `path_access`, `path_settings`, and what enforces those, `path_rules` and `path_policies`.
+//! - The other settings: `applications` with `backends` and `rules`, `redirect`, `headers`, `traffic`, `maintenance`,
+//!   `certificate_change` with `listener_certificate` and `certificates`, `aliases`, `www`, `policy_file`, `trusted_proxies`, and
+//!   `removal` with `authorship`.
 //! - The result: `verification` with `requirement`, `listing` and `output`.
 
 mod access;
+mod access_rules;
+mod aliases;
 mod applications;
+mod authorship;
 mod backends;
 mod certificate_change;
 mod certificates;
@@ -28,11 +34,16 @@ mod listing;
 mod logins;
 mod maintenance;
 mod manifest;
+mod oidc_users;
 mod output;
 mod password_header;
-mod password_rules;
 mod passwords;
+mod path_access;
+mod path_policies;
+mod path_rules;
+mod path_settings;
 mod policy_file;
+mod redirect;
 mod removal;
 mod require_annotation;
 mod requirement;
@@ -53,6 +64,7 @@ use std::path::{Path, PathBuf};
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
+use portcullis_telemetry::escape;
 
 use crate::diff::Diff;
 use crate::init::{
@@ -64,8 +76,10 @@ use commit::{FileChange, GatewayOrder};
 pub use edits::{CertificateEdit, Edit, ForwardAuth, Oidc};
 use folder::Folder;
 pub use listing::list;
-use manifest::{GATEWAY, GATEWAY_CLASS};
+use manifest::{GATEWAY, GATEWAY_CLASS, Manifest};
+pub use oidc_users::OidcUsers;
 use output::Output;
+pub use redirect::RedirectTarget;
 use removal::Usage;
 use scope::Scope;
 pub use settings::{Application, ByteSize, Passwords, RateLimit, Setting, Settings, SitePath, Timeout};
@@ -90,6 +104,7 @@ pub struct Plan<'a> {
     files: Vec<FileChange>,
     diff: Diff,
     output: Output<'a>,
+    handwritten_removals: Vec<String>,
 }
 
 impl<'a> Plan<'a> {
@@ -129,6 +144,7 @@ impl<'a> Plan<'a> {
 
         // `www` copies the certificate's settings, and the other edits need the applications and passwords.
         let mut change = Change::of(Scope::find(&mut folder, host)?);
+        let old_objects: Vec<Manifest> = change.site.folder.manifests().cloned().collect();
         let old_service_paths = logins::service_paths(&change.site);
         if let Some(certificate) = certificate {
             change.edit(&Edit::Certificate(certificate))?;
@@ -147,17 +163,26 @@ impl<'a> Plan<'a> {
         let after = Served::of(change.site.folder);
         output.warnings = after.new_warnings(&before)?;
         let diff = Diff::between(&before.configuration, &after.configuration);
-        verification::refuse_losses(change.site.folder, &diff, &change.may_weaken)?;
+        verification::refuse_losses(&change.site, &diff, &change.intended)?;
         change.verify(&after)?;
         output.bypasses = after.new_bypasses(&before, &diff)?;
 
-        if !matches!(request, Request::Remove(_)) {
+        let mut handwritten_removals = Vec::new();
+        if matches!(request, Request::Remove(_)) {
+            handwritten_removals = removed_handwritten(&change.site, &old_objects);
+        } else {
             logins::note_lost_service_paths(&mut change.site, &old_service_paths);
             output.new_rows = listing::rows(&change.site);
         }
         output.notes = change.site.notes;
         output.notes.dedup();
-        Ok(Plan { root: root.to_owned(), files: commit::changes(&folder, order), diff, output })
+        Ok(Plan {
+            root: root.to_owned(),
+            files: commit::changes(&folder, order),
+            diff,
+            output,
+            handwritten_removals,
+        })
     }
 
     /// Makes all sites of a folder, later ones too, take the client's address from the `X-Forwarded-For` of peers in these
@@ -190,7 +215,14 @@ impl<'a> Plan<'a> {
         }
         output.new_rows = rows(&folder);
         let diff = Diff::between(&before.configuration, &after.configuration);
-        Ok(Plan { root: root.to_owned(), files: commit::changes(&folder, GatewayOrder::First), diff, output })
+        let files = commit::changes(&folder, GatewayOrder::First);
+        Ok(Plan { root: root.to_owned(), files, diff, output, handwritten_removals: Vec::new() })
+    }
+
+    /// The objects that removing a site deletes although the user wrote them or added to them, each with its file.
+    #[must_use]
+    pub fn handwritten_removals(&self) -> &[String] {
+        &self.handwritten_removals
     }
 
     /// Writes the files. Returns what to print: the settings that change, and the files.
@@ -226,6 +258,12 @@ fn apply(
             removal::remove_with_dependents(change.site.folder, &change.site.id)
         }
     }
+}
+
+fn removed_handwritten(site: &Scope<'_>, old_objects: &[Manifest]) -> Vec<String> {
+    let removed = old_objects.iter().filter(|object| site.folder.get(&object.id).is_none());
+    let handwritten = removed.filter(|object| !authorship::is_generated(object, &site.id.name));
+    handwritten.map(|object| escape::line(&object.to_string()).into_owned()).collect()
 }
 
 /// The certificate of a new site, unless `init` generates it.

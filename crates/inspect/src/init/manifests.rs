@@ -20,6 +20,11 @@ pub(crate) const HEADER: &str = "# Where clients connect.";
 pub(super) const CLASS_HEADER: &str = "# What all sites of this folder share.";
 pub(crate) const CLASS_COMMENT: &str = "# What all sites of this folder share. Without it, none is served.";
 pub(crate) const TRAFFIC_COMMENT: &str = "How the site's requests are handled. A Gateway takes one BackendTrafficPolicy, so add further settings here.";
+pub(crate) const APP_COMMENT: &str =
+    "Sends HTTPS requests to the application. Add rules to send some paths elsewhere.";
+/// The names of the first site's routes.
+pub(crate) const FIRST_APP_NAME: &str = "app";
+pub(crate) const FIRST_REDIRECT_NAME: &str = "redirect-to-https";
 pub(crate) const ACME_COMMENT: &str =
     "        # Obtains and renews the certificate by ACME, and accepts the CA's terms of service.\n";
 pub(crate) const ACME_CA_COMMENT: &str = "The CAs that verify the ACME server's own certificate.";
@@ -55,7 +60,7 @@ spec:
 /// The Gateway, the redirect and the timeout.
 pub(super) fn gateway(site: &Site, place: &Placement) -> String {
     let gateway = quoted_if_needed(&place.name("web", ""));
-    let redirect = place.name("redirect-to-https", REDIRECT);
+    let redirect = place.name(FIRST_REDIRECT_NAME, REDIRECT);
     let class = quoted_if_needed(place.class.as_deref().unwrap_or(CLASS_NAME));
     let listeners = listeners(site, place);
     let parents = parents(site, place, "http");
@@ -180,8 +185,8 @@ fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
 
 /// The application's route and its backend.
 pub(super) fn app(site: &Site, place: &Placement) -> String {
-    let backend = backend(&place.name("app", ""), &site.backend).join("---\n");
-    let name = quoted_if_needed(&place.name("app", ""));
+    let backend = backend(&place.name(FIRST_APP_NAME, ""), &site.backend).join("---\n");
+    let name = quoted_if_needed(&place.name(FIRST_APP_NAME, ""));
     let parents = parents(site, place, "https");
     let reference = if site.backend.needs_backend_object() {
         "group: gateway.envoyproxy.io\n          kind: Backend"
@@ -190,7 +195,7 @@ pub(super) fn app(site: &Site, place: &Placement) -> String {
     };
     format!(
         "\
-# Sends HTTPS requests to the application. Add rules to send some paths elsewhere.
+# {APP_COMMENT}
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

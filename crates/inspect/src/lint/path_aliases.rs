@@ -14,8 +14,9 @@ use portcullis_model::{
     BasicAuthentication, EndpointsKey, Filter, Listener, Match, Model, Origin, PasswordHash,
     ProtectionComparer, Protections, Rule, RuleId, SecretText, Transport, WeightedBackend,
 };
+use portcullis_resolve::Source;
 
-use super::rules::{REWRITE_BYPASSES_PROTECTION, REWRITES_NOT_SEARCHED};
+use super::rules::{REWRITE_BYPASSES_PROTECTION, REWRITES_NOT_SEARCHED, SITE_BYPASSES_PROTECTION};
 use crate::backend_access::{ApplicationAddress, PathMapping, VirtualHost, is_wider};
 use crate::samples::Paths;
 use crate::trace::{Detail, Explainer, gateway_ports};
@@ -36,8 +37,9 @@ pub(crate) enum Aliases {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ServedUrl {
     url: String,
+    pub(crate) host: String,
     pub(crate) gateway: Origin,
-    route: Origin,
+    pub(crate) route: Origin,
 }
 
 impl ServedUrl {
@@ -69,12 +71,8 @@ pub(crate) struct Findings {
 }
 
 /// A warning for each pair of routes.
-pub(crate) fn lint(model: &Model) -> Vec<Diagnostic> {
+pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
     let Findings { bypasses, unsearched } = find(model, Aliases::Rewritten);
-    let diagnostic = |rule, object: &Origin, message: String| Diagnostic {
-        object: object_key(object),
-        ..Diagnostic::new(rule, FieldPath::of("spec"), message)
-    };
 
     let mut found = Vec::new();
     let mut reported = BTreeSet::new();
@@ -83,10 +81,32 @@ pub(crate) fn lint(model: &Model) -> Vec<Diagnostic> {
             found.push(diagnostic(&REWRITE_BYPASSES_PROTECTION, &bypass.alias.route, bypass.to_string()));
         }
     }
+
+    // In a cluster, an internal Gateway without a login is usual.
+    if *source == Source::Files && has_several_gateways(model) {
+        let all = find(model, Aliases::All);
+        for bypass in all.bypasses.iter().filter(|bypass| bypass.alias.gateway != bypass.protected.gateway) {
+            if reported.insert((&bypass.protected.route, &bypass.alias.route)) {
+                found.push(diagnostic(&SITE_BYPASSES_PROTECTION, &bypass.alias.route, bypass.to_string()));
+            }
+        }
+    }
+
     for backend in &unsearched {
         found.push(diagnostic(&REWRITES_NOT_SEARCHED, backend, unsearched_message(backend)));
     }
     found
+}
+
+fn diagnostic(rule: &'static portcullis_api::Rule, object: &Origin, message: String) -> Diagnostic {
+    Diagnostic { object: object_key(object), ..Diagnostic::new(rule, FieldPath::of("spec"), message) }
+}
+
+fn has_several_gateways(model: &Model) -> bool {
+    let listeners = gateway_ports(model).flat_map(|(_, port)| &port.listeners);
+    let mut gateways = listeners.map(|listener| &listener.id.gateway);
+    let first = gateways.next();
+    gateways.any(|gateway| Some(gateway) != first)
 }
 
 pub(crate) fn unsearched_message(backend: &Origin) -> String {
@@ -355,6 +375,7 @@ impl TracedRequest<'_> {
     fn served_url(&self) -> ServedUrl {
         ServedUrl {
             url: self.host.url(&self.path),
+            host: self.host.host.to_string(),
             gateway: self.host.gateway.clone(),
             route: self.rule.id.route.clone(),
         }

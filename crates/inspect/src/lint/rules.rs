@@ -92,6 +92,8 @@ rules! {
         "give both the same protections, or change the rewrite";
     REWRITES_NOT_SEARCHED = "PC0747" Warning: "too many matches lead to a backend to tell whether a rewrite bypasses a protection",
         "check its rewrites with explain";
+    SITE_BYPASSES_PROTECTION = "PC0748" Warning: "two Gateways lead to the same application, and one lacks the other's access control",
+        "give both the same protections; to serve a site under a second name, use `portcullis site set HOST --alias NAME`";
     FLEET_SETTING_INVALID = "PC0760" Error: "a setting cannot be applied to a fleet's objects, or would cost a listener its traffic",
         "until it is corrected, the fleet is neither created nor updated; the reference on fleet objects lists its containers and ports";
     FLEET_SETTING_DANGLING = "PC0761" Warning: "a setting names a port or a volume that a fleet's objects lack, or leaves a listener without its port",

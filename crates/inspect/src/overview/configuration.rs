@@ -51,7 +51,7 @@ impl Configuration {
         let distinct_ports = lint::distinct_ports(model);
         let mut warnings = lint::lint_ports(&distinct_ports, store, now.as_second(), &mut found);
         warnings.extend(lint::lint_tenants(&distinct_ports, model, store));
-        warnings.extend(lint::path_aliases::lint(model));
+        warnings.extend(lint::path_aliases::lint(model, &engine.source));
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
         if engine.source != Source::Files {
             offline::remove_those_of_other_controllers(store, &mut found);

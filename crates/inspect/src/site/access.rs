@@ -1,90 +1,174 @@
-//! The SecurityPolicy of a whole site, with its allow list and its password.
+//! The SecurityPolicy of a whole site, with its access rules and its password.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::access_rules::{self, AUTHORIZATION, AccessRules, plain_allow_list};
 use super::fields::Fields;
-use super::logins::IdTokenCheck;
+use super::logins::{self, GroupsClaim, IdTokenCheck, Login};
 use super::manifest::{ENVOY_GATEWAY_API, Manifest, ObjectId, SECURITY_POLICY, TARGETS};
+use super::oidc_users::OidcUsers;
+use super::path_policies::keeping_rules_in_step;
+use super::path_settings::{PathAccess, PathSettings};
 use super::scope::Scope;
 
-pub(super) const AUTHORIZATION: &str = "/spec/authorization";
 pub(super) const BASIC_AUTH: &str = "/spec/basicAuth";
 pub(super) const MERGE_TYPE: &str = "/spec/mergeType";
-/// The name of the rule that `site` writes, and may change.
-const ALLOW_RULE: &str = "site-allow-list";
 /// The fields of the policy that `site` writes.
 const OWN_FIELDS: [&str; 4] = ["authorization", "basicAuth", "extAuth", "oidc"];
 
-pub(super) fn authorization(networks: &[IpNet]) -> Value {
-    let networks: Vec<String> = networks.iter().map(|network| network.trunc().to_string()).collect();
-    let rule = json!({"name": ALLOW_RULE, "action": "Allow", "principal": {"clientCIDRs": networks}});
-    json!({"defaultAction": "Deny", "rules": [rule]})
+/// Whether the site's policy has no field of the user's.
+pub(super) fn has_only_own_fields(policy: &Manifest) -> bool {
+    let has_own_jwt = IdTokenCheck::of(policy) != IdTokenCheck::Off;
+    policy.settings().all(|field| OWN_FIELDS.contains(&field) || (field == "jwt" && has_own_jwt))
 }
 
-/// The networks of a policy's `authorization`, if that does nothing but allow them.
-pub(super) fn allowed_networks(policy: &Manifest) -> Option<Vec<IpNet>> {
-    let found = policy.value.at(AUTHORIZATION);
-    let [rule] = found.items("/rules") else { return None };
-    let is_plain = found.text("/defaultAction").is_none_or(|action| action == "Deny")
-        && rule.text("/action") == Some("Allow")
-        && rule.keys("").all(|key| ["name", "action", "principal"].contains(&key))
-        && rule.keys("/principal").eq(["clientCIDRs"]);
-    if !is_plain {
-        return None;
+/// The site's policy, if it has access rules that `site` wrote.
+fn policy_with_rules(site: &Scope<'_>) -> Option<(Manifest, AccessRules)> {
+    site.gateway_policies(SECURITY_POLICY).into_iter().find_map(|policy| {
+        let rules = AccessRules::read(&policy).filter(|rules| *rules != AccessRules::default())?;
+        Some((policy, rules))
+    })
+}
+
+/// The access rules that `site` wrote. Those of the user are left out.
+pub(super) fn own_rules(site: &Scope<'_>) -> AccessRules {
+    policy_with_rules(site).map(|(_, rules)| rules).unwrap_or_default()
+}
+
+/// The site's access rules. Fails if the user has written any.
+pub(super) fn site_rules(site: &Scope<'_>) -> Result<AccessRules, FatalError> {
+    let policies = site.gateway_policies(SECURITY_POLICY);
+    // The site's own rules, which target listeners, already replace those of the whole Gateway.
+    let has_own = policies.iter().any(|it| it.value.has(AUTHORIZATION) && AccessRules::read(it).is_some());
+    let is_replaced = |policy: &Manifest| has_own && policy.targets().all(|(_, listener)| listener.is_none());
+
+    match policies.iter().find(|policy| AccessRules::read(policy).is_none() && !is_replaced(policy)) {
+        Some(policy) => Err(handwritten(policy, "access rules")),
+        None => Ok(own_rules(site)),
     }
-    rule.items("/principal/clientCIDRs").iter().map(|network| network.as_str()?.parse().ok()).collect()
 }
 
-pub(super) fn has_own_allow_list(policy: &Manifest) -> bool {
-    allowed_networks(policy).is_some()
-        && policy.value.at(AUTHORIZATION).text("/rules/0/name") == Some(ALLOW_RULE)
+/// The networks that skip the site's login.
+pub(super) fn no_login_networks(site: &Scope<'_>) -> Vec<IpNet> {
+    site.gateway_policies(SECURITY_POLICY).iter().flat_map(access_rules::no_login_networks).collect()
+}
+
+/// How the site's provider lists groups.
+pub(super) fn groups_claim(site: &Scope<'_>) -> GroupsClaim {
+    let policies = site.gateway_policies(SECURITY_POLICY);
+    let with_login = policies.iter().find(|policy| Login::Oidc.own(policy).is_some());
+    GroupsClaim::of_policy(with_login.unwrap_or(site.gateway()))
+}
+
+/// Changes the access rules of the site, and those of its paths, which follow from them.
+pub(super) fn update_rules(
+    site: &mut Scope<'_>,
+    change: impl FnOnce(&mut AccessRules),
+) -> Result<(), FatalError> {
+    let mut rules = site_rules(site)?;
+    change(&mut rules);
+    keeping_rules_in_step(site, |site| write_rules(site, &rules))
+}
+
+/// Changes the site's provider. The access rules follow, since providers differ in how they list groups.
+pub(super) fn keeping_users(
+    site: &mut Scope<'_>,
+    change: impl FnOnce(&mut Scope<'_>) -> Result<(), FatalError>,
+) -> Result<(), FatalError> {
+    let Some((policy, rules)) = policy_with_rules(site).filter(|(_, rules)| !rules.users.is_empty()) else {
+        return change(site);
+    };
+    keeping_rules_in_step(site, |site| {
+        change(site)?;
+        let groups = groups_claim(site);
+        site.update(&policy.id, |policy| rules.write(policy, groups))
+    })
+}
+
+fn write_rules(site: &mut Scope<'_>, rules: &AccessRules) -> Result<(), FatalError> {
+    let groups = groups_claim(site);
+    let has_authorization = !rules.authorization(groups).is_null();
+    let policy = match policy_with_rules(site) {
+        Some((own, _)) if !has_authorization || site.gateway_policies(SECURITY_POLICY).len() > 1 => own.id,
+        _ => site_policy(site)?,
+    };
+
+    site.update(&policy, |policy| rules.write(policy, groups))?;
+    if has_authorization {
+        extend_to_routes(site, &policy, "authorization")
+    } else {
+        unset_fields(site, &policy, &[])
+    }
+}
+
+/// The policies of the site's routes with access rules that the user wrote.
+fn handwritten_route_rules(site: &Scope<'_>) -> Vec<Manifest> {
+    let mut policies = site.route_policies(SECURITY_POLICY);
+    policies.retain(|policy| {
+        let is_own = PathAccess::read(policy).is_some_and(|access| access.has_own_authorization());
+        policy.value.has(AUTHORIZATION) && !is_own
+    });
+    policies
 }
 
 pub(super) fn set_allow_list(site: &mut Scope<'_>, networks: &[IpNet]) -> Result<(), FatalError> {
-    refuse_handwritten_rules(site)?;
-    for policy in site.route_policies(SECURITY_POLICY).iter().filter(|it| it.value.has(AUTHORIZATION)) {
+    site_rules(site)?;
+    for policy in handwritten_route_rules(site) {
         let is_allowed = |own: &IpNet| networks.iter().any(|network| network.contains(own));
-        if !allowed_networks(policy).is_some_and(|own| own.iter().all(is_allowed)) {
+        if !plain_allow_list(&policy).is_some_and(|own| own.iter().all(is_allowed)) {
             return Err(policy
                 .obstacle("has access rules that would replace the allow list on its routes")
                 .hint("remove them, or make them a list of networks within the site's"));
         }
     }
-    let policies = site.gateway_policies(SECURITY_POLICY);
-    let policy = match policies.iter().find(|policy| has_own_allow_list(policy)) {
-        Some(own) if policies.len() > 1 => own.id.clone(),
-        _ => site_policy(site)?,
-    };
-    site.update(&policy, |policy| policy.set(AUTHORIZATION, authorization(networks)))?;
-    extend_to_routes(site, &policy, "authorization")
+    update_rules(site, |rules| rules.networks = networks.to_vec())
 }
 
 pub(super) fn unset_allow_list(site: &mut Scope<'_>) -> Result<(), FatalError> {
-    refuse_handwritten_rules(site)?;
-    if let Some(policy) = site.gateway_policies(SECURITY_POLICY).into_iter().find(has_own_allow_list) {
-        return unset_fields(site, &policy.id, &[AUTHORIZATION]);
+    if !site_rules(site)?.networks.is_empty() {
+        return update_rules(site, |rules| rules.networks.clear());
     }
-    if let Some(policy) = site.route_policies(SECURITY_POLICY).iter().find(|it| it.value.has(AUTHORIZATION)) {
+    if let Some(policy) = handwritten_route_rules(site).first() {
         return Err(handwritten(policy, "access rules"));
+    }
+    if let Some(path) = PathSettings::read(site).allow_lists.keys().next() {
+        let command = site.command("unset", &format!("--allow {path}"));
+        return Err(FatalError::new(format!("{} has no allow list on /; nothing was written", site.host))
+            .hint(format!("it has one on {path}: {command}")));
     }
     site.note_absent("allow list");
     Ok(())
 }
 
-fn refuse_handwritten_rules(site: &Scope<'_>) -> Result<(), FatalError> {
-    let policies = site.gateway_policies(SECURITY_POLICY);
-    // The site's own list, which targets listeners, already replaces the rules of the whole Gateway.
-    let has_own = policies.iter().any(has_own_allow_list);
-    let is_replaced = |policy: &Manifest| has_own && policy.targets().all(|(_, listener)| listener.is_none());
-    match policies
-        .iter()
-        .find(|it| it.value.has(AUTHORIZATION) && !has_own_allow_list(it) && !is_replaced(it))
-    {
-        Some(policy) => Err(handwritten(policy, "access rules")),
-        None => Ok(()),
+/// Replaces the users whom single sign-on lets in. Without any, it lets in everyone who can log in.
+pub(super) fn set_users(site: &mut Scope<'_>, users: &[OidcUsers]) -> Result<(), FatalError> {
+    if users.is_empty() && own_rules(site).users.is_empty() {
+        site.note_absent("--oidc-allow");
+        return Ok(());
     }
+    if Login::Oidc.current(site)?.is_none() {
+        return Err(FatalError::usage(format!("{} has no single sign-on", site.host))
+            .hint("add --oidc ISSUER --oidc-client-id ID to this command"));
+    }
+    if let Some(policy) = handwritten_route_rules(site).first()
+        && !users.is_empty()
+    {
+        return Err(policy
+            .obstacle("has access rules that would replace --oidc-allow on its routes")
+            .hint("remove them; for a list of networks, use --allow PATH=ADDRESSES instead"));
+    }
+
+    let check = if users.is_empty() {
+        IdTokenCheck::Off
+    } else if users.iter().any(OidcUsers::is_group) {
+        IdTokenCheck::ClaimsWithGroups
+    } else {
+        IdTokenCheck::Claims
+    };
+    logins::set_id_token_check(site, check)?;
+    update_rules(site, |rules| rules.users = users.to_vec())
 }
 
 /// The error for a protection that `site` did not write, and so never changes.
@@ -116,10 +200,7 @@ pub(super) fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> 
     match site.gateway_policies(SECURITY_POLICY).as_slice() {
         [] => add_site_policy(site, targets),
         [policy] => {
-            let has_own_jwt = IdTokenCheck::of(policy) != IdTokenCheck::Off;
-            let is_own =
-                policy.settings().all(|field| OWN_FIELDS.contains(&field) || (field == "jwt" && has_own_jwt));
-            if is_own && policy.targets().all(|(_, listener)| listener.is_some()) {
+            if has_only_own_fields(policy) && policy.targets().all(|(_, listener)| listener.is_some()) {
                 let missing = targets.into_iter().filter(|it| !policy.value.items(TARGETS).contains(it));
                 site.update(&policy.id, |policy| missing.for_each(|target| policy.push(TARGETS, target)))?;
             }

@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 use super::fields::Fields;
 use super::folder::free_name;
 use super::manifest::{ENVOY_GATEWAY_API, Manifest, RULES};
-use super::passwords::keeping_paths_protected;
+use super::path_policies::keeping_paths_protected;
 use super::rules::{BACKENDS, FILTERS, HeaderFilter, only_prefix};
 use super::scope::Scope;
 use super::settings::{Application, SitePath};
-use super::{backends, headers};
+use super::{backends, headers, redirect};
 use crate::init::BackendAddress;
 
 pub(super) const ROUTE_FILTER: &str = "HTTPRouteFilter";
 
 /// The route with a rule for just this prefix, and that rule's index.
 pub(super) fn find_rule(site: &Scope<'_>, path: &SitePath) -> Option<(Manifest, usize)> {
-    site.serving_routes().into_iter().filter(Manifest::forwards).find_map(|route| {
+    site.serving_routes().into_iter().filter(Manifest::serves).find_map(|route| {
         let index = route.value.items(RULES).iter().position(|it| only_prefix(it).as_ref() == Some(path))?;
         Some((route, index))
     })
@@ -30,7 +30,8 @@ pub(super) fn set(
     if let Some(port) =
         address.local_ports().find(|port| site.listeners().iter().any(|it| *it.at("/port") == *port))
     {
-        return Err(FatalError::usage(format!("the application and the gateway would both use port {port}")));
+        return Err(FatalError::usage(format!("the application and the gateway would both use port {port}"))
+            .hint("name the port that the application listens on"));
     }
     keeping_paths_protected(site, |site, _| match find_rule(site, path) {
         Some((route, index)) => move_rule(site, &route, index, path, address),
@@ -40,7 +41,7 @@ pub(super) fn set(
 
 fn add_rule(site: &mut Scope<'_>, path: &SitePath, address: &BackendAddress) -> Result<(), FatalError> {
     let main = find_rule(site, &SitePath::ROOT).map(|(route, _)| route);
-    let Some(route) = main.or_else(|| site.serving_routes().into_iter().find(Manifest::forwards)) else {
+    let Some(route) = main.or_else(|| site.serving_routes().into_iter().find(Manifest::serves)) else {
         return Err(site.gateway().obstacle("has no route to an application").hint("add one first"));
     };
     let name = backends::free_name(site.folder, &format!("{}{path}", route.id.name));
@@ -58,6 +59,12 @@ fn move_rule(
     path: &SitePath,
     address: &BackendAddress,
 ) -> Result<(), FatalError> {
+    if route.value.items(RULES).get(index).is_some_and(redirect::is_site_redirect) {
+        let name = backends::free_name(site.folder, &route.id.name);
+        let backend = backends::write(site.folder, route, &name, address)?;
+        return redirect::end(site, backend);
+    }
+
     let pointer = format!("{RULES}/{index}{BACKENDS}");
     let old = match route.value.items(&pointer) {
         [old] if !old.has(FILTERS) && !backends::addresses(site.folder, &route.id, old).is_empty() => old,

@@ -51,7 +51,8 @@ pub(super) fn shared_for(folder: &Folder, namespace: &str, host: &SiteHost) -> O
 
 pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), FatalError> {
     let host: SiteHost = site.host.parse().map_err(FatalError::usage)?;
-    let own = current(site).ok_or_else(|| site.gateway().obstacle("has no HTTPS listener"))?;
+    let own = current(site)
+        .ok_or_else(|| site.gateway().obstacle("has no HTTPS listener").hint("add one to that file first"))?;
     let old = shared_for(site.folder, &site.id.namespace, &host).filter(|_| edit.is_wildcard).unwrap_or(own);
     let names = site
         .listeners()
@@ -70,7 +71,8 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
         }
         Some(CertificateSource::LocalCa) => {
             site.notes.push("the certificate is now a new one from a local CA".to_owned());
-            let identity = certificates::issue_locally(site, &names.iter().collect::<Vec<_>>())?;
+            let directory = site.gateway().directory().to_owned();
+            let identity = certificates::issue_locally(site, &Vec::from_iter(&names), &directory)?;
             with_secret(site, &old, &identity, edit)?
         }
     };
@@ -95,7 +97,9 @@ fn check(site: &Scope<'_>, new: &ListenerCertificate, names: &[SiteHost]) -> Res
     };
     let identity = certificates::identity(secret);
     match names.iter().find(|host| identity.as_ref().is_none_or(|identity| !identity.covers(host))) {
-        Some(host) => Err(secret.obstacle(format!("has no certificate for {host}"))),
+        Some(host) => Err(secret
+            .obstacle(format!("has no certificate for {host}"))
+            .hint("give the site one for all its names, with --cert and --key, --acme or --local-ca")),
         None => Ok(()),
     }
 }
@@ -137,12 +141,10 @@ fn write(
         }
     })?;
 
-    let file = folder.open(&gateway.file)?;
-    let text = file.text();
-    if text.contains(ACME_COMMENT) && !text.contains(DIRECTORY) {
-        file.replace(&text.replace(ACME_COMMENT, ""));
+    if folder.open(&gateway.file)?.text().contains(DIRECTORY) {
+        return Ok(());
     }
-    Ok(())
+    folder.replace_comment(&gateway.file, ACME_COMMENT, "")
 }
 
 pub(super) fn leave_wildcard(site: &mut Scope<'_>) -> Result<(), FatalError> {
@@ -177,7 +179,8 @@ fn with_secret(
     let is_shared =
         (edit.is_wildcard || old.is_shared()) && sibling.is_some_and(|host| identity.covers(&host));
     if edit.is_wildcard && !is_shared {
-        return Err(FatalError::usage(format!("the certificate is not for {}", wildcard_of(site)?)));
+        return Err(FatalError::usage(format!("the certificate is not for {}", wildcard_of(site)?))
+            .hint("use a wildcard certificate, or leave out --wildcard"));
     }
 
     let has_other_user =

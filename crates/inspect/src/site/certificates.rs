@@ -58,7 +58,7 @@ pub(super) fn used_cas(folder: &Folder) -> BTreeSet<PathBuf> {
     folder.of_kind(SECRET).filter_map(|secret| cas.remove(&issuer_of(secret)?)).collect()
 }
 
-/// The `certificateRefs` for a further host: the site's own if they cover it, or else a new Secret from the same local CA.
+/// The `certificateRefs` for a further host: the site's own if they cover it, or else a new Secret from a local CA.
 pub(super) fn references_for(
     site: &mut Scope<'_>,
     own: &[Value],
@@ -70,23 +70,38 @@ pub(super) fn references_for(
         return Ok(own.into());
     }
     let Some(secret) = secrets.first() else {
-        return Err(site.gateway().obstacle("refers to a certificate that the folder does not have"));
+        return Err(site
+            .gateway()
+            .obstacle("refers to a certificate that the folder does not have")
+            .hint("give the site one, with --cert and --key, --acme or --local-ca"));
     };
-    let Some(issued) = issue(site.folder, secret, host) else {
-        return Err(secret.obstacle(format!("has no certificate for {host}")).hint(format!(
-            "replace it with one for both hosts, from: portcullis secret {} --cert FILE --key FILE",
-            secret.id.name
-        )));
+    let Some(own_ca) = issuer_of(secret).and_then(|issuer| local_cas(site.folder).remove(&issuer)) else {
+        return Err(lacks_host(site, secret, host));
     };
-    let name = site.folder.free_name(&[SECRET], &format!("{}-www-certificate", site.id.name));
+
+    let issued = match issue_from(site.folder, &own_ca, &[host]) {
+        Some(issued) => issued,
+        // A local CA may sign only for its own hosts and their subdomains.
+        None if !host.as_str().ends_with(&format!(".{}", site.host)) => {
+            let directory = site.folder.root.join(host.as_str());
+            issue_locally(site, &[host], &directory)?
+        }
+        None => return Err(lacks_host(site, secret, host)),
+    };
+
+    let label = host.as_str().strip_suffix(&format!(".{}", site.host)).unwrap_or(host.as_str());
+    let name = site.folder.free_name(&[SECRET], &format!("{}-{label}-certificate", site.id.name));
     let text = manifests::certificate_secret(&name, site.id.explicit_namespace(), &issued);
     let directory = site.gateway().directory().to_owned();
     site.folder.add_secret(&directory, &name, &text)?;
     Ok(json!([{"name": name}]))
 }
 
-fn issue(folder: &Folder, secret: &Manifest, host: &SiteHost) -> Option<PemIdentity> {
-    issue_from(folder, &local_cas(folder).remove(&issuer_of(secret)?)?, &[host])
+fn lacks_host(site: &Scope<'_>, secret: &Manifest, host: &SiteHost) -> FatalError {
+    secret.obstacle(format!("has no certificate for {host}")).hint(format!(
+        "add one for both {} and {host} to this command, with --cert FILE --key FILE",
+        site.host
+    ))
 }
 
 fn issue_from(folder: &Folder, directory: &Path, hosts: &[&SiteHost]) -> Option<PemIdentity> {
@@ -95,15 +110,18 @@ fn issue_from(folder: &Folder, directory: &Path, hosts: &[&SiteHost]) -> Option<
     local_ca::issue(&PemIdentity { chain, key }, hosts, Timestamp::now())
 }
 
-/// A certificate from a local CA of the folder that may sign for these hosts, or else from a new one.
-pub(super) fn issue_locally(site: &mut Scope<'_>, hosts: &[&SiteHost]) -> Result<PemIdentity, FatalError> {
+/// A certificate from a local CA of the folder that may sign for these hosts, or else from a new one in `directory`.
+pub(super) fn issue_locally(
+    site: &mut Scope<'_>,
+    hosts: &[&SiteHost],
+    directory: &Path,
+) -> Result<PemIdentity, FatalError> {
     if let Some(issued) =
         local_cas(site.folder).values().find_map(|directory| issue_from(site.folder, directory, hosts))
     {
         return Ok(issued);
     }
 
-    let directory = site.gateway().directory().to_owned();
     let local_ca::LocalCa { ca, leaf } = local_ca::LocalCa::generate(hosts, Timestamp::now())?;
     for (name, text) in [(CA_CERTIFICATE_FILE, &ca.chain), (CA_KEY_FILE, &ca.key)] {
         let file = site.folder.open(&directory.join(name))?;
@@ -118,7 +136,7 @@ pub(super) fn issue_locally(site: &mut Scope<'_>, hosts: &[&SiteHost]) -> Result
         file.is_private = name == CA_KEY_FILE;
         file.replace(text);
     }
-    site.folder.ignore(&directory, &format!("/{CA_KEY_FILE}"))?;
+    site.folder.ignore(directory, &format!("/{CA_KEY_FILE}"))?;
     site.notes.push(format!(
         "clients must trust the new local CA in {}",
         directory.join(CA_CERTIFICATE_FILE).display()

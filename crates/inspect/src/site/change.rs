@@ -2,33 +2,40 @@
 
 use std::collections::BTreeSet;
 
+use ipnet::IpNet;
 use portcullis_api::http_route::{ERROR_PAGES_ANNOTATION, MAX_BODY_SIZE_ANNOTATION};
 use portcullis_controller_core::FatalError;
 use portcullis_model::ProtectionCategory::{
     self, Authentication, Authorization, BackendTls, BodyLimit, DenialByDefault, RateLimit,
 };
 
-use super::edits::Edit;
+use super::edits::{Edit, Oidc};
 use super::logins::{self, Login};
-use super::manifest::SECURITY_POLICY;
+use super::oidc_users::OidcUsers;
+use super::path_settings::PathSettings;
 use super::requirement::Requirement;
 use super::scope::Scope;
 use super::settings::{Passwords, Setting, Settings, SitePath};
 use super::verification::Served;
 use super::{
-    access, applications, certificate_change, headers, maintenance, password_header, passwords, policy_file,
-    require_annotation, traffic, www,
+    access, aliases, applications, certificate_change, headers, maintenance, password_header, passwords,
+    path_access, policy_file, redirect, require_annotation, traffic, www,
 };
-use crate::init::{PasswordHash, htpasswd_of};
+use crate::init::{PasswordHash, SiteHost, htpasswd_of};
 
 pub(super) struct Change<'f> {
     pub(super) site: Scope<'f>,
     /// The protections that the user has asked to replace or remove.
-    pub(super) may_weaken: Vec<ProtectionCategory>,
+    pub(super) intended: Vec<ProtectionCategory>,
     requirements: Vec<Requirement>,
     application_paths: Vec<SitePath>,
+    new_aliases: Vec<SiteHost>,
     /// The categories that other rules may have now.
     moved: BTreeSet<ProtectionCategory>,
+    /// Whether the access rules were rewritten, so that all allow lists and `--oidc-allow` must be checked.
+    requires_access_rules: bool,
+    /// Whether a path has been given `--no-login`.
+    opens_path: bool,
     /// Whether applications get the site's passwords.
     forwards_password: bool,
 }
@@ -38,10 +45,13 @@ impl<'f> Change<'f> {
         Change {
             forwards_password: password_header::is_forwarded(&site),
             site,
-            may_weaken: Vec::new(),
+            intended: Vec::new(),
+            new_aliases: Vec::new(),
             requirements: Vec::new(),
             application_paths: Vec::new(),
             moved: BTreeSet::new(),
+            requires_access_rules: false,
+            opens_path: false,
         }
     }
 
@@ -55,9 +65,9 @@ impl<'f> Change<'f> {
         }
         if !settings.allow_list.is_empty() {
             access::set_allow_list(&mut self.site, &settings.allow_list)?;
-            self.may_weaken.push(Authorization);
+            self.intended.push(Authorization);
             self.moved.insert(Authorization);
-            self.requirements.push(Requirement::allow_list(&settings.allow_list));
+            self.requirements.push(Requirement::allow_list(SitePath::ROOT, &settings.allow_list));
         }
         if let Some(passwords) = &settings.passwords {
             self.set_passwords(passwords, default_hash)?;
@@ -97,7 +107,7 @@ impl<'f> Change<'f> {
         }
         if let Some(limit) = settings.rate_limit {
             traffic::set_rate_limit(site, limit)?;
-            self.may_weaken.push(RateLimit);
+            self.intended.push(RateLimit);
             self.requirements.push(Requirement::rate_limit(limit));
         }
         if let Some(timeout) = &settings.timeout {
@@ -105,7 +115,7 @@ impl<'f> Change<'f> {
         }
         if let Some(size) = &settings.upload_limit {
             traffic::annotate(site, MAX_BODY_SIZE_ANNOTATION, &size.0)?;
-            self.may_weaken.push(BodyLimit);
+            self.intended.push(BodyLimit);
         }
         if settings.error_pages {
             traffic::annotate(site, ERROR_PAGES_ANNOTATION, "true")?;
@@ -114,7 +124,7 @@ impl<'f> Change<'f> {
     }
 
     pub(super) fn unset(&mut self, setting: &Setting) -> Result<(), FatalError> {
-        self.may_weaken.extend_from_slice(match setting {
+        self.intended.extend_from_slice(match setting {
             Setting::Password(_) => &[Authentication],
             Setting::AllowList => &[Authorization, DenialByDefault],
             Setting::RateLimit => &[RateLimit],
@@ -146,8 +156,8 @@ impl<'f> Change<'f> {
     pub(super) fn edit(&mut self, edit: &Edit) -> Result<(), FatalError> {
         let site = &mut self.site;
         match edit {
-            Edit::Oidc(Some(oidc)) => self.set_login(Login::Oidc, |site| logins::set_oidc(site, oidc)),
-            Edit::Oidc(None) => self.unset_login(Login::Oidc),
+            Edit::Oidc(Some(oidc)) => self.set_oidc(oidc),
+            Edit::Oidc(None) => self.unset_oidc(),
             Edit::ForwardAuth(Some(auth)) => {
                 self.set_login(Login::ForwardAuth, |site| logins::set_forward_auth(site, auth))
             }
@@ -178,12 +188,80 @@ impl<'f> Change<'f> {
             }
             Edit::NoPolicy(file, text) => {
                 self.moved.extend([Authentication, Authorization]);
-                self.may_weaken.extend(policy_file::unset(site, file, text)?);
+                self.intended.extend(policy_file::unset(site, file, text)?);
                 Ok(())
             }
             Edit::Certificate(certificate) => certificate_change::set(site, certificate),
             Edit::NoWildcard => certificate_change::leave_wildcard(site),
+            Edit::OidcUsers(users) => self.set_users(users),
+            Edit::PathAllowList(path, networks) => self.set_path_allow_list(path, networks),
+            Edit::NoLogin(path) => self.set_no_login(path),
+            Edit::Login(path) => path_access::unset_no_login(site, path).map(|()| self.note_moved_rules()),
+            Edit::NoLoginFrom(networks) => self.set_no_login_from(networks),
+            Edit::Alias(alias) => {
+                self.new_aliases.push(alias.clone());
+                aliases::add(site, alias)
+            }
+            Edit::NoAlias(alias) => aliases::remove(site, alias),
+            Edit::Redirect(Some(target)) => redirect::set(site, target).map(|()| self.note_moved_rules()),
+            Edit::Redirect(None) => redirect::unset(site),
         }
+    }
+
+    fn set_oidc(&mut self, oidc: &Oidc) -> Result<(), FatalError> {
+        self.set_login(Login::Oidc, |site| access::keeping_users(site, |site| logins::set_oidc(site, oidc)))
+    }
+
+    fn unset_oidc(&mut self) -> Result<(), FatalError> {
+        // Without a login nobody has claims, so these rules would deny everyone.
+        if !access::own_rules(&self.site).users.is_empty() {
+            self.set_users(&[])?;
+        }
+        self.unset_login(Login::Oidc)
+    }
+
+    fn set_users(&mut self, users: &[OidcUsers]) -> Result<(), FatalError> {
+        access::set_users(&mut self.site, users)?;
+        // The check of the ID token counts as authentication.
+        self.intended.extend([Authentication, Authorization, DenialByDefault]);
+        self.moved.insert(Authorization);
+        self.requires_access_rules = true;
+        Ok(())
+    }
+
+    fn set_path_allow_list(&mut self, path: &SitePath, networks: &[IpNet]) -> Result<(), FatalError> {
+        if path.is_root() {
+            return Err(
+                FatalError::usage("the allow list of / is that of the whole site").hint("leave out the path")
+            );
+        }
+        if networks.is_empty() {
+            path_access::unset_allow_list(&mut self.site, path)?;
+        } else {
+            path_access::set_allow_list(&mut self.site, path, networks)?;
+        }
+
+        self.intended.extend([Authorization, DenialByDefault]);
+        self.moved.insert(Authorization);
+        self.requires_access_rules = true;
+        self.note_moved_rules();
+        Ok(())
+    }
+
+    fn set_no_login(&mut self, path: &SitePath) -> Result<(), FatalError> {
+        path_access::set_no_login(&mut self.site, path)?;
+        self.opens_path = true;
+        self.requires_access_rules = true;
+        self.note_moved_rules();
+        Ok(())
+    }
+
+    fn set_no_login_from(&mut self, networks: &[IpNet]) -> Result<(), FatalError> {
+        path_access::set_no_login_from(&mut self.site, networks)?;
+        self.intended.extend([Authentication, Authorization]);
+        self.requires_access_rules = true;
+        self.require_passwords(|path| !path.is_root());
+        Ok(())
     }
 
     fn set_login(
@@ -203,7 +281,7 @@ impl<'f> Change<'f> {
 
     fn unset_login(&mut self, login: Login) -> Result<(), FatalError> {
         if login.current(&self.site)?.is_some() {
-            self.may_weaken.push(Authentication);
+            self.intended.push(Authentication);
             self.moved.insert(Authentication);
         }
         login.unset(&mut self.site)
@@ -212,13 +290,15 @@ impl<'f> Change<'f> {
     /// Passwords and applications add and remove named rules, which an annotation may list for either of the site's protections.
     fn note_moved_rules(&mut self) {
         // Paths move between applications, as `/API` does with a password for `/api`. Their schemes are the user's choice.
-        self.may_weaken.push(BackendTls);
+        self.intended.push(BackendTls);
 
         let has_login = Login::ALL.iter().any(|login| matches!(login.current(&self.site), Ok(Some(_))));
         if has_login || !passwords::policies(&self.site).is_empty() {
             self.moved.insert(Authentication);
         }
-        if self.site.gateway_policies(SECURITY_POLICY).iter().any(access::has_own_allow_list) {
+        let rules = access::own_rules(&self.site);
+        let has_path_lists = !PathSettings::read(&self.site).allow_lists.is_empty();
+        if !rules.networks.is_empty() || !rules.users.is_empty() || has_path_lists {
             self.moved.insert(Authorization);
         }
     }
@@ -226,10 +306,18 @@ impl<'f> Change<'f> {
     /// Brings up to date what follows from the protections: the removal of passwords, and `portcullis.dev/require`.
     pub(super) fn update_routes(&mut self) -> Result<(), FatalError> {
         if self.moved.contains(&Authentication) {
+            path_access::remove_needless_exceptions(&mut self.site)?;
+            path_access::refuse_open_callback(&self.site)?;
             password_header::update(&mut self.site, self.forwards_password)?;
         }
-        if self.may_weaken.iter().any(|category| self.moved.contains(category)) {
-            self.may_weaken.push(ProtectionCategory::Requirement);
+        if self.moved.contains(&Authorization) {
+            path_access::refuse_wider_allow_lists(&self.site)?;
+        }
+        redirect::refuse_loop(&self.site)?;
+
+        let weakens_requirement = self.intended.iter().any(|category| self.moved.contains(category));
+        if weakens_requirement || self.opens_path {
+            self.intended.push(ProtectionCategory::Requirement);
         }
         require_annotation::update(&mut self.site, &self.moved)
     }
@@ -238,6 +326,16 @@ impl<'f> Change<'f> {
     pub(super) fn verify(&self, served: &Served) -> Result<(), FatalError> {
         for requirement in &self.requirements {
             served.check(&self.site, requirement)?;
+        }
+        if self.requires_access_rules {
+            for requirement in
+                Requirement::allow_lists(&self.site).iter().chain(&Requirement::users(&self.site))
+            {
+                served.check(&self.site, requirement)?;
+            }
+        }
+        for alias in &self.new_aliases {
+            served.check_alias(&self.site, alias)?;
         }
         self.application_paths.iter().try_for_each(|path| served.check_application(&self.site, path))
     }

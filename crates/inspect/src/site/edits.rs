@@ -3,8 +3,12 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use ipnet::IpNet;
+
+use super::oidc_users::OidcUsers;
+use super::redirect::RedirectTarget;
 use super::settings::SitePath;
-use crate::init::{BackendAddress, CertificateSource};
+use crate::init::{BackendAddress, CertificateSource, SiteHost};
 
 /// One change to a site.
 #[derive(Clone)]
@@ -42,6 +46,23 @@ pub enum Edit {
     Certificate(CertificateEdit),
     /// Orders a certificate of the site's own, in place of the shared wildcard.
     NoWildcard,
+    /// Replaces the users whom single sign-on lets in. Without any, it lets in everyone who can log in.
+    OidcUsers(Vec<OidcUsers>),
+    /// Replaces the allow list of a path. An empty list removes it.
+    PathAllowList(SitePath, Vec<IpNet>),
+    /// Serves a path without the login above it.
+    NoLogin(SitePath),
+    /// Asks for the login on that path again.
+    Login(SitePath),
+    /// Replaces the networks that skip the site's login.
+    NoLoginFrom(Vec<IpNet>),
+    /// Serves the site under a further name.
+    Alias(SiteHost),
+    /// Removes a further name.
+    NoAlias(SiteHost),
+    /// Redirects requests in place of the application for `/`. Setting an application ends the redirect, so `None` only
+    /// says how to do that.
+    Redirect(Option<RedirectTarget>),
 }
 
 /// A client of an OpenID provider.

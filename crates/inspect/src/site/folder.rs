@@ -127,6 +127,16 @@ impl Folder {
         Ok(())
     }
 
+    /// Replaces a generated comment that no longer holds.
+    pub(super) fn replace_comment(&mut self, file: &Path, old: &str, new: &str) -> Result<(), FatalError> {
+        let file = self.open(file)?;
+        let text = file.text();
+        if text.contains(old) {
+            file.replace(&text.replace(old, new));
+        }
+        Ok(())
+    }
+
     /// Adds a Secret in a new file, which only its owner can read and Git ignores.
     pub(super) fn add_secret(&mut self, directory: &Path, name: &str, text: &str) -> Result<(), FatalError> {
         let path_for = |name: &str| directory.join(format!("{name}.secret.yaml"));
@@ -199,7 +209,10 @@ impl Folder {
 
     /// Any file, read from the disk if that has not been done. It is empty if it does not exist.
     pub(super) fn open(&mut self, path: &Path) -> Result<&mut File, FatalError> {
-        let unreadable = |cause: &str| FatalError::new(format!("cannot read {}: {cause}", path.display()));
+        let unreadable = |cause: &str| {
+            FatalError::new(format!("cannot read {}: {cause}", path.display()))
+                .hint("run the command as the folder's owner, or with sudo")
+        };
         if !self.files.iter().any(|file| file.path == path) {
             self.files.push(match fs::read(path) {
                 Ok(bytes) => File::existing(path, bytes),

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use super::applications::find_rule;
 use super::fields::Fields;
 use super::manifest::RULES;
-use super::rules::{HeaderFilter, forwarding_mut};
+use super::redirect;
+use super::rules::{BACKENDS, FILTERS, HeaderFilter, rules_mut};
 use super::scope::Scope;
 use super::settings::SitePath;
 
@@ -27,9 +28,15 @@ pub(super) fn of_site(site: &Scope<'_>) -> Value {
 }
 
 fn update(site: &mut Scope<'_>, change: impl Fn(&mut Value)) -> Result<(), FatalError> {
+    let redirect = redirect::filter(site);
+    let is_of_site = |rule: &Value| {
+        !rule.items(BACKENDS).is_empty()
+            || redirect.as_ref().is_some_and(|filter| rule.items(FILTERS).contains(filter))
+    };
+
     for route in site.serving_routes() {
         site.update(&route.id, |route| {
-            for rule in forwarding_mut(route) {
+            for rule in rules_mut(route).filter(|rule| is_of_site(rule)) {
                 HeaderFilter::RESPONSE.update(rule, &change);
             }
         })?;

@@ -9,12 +9,14 @@ use portcullis_controller_core::FatalError;
 use portcullis_telemetry::escape;
 use serde_json::Value;
 
-use super::access::{allowed_networks, has_own_allow_list};
+use super::access_rules::{AccessRules, joined};
 use super::fields::{Fields, annotation};
 use super::folder::Folder;
 use super::listener_certificate::{DNS_PROVIDER, WILDCARD};
 use super::logins::{IdTokenCheck, Login};
 use super::manifest::{GATEWAY, Manifest, RULES, SECURITY_POLICY, TRAFFIC_POLICY};
+use super::path_policies::has_further_settings;
+use super::path_settings::{PathAccess, PathSettings};
 use super::requirement::Requirement;
 use super::rules::{BACKENDS, only_prefix};
 use super::scope::{Scope, hosts};
@@ -22,8 +24,8 @@ use super::settings::ByteSize;
 use super::traffic::{COMPRESSOR, HEALTH_CHECK, TIMEOUT, own_rate_limit};
 use super::verification::{Gap, Served};
 use super::{
-    applications, backends, certificate_change, headers, maintenance, password_rules, passwords,
-    trusted_proxies, users, www,
+    access, aliases, applications, backends, certificate_change, headers, maintenance, passwords, path_rules,
+    redirect, trusted_proxies, users, www,
 };
 use crate::render::Paint;
 
@@ -53,7 +55,7 @@ pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
         let file = site.gateway().file.display().to_string();
         let names = hosts(site.gateway()).join(", ");
         let _ = writeln!(text, "{}  {}", paint.strong(names), paint.faint(escape::line(&file)));
-        for (option, value) in [rows(&site), warning_rows(&site, &served)].concat() {
+        for (option, value) in [rows(&site), port_rows(&site), warning_rows(&site, &served)].concat() {
             let _ = writeln!(text, "  {option:<12}  {}", escape::line(&value));
         }
     }
@@ -137,6 +139,10 @@ fn route_rows(site: &Scope<'_>) -> Vec<Row> {
             }
         }
     }
+    if let Some(url) = redirect::url(site) {
+        rows.insert(0, ("redirect-to", url));
+    }
+    rows.extend(aliases::names(site).into_iter().map(|name| ("alias", name)));
     if www::route(site).is_some() {
         rows.push(("www", format!("redirects to {}", site.host)));
     }
@@ -149,25 +155,91 @@ fn access_rows(site: &Scope<'_>) -> Vec<Row> {
         let names = users::names(site.folder, &passwords::secret_of(&policy));
         rows.insert(("password", format!("{path} for {}", names.join(", "))));
     }
-    for policy in site.gateway_policies(SECURITY_POLICY).iter().chain(&site.route_policies(SECURITY_POLICY)) {
-        let networks = allowed_networks(policy).filter(|_| has_own_allow_list(policy));
-        if let Some(networks) = &networks {
-            rows.insert(("allow", networks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")));
+
+    let rules = access::own_rules(site);
+    for (option, value) in [
+        ("allow", joined(&rules.networks)),
+        ("oidc-allow", joined(&rules.users)),
+        ("no-login-from", joined(&access::no_login_networks(site))),
+    ] {
+        if !value.is_empty() {
+            rows.insert((option, value));
         }
+    }
+
+    let paths = PathSettings::read(site);
+    for (path, networks) in &paths.allow_lists {
+        rows.insert(("allow", format!("{path}={}", joined(networks))));
+    }
+    rows.extend(paths.no_login.iter().map(|path| ("no-login", path.to_string())));
+
+    for policy in site.gateway_policies(SECURITY_POLICY).iter().chain(&site.route_policies(SECURITY_POLICY)) {
         for login in Login::ALL {
             rows.extend(login.own(policy).map(|settings| login_row(site, login, settings)));
         }
-        let is_listed = |field: &str| match field {
-            "authorization" => networks.is_some(),
-            "basicAuth" => passwords::path_of(policy).is_some(),
-            "jwt" => IdTokenCheck::of(policy) != IdTokenCheck::Off,
-            _ => Login::ALL.iter().any(|login| login.field() == field && login.own(policy).is_some()),
-        };
-        if policy.settings().next().is_none() || !policy.settings().all(is_listed) {
+        if !is_listed_in_full(site, policy) {
             rows.insert(("see also", policy.to_string()));
         }
     }
     rows.into_iter().collect()
+}
+
+/// Whether the rows show all that a SecurityPolicy does.
+fn is_listed_in_full(site: &Scope<'_>, policy: &Manifest) -> bool {
+    if let Some(access) = PathAccess::read(policy) {
+        return !has_further_settings(policy, &access);
+    }
+
+    let rules = AccessRules::read(policy).filter(|_| policy.has_target(&site.id));
+    let is_listed = |field: &str| match field {
+        "authorization" => rules.is_some(),
+        "jwt" => IdTokenCheck::of(policy) != IdTokenCheck::Off,
+        "basicAuth" => passwords::path_of(policy).is_some(),
+        _ => Login::ALL.iter().any(|login| login.field() == field && login.own(policy).is_some()),
+    };
+    policy.settings().next().is_some() && policy.settings().all(is_listed)
+}
+
+/// The listeners that the user has added on further ports, with where they lead.
+fn port_rows(site: &Scope<'_>) -> Vec<Row> {
+    let first_port = |protocol: &str| {
+        let first = site.listeners().iter().find(|listener| listener.text("/protocol") == Some(protocol));
+        first.map(|listener| listener.at("/port"))
+    };
+
+    let mut rows = Vec::new();
+    for listener in site.listeners() {
+        let protocol = listener.text("/protocol").unwrap_or_default();
+        let port = listener.at("/port");
+        if ["HTTP", "HTTPS"].contains(&protocol) && first_port(protocol) == Some(port) {
+            continue;
+        }
+
+        let mut addresses = BTreeSet::new();
+        for route in site.routes().filter(|route| site.attaches(route, listener) && fits(route, protocol)) {
+            for backend in route.value.items(RULES).iter().flat_map(|rule| rule.items(BACKENDS)) {
+                addresses.extend(backends::addresses(site.folder, &route.id, backend));
+            }
+        }
+        let mut value = format!("{port} {protocol}");
+        if !addresses.is_empty() {
+            value = format!("{value} to {}", joined(&Vec::from_iter(addresses)));
+        }
+        if !rows.contains(&("port", value.clone())) {
+            rows.push(("port", value));
+        }
+    }
+    rows
+}
+
+/// Whether a listener of this protocol takes routes of this kind.
+fn fits(route: &Manifest, protocol: &str) -> bool {
+    match route.id.kind.as_str() {
+        "TCPRoute" => ["TCP", "TLS"].contains(&protocol),
+        "UDPRoute" => protocol == "UDP",
+        "TLSRoute" => protocol == "TLS",
+        _ => !["TCP", "UDP", "TLS"].contains(&protocol),
+    }
 }
 
 fn traffic_rows(site: &Scope<'_>) -> Vec<Row> {
@@ -210,10 +282,8 @@ fn traffic_rows(site: &Scope<'_>) -> Vec<Row> {
 
 /// Where a later edit has taken requests out of a listed protection, or has left a copied rule behind.
 fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
-    let mut requirements = Vec::new();
-    for policy in site.gateway_policies(SECURITY_POLICY).iter().filter(|policy| has_own_allow_list(policy)) {
-        requirements.extend(allowed_networks(policy).as_deref().map(Requirement::allow_list));
-    }
+    let mut requirements = Requirement::allow_lists(site);
+    requirements.extend(Requirement::users(site));
     let passwords: BTreeMap<_, _> = passwords::policies(site).into_iter().collect();
     requirements.extend(passwords.into_iter().map(|(path, policy)| Requirement::password(path, &policy)));
     for login in Login::ALL {
@@ -222,7 +292,7 @@ fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
     }
     let traffic_policies = site.gateway_policies(TRAFFIC_POLICY);
     requirements.extend(traffic_policies.iter().filter_map(own_rate_limit).map(Requirement::rate_limit));
-    let mut warnings = password_rules::differing_copies(site, &passwords::specs(site));
+    let mut warnings = path_rules::differing_copies(site, &PathSettings::read(site));
     for requirement in requirements {
         if let Some(Gap { url, route }) = served.gap(site, &requirement) {
             warnings.push(format!("{} does not cover {url}, which {route} serves", requirement.name));
@@ -239,7 +309,7 @@ fn warning_rows(site: &Scope<'_>, served: &Served) -> Vec<Row> {
 
 /// One value if all routes have it, or else each route's.
 fn annotation_row(site: &Scope<'_>, option: &'static str, name: &str) -> Option<Row> {
-    let routes: Vec<Manifest> = site.serving_routes().into_iter().filter(Manifest::forwards).collect();
+    let routes: Vec<Manifest> = site.serving_routes().into_iter().filter(Manifest::serves).collect();
     let value = |route: &Manifest| route.value.text(&annotation(name)).map(str::to_owned);
     let first = routes.iter().find_map(value)?;
     if routes.iter().all(|route| value(route).as_ref() == Some(&first)) {

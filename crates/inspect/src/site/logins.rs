@@ -7,8 +7,7 @@ use portcullis_api::security_policy::FORWARD_AUTH_ANNOTATION;
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
-#[cfg_attr(not(test), allow(unused_imports, reason = "for the rules of --oidc-allow"))]
-pub(super) use self::id_token::{ID_TOKEN_PROVIDER, IdTokenCheck, groups_claim, set_id_token_check};
+pub(super) use self::id_token::{GroupsClaim, ID_TOKEN_PROVIDER, IdTokenCheck, set_id_token_check};
 use self::providers::Provider;
 use super::edits::{ForwardAuth, Oidc};
 use super::fields::{Fields, annotation};
@@ -21,8 +20,7 @@ use super::{access, backends};
 /// The default, `/logout`, is a path of many applications.
 const LOGOUT_PATH: &str = "/oauth2/logout";
 
-const EVERYONE_NOTE: &str =
-    "everyone whom the provider logs in is let in; an allow list is checked after the login";
+const EVERYONE_NOTE: &str = "everyone whom the provider logs in is let in, unless you add --oidc-allow";
 
 /// What services for Traefik and Caddy read. The proxy sets those that describe the request.
 const CHECK_HEADERS: [&str; 9] = [

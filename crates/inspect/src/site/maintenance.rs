@@ -37,7 +37,8 @@ pub(super) fn page_of(policy: &Manifest) -> Option<&Value> {
 
 pub(super) fn set(site: &mut Scope<'_>, html: Option<&str>) -> Result<(), FatalError> {
     if html.is_some_and(|html| html.contains("PRIVATE KEY-----")) {
-        return Err(FatalError::usage("the maintenance page is public, and this file has a private key"));
+        return Err(FatalError::usage("the maintenance page is public, and this file has a private key")
+            .hint("name an HTML file, or none for the built-in page"));
     }
     // A single percent sign would begin a command operator.
     let data = json!({"response.body": html.unwrap_or(DEFAULT_PAGE).replace('%', "%%")});

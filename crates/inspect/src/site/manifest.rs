@@ -7,6 +7,7 @@ use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
 use super::fields::Fields;
+use super::redirect::is_site_redirect;
 
 pub(super) const GATEWAY: &str = "Gateway";
 pub(super) const GATEWAY_CLASS: &str = "GatewayClass";
@@ -110,6 +111,11 @@ impl Manifest {
     /// Whether a route sends any request to a backend.
     pub(super) fn forwards(&self) -> bool {
         self.value.items(RULES).iter().any(|rule| !rule.items("/backendRefs").is_empty())
+    }
+
+    /// Whether a route has what the site is for: an application, or the redirect in its place.
+    pub(super) fn serves(&self) -> bool {
+        self.forwards() || self.value.items(RULES).iter().any(is_site_redirect)
     }
 
     /// The fields of a policy that configure something.

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::access::MERGE_TYPE;
 use super::fields::Fields;
 use super::manifest::{Manifest, RULES, SECURITY_POLICY};
+use super::path_settings::PathAccess;
 use super::rules::{FILTERS, HeaderFilter, forwarding_mut};
 use super::scope::Scope;
 use super::{headers, passwords};
@@ -64,7 +65,10 @@ fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest
 }
 
 fn has_password(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
-    policies_of(site, route, rule).iter().any(|policy| passwords::path_of(policy).is_some())
+    let policies = policies_of(site, route, rule);
+    // On a path without the login, the header has the application's own credentials.
+    let skips_login = policies.iter().filter_map(PathAccess::read).any(|access| access.no_login.is_some());
+    !skips_login && policies.iter().any(|policy| passwords::path_of(policy).is_some())
 }
 
 /// A rule's header modifier runs last, so it would remove that too.

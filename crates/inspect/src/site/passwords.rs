@@ -1,25 +1,20 @@
 //! The passwords of a site and of its paths.
 //!
 //! A SecurityPolicy says in an annotation which path it is the password of. That of `/` is the site's policy. That of another
-//! path targets the rules from `password_rules`, and merges with the site's policy.
-
-use std::collections::BTreeMap;
+//! path is one of `path_policies`.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
-use super::access::{self, BASIC_AUTH, MERGE_TYPE};
+use super::access::{self, BASIC_AUTH};
 use super::fields::{Fields, annotation};
-use super::manifest::{ENVOY_GATEWAY_API, Manifest, ObjectId, SECRET, SECURITY_POLICY, TARGETS};
-use super::password_rules::{self, ProtectedRule, RuleCopy};
+use super::manifest::{Manifest, ObjectId, SECRET, SECURITY_POLICY};
+use super::path_policies::keeping_paths_protected;
 use super::scope::Scope;
 use super::settings::SitePath;
 use super::users;
 
-const PATH_ANNOTATION: &str = "portcullis.dev/password-path";
-
-/// The `spec` of each password's policy, without its targets, by the path in lower case.
-pub(super) type PasswordSpecs = BTreeMap<SitePath, Value>;
+pub(super) const PATH_ANNOTATION: &str = "portcullis.dev/password-path";
 
 pub(super) fn path_of(policy: &Manifest) -> Option<SitePath> {
     let path: SitePath = policy.value.text(&annotation(PATH_ANNOTATION))?.parse().ok()?;
@@ -56,8 +51,10 @@ pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Resu
     if path.is_root() {
         return set_on_site(site, basic_auth);
     }
-    keeping_paths_protected(site, |_, specs| {
-        specs.insert(path.clone(), json!({"mergeType": "StrategicMerge", "basicAuth": basic_auth}));
+    keeping_paths_protected(site, |_, settings| {
+        settings
+            .passwords
+            .insert(path.clone(), json!({"mergeType": "StrategicMerge", "basicAuth": basic_auth}));
         Ok(())
     })
 }
@@ -94,8 +91,8 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
     if path.is_root() {
         return access::unset_fields(site, &policy.id, &[BASIC_AUTH, &annotation(PATH_ANNOTATION)]);
     }
-    keeping_paths_protected(site, |_, specs| {
-        specs.remove(path);
+    keeping_paths_protected(site, |_, settings| {
+        settings.passwords.remove(path);
         Ok(())
     })
 }
@@ -132,93 +129,4 @@ fn report_absent(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError
     }
     site.note_absent("password");
     Ok(())
-}
-
-/// The passwords of paths other than `/`.
-pub(super) fn specs(site: &Scope<'_>) -> PasswordSpecs {
-    let mut specs = PasswordSpecs::new();
-    for (path, policy) in policies(site).into_iter().filter(|(path, _)| !path.is_root()) {
-        let mut spec = policy.value.at("/spec").clone();
-        spec.unset("/targetRefs");
-        specs.entry(path).or_insert(spec);
-    }
-    specs
-}
-
-/// Changes the site's rules or the passwords of its paths, and then updates the rules and policies of those passwords.
-pub(super) fn keeping_paths_protected(
-    site: &mut Scope<'_>,
-    change: impl FnOnce(&mut Scope<'_>, &mut PasswordSpecs) -> Result<(), FatalError>,
-) -> Result<(), FatalError> {
-    let mut specs = specs(site);
-    let before: Vec<RuleCopy> = password_rules::copies(site, &specs);
-    change(site, &mut specs)?;
-    let protected = password_rules::update(site, &specs, &before)?;
-    update_policies(site, &specs, &protected)
-}
-
-/// Each password has a policy for each route, in that route's file.
-fn update_policies(
-    site: &mut Scope<'_>,
-    specs: &PasswordSpecs,
-    protected: &[ProtectedRule],
-) -> Result<(), FatalError> {
-    let mut wanted: BTreeMap<(&SitePath, &ObjectId), Vec<Value>> = BTreeMap::new();
-    for rule in protected {
-        wanted.entry((&rule.password, &rule.route)).or_default().push(rule.route.to_target(Some(&rule.name)));
-    }
-    for (path, policy) in policies(site).into_iter().filter(|(path, _)| !path.is_root()) {
-        let route = own_route(&policy, protected)?;
-        let key = wanted.keys().find(|key| **key == (&path, &route)).copied();
-        if let Some(targets) = key.and_then(|key| wanted.remove(&key)) {
-            site.update(&policy.id, |policy| policy.set(TARGETS, targets.into()))?;
-        } else if policy.settings().any(|field| field != "basicAuth") {
-            return Err(access::handwritten(&policy, "further settings"));
-        } else {
-            site.folder.remove(&policy.id)?;
-        }
-    }
-    for ((path, route), targets) in wanted {
-        add_policy(site, path, specs.get(path).unwrap_or(&Value::Null), route, targets)?;
-    }
-    let is_protected = |path: &&SitePath| protected.iter().any(|rule| rule.password == **path);
-    match specs.keys().find(|path| !is_protected(path)) {
-        Some(path) => Err(FatalError::new(format!(
-            "no rule would serve {path}, which has a password; nothing was written"
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// The one route whose rules a password's policy targets, unless the user has added targets.
-fn own_route(policy: &Manifest, protected: &[ProtectedRule]) -> Result<ObjectId, FatalError> {
-    let route = policy.targets().next().map_or_else(|| policy.id.clone(), |(route, _)| route);
-    let is_own = |name: &str| {
-        password_rules::is_own_name(name)
-            || protected.iter().any(|rule| rule.route == route && rule.name == name)
-    };
-    if policy.targets().all(|(target, rule)| target == route && rule.is_some_and(is_own)) {
-        return Ok(route);
-    }
-    Err(policy.obstacle("has targets that were added by hand").hint("give those a policy of their own"))
-}
-
-fn add_policy(
-    site: &mut Scope<'_>,
-    path: &SitePath,
-    spec: &Value,
-    route: &ObjectId,
-    targets: Vec<Value>,
-) -> Result<(), FatalError> {
-    let Some(file) = site.folder.get(route).map(|route| route.file.clone()) else { return Ok(()) };
-    let name = site.folder.free_name(&[SECURITY_POLICY], &format!("{}-password{path}", route.name));
-    let mut policy = route.sibling(SECURITY_POLICY, &name).to_object(ENVOY_GATEWAY_API);
-    policy.set(&annotation(PATH_ANNOTATION), path.to_string().into());
-    policy.set("/spec", spec.clone());
-    policy.set(MERGE_TYPE, "StrategicMerge".into());
-    policy.set(TARGETS, targets.into());
-    let comment = format!(
-        "The password on {path}. Its rules are copies of those that serve the path, and ignore case."
-    );
-    site.folder.add(&file, &comment, &policy)
 }

@@ -28,7 +28,8 @@ fn read(site: &Scope<'_>, file: &Path, text: &str) -> Result<Vec<Manifest>, Fata
             file.display(),
             error.path,
             error.message
-        )));
+        ))
+        .hint("correct that field, and run the command again"));
     }
     let policies: Vec<Manifest> = File::existing(file, text.into()).manifests().cloned().collect();
     if policies.is_empty()

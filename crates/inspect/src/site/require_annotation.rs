@@ -6,11 +6,17 @@ use std::sync::Arc;
 use portcullis_api::gateway::{REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
 use portcullis_controller_core::FatalError;
 use portcullis_model::{Action, ListenerGuards, Model, ProtectionCategory, Requirement, Requirements, Rule};
+use serde_json::Value;
 
 use super::fields::{Fields, annotation};
-use super::manifest::ObjectId;
+use super::folder::free_name;
+use super::manifest::{Manifest, ObjectId, RULES};
+use super::path_settings;
 use super::scope::Scope;
 use crate::offline::Offline;
+
+/// What the name of a rule begins with if the rule is named only for the annotation's sake.
+const NAME_PREFIX: &str = "with-login";
 
 /// Requires these categories of exactly the rules that have them. What else the annotations say stays.
 pub(super) fn update(
@@ -20,11 +26,14 @@ pub(super) fn update(
     if categories.is_empty() {
         return Ok(());
     }
-    let offline = without_requirements(site);
-    let field = annotation(REQUIRE_ANNOTATION);
     let mut routes = site.serving_routes();
     routes.retain(|route| !site.is_shared(route));
+    for route in &routes {
+        update_rule_names(site, route)?;
+    }
 
+    let offline = without_requirements(site);
+    let field = annotation(REQUIRE_ANNOTATION);
     for route in routes {
         // A mistake blocks the route, and only its author knows what was meant.
         let Ok(old) = route.value.text(&field).map(str::parse::<Requirements>).transpose() else { continue };
@@ -41,6 +50,40 @@ pub(super) fn update(
         }
     }
     Ok(())
+}
+
+/// The annotation can require a login of only some rules if those rules have names. So a route with a path that needs no
+/// login gets a name for each rule, and loses those names with its last such path.
+fn update_rule_names(site: &mut Scope<'_>, route: &Manifest) -> Result<(), FatalError> {
+    let has_open_path = path_settings::policies(site).iter().any(|(access, policy)| {
+        access.no_login.is_some() && policy.targets().any(|(target, _)| target == route.id)
+    });
+
+    let mut rules = route.value.items(RULES).to_vec();
+    let mut names: Vec<String> =
+        rules.iter().filter_map(|rule| rule.text("/name")).map(str::to_owned).collect();
+    for rule in &mut rules {
+        if has_open_path && !rule.has("/name") && rule.has("/backendRefs") {
+            let name = free_name(NAME_PREFIX, |name| names.iter().any(|taken| taken == name));
+            rule.set("/name", name.as_str().into());
+            names.push(name);
+        } else if !has_open_path && has_disposable_name(site, route, rule) {
+            rule.unset("/name");
+        }
+    }
+
+    if rules == route.value.items(RULES) {
+        return Ok(());
+    }
+    site.update(&route.id, |route| route.set(RULES, rules.into()))
+}
+
+/// Whether a rule has its name only for the annotation's sake, and no policy targets it by that name.
+pub(super) fn has_disposable_name(site: &Scope<'_>, route: &Manifest, rule: &Value) -> bool {
+    let Some(name) = rule.text("/name") else { return false };
+    let targets_rule =
+        |policy: &Manifest| policy.targets().any(|target| target == (route.id.clone(), Some(name)));
+    name.starts_with(NAME_PREFIX) && !site.folder.manifests().any(targets_rule)
 }
 
 /// An outdated requirement would block a rule, and so hide the protections that it has.

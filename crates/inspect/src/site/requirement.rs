@@ -1,23 +1,28 @@
 //! What a protection must cover, stated as a configuration with one protected rule, for `diff` to compare with the real one.
 
 use ipnet::IpNet;
+use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;
 use portcullis_model::ProtectionCategory;
 use serde_json::{Value, json};
 
-use super::access::{BASIC_AUTH, authorization};
-use super::fields::Fields;
+use super::access::{self, BASIC_AUTH};
+use super::access_rules::{AUTHORIZATION, allow_list, joined};
+use super::fields::{Fields, annotation};
 use super::logins::Login;
 use super::manifest::{
     ENVOY_GATEWAY_API, GATEWAY_API, HTTP_ROUTE, Manifest, PARENTS, RULES, SECURITY_POLICY, TARGETS,
     TRAFFIC_POLICY,
 };
-use super::password_rules::pattern;
+use super::path_rules::pattern;
+use super::path_settings::{Case, PathSettings};
 use super::scope::Scope;
 use super::settings::{RateLimit, SitePath};
 use super::traffic::rate_limit_field;
 
 /// The name of its objects.
 const REQUIREMENT: &str = "portcullis-site-requirement";
+
+const JWT: &str = "/spec/jwt";
 
 /// A protection that must cover all requests for a path.
 pub(super) struct Requirement {
@@ -31,14 +36,51 @@ pub(super) struct Requirement {
 }
 
 impl Requirement {
-    pub(super) fn allow_list(networks: &[IpNet]) -> Requirement {
+    pub(super) fn allow_list(path: SitePath, networks: &[IpNet]) -> Requirement {
+        let name =
+            if path.is_root() { "the allow list".to_owned() } else { format!("the allow list of {path}") };
         Requirement {
-            name: "the allow list".to_owned(),
+            name,
+            category: ProtectionCategory::Authorization,
+            path,
+            policy_kind: SECURITY_POLICY,
+            spec: json!({"authorization": allow_list(networks)}),
+        }
+    }
+
+    /// The allow lists of a site and of its paths.
+    pub(super) fn allow_lists(site: &Scope<'_>) -> Vec<Requirement> {
+        let mut lists = PathSettings::read(site).allow_lists;
+        lists.insert(SitePath::ROOT, access::own_rules(site).networks);
+        lists.retain(|_, networks| !networks.is_empty());
+        lists.into_iter().map(|(path, networks)| Requirement::allow_list(path, &networks)).collect()
+    }
+
+    /// The users whom single sign-on lets in, unless it lets in everyone.
+    pub(super) fn users(site: &Scope<'_>) -> Option<Requirement> {
+        let rules = access::own_rules(site);
+        if rules.users.is_empty() {
+            return None;
+        }
+
+        let policy =
+            site.gateway_policies(SECURITY_POLICY).into_iter().find(|policy| policy.value.has(JWT))?;
+        Some(Requirement {
+            name: "--oidc-allow".to_owned(),
             category: ProtectionCategory::Authorization,
             path: SitePath::ROOT,
             policy_kind: SECURITY_POLICY,
-            spec: json!({"authorization": authorization(networks)}),
-        }
+            spec: json!({
+                "oidc": policy.value.at("/spec/oidc"),
+                "jwt": policy.value.at(JWT),
+                "authorization": policy.value.at(AUTHORIZATION),
+            }),
+        })
+    }
+
+    /// Whether it holds only for visitors who log in, and so not on a path without the login.
+    pub(super) fn needs_login(&self) -> bool {
+        self.category == ProtectionCategory::Authentication || self.spec.has("/jwt")
     }
 
     /// Whether the loss of this category of protection breaks it. An allow list also denies by default.
@@ -88,7 +130,7 @@ impl Requirement {
         let path = if self.path.is_root() {
             json!({"type": "PathPrefix", "value": "/"})
         } else {
-            json!({"type": "RegularExpression", "value": pattern(&self.path)})
+            json!({"type": "RegularExpression", "value": pattern(&self.path, Case::Ignored)})
         };
         route.push(
             RULES,
@@ -98,6 +140,10 @@ impl Requirement {
         service.push("/spec/ports", json!({"port": 80}));
         let mut policy = site.id.sibling(self.policy_kind, REQUIREMENT).to_object(ENVOY_GATEWAY_API);
         policy.set("/spec", self.spec.clone());
+        let exempt = access::no_login_networks(site);
+        if self.needs_login() && self.path.is_root() && !exempt.is_empty() {
+            policy.set(&annotation(SKIP_AUTHENTICATION_ANNOTATION), joined(&exempt).into());
+        }
         policy.push(TARGETS, route_id.to_target(None));
         format!("{route}\n---\n{service}\n---\n{policy}\n")
     }

@@ -87,8 +87,11 @@ impl HeaderFilter {
     }
 }
 
+pub(super) fn rules_mut(route: &mut Value) -> impl Iterator<Item = &mut Value> {
+    route.pointer_mut(RULES).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
 /// The rules of a route that have backends.
 pub(super) fn forwarding_mut(route: &mut Value) -> impl Iterator<Item = &mut Value> {
-    let rules = route.pointer_mut(RULES).and_then(Value::as_array_mut).into_iter().flatten();
-    rules.filter(|rule| !rule.items(BACKENDS).is_empty())
+    rules_mut(route).filter(|rule| !rule.items(BACKENDS).is_empty())
 }

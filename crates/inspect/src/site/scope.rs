@@ -76,17 +76,17 @@ impl<'f> Scope<'f> {
         routes.filter(|route| route.parents().any(|(parent, _)| parent == self.id))
     }
 
-    fn attaches(&self, route: &Manifest, listener: &Value) -> bool {
+    pub(super) fn attaches(&self, route: &Manifest, listener: &Value) -> bool {
         route.parents().any(|(parent, reference)| {
             let fits = |own: &str, its: &str| !reference.has(own) || reference.at(own) == listener.at(its);
             parent == self.id && fits("/sectionName", "/name") && fits("/port", "/port")
         })
     }
 
-    /// The listeners that reach a backend. The others only redirect, and must not ask for a password in plaintext first.
+    /// The listeners that serve the site. The others only redirect to those, and must not ask for a password in plaintext first.
     pub(super) fn serving_listeners(&self) -> impl Iterator<Item = &Value> {
         let is_serving =
-            |listener: &&Value| self.routes().any(|it| it.forwards() && self.attaches(it, listener));
+            |listener: &&Value| self.routes().any(|it| it.serves() && self.attaches(it, listener));
         self.listeners().iter().filter(is_serving)
     }
 

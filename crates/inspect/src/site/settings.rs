@@ -84,12 +84,27 @@ impl SitePath {
         SitePath(path.trim_end_matches('/').to_owned())
     }
 
+    /// The path of a URL, without its query.
+    pub(super) fn of_url(url: &str) -> SitePath {
+        let uri = url.parse::<http::Uri>().ok();
+        SitePath::of_match(uri.as_ref().map_or("/", http::Uri::path))
+    }
+
     pub(super) fn is_root(&self) -> bool {
         self.0.is_empty()
     }
 
     pub(super) fn to_lowercase(&self) -> SitePath {
         SitePath(self.0.to_ascii_lowercase())
+    }
+
+    /// This path in lower case, with its beginning spelt as `above` is. `None` unless it is within `above`, ignoring case.
+    pub(super) fn respelt_below(&self, above: &SitePath) -> Option<SitePath> {
+        if !self.is_within(&above.to_lowercase()) {
+            return None;
+        }
+        let rest = self.0.get(above.0.len()..)?;
+        Some(SitePath(format!("{}{rest}", above.0)))
     }
 
     /// Whether it is `other` or below that.

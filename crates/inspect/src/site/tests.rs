@@ -1,6 +1,8 @@
 //! Whole commands on folders, judged by the trace of requests.
 
 mod hand_edits;
+mod names;
+mod paths;
 mod sequences;
 mod single_sign_on;
 
@@ -89,6 +91,16 @@ impl Sites {
         self.run(Request::Unset(&HOST.parse().unwrap(), &[setting]))
     }
 
+    /// Returns what is printed, or the error with its hint.
+    fn change(&self, edits: &[Edit]) -> Result<String, String> {
+        let host = HOST.parse().unwrap();
+        let settings = Settings::default();
+        let plan = Plan::with_edits(self.root(), Request::Set(&host, &settings), edits);
+        let result = plan.and_then(|plan| plan.write(Paint::PLAIN));
+        result
+            .map_err(|error| format!("{error}\nhint: {}", error.hint_text().expect("every error has a hint")))
+    }
+
     fn remove(&self, host: &str) {
         self.run(Request::Remove(&host.parse().unwrap())).unwrap();
     }
@@ -149,7 +161,11 @@ impl Gateway {
 
     /// The status of the gateway's own response; or else the application's port, and the users who may reach it.
     fn fate(&self, path: &str, client: &str) -> String {
-        let explained = self.explain(&format!("https://{HOST}{path}"), client);
+        self.fate_on(HOST, path, client)
+    }
+
+    fn fate_on(&self, host: &str, path: &str, client: &str) -> String {
+        let explained = self.explain(&format!("https://{host}{path}"), client);
         if explained.has("/status") {
             return explained["status"].to_string();
         }

@@ -197,7 +197,7 @@ fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> {
 
 /// Sets an annotation on every HTTPRoute that reaches a backend.
 pub(super) fn annotate(site: &mut Scope<'_>, name: &str, value: &str) -> Result<(), FatalError> {
-    for route in site.serving_routes().iter().filter(|route| route.forwards()) {
+    for route in site.serving_routes().iter().filter(|route| route.serves()) {
         site.update(&route.id, |route| route.set(&annotation(name), value.into()))?;
     }
     Ok(())

@@ -5,7 +5,7 @@ use portcullis_controller_core::FatalError;
 use portcullis_model::{ClientIpSource, Listener, Model};
 use serde_json::json;
 
-use super::access::allowed_networks;
+use super::access_rules::privileged_networks;
 use super::fields::Fields;
 use super::folder::Folder;
 use super::manifest::{ENVOY_GATEWAY_API, GATEWAY, ObjectId, SECURITY_POLICY};
@@ -57,9 +57,8 @@ fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
     let current = listed.filter_map(|network| network.as_str()?.parse::<IpNet>().ok());
     for removed in current.filter(|network| !kept.iter().any(|other| other.contains(network))) {
         let overlaps = |allowed: &IpNet| allowed.contains(&removed) || removed.contains(allowed);
-        if let Some(policy) = folder
-            .of_kind(SECURITY_POLICY)
-            .find(|policy| allowed_networks(policy).unwrap_or_default().iter().any(overlaps))
+        if let Some(policy) =
+            folder.of_kind(SECURITY_POLICY).find(|policy| privileged_networks(policy).iter().any(overlaps))
         {
             return Err(policy.obstacle(format!("would allow everyone behind a proxy in {removed}"))
                 .hint(format!("take it out of that allow list first; if no proxy is there any more, edit or delete {FILE}")));

@@ -12,16 +12,26 @@ use super::applications::find_rule;
 use super::fields::Fields;
 use super::folder::Folder;
 use super::manifest::RULES;
+use super::path_settings::PathSettings;
 use super::requirement::Requirement;
 use super::scope::Scope;
 use super::settings::SitePath;
 use crate::diff::{Configuration, Diff};
+use crate::init::SiteHost;
 use crate::lint::path_aliases::{self, Aliases, Bypass};
 use crate::lint::{distinct_ports, lint_open_listeners};
 use crate::offline::Offline;
 use crate::trace::{Detail, Explainer, RequestQuery};
 
 const BYPASS_HINT: &str = "both lead to the same path of an application: change the --password of both in one command, or do without --strip-prefix";
+
+/// What a path without the login lacks: the login itself, the rules about users, and the requirement to have them.
+const LOGIN_CATEGORIES: [ProtectionCategory; 4] = [
+    ProtectionCategory::Authentication,
+    ProtectionCategory::Authorization,
+    ProtectionCategory::DenialByDefault,
+    ProtectionCategory::Requirement,
+];
 
 /// A request that a protection does not cover, and the route that serves it.
 pub(super) struct Gap {
@@ -95,6 +105,15 @@ impl Served {
         Ok(new.iter().map(ToString::to_string).chain(exposures).chain(self.unsearched()).collect())
     }
 
+    /// Fails if a further name serves a request without a protection that the site has for it.
+    pub(super) fn check_alias(&self, site: &Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
+        let is_gap =
+            |bypass: &&Bypass| bypass.alias.host == alias.as_str() && bypass.protected.host == site.host;
+        let Some(bypass) = self.aliases().bypasses.iter().find(is_gap) else { return Ok(()) };
+        Err(FatalError::new(format!("{bypass}; nothing was written"))
+            .hint(format!("add {alias} to the hostnames of {}", bypass.protected.route)))
+    }
+
     /// The warnings that `before` does not have. Such an error fails the change.
     pub(super) fn new_warnings(&self, before: &Served) -> Result<Vec<Diagnostic>, FatalError> {
         let is_known = |found: &Diagnostic| {
@@ -108,7 +127,9 @@ impl Served {
             let message = message.strip_prefix(&format!("{path}: ")).unwrap_or(message);
             let failure =
                 FatalError::new(format!("{object} would be invalid: {path}: {message}; nothing was written"));
-            return Err(error.hint.iter().fold(failure, FatalError::hint));
+            let hint =
+                error.hint.as_deref().unwrap_or("correct the value of the option that sets this field");
+            return Err(failure.hint(hint));
         }
         found.retain(|found| found.severity() == Severity::Warning);
         Ok(found)
@@ -125,7 +146,10 @@ impl Served {
         let diff = Diff::between(&Configuration::of_files(Offline::of_files(loaded)), &self.configuration);
         let only_responds =
             |name: &str| site.routes().any(|route| route.id.name == name && !route.forwards());
-        let mut losses = diff.losses().filter(|loss| requirement.is_broken_by(loss.category));
+        let settings = PathSettings::read(site);
+        let is_exempt = |url: &str| requirement.needs_login() && settings.is_open(url);
+        let mut losses =
+            diff.losses().filter(|loss| requirement.is_broken_by(loss.category) && !is_exempt(loss.url));
         let loss = losses.find(|loss| loss.new_route.is_some_and(|route| !only_responds(&route.name)))?;
         Some(Gap { url: loss.url.to_owned(), route: loss.new_route?.to_string() })
     }
@@ -153,18 +177,26 @@ impl Served {
     }
 }
 
-/// Fails if a request loses a protection that the command was not asked to change.
+/// Fails if a request loses a protection that the command was not asked to change. `intended` has the categories that the
+/// user has asked to replace or remove.
 pub(super) fn refuse_losses(
-    folder: &Folder,
+    site: &Scope<'_>,
     diff: &Diff,
-    asked: &[ProtectionCategory],
+    intended: &[ProtectionCategory],
 ) -> Result<(), FatalError> {
-    match diff.losses().find(|loss| !asked.iter().any(|category| category.as_str() == loss.category)) {
+    let is_among =
+        |categories: &[ProtectionCategory], name: &str| categories.iter().any(|it| it.as_str() == name);
+    let settings = PathSettings::read(site);
+    let is_intended = |category: &str, url: &str| {
+        is_among(intended, category) || (is_among(&LOGIN_CATEGORIES, category) && settings.is_open(url))
+    };
+
+    match diff.losses().find(|loss| !is_intended(loss.category, loss.url)) {
         Some(loss) => Err(FatalError::new(format!(
             "{} would lose its {}; nothing was written",
             loss.url, loss.category
         ))
-        .hint(explain_hint(folder, loss.url))),
+        .hint(explain_hint(site.folder, loss.url))),
         None => Ok(()),
     }
 }

@@ -3,9 +3,8 @@
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
 
-use super::certificates;
+use super::aliases;
 use super::fields::Fields;
-use super::listener_certificate::{DNS_PROVIDER, ListenerCertificate};
 use super::manifest::{GATEWAY_API, HTTP_ROUTE, Manifest, PARENTS, RULES};
 use super::scope::{LISTENERS, Scope};
 use crate::init::SiteHost;
@@ -28,6 +27,11 @@ pub(super) fn route(site: &Scope<'_>) -> Option<Manifest> {
     site.routes().find(is_redirect).cloned()
 }
 
+/// Whether this host of the site only redirects to the first one.
+pub(super) fn redirects(site: &Scope<'_>, host: &str) -> bool {
+    host == www_host(site) && route(site).is_some()
+}
+
 fn listener(site: &Scope<'_>, protocol: &str, host: &str) -> Option<Value> {
     let is_wanted =
         |it: &&Value| it.text("/protocol") == Some(protocol) && it.text("/hostname") == Some(host);
@@ -44,7 +48,10 @@ pub(super) fn set(site: &mut Scope<'_>) -> Result<(), FatalError> {
     }
     let www: SiteHost = www_host(site).parse().map_err(FatalError::usage)?;
     let Some(https) = listener(site, "HTTPS", &site.host) else {
-        return Err(site.gateway().obstacle(format!("has no HTTPS listener for {}", site.host)));
+        return Err(site
+            .gateway()
+            .obstacle(format!("has no HTTPS listener for {}", site.host))
+            .hint("add one to that file first"));
     };
     let mut parents = Vec::new();
     for (protocol, name) in LISTENER_NAMES {
@@ -79,20 +86,8 @@ fn add_listener(site: &mut Scope<'_>, protocol: &str, name: &str, www: &SiteHost
     if listener(site, protocol, www.as_str()).is_some() {
         return Ok(());
     }
-    let Some(mut added) = listener(site, protocol, &site.host) else { return Ok(()) };
-    added.set("/name", name.into());
-    added.set("/hostname", www.as_str().into());
-    let certificate = ListenerCertificate::of(&added);
-    if certificate.acme_options().contains_key(DNS_PROVIDER) {
-        certificate.write(&mut added);
-    } else if matches!(certificate, ListenerCertificate::Acme(_)) {
-        site.notes
-            .push(format!("the CA must reach this machine as {www} too, so that name needs a DNS record"));
-    } else if added.has("/tls/certificateRefs") {
-        let references = certificates::references_for(site, added.items("/tls/certificateRefs"), www)?;
-        added.set("/tls/certificateRefs", references);
-    }
-    site.folder.update(&site.id, |gateway| gateway.push(LISTENERS, added))
+    let Some(original) = listener(site, protocol, &site.host) else { return Ok(()) };
+    aliases::add_listener_like(site, &original, name, www)
 }
 
 pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {

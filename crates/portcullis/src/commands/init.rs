@@ -92,28 +92,33 @@ impl Init {
         let (host, aliases) =
             self.host.split_first().ok_or_else(|| FatalError::usage("--host is missing"))?;
         let destination = Destination::read(&self.directory);
-        let site = self.site.to_site(host, aliases, &destination)?;
+        let site = self.site.to_site(host, aliases, self.site.backend()?, &destination);
         output::print(&site.write_to(&destination)?.text(Paint::stdout()))?;
         Ok(Outcome::Clean)
     }
 }
 
 impl NewSiteOptions {
+    pub(super) fn backend(&self) -> Result<BackendAddress, FatalError> {
+        BackendAddress::joined(&self.to).map_err(FatalError::usage)
+    }
+
     pub(super) fn to_site(
         &self,
         host: &SiteHost,
         aliases: &[SiteHost],
+        backend: BackendAddress,
         destination: &Destination,
-    ) -> Result<Site, FatalError> {
+    ) -> Site {
         let (http_port, https_port) = destination.ports();
-        Ok(Site {
+        Site {
             host: host.clone(),
             aliases: aliases.to_vec(),
-            backend: BackendAddress::joined(&self.to).map_err(FatalError::usage)?,
+            backend,
             http_port: self.http_port.or(http_port).unwrap_or(80),
             https_port: self.https_port.or(https_port).unwrap_or(443),
             certificate: self.certificate.source().unwrap_or(CertificateSource::LocalCa),
-        })
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! `portcullis site`: adds, changes and removes the sites of a folder.
 
+mod access;
 mod certificate;
 mod secrets;
 mod settings;
@@ -21,6 +22,9 @@ use certificate::SiteCertificateOptions;
 use secrets::SecretSource;
 use settings::{SetOptions, UnsetOptions};
 
+/// A site that redirects is generated with this application, which its redirect then replaces.
+const PLACEHOLDER_APPLICATION: &str = "unix:/placeholder";
+
 /// Add, change or remove a site: certificates, passwords, single sign-on, allow lists, headers, limits, applications
 #[derive(Args, Debug)]
 #[command(
@@ -40,7 +44,11 @@ Examples:
 Sites behind a tunnel on this machine, with one wildcard certificate:
   portcullis site trusted-proxies 127.0.0.1,::1
   portcullis site add app.example.com --to 3000 --acme-dns cloudflare --wildcard
-  portcullis site add wiki.example.com --to 3001 --oidc https://id.example.com --oidc-client-id wiki"
+  portcullis site add wiki.example.com --to 3001 --oidc https://id.example.com --oidc-client-id wiki
+
+Single sign-on for one group, with an open /api, /admin only from the LAN, and a second name:
+  portcullis site set wiki.example.com --oidc-allow group:staff --no-login /api
+  portcullis site set wiki.example.com --allow /admin=192.168.1.0/24 --alias docs.example.com"
 )]
 pub(crate) struct Site {
     #[command(subcommand)]
@@ -85,8 +93,10 @@ Examples:
   portcullis site add wiki.localhost --to 3001 --password --user ann --upload-limit 50MB
   portcullis site add example.com --to unix:/run/app.sock --www --acme --acme-email you@example.com
   portcullis site add a.example.com --to app_1:80,app_2:80 --health-check /healthz --acme
-  portcullis site add b.example.com --to 3002 --acme-dns cloudflare --wildcard"
+  portcullis site add b.example.com --to 3002 --acme-dns cloudflare --wildcard
+  portcullis site add old.example.com --redirect-to https://example.com --acme"
 )]
+#[command(mut_arg("to", |to| to.required(false).required_unless_present("redirect_to")))]
 struct Add {
     #[command(flatten)]
     target: Target,
@@ -108,7 +118,8 @@ that for DNS, that for OIDC, and then the passwords.
 Examples:
   portcullis site set shop.localhost --password /admin --user ann --user bob
   portcullis site set shop.localhost --allow 192.168.1.0/24,127.0.0.1,::1
-  portcullis site set shop.localhost --www --upload-limit 10MB
+  portcullis site set shop.localhost --allow /admin=192.168.1.0/24 --no-login /webhooks
+  portcullis site set shop.localhost --www --alias store.localhost --upload-limit 10MB
   portcullis site set shop.localhost --path /api=4000 --rate-limit 100/minute --dry-run
   portcullis site set shop.localhost --forward-auth 4180 --auth-header X-Auth-Request-User
   portcullis site set shop.example.com --acme --acme-email you@example.com"
@@ -150,6 +161,9 @@ Example:
 struct Remove {
     #[command(flatten)]
     target: Target,
+    /// Also delete the site's routes, policies and other objects that you wrote yourself
+    #[arg(long, short)]
+    yes: bool,
 }
 
 /// Name the tunnel, CDN or load balancer in front, so that all sites see their clients' real addresses
@@ -212,9 +226,7 @@ impl Site {
                     Plan::with_edits(&self.dir, Request::Unset(&target.host, &named), &settings.to_edits()?)?;
                 Mode::of(target.dry_run).apply(&plan)?
             }
-            Action::Remove(Remove { target }) => {
-                Mode::of(target.dry_run).apply(&Plan::new(&self.dir, Request::Remove(&target.host))?)?
-            }
+            Action::Remove(remove) => remove.run(&self.dir)?,
             Action::TrustedProxies(proxies) => {
                 Mode::of(proxies.dry_run).apply(&Plan::with_trusted_proxies(&self.dir, &proxies.networks)?)?
             }
@@ -253,9 +265,39 @@ impl Wanted {
     }
 }
 
+impl Remove {
+    fn run(&self, folder: &Path) -> Result<String, FatalError> {
+        let plan = Plan::new(folder, Request::Remove(&self.target.host))?;
+        let handwritten = plan.handwritten_removals().join(", ");
+        if handwritten.is_empty() {
+            return Mode::of(self.target.dry_run).apply(&plan);
+        }
+
+        if self.target.dry_run {
+            return Ok(format!(
+                "{}Would delete what you wrote, with --yes: {handwritten}\n",
+                plan.preview(Paint::stdout())
+            ));
+        }
+        if !self.yes {
+            return Err(FatalError::new(format!(
+                "this would delete what you wrote: {handwritten}; nothing was written"
+            ))
+            .hint("move what you want to keep out of the folder, and add --yes"));
+        }
+        Mode::Write.apply(&plan)
+    }
+}
+
 impl Add {
     fn read(&self, folder: &Path, secrets: &mut SecretSource) -> Result<Wanted, FatalError> {
-        let mut site = self.site.to_site(&self.target.host, &[], &Destination::read(folder))?;
+        let backend = if self.settings.redirect_to.is_some() {
+            PLACEHOLDER_APPLICATION.parse().map_err(FatalError::usage)?
+        } else {
+            self.site.backend()?
+        };
+        let mut site =
+            self.site.to_site(&self.target.host, &self.settings.alias, backend, &Destination::read(folder));
         let certificate = self.certificate.to_edit(&self.site.certificate, secrets)?;
         let (settings, mut edits) = self.settings.read(Some(&mut site.backend), secrets)?;
         edits.push(Edit::Certificate(certificate));

@@ -1,5 +1,6 @@
 //! `site`: its commands change what a running gateway serves, on both engines and in the folders of every release.
 
+mod access;
 mod files;
 mod options;
 mod recipes;

@@ -43,11 +43,15 @@ spec:
 
 /// Those of these manifests beside a protected `a.test/admin` of the application `app.test`.
 fn findings(manifests: &str) -> Vec<String> {
+    findings_from(manifests, &Source::Files)
+}
+
+fn findings_from(manifests: &str, source: &Source) -> Vec<String> {
     let admin = route("admin", "a.test/admin", None, "app.test") + &allow_list("admin", "10.0.0.0/16");
     let (offline, _) =
         Offline::of(&(sample::gateway("{name: l, protocol: HTTP, port: 80}") + &admin + manifests));
     assert_eq!(offline.admission, []);
-    let found = lint(&offline.resolver.resolved().model);
+    let found = lint(&offline.resolver.resolved().model, source);
     found.iter().map(|it| format!("{} {}", it.rule.code, it.message)).collect()
 }
 
@@ -84,4 +88,24 @@ fn a_backend_beyond_the_limit_is_named_and_hides_no_other() {
     }
     let unsearched = "PC0747 too many rules lead to Backend/default/r0 to tell whether one bypasses the protection of another";
     assert_eq!(findings(&manifests), [&bypass("a.test/v1/admin"), unsearched]);
+}
+
+#[test]
+fn a_second_gateway_for_an_application_needs_its_protection_unless_in_a_cluster() {
+    let gateway = "---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: second}
+spec: {gatewayClassName: portcullis, listeners: [{name: l, protocol: HTTP, port: 81}]}
+";
+    let second = |endpoint| {
+        gateway.to_owned() + &route("b", "b.test/", None, endpoint).replace("name: web", "name: second")
+    };
+    let warning =
+        "PC0748 http://b.test:81/admin bypasses the password or other protection of http://a.test/admin";
+
+    assert_eq!(findings(&second("app.test")), [warning]);
+    assert_eq!(findings(&(second("app.test") + &allow_list("b", "10.0.0.0/16"))), [""; 0]);
+    assert_eq!(findings(&second("other.test")), [""; 0]);
+    assert_eq!(findings_from(&second("app.test"), &Source::Cluster(Vec::new())), [""; 0]);
 }

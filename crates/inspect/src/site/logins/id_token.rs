@@ -49,11 +49,20 @@ impl IdTokenCheck {
     }
 }
 
-/// The claim that lists a user's groups at the site's provider.
-#[cfg_attr(not(test), allow(dead_code, reason = "for the rules of --oidc-allow"))]
-pub(in crate::site) fn groups_claim(site: &Scope<'_>) -> &'static str {
-    let oidc = Login::Oidc.current(site).ok().flatten().unwrap_or_default();
-    Provider::of(&oidc).groups_claim()
+/// How a provider lists a user's groups in the ID token.
+#[derive(Clone, Copy)]
+pub(in crate::site) struct GroupsClaim {
+    pub(in crate::site) name: &'static str,
+    /// Whether the top-level group `admins` may be listed as `/admins`, as Keycloak does by default.
+    pub(in crate::site) has_paths: bool,
+}
+
+impl GroupsClaim {
+    /// The claim of the provider in a site's policy.
+    pub(in crate::site) fn of_policy(policy: &Manifest) -> GroupsClaim {
+        let provider = Provider::of(policy.value.at(OIDC));
+        GroupsClaim { name: provider.groups_claim(), has_paths: provider == Provider::Keycloak }
+    }
 }
 
 /// Adds the provider to the site's policy, brings it up to date, or removes it.

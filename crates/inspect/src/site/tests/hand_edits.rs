@@ -5,7 +5,8 @@ use super::*;
 const APP_RULE: &str = "backendRefs: [{name: app, port: 80}]";
 const USERS: &str = "{apiVersion: v1, kind: Secret, metadata: {name: mine}, \
                      stringData: {.htpasswd: 'eve:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g='}}\n";
-const OFFICE: &str = "authorization: {rules: [{action: Allow, principal: {clientCIDRs: [10.0.0.0/24]}}]}";
+pub(super) const OFFICE: &str =
+    "authorization: {rules: [{action: Allow, principal: {clientCIDRs: [10.0.0.0/24]}}]}";
 
 /// A route of the site with one rule.
 fn route(name: &str, rule: &str) -> String {
@@ -15,19 +16,19 @@ fn route(name: &str, rule: &str) -> String {
     )
 }
 
-fn path_route(name: &str, kind: &str, path: &str) -> String {
+pub(super) fn path_route(name: &str, kind: &str, path: &str) -> String {
     route(name, &format!("matches: [{{path: {{type: {kind}, value: '{path}'}}}}]"))
 }
 
 /// `target` continues a reference after its `kind:`.
-fn policy(kind: &str, target: &str, settings: &str) -> String {
+pub(super) fn policy(kind: &str, target: &str, settings: &str) -> String {
     format!(
         "apiVersion: gateway.envoyproxy.io/v1alpha1\nkind: {kind}\nmetadata: {{name: mine}}\nspec:\n  \
          targetRefs: [{{group: gateway.networking.k8s.io, kind: {target}}}]\n  {settings}\n"
     )
 }
 
-fn with_objects(objects: &[String]) -> Sites {
+pub(super) fn with_objects(objects: &[String]) -> Sites {
     let sites = Sites::new();
     sites.write("mine.yaml", &objects.join("---\n"));
     sites

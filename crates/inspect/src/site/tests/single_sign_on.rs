@@ -3,40 +3,23 @@
 use serde_json::json;
 
 use super::*;
-use crate::site::logins::{ID_TOKEN_PROVIDER, IdTokenCheck, groups_claim, set_id_token_check};
+use crate::site::logins::ID_TOKEN_PROVIDER;
 use crate::site::manifest::SECURITY_POLICY;
 
 const GENERIC: &str = "https://id.example.com";
 const GOOGLE: &str = "https://accounts.google.com";
 const KEYCLOAK: &str = "https://id.example.com/realms/main";
+const GROUP: &[&str] = &["group:staff"];
+const DOMAIN: &[&str] = &["@example.com"];
 
 impl Sites {
-    fn apply(&self, edit: Edit) {
-        let host = HOST.parse().unwrap();
-        let settings = Settings::default();
-        let plan = Plan::with_edits(self.root(), Request::Set(&host, &settings), &[edit]).unwrap();
-        plan.write(Paint::PLAIN).unwrap();
-    }
-
     fn set_issuer(&self, issuer: &str, client_id: &str) {
         let oidc = Oidc { issuer: issuer.into(), client_id: client_id.into(), client_secret: "s".into() };
-        self.apply(Edit::Oidc(Some(oidc)));
+        self.change(&[Edit::Oidc(Some(oidc))]).unwrap();
     }
 
-    /// Returns the claim of groups, or the error.
-    fn check_id_token(&self, check: IdTokenCheck) -> Result<&'static str, String> {
-        let mut folder = Folder::read(self.root()).unwrap();
-        let mut site = Scope::find(&mut folder, &HOST.parse().unwrap()).unwrap();
-        set_id_token_check(&mut site, check).map_err(|error| error.to_string())?;
-        let claim = groups_claim(&site);
-
-        let served = Served::of(&folder);
-        let diff = Diff::between(&served.configuration, &served.configuration);
-        let files = commit::changes(&folder, GatewayOrder::First);
-        Plan { root: self.root().to_owned(), files, diff, output: Output::default() }
-            .write(Paint::PLAIN)
-            .unwrap();
-        Ok(claim)
+    fn admit(&self, users: &[&str]) -> Result<String, String> {
+        self.change(&[Edit::OidcUsers(users.iter().map(|users| users.parse().unwrap()).collect())])
     }
 
     /// The `spec` of the site's SecurityPolicy, in a folder that has no error and no warning.
@@ -62,13 +45,14 @@ fn each_provider_is_asked_only_for_the_scopes_that_it_has() {
         ("https://login.microsoftonline.com/tenant/v2.0", "email profile offline_access", "", "groups"),
         ("https://gitlab.example.com", "email profile", "", "groups_direct"),
         ("https://example.okta.com/oauth2/default", "email profile offline_access", "", "groups"),
-        (GOOGLE, "email profile", "", "groups"),
     ] {
         sites.set_issuer(issuer, "wiki");
         assert_eq!(sites.scopes(), scopes, "{issuer}");
-        assert_eq!(sites.check_id_token(IdTokenCheck::ClaimsWithGroups), Ok(claim), "{issuer}");
+        sites.admit(GROUP).unwrap();
+        let checked_claim = "/authorization/rules/0/principal/jwt/claims/0/name";
+        assert_eq!(sites.access_spec().text(checked_claim), Some(claim), "{issuer}");
         assert_eq!(sites.scopes(), format!("{scopes}{scope_for_groups}"), "{issuer}");
-        sites.check_id_token(IdTokenCheck::Claims).unwrap();
+        sites.admit(DOMAIN).unwrap();
         assert_eq!(sites.scopes(), scopes, "{issuer}");
     }
 }
@@ -77,6 +61,7 @@ fn each_provider_is_asked_only_for_the_scopes_that_it_has() {
 fn only_google_gets_its_parameters_for_a_refresh_token() {
     let sites = Sites::new();
     sites.set_issuer(GOOGLE, "wiki");
+    assert_eq!(sites.scopes(), "email profile");
     let endpoint = "https://accounts.google.com/o/oauth2/v2/auth?access_type=offline&prompt=consent";
     assert_eq!(
         sites.access_spec()["oidc"]["provider"],
@@ -91,7 +76,7 @@ fn only_google_gets_its_parameters_for_a_refresh_token() {
 fn the_check_of_the_id_token_follows_the_issuer_and_the_client() {
     let sites = Sites::new();
     sites.set_issuer(KEYCLOAK, "wiki");
-    sites.check_id_token(IdTokenCheck::ClaimsWithGroups).unwrap();
+    sites.admit(GROUP).unwrap();
 
     sites.set_issuer("https://other.example.com/", "blog");
     let spec = sites.access_spec();
@@ -118,24 +103,24 @@ fn the_check_of_the_id_token_leaves_nothing_behind() {
     sites.set_issuer(GENERIC, "wiki");
     let without_check = sites.files();
 
-    sites.check_id_token(IdTokenCheck::ClaimsWithGroups).unwrap();
-    sites.check_id_token(IdTokenCheck::Off).unwrap();
+    sites.admit(GROUP).unwrap();
+    sites.admit(&[]).unwrap();
     assert_eq!(sites.files(), without_check);
 
-    sites.check_id_token(IdTokenCheck::ClaimsWithGroups).unwrap();
-    sites.apply(Edit::Oidc(None));
+    sites.admit(GROUP).unwrap();
+    sites.change(&[Edit::Oidc(None)]).unwrap();
     assert_eq!(sites.files(), without_login);
 }
 
 #[test]
 fn the_check_of_the_id_token_needs_a_login_and_never_joins_the_users_own_jwt() {
     let sites = Sites::new();
-    assert!(sites.check_id_token(IdTokenCheck::Claims).unwrap_err().contains("has no single sign-on"));
+    assert!(sites.admit(DOMAIN).unwrap_err().contains("has no single sign-on"));
 
     sites.set_issuer(GENERIC, "wiki");
     let jwt = "  jwt: {providers: [{name: own, remoteJWKS: {uri: 'https://id.example.com/keys'}}]}\n";
     sites.edit("gateway.yaml", |text| text.replace("  oidc:\n", &format!("{jwt}  oidc:\n")));
-    let error = sites.check_id_token(IdTokenCheck::Claims).unwrap_err();
+    let error = sites.admit(DOMAIN).unwrap_err();
     assert!(error.contains("has JWT authentication written by hand"), "{error}");
 
     sites.set_issuer(KEYCLOAK, "wiki");

@@ -4,18 +4,17 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use ipnet::IpNet;
 use portcullis_controller::FatalError;
 use portcullis_files::describe_io_error;
 use portcullis_inspect::init::{BackendAddress, BackendTls, PasswordHash, SiteHost};
 use portcullis_inspect::site::{
-    Application, ByteSize, Edit, ForwardAuth, Oidc, Passwords, RateLimit, Setting, Settings, SitePath,
-    Timeout,
+    Application, ByteSize, Edit, ForwardAuth, Oidc, Passwords, RateLimit, RedirectTarget, Setting, Settings,
+    SitePath, Timeout,
 };
 
+use super::access::{AccessOptions, UnsetAccessOptions};
 use super::secrets::SecretSource;
 use crate::commands::secret::{Hash, lines};
-use crate::options::values;
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Settings")]
@@ -46,10 +45,14 @@ pub(super) struct SetOptions {
     /// Add to the headers of that response that the application gets, such as Remote-User; a client's own are removed (comma-separated)
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "forward_auth")]
     auth_header: Vec<String>,
-    /// Let only these addresses or networks use the whole site; replaces the list. Behind a tunnel or CDN, also run `site
-    /// trusted-proxies` (repeatable)
-    #[arg(long, value_name = "ADDRESS[/BITS]", value_delimiter = ',', value_parser = values::network)]
-    allow: Vec<IpNet>,
+    #[command(flatten)]
+    access: AccessOptions,
+    /// Serve the site under this name too, with all its protections (repeatable)
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub(super) alias: Vec<SiteHost>,
+    /// In place of --to: redirect with 301 to this URL, followed by the request's path and query
+    #[arg(long, value_name = "URL", conflicts_with = "to")]
+    pub(super) redirect_to: Option<RedirectTarget>,
     /// Redirect from www.HOST, which gets a certificate too
     #[arg(long)]
     www: bool,
@@ -131,7 +134,8 @@ fn read_text(file: &Path) -> Result<String, FatalError> {
     match File::open(file).and_then(lines) {
         Ok(lines) => Ok(lines.join("\n") + "\n"),
         Err(error) => {
-            Err(FatalError::new(format!("cannot read {}: {}", file.display(), describe_io_error(&error))))
+            Err(FatalError::new(format!("cannot read {}: {}", file.display(), describe_io_error(&error)))
+                .hint("a relative path starts in the current directory, not in --dir"))
         }
     }
 }
@@ -153,6 +157,9 @@ impl SetOptions {
             auth.identity_headers.clone_from(&self.auth_header);
             edits.push(Edit::ForwardAuth(Some(auth)));
         }
+        edits.extend(self.access.to_edits());
+        // Last, so that the names get every route and policy that the other edits add.
+        edits.extend(self.alias.iter().cloned().map(Edit::Alias));
         Ok((settings, edits))
     }
 
@@ -176,6 +183,9 @@ impl SetOptions {
 
     fn to_edits(&self, secrets: &mut SecretSource) -> Result<Vec<Edit>, FatalError> {
         let mut edits = Vec::new();
+        if let Some(target) = &self.redirect_to {
+            edits.push(Edit::Redirect(Some(target.clone())));
+        }
         if let Some((issuer, client_id)) = self.oidc.clone().zip(self.oidc_client_id.clone()) {
             let mut oidc = Oidc::default();
             oidc.issuer = issuer.trim_end_matches("/.well-known/openid-configuration").into();
@@ -188,7 +198,8 @@ impl SetOptions {
         }
         match self.strip_prefix.as_deref() {
             Some([]) if self.path.is_empty() => {
-                return Err(FatalError::usage("--strip-prefix needs a path, or --path"));
+                return Err(FatalError::usage("--strip-prefix needs a path, or --path")
+                    .hint("name both, as in: --path /api=4000 --strip-prefix"));
             }
             Some([]) => {
                 edits.extend(self.path.iter().map(|application| Edit::StripPrefix(application.path.clone())));
@@ -212,7 +223,7 @@ impl SetOptions {
     fn to_settings(&self, secrets: &mut SecretSource) -> Result<Settings, FatalError> {
         Ok(Settings {
             passwords: self.passwords(secrets)?,
-            allow_list: self.allow.clone(),
+            allow_list: self.access.site_allow_list(),
             www: self.www,
             compression: self.compress,
             rate_limit: self.rate_limit,
@@ -263,9 +274,14 @@ pub(super) struct UnsetOptions {
     /// Forward authentication, with its headers
     #[arg(long)]
     forward_auth: bool,
-    /// The whole allow list; `site set --allow` replaces it with a shorter one
-    #[arg(long)]
-    allow: bool,
+    #[command(flatten)]
+    access: UnsetAccessOptions,
+    /// This further name (repeatable)
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    alias: Vec<SiteHost>,
+    /// The redirect; `site set --to` replaces it with an application
+    #[arg(long, hide = true)]
+    redirect_to: bool,
     /// The redirect from www.HOST
     #[arg(long)]
     www: bool,
@@ -324,7 +340,7 @@ impl UnsetOptions {
         }
         settings.extend(self.path.iter().cloned().map(Setting::Application));
         let flags = [
-            (self.allow, Setting::AllowList),
+            (self.access.has_site_allow_list(), Setting::AllowList),
             (self.www, Setting::Www),
             (self.upload_limit, Setting::UploadLimit),
             (self.rate_limit, Setting::RateLimit),
@@ -350,9 +366,11 @@ impl UnsetOptions {
             (self.security_headers, Edit::SecurityHeaders(false)),
             (self.maintenance, Edit::NoMaintenance),
             (self.wildcard, Edit::NoWildcard),
+            (self.redirect_to, Edit::Redirect(None)),
         ];
-        let mut edits: Vec<Edit> =
-            flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, edit)| edit).collect();
+        let mut edits = self.access.to_edits();
+        edits.extend(flags.into_iter().filter(|(is_named, _)| *is_named).map(|(_, edit)| edit));
+        edits.extend(self.alias.iter().cloned().map(Edit::NoAlias));
         edits.extend(self.strip_prefix.iter().cloned().map(Edit::KeepPrefix));
         edits.extend(
             self.header

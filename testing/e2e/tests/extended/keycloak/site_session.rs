@@ -14,6 +14,7 @@ pub(super) const REALM: &str = "sites";
 const HOST: &str = "one.app.test";
 const HOME: &str = "https://one.app.test/";
 const CALLBACK: &str = "https://one.app.test/oauth2/callback";
+const ALIAS: &str = "two.app.test";
 const GROUP: &str = "staff";
 const TOKEN_SECONDS: u64 = 4;
 
@@ -37,7 +38,7 @@ pub(super) fn realm() -> Value {
         "clients": [{
             "clientId": CLIENT_ID,
             "secret": CLIENT_SECRET,
-            "redirectUris": [CALLBACK],
+            "redirectUris": [CALLBACK, CALLBACK.replace(HOST, ALIAS)],
             "attributes": {"pkce.code.challenge.method": "S256", "post.logout.redirect.uris": HOME},
             "protocolMappers": [{
                 "name": "groups",
@@ -73,13 +74,15 @@ pub(super) fn check(site: &Site, engine: Engine) {
     sites.write("site.pem", &format!("{}{}", site.certificate.certificate, site.certificate.key));
     sites.ok(&format!(
         "echo {CLIENT_SECRET} | site add {HOST} --to 127.0.0.1:{} --cert site.pem --key site.pem \
-         --oidc {issuer} --oidc-client-id {CLIENT_ID}",
+         --oidc {issuer} --oidc-client-id {CLIENT_ID} --oidc-allow group:{GROUP} \
+         --no-login /api --allow /admin=127.0.0.2 --alias {ALIAS}",
         application()
     ));
     let _gateway = sites.run("");
     sites.expect(HOME, 302, "");
+    sites.expect(&format!("{HOME}api"), 200, "the application");
 
-    let resolver_rules = format!("MAP {HOST} 127.0.0.1:{}, MAP localhost 127.0.0.1", sites.https_port());
+    let resolver_rules = format!("MAP *.app.test 127.0.0.1:{}, MAP localhost 127.0.0.1", sites.https_port());
     let mut browser = Browser::start(&resolver_rules, &site.certificate, &[]);
     browser.navigate(HOME);
     browser.wait_for_page(&issuer);
@@ -87,6 +90,9 @@ pub(super) fn check(site: &Site, engine: Engine) {
     assert_eq!(browser.wait_for_page(HOME), "the application", "{engine:?}");
 
     a_polling_tab_stays_logged_in_over_three_token_lifetimes(&mut browser, engine);
+    the_second_name_has_the_same_login(&mut browser, engine);
+    each_kind_of_entry_admits_only_its_users(&sites, &mut browser);
+    a_member_needs_an_allowed_address_for_a_path_with_an_allow_list(&sites, &mut browser);
     without_a_session_background_requests_start_no_login(&mut browser, engine);
 
     // The provider's own session is still there, so this login needs no password.
@@ -110,6 +116,45 @@ fn a_polling_tab_stays_logged_in_over_three_token_lifetimes(browser: &mut Browse
         id_tokens.insert(body);
         id_tokens.len() == 4
     });
+}
+
+fn the_second_name_has_the_same_login(browser: &mut Browser, engine: Engine) {
+    let second_home = HOME.replace(HOST, ALIAS);
+    browser.navigate(&second_home);
+    assert_eq!(browser.wait_for_page(&second_home), "the application", "{engine:?}");
+    assert_eq!(poll(browser).0, 200, "{engine:?}");
+
+    browser.navigate(HOME);
+    browser.wait_for_page(HOME);
+}
+
+#[track_caller]
+fn wait_for_status(browser: &mut Browser, path: &str, status: u16) {
+    let script = format!("fetch('{path}', {{redirect: 'manual'}}).then((it) => it.status)");
+    wait_for(&format!("{status} for {path}"), || match browser.evaluate(&script) {
+        Ok(got) if got == status => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+}
+
+fn each_kind_of_entry_admits_only_its_users(sites: &Sites, browser: &mut Browser) {
+    for (users, status) in [
+        ("group:others", 403),
+        ("ada@example.test", 200),
+        ("eve@example.test", 403),
+        ("@example.test", 200),
+        ("@ample.test", 403),
+        ("group:others,group:staff", 200),
+    ] {
+        sites.ok(&format!("site set {HOST} --oidc-allow {users}"));
+        wait_for_status(browser, "/", status);
+    }
+}
+
+fn a_member_needs_an_allowed_address_for_a_path_with_an_allow_list(sites: &Sites, browser: &mut Browser) {
+    wait_for_status(browser, "/admin", 403);
+    sites.ok(&format!("site set {HOST} --allow /admin=127.0.0.1"));
+    wait_for_status(browser, "/admin", 200);
 }
 
 fn without_a_session_background_requests_start_no_login(browser: &mut Browser, engine: Engine) {

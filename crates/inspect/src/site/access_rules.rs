@@ -1,0 +1,199 @@
+//! Who may use a site or a path, and the `authorization` that says so.
+//!
+//! A policy has one list of rules, and a path's list replaces the site's. So each list is built from all settings at once.
+
+use ipnet::IpNet;
+use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;
+use serde_json::{Value, json};
+
+use super::fields::{Fields, annotation};
+use super::logins::GroupsClaim;
+use super::manifest::Manifest;
+use super::oidc_users::OidcUsers;
+
+pub(super) const AUTHORIZATION: &str = "/spec/authorization";
+/// Records `--oidc-allow`, from which the rules follow. The gateway does not read it.
+const USERS_ANNOTATION: &str = "portcullis.dev/oidc-allow";
+
+/// The names of the rules that `site` writes, and may change.
+const ALLOW_RULE: &str = "site-allow-list";
+const NO_LOGIN_RULE: &str = "site-no-login";
+const USERS_RULE: &str = "site-oidc-allow";
+
+const CLIENT_NETWORKS: &str = "/principal/clientCIDRs";
+
+/// The settings of a site that decide who may use it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct AccessRules {
+    /// The allow list. If it is empty, every address is allowed.
+    pub(super) networks: Vec<IpNet>,
+    /// If it is empty, everyone who can log in is allowed.
+    pub(super) users: Vec<OidcUsers>,
+    /// The networks that skip the login.
+    pub(super) no_login_from: Vec<IpNet>,
+}
+
+impl AccessRules {
+    /// Reads the site's policy. `None` if its `authorization` was written or changed by hand.
+    pub(super) fn read(policy: &Manifest) -> Option<AccessRules> {
+        let mut rules = AccessRules {
+            networks: Vec::new(),
+            users: parse_list(policy, USERS_ANNOTATION)?,
+            no_login_from: no_login_networks(policy),
+        };
+        if !policy.value.has(AUTHORIZATION) {
+            // Without rules, the annotation restricts nobody, and so must not be listed.
+            rules.users.clear();
+            return Some(rules);
+        }
+
+        if rules.users.is_empty() {
+            if policy.value.at(AUTHORIZATION).text("/rules/0/name") != Some(ALLOW_RULE) {
+                return None;
+            }
+            rules.networks = plain_allow_list(policy)?;
+            return Some(rules);
+        }
+
+        rules.networks = networks_of_last_rule(policy)?;
+        let is_unchanged =
+            rules.authorization(GroupsClaim::of_policy(policy)) == *policy.value.at(AUTHORIZATION);
+        is_unchanged.then_some(rules)
+    }
+
+    /// Writes them to the site's policy.
+    pub(super) fn write(&self, policy: &mut Value, groups: GroupsClaim) {
+        policy.assign(AUTHORIZATION, self.authorization(groups));
+        policy.assign(&annotation(USERS_ANNOTATION), list_annotation(&self.users));
+        if self.no_login_from != no_login_networks_in(policy) {
+            policy.assign(&annotation(SKIP_AUTHENTICATION_ANNOTATION), list_annotation(&self.no_login_from));
+        }
+    }
+
+    /// The `authorization` of a policy, which is null if everyone is allowed.
+    pub(super) fn authorization(&self, groups: GroupsClaim) -> Value {
+        if self.users.is_empty() {
+            return allow_list(&self.networks);
+        }
+
+        // Clients that skip the login have no claims, so they need a rule of their own.
+        let mut rules = Vec::new();
+        let without_login = self.allowed_without_login();
+        if !without_login.is_empty() {
+            rules.push(allow_rule(NO_LOGIN_RULE, json!({}), &without_login));
+        }
+        for (users, number) in self.users.iter().zip(1..) {
+            let name = format!("{USERS_RULE}-{number}");
+            rules.push(allow_rule(&name, users.conditions(groups), &self.networks));
+        }
+        json!({"defaultAction": "Deny", "rules": rules})
+    }
+
+    /// The addresses that skip the login, as far as the allow list has them.
+    fn allowed_without_login(&self) -> Vec<IpNet> {
+        if self.networks.is_empty() {
+            return self.no_login_from.clone();
+        }
+
+        // Two networks either have no address in common, or one contains the other.
+        let mut common = Vec::new();
+        for exempt in &self.no_login_from {
+            for allowed in &self.networks {
+                if allowed.contains(exempt) {
+                    common.push(*exempt);
+                } else if exempt.contains(allowed) {
+                    common.push(*allowed);
+                }
+            }
+        }
+        common
+    }
+}
+
+/// The `authorization` that allows only these networks. It is null for an empty list.
+pub(super) fn allow_list(networks: &[IpNet]) -> Value {
+    if networks.is_empty() {
+        return Value::Null;
+    }
+    json!({"defaultAction": "Deny", "rules": [allow_rule(ALLOW_RULE, json!({}), networks)]})
+}
+
+/// The `authorization` that replaces the site's rules and allows every address. An empty list would leave those rules in place.
+pub(super) fn allow_everyone() -> Value {
+    let rule = json!({"name": NO_LOGIN_RULE, "action": "Allow", "principal": {"clientCIDRs": ["0.0.0.0/0", "::/0"]}});
+    json!({"defaultAction": "Deny", "rules": [rule]})
+}
+
+fn allow_rule(name: &str, conditions: Value, networks: &[IpNet]) -> Value {
+    let mut rule = conditions;
+    rule.set("/name", name.into());
+    rule.set("/action", "Allow".into());
+    rule.assign(CLIENT_NETWORKS, networks.iter().map(|network| network.trunc().to_string()).collect());
+    rule
+}
+
+/// The networks of a policy's `authorization`, if that does nothing but allow them.
+pub(super) fn plain_allow_list(policy: &Manifest) -> Option<Vec<IpNet>> {
+    let found = policy.value.at(AUTHORIZATION);
+    let [rule] = found.items("/rules") else { return None };
+    let is_plain = found.text("/defaultAction").is_none_or(|action| action == "Deny")
+        && rule.text("/action") == Some("Allow")
+        && rule.keys("").all(|key| ["name", "action", "principal"].contains(&key))
+        && rule.keys("/principal").eq(["clientCIDRs"]);
+    if !is_plain {
+        return None;
+    }
+    networks_of_last_rule(policy)
+}
+
+/// The allow list in rules that `site` wrote. The last rule always has the whole list.
+pub(super) fn networks_of_last_rule(policy: &Manifest) -> Option<Vec<IpNet>> {
+    let rule = policy.value.at(AUTHORIZATION).items("/rules").last()?;
+    rule.items(CLIENT_NETWORKS).iter().map(|network| network.as_str()?.parse().ok()).collect()
+}
+
+/// The networks to which a policy grants anything: access, or access without the login.
+pub(super) fn privileged_networks(policy: &Manifest) -> Vec<IpNet> {
+    let is_for_users = policy
+        .value
+        .at(AUTHORIZATION)
+        .items("/rules")
+        .iter()
+        .any(|rule| rule.text("/name").is_some_and(|name| name.starts_with(USERS_RULE)));
+    let allowed = if is_for_users { networks_of_last_rule(policy) } else { plain_allow_list(policy) };
+
+    let mut networks = allowed.unwrap_or_default();
+    networks.extend(no_login_networks(policy));
+    networks
+}
+
+/// The networks that skip the login of the site's policy.
+pub(super) fn no_login_networks(policy: &Manifest) -> Vec<IpNet> {
+    no_login_networks_in(&policy.value)
+}
+
+fn no_login_networks_in(policy: &Value) -> Vec<IpNet> {
+    let entries = policy
+        .text(&annotation(SKIP_AUTHENTICATION_ANNOTATION))
+        .unwrap_or_default()
+        .split(',')
+        .map(str::trim);
+    let parse =
+        |entry: &str| entry.parse().ok().or_else(|| entry.parse::<std::net::IpAddr>().ok().map(IpNet::from));
+    entries.filter_map(parse).collect()
+}
+
+/// The entries of an annotation, separated by commas. `None` if one is invalid.
+fn parse_list<T: std::str::FromStr>(policy: &Manifest, name: &str) -> Option<Vec<T>> {
+    let Some(text) = policy.value.text(&annotation(name)) else { return Some(Vec::new()) };
+    text.split(',').map(|entry| entry.trim().parse().ok()).collect()
+}
+
+fn list_annotation<T: ToString>(entries: &[T]) -> Value {
+    if entries.is_empty() { Value::Null } else { joined(entries).into() }
+}
+
+/// A list as options take it, and as `site list` shows it.
+pub(super) fn joined<T: ToString>(entries: &[T]) -> String {
+    entries.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}

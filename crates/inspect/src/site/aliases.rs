@@ -1,0 +1,197 @@
+//! A site's further names. Each has listeners like those of the first name, to which the same routes and policies attach.
+
+use portcullis_controller_core::FatalError;
+use serde_json::Value;
+
+use super::certificates;
+use super::fields::Fields;
+use super::folder::free_name;
+use super::listener_certificate::{DNS_PROVIDER, ListenerCertificate};
+use super::manifest::{GATEWAY, Manifest, PARENTS, TARGETS};
+use super::scope::{LISTENERS, Scope, hosts};
+use super::www;
+use crate::init::SiteHost;
+
+const HOSTNAMES: &str = "/spec/hostnames";
+const SECTION: &str = "/sectionName";
+
+/// The names besides the first that serve the site.
+pub(super) fn names(site: &Scope<'_>) -> Vec<String> {
+    let mut names: Vec<String> = Vec::new();
+    for name in site.serving_listeners().filter_map(|listener| listener.text("/hostname")) {
+        if name != site.host && !www::redirects(site, name) && !names.iter().any(|known| known == name) {
+            names.push(name.to_owned());
+        }
+    }
+    names
+}
+
+pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
+    if www::redirects(site, alias.as_str()) {
+        let command = site.command("unset", "--www");
+        return Err(FatalError::new(format!("{alias} redirects to {}; nothing was written", site.host))
+            .hint(format!("remove that redirect first: {command}")));
+    }
+    if hosts(site.gateway()).contains(&alias.as_str()) {
+        return Ok(());
+    }
+    if let Some(other) = site.folder.of_kind(GATEWAY).find(|other| hosts(other).contains(&alias.as_str())) {
+        let first_name = hosts(other).first().copied().unwrap_or_default();
+        let command = if first_name == alias.as_str() {
+            format!("remove {alias}")
+        } else {
+            format!("unset {first_name} --alias {alias}")
+        };
+        return Err(other
+            .obstacle(format!("serves {alias} already"))
+            .hint(format!("free the name first: {}", site.folder.command(&command))));
+    }
+
+    let mut originals = site.listeners().to_vec();
+    originals.retain(|listener| listener.text("/hostname") == Some(&site.host));
+    for original in originals {
+        let original_name = original.text("/name").unwrap_or_default();
+        let name = free_listener_name(site, original_name);
+        add_listener_like(site, &original, &name, alias)?;
+        attach_alike(site, original_name, &name, alias)?;
+    }
+
+    for route in site.routes().cloned().collect::<Vec<_>>() {
+        if route.value.items(HOSTNAMES).iter().any(|name| *name == *site.host) {
+            site.update(&route.id, |route| route.push(HOSTNAMES, alias.as_str().into()))?;
+        }
+    }
+    Ok(())
+}
+
+/// `https-2` for `https`, as `init` names the listeners of a second host.
+fn free_listener_name(site: &Scope<'_>, original: &str) -> String {
+    let is_taken = |name: &str| site.listeners().iter().any(|listener| listener.text("/name") == Some(name));
+    free_name(original, is_taken)
+}
+
+/// Adds a copy of a listener for another host, with a certificate from the same source.
+pub(super) fn add_listener_like(
+    site: &mut Scope<'_>,
+    original: &Value,
+    name: &str,
+    host: &SiteHost,
+) -> Result<(), FatalError> {
+    let mut added = original.clone();
+    added.set("/name", name.into());
+    added.set("/hostname", host.as_str().into());
+
+    let certificate = ListenerCertificate::of(&added);
+    if certificate.acme_options().contains_key(DNS_PROVIDER) {
+        certificate.write(&mut added);
+    } else if matches!(certificate, ListenerCertificate::Acme(_)) {
+        site.notes
+            .push(format!("the CA must reach this machine as {host} too, so that name needs a DNS record"));
+    } else if added.has("/tls/certificateRefs") {
+        let references = certificates::references_for(site, added.items("/tls/certificateRefs"), host)?;
+        added.set("/tls/certificateRefs", references);
+    }
+    site.folder.update(&site.id, |gateway| gateway.push(LISTENERS, added))
+}
+
+/// The references of a route or policy to one listener of the site, with the list that each is in.
+fn references(site: &Scope<'_>, object: &Manifest, listener: &str) -> Vec<(&'static str, Value)> {
+    let mut found = Vec::new();
+    for (list, default_kind) in [(PARENTS, GATEWAY), (TARGETS, "")] {
+        for reference in object.value.items(list) {
+            if object.id.resolve(reference, default_kind) == site.id
+                && reference.text(SECTION) == Some(listener)
+            {
+                found.push((list, reference.clone()));
+            }
+        }
+    }
+    found
+}
+
+/// Attaches to a new listener all routes and policies that name the original one. Those of other sites too only gain
+/// a reference to this site, so they may change.
+fn attach_alike(
+    site: &mut Scope<'_>,
+    original: &str,
+    added: &str,
+    alias: &SiteHost,
+) -> Result<(), FatalError> {
+    for object in site.folder.manifests().cloned().collect::<Vec<_>>() {
+        if !may_serve(site, &object, alias) {
+            continue;
+        }
+
+        let single_target = object.value.at("/spec/targetRef");
+        if object.id.resolve(single_target, "") == site.id && single_target.text(SECTION) == Some(original) {
+            return Err(object
+                .obstacle("has a targetRef, which can name only one listener")
+                .hint("write it as a list, in targetRefs"));
+        }
+
+        for (list, mut reference) in references(site, &object, original) {
+            reference.set(SECTION, added.into());
+            site.folder.update(&object.id, |object| object.push(list, reference))?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether an object's hostnames cover the alias, or will once the alias is added beside the site's first name.
+fn may_serve(site: &Scope<'_>, object: &Manifest, alias: &SiteHost) -> bool {
+    let covers = |hostname: &str| match hostname.strip_prefix('*') {
+        Some(suffix) => alias.as_str().ends_with(suffix),
+        None => hostname == site.host || hostname == alias.as_str(),
+    };
+    let hostnames = object.value.items(HOSTNAMES);
+    hostnames.is_empty() || hostnames.iter().filter_map(Value::as_str).any(covers)
+}
+
+pub(super) fn remove(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
+    let known = names(site);
+    if !known.iter().any(|name| name == alias.as_str()) {
+        if known.is_empty() {
+            site.note_absent(&format!("further name {alias}"));
+            return Ok(());
+        }
+        return Err(FatalError::new(format!(
+            "{} has no further name {alias}; nothing was written",
+            site.host
+        ))
+        .hint(format!("it has {}", known.join(", "))));
+    }
+
+    let is_of_alias = |listener: &Value| listener.text("/hostname") == Some(alias.as_str());
+    let mut listeners = site.listeners().to_vec();
+    listeners.retain(is_of_alias);
+    for name in listeners.iter().filter_map(|listener| listener.text("/name")) {
+        detach(site, name, alias)?;
+    }
+
+    for route in site.routes().cloned().collect::<Vec<_>>() {
+        // A route without hostnames would serve all of the site's.
+        if matches!(route.value.items(HOSTNAMES), [only] if *only == *alias.as_str()) {
+            return Err(only_for_alias(&route, alias));
+        }
+        if !site.is_shared(&route) {
+            site.update(&route.id, |route| route.remove_items(HOSTNAMES, |name| *name == *alias.as_str()))?;
+        }
+    }
+    site.folder.update(&site.id, |gateway| gateway.retain(LISTENERS, |listener| !is_of_alias(listener)))
+}
+
+fn detach(site: &mut Scope<'_>, listener: &str, alias: &SiteHost) -> Result<(), FatalError> {
+    for object in site.folder.manifests().cloned().collect::<Vec<_>>() {
+        for (list, reference) in references(site, &object, listener) {
+            if object.value.items(list).len() == 1 {
+                return Err(only_for_alias(&object, alias));
+            }
+            site.folder.update(&object.id, |object| object.retain(list, |other| *other != reference))?;
+        }
+    }
+    Ok(())
+}
+
+fn only_for_alias(object: &Manifest, alias: &SiteHost) -> FatalError {
+    object.obstacle(format!("applies only to {alias}")).hint("remove it from that file first")
+}

@@ -1,0 +1,183 @@
+//! The options for the allow list of a path, and for paths and addresses without the login.
+
+use ipnet::IpNet;
+use portcullis_controller_core::FatalError;
+
+use super::access;
+use super::access_rules::joined;
+use super::logins::Login;
+use super::manifest::SECURITY_POLICY;
+use super::path_policies::keeping_paths_protected;
+use super::path_settings::PathSettings;
+use super::scope::Scope;
+use super::settings::SitePath;
+
+/// The paths that single sign-on responds to itself.
+const OIDC_PATHS: [&str; 2] = ["/oauth2/callback", "/oauth2/logout"];
+
+pub(super) fn set_allow_list(
+    site: &mut Scope<'_>,
+    path: &SitePath,
+    networks: &[IpNet],
+) -> Result<(), FatalError> {
+    keeping_paths_protected(site, |_, settings| {
+        settings.allow_lists.insert(path.to_lowercase(), networks.to_vec());
+        Ok(())
+    })
+}
+
+pub(super) fn unset_allow_list(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+    let path = path.to_lowercase();
+    let lists = PathSettings::read(site).allow_lists;
+    if !lists.contains_key(&path) {
+        return report_absent(site, "allow list on", "--allow", &path, lists.keys().next());
+    }
+    keeping_paths_protected(site, |_, settings| {
+        settings.allow_lists.remove(&path);
+        Ok(())
+    })
+}
+
+/// A path's rules replace those above it. So they may only narrow them, or the path would be a gap in a wider allow list.
+pub(super) fn refuse_wider_allow_lists(site: &Scope<'_>) -> Result<(), FatalError> {
+    let mut lists = PathSettings::read(site).allow_lists;
+    if lists.is_empty() {
+        return Ok(());
+    }
+    let site_networks = access::site_rules(site)?.networks;
+    if !site_networks.is_empty() {
+        lists.insert(SitePath::ROOT, site_networks);
+    }
+
+    for (path, networks) in &lists {
+        let above = lists.iter().rfind(|(other, _)| *other != path && path.is_within(other));
+        let Some((other, allowed)) = above else { continue };
+
+        let is_allowed = |network: &&IpNet| allowed.iter().any(|wider| wider.contains(*network));
+        if let Some(network) = networks.iter().find(|network| !is_allowed(network)) {
+            let message =
+                format!("the allow list of {path} has {network}, which that of {other} does not allow");
+            let both = format!("{},{network}", joined(allowed).replace(' ', ""));
+            let option =
+                if other.is_root() { format!("--allow {both}") } else { format!("--allow {other}={both}") };
+            return Err(FatalError::new(format!("{message}; nothing was written"))
+                .hint(format!("a visitor must be in both lists; narrow that of {path}, or add: {option}")));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn set_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+    if path.is_root() {
+        return Err(FatalError::usage("--no-login needs a path below /")
+            .hint("to open the whole site, remove its login with `site unset`"));
+    }
+    if !has_login_above(site, &PathSettings::read(site), path) {
+        return Err(FatalError::usage(format!("no login covers {path} on {}", site.host))
+            .hint("add --password, --oidc or --forward-auth to this command"));
+    }
+    keeping_paths_protected(site, |_, settings| {
+        settings.no_login.insert(path.clone());
+        Ok(())
+    })
+}
+
+pub(super) fn unset_no_login(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
+    let paths = PathSettings::read(site).no_login;
+    if !paths.contains(path) {
+        return report_absent(site, "--no-login", "--no-login", path, paths.first());
+    }
+    keeping_paths_protected(site, |_, settings| {
+        settings.no_login.remove(path);
+        Ok(())
+    })
+}
+
+/// Fails if a path would both have a password and need no login.
+pub(super) fn refuse_contradiction(site: &Scope<'_>, settings: &PathSettings) -> Result<(), FatalError> {
+    let has_password = |path: &&SitePath| settings.passwords.contains_key(&path.to_lowercase());
+    let Some(path) = settings.no_login.iter().find(has_password) else { return Ok(()) };
+
+    let command = site.command("unset", &format!("--password {path}"));
+    Err(FatalError::new(format!("{path} cannot have both a password and --no-login; nothing was written"))
+        .hint(format!("remove the one that it has, as in: {command}, or --no-login {path}")))
+}
+
+/// Fails if single sign-on could not end, because its own paths would go to the application.
+pub(super) fn refuse_open_callback(site: &Scope<'_>) -> Result<(), FatalError> {
+    if !matches!(Login::Oidc.current(site), Ok(Some(_))) {
+        return Ok(());
+    }
+    for path in PathSettings::read(site).no_login {
+        if let Some(own) = OIDC_PATHS.iter().find(|own| SitePath::of_match(own).is_within(&path)) {
+            return Err(FatalError::new(format!(
+                "--no-login {path} covers {own}, which single sign-on needs; nothing was written"
+            ))
+            .hint("open only the paths that the application serves"));
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the networks that skip the site's login.
+pub(super) fn set_no_login_from(site: &mut Scope<'_>, networks: &[IpNet]) -> Result<(), FatalError> {
+    if networks.is_empty() && access::no_login_networks(site).is_empty() {
+        site.note_absent("--no-login-from");
+        return Ok(());
+    }
+    if !has_site_login(site) && !networks.is_empty() {
+        return Err(FatalError::usage(format!("{} has no login for the whole site", site.host))
+            .hint("add --password without a path, --oidc or --forward-auth; no address skips the password of a path"));
+    }
+    if let Some(network) = networks.iter().find(|network| network.prefix_len() == 0) {
+        return Err(FatalError::usage(format!("{network} would let everyone skip the login"))
+            .hint("name your own networks, or remove the login with `site unset`"));
+    }
+    access::update_rules(site, |rules| rules.no_login_from = networks.iter().map(IpNet::trunc).collect())
+}
+
+/// Removes the exceptions from a login that is gone. Otherwise they would be gaps in the next one.
+pub(super) fn remove_needless_exceptions(site: &mut Scope<'_>) -> Result<(), FatalError> {
+    if !has_site_login(site) && !access::no_login_networks(site).is_empty() {
+        access::update_rules(site, |rules| rules.no_login_from.clear())?;
+    }
+
+    let current = PathSettings::read(site);
+    let mut needed = current.no_login.clone();
+    needed.retain(|path| has_login_above(site, &current, path));
+    if needed == current.no_login {
+        return Ok(());
+    }
+    keeping_paths_protected(site, |_, settings| {
+        settings.no_login = needed;
+        Ok(())
+    })
+}
+
+/// Whether the site's policy has any authentication, also one that the user wrote.
+fn has_site_login(site: &Scope<'_>) -> bool {
+    const FIELDS: [&str; 5] = ["apiKeyAuth", "basicAuth", "extAuth", "jwt", "oidc"];
+    let policies = site.gateway_policies(SECURITY_POLICY);
+    policies.iter().any(|policy| policy.settings().any(|field| FIELDS.contains(&field)))
+}
+
+fn has_login_above(site: &Scope<'_>, settings: &PathSettings, path: &SitePath) -> bool {
+    has_site_login(site) || settings.passwords.keys().any(|own| path.to_lowercase().is_within(own))
+}
+
+/// It is an error if the user may have meant the `other` path, whose setting stays.
+fn report_absent(
+    site: &mut Scope<'_>,
+    setting: &str,
+    option: &str,
+    path: &SitePath,
+    other: Option<&SitePath>,
+) -> Result<(), FatalError> {
+    let Some(other) = other else {
+        site.note_absent(&format!("{setting} {path}"));
+        return Ok(());
+    };
+    let command = site.command("unset", &format!("{option} {other}"));
+    Err(FatalError::new(format!("{} has no {setting} {path}; nothing was written", site.host))
+        .hint(format!("it has one on {other}: {command}")))
+}

@@ -1,0 +1,221 @@
+//! The SecurityPolicies that enforce the settings of paths.
+//!
+//! Each combination of settings has a policy for each route, in that route's file. It targets the rules from `path_rules`, and
+//! merges with the site's policy.
+
+use std::collections::BTreeMap;
+
+use portcullis_api::security_policy::SKIP_AUTHENTICATION_ANNOTATION;
+use portcullis_controller_core::FatalError;
+use serde_json::Value;
+
+use super::access::{self, MERGE_TYPE};
+use super::access_rules::{self, AUTHORIZATION, AccessRules};
+use super::fields::{Fields, annotation};
+use super::manifest::{ENVOY_GATEWAY_API, Manifest, ObjectId, SECURITY_POLICY, TARGETS};
+use super::path_access;
+use super::path_rules::{self, TargetedRule};
+use super::path_settings::{self, PathAccess, PathSettings};
+use super::scope::Scope;
+
+/// Changes the site's rules or the settings of its paths, and then updates the rules and policies of those settings.
+pub(super) fn keeping_paths_protected(
+    site: &mut Scope<'_>,
+    change: impl FnOnce(&mut Scope<'_>, &mut PathSettings) -> Result<(), FatalError>,
+) -> Result<(), FatalError> {
+    let mut settings = PathSettings::read(site);
+    let before = path_rules::copies(site, &settings);
+    refuse_edited_rules(site, &settings)?;
+    change(site, &mut settings)?;
+    path_access::refuse_contradiction(site, &settings)?;
+
+    let targeted = path_rules::update(site, &settings, &before)?;
+    update_policies(site, &settings, &targeted)?;
+
+    let used: Vec<&PathAccess> = targeted.iter().map(|rule| &rule.access).collect();
+    match settings.first_unused(&used) {
+        Some(setting) => Err(FatalError::new(format!("no rule would serve {setting}; nothing was written"))
+            .hint(
+                "remove that setting with `site unset` first, or give the path an application with --path",
+            )),
+        None => Ok(()),
+    }
+}
+
+/// Changes the site's access rules, and then those of its paths, which repeat them.
+pub(super) fn keeping_rules_in_step(
+    site: &mut Scope<'_>,
+    change: impl FnOnce(&mut Scope<'_>) -> Result<(), FatalError>,
+) -> Result<(), FatalError> {
+    let settings = PathSettings::read(site);
+    refuse_edited_rules(site, &settings)?;
+    change(site)?;
+
+    for (access, policy) in path_settings::policies(site) {
+        if access.has_own_authorization() {
+            let authorization = authorization(site, &settings, &access)?;
+            site.update(&policy.id, |policy| policy.assign(AUTHORIZATION, authorization))?;
+        }
+    }
+    Ok(())
+}
+
+/// Rules that the user has changed would be overwritten, and what they deny would be allowed again.
+fn refuse_edited_rules(site: &Scope<'_>, settings: &PathSettings) -> Result<(), FatalError> {
+    for (access, policy) in path_settings::policies(site) {
+        if access.has_own_authorization()
+            && *policy.value.at(AUTHORIZATION) != authorization(site, settings, &access)?
+        {
+            return Err(policy
+                .obstacle("has access rules that no longer follow from the site's settings")
+                .hint("undo the edit of these rules or of the site's, or remove the policy and set the path again"));
+        }
+    }
+    Ok(())
+}
+
+/// The rules that replace the site's on a path. They are null if the site's own apply.
+pub(super) fn authorization(
+    site: &Scope<'_>,
+    settings: &PathSettings,
+    access: &PathAccess,
+) -> Result<Value, FatalError> {
+    let own_list = access.allow_list.as_ref().and_then(|path| settings.allow_lists.get(path));
+    let site_rules = match access::site_rules(site) {
+        Ok(rules) => rules,
+        // The user's own rules stay in force on a path without the login.
+        Err(_) if own_list.is_none() => return Ok(Value::Null),
+        Err(error) => return Err(error),
+    };
+
+    if access.no_login.is_none() {
+        let Some(networks) = own_list else { return Ok(Value::Null) };
+        let rules = AccessRules { networks: networks.clone(), ..site_rules };
+        return Ok(rules.authorization(access::groups_claim(site)));
+    }
+
+    // Without the login there are no claims, so only the addresses are left to check.
+    if let Some(networks) = own_list {
+        return Ok(access_rules::allow_list(networks));
+    }
+    if site_rules.users.is_empty() {
+        return Ok(Value::Null);
+    }
+    if site_rules.networks.is_empty() {
+        return Ok(access_rules::allow_everyone());
+    }
+    Ok(access_rules::allow_list(&site_rules.networks))
+}
+
+fn update_policies(
+    site: &mut Scope<'_>,
+    settings: &PathSettings,
+    targeted: &[TargetedRule],
+) -> Result<(), FatalError> {
+    let mut wanted: BTreeMap<(PathAccess, ObjectId), Vec<Value>> = BTreeMap::new();
+    for rule in targeted {
+        let targets = wanted.entry((rule.access.clone(), rule.route.clone())).or_default();
+        targets.push(rule.route.to_target(Some(&rule.name)));
+    }
+
+    for (access, policy) in path_settings::policies(site) {
+        let route = own_route(&policy, targeted)?;
+        let Some(targets) = wanted.remove(&(access.clone(), route)) else {
+            remove_policy(site, &policy, &access)?;
+            continue;
+        };
+
+        site.update(&policy.id, |policy| policy.set(TARGETS, targets.into()))?;
+        if access.has_own_authorization() {
+            let authorization = authorization(site, settings, &access)?;
+            site.update(&policy.id, |policy| policy.assign(AUTHORIZATION, authorization))?;
+        }
+    }
+
+    for ((access, route), targets) in wanted {
+        add_policy(site, settings, &access, &route, targets)?;
+    }
+    Ok(())
+}
+
+fn remove_policy(site: &mut Scope<'_>, policy: &Manifest, access: &PathAccess) -> Result<(), FatalError> {
+    if has_further_settings(policy, access) {
+        return Err(access::handwritten(policy, "further settings"));
+    }
+    site.folder.remove(&policy.id)?;
+    Ok(())
+}
+
+/// Whether the user has added fields to the policy of a path.
+pub(super) fn has_further_settings(policy: &Manifest, access: &PathAccess) -> bool {
+    let is_own = |field: &str| match field {
+        "basicAuth" => access.password.is_some(),
+        "authorization" => access.has_own_authorization(),
+        _ => false,
+    };
+    !policy.settings().all(is_own)
+}
+
+/// The one route whose rules a path's policy targets, unless the user has added targets.
+fn own_route(policy: &Manifest, targeted: &[TargetedRule]) -> Result<ObjectId, FatalError> {
+    let route = policy.targets().next().map_or_else(|| policy.id.clone(), |(route, _)| route);
+    let is_own = |name: &str| {
+        path_rules::is_own_name(name) || targeted.iter().any(|rule| rule.route == route && rule.name == name)
+    };
+    if policy.targets().all(|(target, rule)| target == route && rule.is_some_and(is_own)) {
+        return Ok(route);
+    }
+    Err(policy.obstacle("has targets that were added by hand").hint("give those a policy of their own"))
+}
+
+fn add_policy(
+    site: &mut Scope<'_>,
+    settings: &PathSettings,
+    access: &PathAccess,
+    route: &ObjectId,
+    targets: Vec<Value>,
+) -> Result<(), FatalError> {
+    let Some(file) = site.folder.get(route).map(|route| route.file.clone()) else { return Ok(()) };
+    let wanted_name = format!("{}-{}{}", route.name, path_rules::name_prefix(access), access.path());
+    let name = site.folder.free_name(&[SECURITY_POLICY], &wanted_name);
+
+    let mut policy = route.sibling(SECURITY_POLICY, &name).to_object(ENVOY_GATEWAY_API);
+    access.annotate(&mut policy);
+    if let Some(spec) = access.password.as_ref().and_then(|path| settings.passwords.get(path)) {
+        policy.set("/spec", spec.clone());
+    }
+    if access.no_login.is_some() {
+        policy.set(&annotation(SKIP_AUTHENTICATION_ANNOTATION), "all".into());
+    }
+    policy.set(MERGE_TYPE, "StrategicMerge".into());
+    policy.set(TARGETS, targets.into());
+
+    if access.has_own_authorization() {
+        if policy.has(AUTHORIZATION) {
+            let message = format!("the password above {} has access rules written by hand", access.path());
+            return Err(FatalError::new(format!("{message}; nothing was written"))
+                .hint(format!("add the addresses to those rules, in {}", file.display())));
+        }
+        policy.assign(AUTHORIZATION, authorization(site, settings, access)?);
+    }
+    site.folder.add(&file, &comment(access), &policy)
+}
+
+fn comment(access: &PathAccess) -> String {
+    let mut settings = Vec::new();
+    if let Some(path) = &access.password {
+        settings.push(format!("The password on {path}."));
+    }
+    if let Some(path) = &access.allow_list {
+        settings.push(format!("The allow list of {path}."));
+    }
+    let settings = settings.join(" ");
+
+    match &access.no_login {
+        Some(path) => {
+            let sentences = format!("{path} needs no login. {settings}");
+            format!("{} Its rules are copies of those that serve the path.", sentences.trim_end())
+        }
+        None => format!("{settings} Its rules are copies of those that serve the path, and ignore case."),
+    }
+}

@@ -1,0 +1,165 @@
+//! What the paths below `/` have of their own: a password, an allow list, or no login.
+//!
+//! The settings are stored in the annotations of the policies that enforce them, each of which names the path that it was set on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ipnet::IpNet;
+use serde_json::Value;
+
+use super::access_rules::{AUTHORIZATION, networks_of_last_rule};
+use super::fields::{Fields, annotation};
+use super::manifest::{Manifest, SECURITY_POLICY};
+use super::passwords::{self, PATH_ANNOTATION};
+use super::scope::Scope;
+use super::settings::SitePath;
+
+const ALLOW_ANNOTATION: &str = "portcullis.dev/allow-path";
+const NO_LOGIN_ANNOTATION: &str = "portcullis.dev/no-login-path";
+
+/// How a rule compares paths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Case {
+    /// For a protection, since the application may serve `/admin` as `/ADMIN` too.
+    Ignored,
+    /// For a path without the login, since `/API` may be another page than `/api`.
+    Exact,
+}
+
+/// The settings of all paths of a site.
+#[derive(Clone, Default)]
+pub(super) struct PathSettings {
+    /// The `spec` of each password's policy, without its targets, by the path in lower case.
+    pub(super) passwords: BTreeMap<SitePath, Value>,
+    /// By the path in lower case.
+    pub(super) allow_lists: BTreeMap<SitePath, Vec<IpNet>>,
+    pub(super) no_login: BTreeSet<SitePath>,
+}
+
+/// The settings that apply to a rule. Each is named by the path that it was set on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PathAccess {
+    pub(super) password: Option<SitePath>,
+    pub(super) allow_list: Option<SitePath>,
+    pub(super) no_login: Option<SitePath>,
+}
+
+impl PathSettings {
+    pub(super) fn read(site: &Scope<'_>) -> PathSettings {
+        let mut settings = PathSettings::default();
+        for (access, policy) in policies(site) {
+            if let Some(path) = &access.password {
+                let mut spec = policy.value.clone();
+                spec.unset("/spec/targetRefs");
+                if access.allow_list.is_some() {
+                    spec.unset(AUTHORIZATION);
+                }
+                settings.passwords.entry(path.clone()).or_insert(spec.at("/spec").clone());
+            }
+            if let Some(path) = access.allow_list {
+                let networks = networks_of_last_rule(&policy).unwrap_or_default();
+                settings.allow_lists.entry(path).or_insert(networks);
+            }
+            settings.no_login.extend(access.no_login);
+        }
+        settings
+    }
+
+    /// The paths with a protection of their own, in lower case.
+    pub(super) fn protected_paths(&self) -> BTreeSet<&SitePath> {
+        self.passwords.keys().chain(self.allow_lists.keys()).collect()
+    }
+
+    /// What applies to a rule for this path. Of each setting, that of the longest path decides.
+    pub(super) fn access(&self, path: &SitePath, case: Case) -> PathAccess {
+        let lowercase = path.to_lowercase();
+        let mut access = PathAccess {
+            password: self.passwords.keys().rfind(|own| lowercase.is_within(own)).cloned(),
+            allow_list: self.allow_lists.keys().rfind(|own| lowercase.is_within(own)).cloned(),
+            no_login: None,
+        };
+        if case == Case::Ignored {
+            return access;
+        }
+
+        let Some(open) = self.no_login.iter().rfind(|open| path.is_within(open)) else { return access };
+        let has_own_password =
+            access.password.as_ref().is_some_and(|own| own.is_within(&open.to_lowercase()));
+        if !has_own_password {
+            access.password = None;
+            access.no_login = Some(open.clone());
+        }
+        access
+    }
+
+    /// Whether `--no-login` covers the path of this URL.
+    pub(super) fn is_open(&self, url: &str) -> bool {
+        self.access(&SitePath::of_url(url), Case::Exact).no_login.is_some()
+    }
+
+    /// The first setting that none of these rules has, in words.
+    pub(super) fn first_unused(&self, used: &[&PathAccess]) -> Option<String> {
+        let has_password = |path: &&SitePath| used.iter().any(|it| it.password.as_ref() == Some(path));
+        if let Some(path) = self.passwords.keys().find(|path| !has_password(path)) {
+            return Some(format!("{path}, which has a password"));
+        }
+
+        let has_allow_list = |path: &&SitePath| used.iter().any(|it| it.allow_list.as_ref() == Some(path));
+        if let Some(path) = self.allow_lists.keys().find(|path| !has_allow_list(path)) {
+            return Some(format!("{path}, which has an allow list"));
+        }
+
+        let is_open = |path: &&SitePath| used.iter().any(|it| it.no_login.as_ref() == Some(path));
+        let path = self.no_login.iter().find(|path| !is_open(path))?;
+        Some(format!("{path}, which needs no login"))
+    }
+}
+
+impl PathAccess {
+    /// What a policy's annotations say that it enforces. `None` unless `site` wrote it for a path below `/`.
+    pub(super) fn read(policy: &Manifest) -> Option<PathAccess> {
+        let path_in = |name: &str| policy.value.text(&annotation(name))?.parse::<SitePath>().ok();
+        let mut access = PathAccess { no_login: path_in(NO_LOGIN_ANNOTATION), ..PathAccess::default() };
+        access.password = passwords::path_of(policy).filter(|path| !path.is_root());
+        if policy.value.has(AUTHORIZATION) {
+            access.allow_list = path_in(ALLOW_ANNOTATION).map(|path| path.to_lowercase());
+        }
+
+        if access.is_empty() { None } else { Some(access) }
+    }
+
+    /// Records the settings in the annotations of their policy.
+    pub(super) fn annotate(&self, policy: &mut Value) {
+        for (name, path) in [
+            (PATH_ANNOTATION, &self.password),
+            (ALLOW_ANNOTATION, &self.allow_list),
+            (NO_LOGIN_ANNOTATION, &self.no_login),
+        ] {
+            if let Some(path) = path {
+                policy.set(&annotation(name), path.to_string().into());
+            }
+        }
+    }
+
+    /// Whether `site` decides the `authorization` of the policy.
+    pub(super) fn has_own_authorization(&self) -> bool {
+        self.allow_list.is_some() || self.no_login.is_some()
+    }
+
+    /// Whether the rule has only the settings of the whole site.
+    pub(super) fn is_empty(&self) -> bool {
+        *self == PathAccess::default()
+    }
+
+    /// The longest path that any of the settings was set on.
+    pub(super) fn path(&self) -> SitePath {
+        let paths = [&self.password, &self.allow_list, &self.no_login].into_iter().flatten();
+        paths.max_by_key(|path| path.to_lowercase()).cloned().unwrap_or(SitePath::ROOT)
+    }
+}
+
+/// The policies that `site` wrote for the site's paths.
+pub(super) fn policies(site: &Scope<'_>) -> Vec<(PathAccess, Manifest)> {
+    let policies = site.route_policies(SECURITY_POLICY).into_iter();
+    policies.filter_map(|policy| Some((PathAccess::read(&policy)?, policy))).collect()
+}

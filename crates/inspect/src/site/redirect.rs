@@ -1,0 +1,161 @@
+//! A site that redirects to another address, in place of an application for `/`.
+
+use std::str::FromStr;
+
+use portcullis_controller_core::FatalError;
+use serde_json::{Value, json};
+
+use super::applications::find_rule;
+use super::fields::Fields;
+use super::manifest::RULES;
+use super::path_policies::keeping_paths_protected;
+use super::removal::Usage;
+use super::require_annotation::has_disposable_name;
+use super::rules::{BACKENDS, FILTERS};
+use super::scope::{Scope, hosts};
+use super::settings::SitePath;
+use crate::init::SiteHost;
+use crate::init::manifests::APP_COMMENT;
+
+/// Marks the rule, which the site's settings treat as they treat an application's.
+pub(super) const RULE_NAME: &str = "site-redirect";
+const COMMENT: &str = "Redirects HTTPS requests. Add rules to send some paths to an application.";
+const REDIRECT: &str = "/requestRedirect";
+const PREFIX: &str = "/path/replacePrefixMatch";
+
+/// Where a site redirects to, parsed from a URL such as `https://example.com/blog`, or from a hostname.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RedirectTarget {
+    is_https: bool,
+    host: SiteHost,
+    port: Option<u16>,
+    /// What precedes the path of the request.
+    prefix: SitePath,
+}
+
+impl FromStr for RedirectTarget {
+    type Err = &'static str;
+
+    fn from_str(url: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str =
+            "expected a URL such as https://example.com; the request's path and query are appended";
+        let (scheme, rest) = url.split_once("://").unwrap_or(("https", url));
+        if !["http", "https"].contains(&scheme) || rest.contains(['?', '#', '@']) {
+            return Err(EXPECTED);
+        }
+
+        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let (host, port) = match authority.rsplit_once(':') {
+            Some((host, port)) => (host, Some(port.parse().map_err(|_| EXPECTED)?)),
+            None => (authority, None),
+        };
+        Ok(RedirectTarget {
+            is_https: scheme == "https",
+            host: host.parse().map_err(|_| EXPECTED)?,
+            port,
+            prefix: format!("/{path}").parse()?,
+        })
+    }
+}
+
+impl RedirectTarget {
+    fn filter(&self) -> Value {
+        let scheme = if self.is_https { "https" } else { "http" };
+        let mut redirect = json!({"scheme": scheme, "hostname": self.host.as_str(), "statusCode": 301});
+        if let Some(port) = self.port {
+            redirect.set("/port", port.into());
+        }
+        if !self.prefix.is_root() {
+            redirect.set("/path/type", "ReplacePrefixMatch".into());
+            redirect.set(PREFIX, self.prefix.to_string().into());
+        }
+        json!({"type": "RequestRedirect", "requestRedirect": redirect})
+    }
+}
+
+pub(super) fn is_site_redirect(rule: &Value) -> bool {
+    rule.text("/name") == Some(RULE_NAME)
+}
+
+/// The filter with which the site redirects.
+pub(super) fn filter(site: &Scope<'_>) -> Option<Value> {
+    let (route, index) = find_rule(site, &SitePath::ROOT)?;
+    let rule = route.value.items(RULES).get(index).filter(|rule| is_site_redirect(rule))?;
+    rule.items(FILTERS).iter().find(|filter| filter.has(REDIRECT)).cloned()
+}
+
+/// The URL that the site redirects to.
+pub(super) fn url(site: &Scope<'_>) -> Option<String> {
+    let filter = filter(site)?;
+    let redirect = filter.at(REDIRECT);
+    let mut url =
+        format!("{}://{}", redirect.text("/scheme").unwrap_or("https"), redirect.text("/hostname")?);
+    if redirect.has("/port") {
+        url = format!("{url}:{}", redirect.at("/port"));
+    }
+    Some(url + redirect.text(PREFIX).unwrap_or_default())
+}
+
+pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), FatalError> {
+    let Some((route, index)) = find_rule(site, &SitePath::ROOT) else {
+        return Err(site
+            .gateway()
+            .obstacle("has no rule for /")
+            .hint("write the redirect in its route by hand"));
+    };
+    let pointer = format!("{RULES}/{index}");
+    let mut rule = route.value.at(&pointer).clone();
+    if rule.has("/name") && !is_site_redirect(&rule) && !has_disposable_name(site, &route, &rule) {
+        return Err(route.obstacle("has a rule for / that was named by hand").hint("remove the name first"));
+    }
+
+    rule.set("/name", RULE_NAME.into());
+    rule.unset(BACKENDS);
+    rule.remove_items(FILTERS, |filter| filter.has(REDIRECT));
+    rule.push(FILTERS, target.filter());
+
+    // A new site's placeholder for an application is not in the usage from before the command.
+    let usage = Usage::of(site.folder, &[]);
+    keeping_paths_protected(site, |site, _| site.update(&route.id, |route| route.set(&pointer, rule)))?;
+    usage.remove_unused(site.folder)?;
+    site.folder.replace_comment(&route.file, APP_COMMENT, COMMENT)
+}
+
+/// Makes the site's redirect a rule for this backend.
+pub(super) fn end(site: &mut Scope<'_>, backend: Value) -> Result<(), FatalError> {
+    let Some((route, index)) = find_rule(site, &SitePath::ROOT) else { return Ok(()) };
+    let pointer = format!("{RULES}/{index}");
+    let mut rule = route.value.at(&pointer).clone();
+    rule.unset("/name");
+    rule.remove_items(FILTERS, |filter| filter.has(REDIRECT));
+    rule.push(BACKENDS, backend);
+
+    site.update(&route.id, |route| route.set(&pointer, rule))?;
+    site.folder.replace_comment(&route.file, COMMENT, APP_COMMENT)
+}
+
+/// A redirect ends only by naming what replaces it.
+pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {
+    if filter(site).is_none() {
+        site.note_absent("--redirect-to");
+        return Ok(());
+    }
+    let command = site.command("set", "--to PORT");
+    Err(FatalError::usage(format!("without the redirect, {} needs an application", site.host))
+        .hint(format!("name one, which replaces the redirect: {command}")))
+}
+
+/// Fails if browsers would be redirected in a loop.
+pub(super) fn refuse_loop(site: &Scope<'_>) -> Result<(), FatalError> {
+    let Some(filter) = filter(site) else { return Ok(()) };
+    let host = filter.at(REDIRECT).text("/hostname").unwrap_or_default();
+    let prefix = SitePath::of_match(filter.at(REDIRECT).text(PREFIX).unwrap_or("/"));
+
+    let is_own_host = hosts(site.gateway()).contains(&host);
+    let leads_to_application = !prefix.is_root() && find_rule(site, &prefix).is_some();
+    if is_own_host && !leads_to_application {
+        return Err(FatalError::usage(format!("{} would redirect to itself, as {host}", site.host))
+            .hint("give --redirect-to the address of another site"));
+    }
+    Ok(())
+}
