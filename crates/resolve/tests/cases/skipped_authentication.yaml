@@ -11,14 +11,18 @@ given:
     targetRefs: &api [{group: *g, kind: HTTPRoute, name: r, sectionName: api}]
     mergeType: StrategicMerge
 expect:
-  SecurityPolicy/own: {ancestors: [{ref: gw, Accepted: True/Accepted, Merged: True/Merged}], findings: []}
+  SecurityPolicy/own:
+    ancestors: [{ref: gw, Accepted: True/Accepted}, {ref: gw/web, Accepted: True/Accepted, Merged: True/Merged}]
+    findings: []
   # A proxy that does not know the annotation runs these filters.
   model: {filters: {r: [[csrf, basicAuth]]}}
 then:
   - given: [{SecurityPolicy: own, annotations: {portcullis.dev/skip-authentication: "10.0.0.0/8, lan"}, targetRefs: *api, mergeType: StrategicMerge}]
     expect:
       SecurityPolicy/own:
-        ancestors: [{ref: gw, Accepted: True/Accepted, Merged: True/Merged, Warning: True/InvalidAnnotation}]
+        ancestors:
+          - {ref: gw, Accepted: True/Accepted, Warning: True/InvalidAnnotation}
+          - {ref: gw/web, Accepted: True/Accepted, Merged: True/Merged, Warning: True/InvalidAnnotation}
         findings: [PC0468]
         messages: ['portcullis.dev/skip-authentication is invalid, and skips nothing: "lan" is neither an address nor a network']
   - given: [{SecurityPolicy: own, annotations: {portcullis.dev/skip-authentication: ""}, targetRefs: *api, mergeType: StrategicMerge}]
