@@ -3,9 +3,11 @@
 //!
 //! Start with [`Snapshot`], [`ChangeHistory`] and [`ProcessReader`] (what a view reads of a process). Then
 //! [`conditions`] and [`condition_tracker`] (statuses as a cluster stores them), [`bootstrap`] and [`metric_sinks`] (how Envoy is started),
-//! [`expiry`] (when to warn of a certificate), and [`FatalError`] (how a command fails).
+//! [`expiry`] (when to warn of a certificate), [`acknowledgements`] (which warnings are deliberate), and [`FatalError`] (how a command fails).
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod acknowledgements;
 mod address;
 pub mod bootstrap;
 mod change_history;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use portcullis_acme::CertificateManager;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
+use portcullis_controller_core::acknowledgements;
 use portcullis_controller_core::condition_tracker::{self, ConditionTracker};
 use portcullis_controller_core::{ChangeRecorder, Snapshot};
 use portcullis_downloads::Downloader;
@@ -455,7 +456,9 @@ impl Reconciler {
             };
             let before = before.unwrap_or_default();
             for finding in current.iter().filter(|finding| !before.contains(finding)) {
-                change_log.finding(object, &self.sources.with_position(finding.clone()));
+                if acknowledgements::reason(finding, &self.store, resolved).is_none() {
+                    change_log.finding(object, &self.sources.with_position(finding.clone()));
+                }
             }
             let is_gone = |finding: &&Diagnostic| !current.iter().any(|found| found.rule == finding.rule);
             for finding in before.iter().filter(is_gone).filter(|_| self.store.get(object).is_some()) {

@@ -1,6 +1,7 @@
 //! Validation of manifests: admission errors, resolution diagnostics and lint.
 
 mod ingress_summary;
+mod no_objects;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,17 +11,20 @@ use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
 use portcullis_resolve::Capability;
+use serde_json::Value;
 
+use crate::acknowledged::{self, Acknowledged};
 use crate::offline::{ForCluster, Offline, Rendered, ServingOptions};
 use crate::overview::{backend_diagnostics, traffic};
-use crate::render::{Paint, diagnostics_text, tally};
-use crate::{admin, lint};
+use crate::render::{self, Paint, diagnostics_text, tally};
+use crate::{admin, lint, rules};
 
 /// The result of a check.
 #[derive(Debug)]
 pub struct Report {
-    /// The diagnostics, ordered by position and then severity, and capped per code.
+    /// The diagnostics, ordered by position and then severity, and capped per code. Acknowledged warnings are not among them.
     pub diagnostics: Vec<Diagnostic>,
+    pub(crate) acknowledged: Vec<Acknowledged>,
     /// The number of objects that were accepted.
     objects: usize,
     /// The line that counts the Ingresses, if there are any.
@@ -105,17 +109,40 @@ impl Report {
         Self::new(sorted(found), &cluster.offline)
     }
 
-    fn new(found: Vec<Diagnostic>, offline: &Offline) -> Self {
+    fn new(mut found: Vec<Diagnostic>, offline: &Offline) -> Self {
+        let resolved = offline.resolver.resolved();
+        let mistakes = lint::acknowledgements::lint(&offline.store, resolved, &rules::all(), &found);
+        found.extend(mistakes.into_iter().map(|mistake| offline.sources.with_position(mistake)));
+
+        let objects = offline.defined_object_count();
+        if objects == 0 {
+            found.extend(no_objects::warning(&found));
+        }
+
+        // An Ingress is not served whole because its loss is acknowledged.
+        let ingresses = ingress_summary::summary(&offline.store, &found);
+        let acknowledged = acknowledged::take(&mut found, &offline.store, resolved);
         Self {
-            ingresses: ingress_summary::summary(&offline.store, &found),
             diagnostics: sorted(portcullis_files::cap_diagnostics(found)),
-            objects: offline.defined_object_count(),
+            acknowledged,
+            objects,
+            ingresses,
         }
     }
 
     /// The diagnostics and a summary line. Notes are only counted unless `notes` is set.
     pub fn text(&self, notes: bool, paint: Paint) -> String {
-        text(&self.diagnostics, notes, self.objects, paint) + &self.ingresses
+        text(&self.diagnostics, &self.acknowledged, notes, self.objects, paint) + &self.ingresses
+    }
+
+    /// The output of `check -o json`.
+    pub fn json(&self) -> Value {
+        render::json_with_acknowledged(&self.diagnostics, &self.acknowledged)
+    }
+
+    /// The output of `check -o sarif`.
+    pub fn sarif(&self) -> Value {
+        render::sarif_with_acknowledged(&self.diagnostics, &self.acknowledged)
     }
 }
 
@@ -151,7 +178,13 @@ fn sorted(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
 }
 
 /// Notes need no action, so they are only counted unless `notes` is set.
-fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> String {
+fn text(
+    found: &[Diagnostic],
+    acknowledged: &[Acknowledged],
+    notes: bool,
+    objects: usize,
+    paint: Paint,
+) -> String {
     let is_shown = |finding: &&Diagnostic| notes || finding.severity() > Severity::Info;
     let shown: Vec<Diagnostic> = found.iter().filter(is_shown).cloned().collect();
     let summary = match tally(found) {
@@ -169,7 +202,14 @@ fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> Stri
         count => format!("; {count} not checked without rendering"),
     };
     let plural = if objects == 1 { "object" } else { "objects" };
-    format!("{}{objects} {plural}: {summary}{unchecked}{rejection_note}\n", diagnostics_text(&shown, paint))
+    let accepted = match acknowledged.len() {
+        0 => String::new(),
+        1 => "; 1 acknowledged warning".to_owned(),
+        count => format!("; {count} acknowledged warnings"),
+    };
+
+    let entries = render::acknowledged_text(acknowledged, paint) + &diagnostics_text(&shown, paint);
+    format!("{entries}{objects} {plural}: {summary}{accepted}{unchecked}{rejection_note}\n")
 }
 
 /// Whether this is an admission diagnostic (`PC02xx`). Nothing can refer to an object that fails admission.
@@ -179,13 +219,16 @@ fn is_admission(finding: &Diagnostic) -> bool {
 }
 
 #[cfg(test)]
+mod acknowledgement_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::offline::sample;
 
     fn checked(yaml: &str) -> String {
         let (offline, _) = Offline::of(yaml);
-        text(&findings(&offline, 0), false, offline.defined_object_count(), Paint::PLAIN)
+        text(&findings(&offline, 0), &[], false, offline.defined_object_count(), Paint::PLAIN)
     }
 
     fn report_of(yaml: &str, envoy: bool) -> Report {

@@ -10,6 +10,7 @@
 //! `requests`, `history`. What no sample can show is in `absent_targets` and `not_compared`.
 
 mod absent_targets;
+mod acknowledgements;
 mod changes;
 mod entries;
 mod exposure;
@@ -41,6 +42,7 @@ use portcullis_model::Origin;
 use serde::Serialize;
 
 use crate::samples::{Both, Matches, Side};
+use acknowledgements::NewAcknowledgement;
 use changes::Collector;
 pub use groups::Group;
 pub use input::{Configuration, Input};
@@ -59,6 +61,8 @@ pub struct Diff {
     may_change: Vec<UndecidedRule>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     not_compared: Vec<NotCompared>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    new_acknowledgements: Vec<NewAcknowledgement>,
 }
 
 #[derive(Debug, Serialize)]
@@ -196,12 +200,18 @@ impl Diff {
         diff.changes.extend(absent_targets::changes(configurations)?);
         diff.changes.sort_by_key(|change| change.group);
         diff.not_compared = not_compared::find(configurations);
+        diff.new_acknowledgements = acknowledgements::find(configurations);
         Ok(diff)
     }
 
     /// Whether a file or object differs whose effect on requests is unknown.
     pub fn has_uncompared_input(&self) -> bool {
         !self.not_compared.is_empty()
+    }
+
+    /// Whether an object acknowledges a warning that it did not acknowledge before.
+    pub fn has_new_acknowledgement(&self) -> bool {
+        !self.new_acknowledgements.is_empty()
     }
 
     /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it; or that could not

@@ -23,6 +23,7 @@
 //! 6. The editing of a folder of sites: [`site`]. Only this and init write files.
 #![forbid(unsafe_code)]
 
+mod acknowledged;
 mod acme;
 mod admin;
 mod backend_access;

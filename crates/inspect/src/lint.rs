@@ -1,5 +1,6 @@
 //! Lint: configuration that is valid but probably a mistake.
 
+pub(crate) mod acknowledgements;
 mod auth_prefixes;
 mod certificates;
 mod client_ip;
@@ -35,8 +36,9 @@ pub(crate) use open_listeners::lint as lint_open_listeners;
 pub(crate) use portcullis_controller_core::expiry::is_automatic;
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON,
-    CONNECTIONS_FAIL, ENDPOINT_SLOW, EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES,
-    TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_REJECTED, TRAFFIC_UNCHECKED, TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
+    CONNECTIONS_FAIL, ENDPOINT_SLOW, EXTERNAL_OBJECT, NO_ENDPOINTS, NO_OBJECTS, OBJECT_PROBABLY_MISSING,
+    RULES, TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_REJECTED, TRAFFIC_UNCHECKED, TRAFFIC_UNMATCHED,
+    TRAFFIC_WAITING,
 };
 pub(crate) use unused::NO_MEMBERS_HINT;
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, Severity};
 use portcullis_cluster::ConnectOptions;
-use portcullis_controller_core::{FatalError, Snapshot, bootstrap};
+use portcullis_controller_core::{FatalError, Snapshot, acknowledgements, bootstrap};
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_files::{LoadResult, SourceMap};
 use portcullis_resolve::{
@@ -185,9 +185,15 @@ impl Offline {
         };
         // Those about ACME are in `acme_warnings`.
         let warnings = hidden.filter(|found| is_shown(found) && !ACME_CODES.contains(&found.rule.code));
+        let warnings = warnings.filter(|found| !self.acknowledges(found));
         portcullis_files::cap_diagnostics(
             warnings.map(|found| self.sources.with_position(found.clone())).collect(),
         )
+    }
+
+    /// Whether a warning's object acknowledges it.
+    pub(crate) fn acknowledges(&self, warning: &Diagnostic) -> bool {
+        acknowledgements::reason(warning, &self.store, self.resolver.resolved()).is_some()
     }
 
     /// Whether the files define any object twice.

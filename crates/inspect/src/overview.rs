@@ -42,6 +42,7 @@ use crate::trace::Explainer;
 use crate::{AcmeReport, Offline, PortsReport, ServingOptions, admin};
 use backends::EndpointFaults;
 pub(crate) use backends::diagnostics as backend_diagnostics;
+pub use configuration::AcknowledgedWarning;
 use configuration::Configuration;
 pub use observer::Observer;
 pub use summary::{
@@ -169,6 +170,11 @@ impl Overview {
     /// Those of [`Self::problems`] that traffic shows, with more about each.
     pub fn traffic_problems(&self) -> &[TrafficProblem] {
         &self.traffic_problems
+    }
+
+    /// The warnings that their objects acknowledge. They are not among [`Self::problems`].
+    pub fn acknowledged_warnings(&self) -> &[AcknowledgedWarning] {
+        &self.configuration.acknowledged
     }
 
     /// What its traffic figures include. `None` without any.

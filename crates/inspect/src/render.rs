@@ -6,9 +6,11 @@ mod sarif;
 mod shell;
 mod yaml;
 
+pub(crate) use diagnostics::{acknowledged_text, json_with_acknowledged};
 pub use diagnostics::{diagnostics_json, diagnostics_text, tally};
 pub use paint::{Paint, StyledText};
 pub use sarif::sarif;
+pub(crate) use sarif::sarif_with_acknowledged;
 pub(crate) use shell::shell_word;
 pub use yaml::yaml;
 pub(crate) use yaml::{yaml_entry, yaml_key};

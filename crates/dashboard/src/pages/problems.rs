@@ -2,7 +2,7 @@
 
 use askama::Template;
 use http::StatusCode;
-use portcullis_inspect::overview::Problem;
+use portcullis_inspect::overview::{AcknowledgedWarning, Problem};
 
 use super::{Layout, PageContext};
 use crate::components::ProblemList;
@@ -19,6 +19,9 @@ struct ProblemsPage<'a> {
     total: String,
     problems: ProblemList<'a>,
     pager: Pager,
+    /// The first of those that match the search.
+    acknowledged: Vec<&'a AcknowledgedWarning>,
+    acknowledged_total: usize,
 }
 
 pub(super) fn render(context: &PageContext<'_>) -> Response {
@@ -28,8 +31,18 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     let total = plural(found.len(), "problem");
     let (found, pager) = paginate(found, PAGE_ROWS, context.parameters);
     let problems = ProblemList::whole(context, found);
+
+    let acknowledged = context.overview.acknowledged_warnings().iter();
+    let mut acknowledged: Vec<_> =
+        acknowledged.filter(|one| search.matches(|| texts(&one.warning))).collect();
+    let acknowledged_total = acknowledged.len();
+    acknowledged.truncate(PAGE_ROWS);
+
     let (layout, search) = (context.layout("Problems"), context.parameters.get("q"));
-    response::html(StatusCode::OK, &ProblemsPage { layout, search, total, problems, pager })
+    response::html(
+        StatusCode::OK,
+        &ProblemsPage { layout, search, total, problems, pager, acknowledged, acknowledged_total },
+    )
 }
 
 fn texts(problem: &Problem) -> Vec<String> {

@@ -65,7 +65,12 @@ impl<'c> Collector<'c> {
         };
         let mut changes: Vec<Change> = self.changes.into_iter().map(change).collect();
         changes.sort_by_key(|change| change.group);
-        Diff { changes, may_change: self.undecided.finish(), not_compared: Vec::new() }
+        Diff {
+            changes,
+            may_change: self.undecided.finish(),
+            not_compared: Vec::new(),
+            new_acknowledgements: Vec::new(),
+        }
     }
 
     /// Adds a difference that concerns all clients of an entry.

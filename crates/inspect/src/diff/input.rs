@@ -205,7 +205,7 @@ impl Configuration {
         }
     }
 
-    pub(super) fn offline(&self) -> &Offline {
+    pub(crate) fn offline(&self) -> &Offline {
         &self.offline
     }
 

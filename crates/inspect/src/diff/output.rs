@@ -44,7 +44,7 @@ impl Diff {
             }
             text.push('\n');
         }
-        if self.is_empty() { text } else { text + &self.summary() + "\n" }
+        if text.is_empty() { text } else { text + &self.summary() + "\n" }
     }
 
     /// For a comment on a pull request. Users' text is only in code blocks, where no line of it can begin with a fence.
@@ -105,7 +105,21 @@ impl Diff {
             }
         }
         sections.extend(self.undecided_section(false));
+        sections.extend(self.acknowledgements_section());
         sections
+    }
+
+    fn acknowledgements_section(&self) -> Option<Section> {
+        if self.new_acknowledgements.is_empty() {
+            return None;
+        }
+        let entries = self.new_acknowledgements.iter().map(|entry| {
+            let subject: Vec<&str> =
+                [&entry.object].into_iter().chain(&entry.position).map(String::as_str).collect();
+            vec![format!("+ {}: {}", entry.code, entry.reason), format!("    {}", subject.join(", "))]
+        });
+        let heading = "Newly acknowledged: check no longer fails for these warnings".to_owned();
+        Some(Section { heading, is_serious: true, lines: limited(entries, MAX_CHANGES) })
     }
 
     fn sections_of(&self, group: Group) -> Vec<Section> {

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use portcullis_controller_core::acknowledgements;
+
 use super::addresses::{BackendAddress, BackendHost, BackendProtocol, BackendTls, SiteHost};
 use super::manifests::{ca_bundle, quoted, quoted_if_needed};
 
@@ -34,6 +36,9 @@ pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
     documents
 }
 
+/// The line of `portcullis.dev/acknowledge` for a Backend whose certificate the user has chosen not to verify.
+pub(crate) const INSECURE_ACKNOWLEDGEMENT: &str = "PC0519: chosen with --backend-insecure";
+
 fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<String> {
     let mut documents = Vec::new();
     let verification = if tls.skips_verification {
@@ -59,11 +64,13 @@ fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<S
     {verification}
 {sni}"
     );
-    documents.push(backend_object(
-        name,
-        "Adds TLS to the Service. Routes must refer to this instead.",
-        &spec,
-    ));
+    let mut backend =
+        backend_object(name, "Adds TLS to the Service. Routes must refer to this instead.", &spec);
+    if tls.skips_verification {
+        let annotation = format!("{}: {}", acknowledgements::ANNOTATION, quoted(INSECURE_ACKNOWLEDGEMENT));
+        backend = backend.replacen("\nspec:\n", &format!("\n  annotations:\n    {annotation}\nspec:\n"), 1);
+    }
+    documents.push(backend);
     documents
 }
 

@@ -153,7 +153,13 @@ impl Placement {
             files.iter().filter(|file| file.name.ends_with(".yaml")).map(|file| file.text.as_str());
         let text = manifests.collect::<Vec<_>>().join("---\n");
         let mut found = if self.is_first() {
-            Report::for_text(&text).diagnostics
+            let report = Report::for_text(&text);
+            // The command has written the acknowledgements itself, so the user has not seen those warnings yet.
+            report
+                .diagnostics
+                .into_iter()
+                .chain(report.acknowledged.into_iter().map(|it| it.warning))
+                .collect()
         } else {
             Self::new_diagnostics(&text, existing)
         };

@@ -70,6 +70,23 @@ pub(crate) struct Findings {
     pub(crate) unsearched: BTreeSet<Origin>,
 }
 
+impl Bypass {
+    /// The warning that `check` has for a bypass by a rewrite, or by another Gateway.
+    pub(crate) fn warning(&self) -> Diagnostic {
+        let rule = if self.is_rewritten { &REWRITE_BYPASSES_PROTECTION } else { &SITE_BYPASSES_PROTECTION };
+        diagnostic(rule, self.reported_route(), self.to_string())
+    }
+
+    /// The route that gets the warning, and so may acknowledge it. Across namespaces, that is the one that suffers.
+    fn reported_route(&self) -> &Origin {
+        if self.alias.route.namespace == self.protected.route.namespace {
+            &self.alias.route
+        } else {
+            &self.protected.route
+        }
+    }
+}
+
 /// A warning for each pair of routes.
 pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
     let Findings { bypasses, unsearched } = find(model, Aliases::Rewritten);
@@ -78,7 +95,7 @@ pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
     let mut reported = BTreeSet::new();
     for bypass in &bypasses {
         if reported.insert((&bypass.protected.route, &bypass.alias.route)) {
-            found.push(diagnostic(&REWRITE_BYPASSES_PROTECTION, &bypass.alias.route, bypass.to_string()));
+            found.push(diagnostic(&REWRITE_BYPASSES_PROTECTION, bypass.reported_route(), bypass.to_string()));
         }
     }
 
@@ -87,7 +104,11 @@ pub(crate) fn lint(model: &Model, source: &Source) -> Vec<Diagnostic> {
         let all = find(model, Aliases::All);
         for bypass in all.bypasses.iter().filter(|bypass| bypass.alias.gateway != bypass.protected.gateway) {
             if reported.insert((&bypass.protected.route, &bypass.alias.route)) {
-                found.push(diagnostic(&SITE_BYPASSES_PROTECTION, &bypass.alias.route, bypass.to_string()));
+                found.push(diagnostic(
+                    &SITE_BYPASSES_PROTECTION,
+                    bypass.reported_route(),
+                    bypass.to_string(),
+                ));
             }
         }
     }

@@ -7,6 +7,7 @@ use portcullis_api::http_route::{
 use portcullis_api::security_policy::{FORWARD_AUTH_ANNOTATION, SKIP_AUTHENTICATION_ANNOTATION};
 use portcullis_api::spelling::nearest_within;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
+use portcullis_controller_core::acknowledgements::ANNOTATION as ACKNOWLEDGE_ANNOTATION;
 use portcullis_store::Store;
 
 use super::rules::ANNOTATION_WITHOUT_EFFECT;
@@ -47,6 +48,14 @@ fn lint_object(object: &Object) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     for (field, entries) in [("annotations", &metadata.annotations), ("labels", &metadata.labels)] {
         for (key, _) in entries.iter().flatten() {
+            let path = || FieldPath::of("metadata").field(field).key(key.as_str());
+            if is_misplaced_acknowledgement(field, key) {
+                let message =
+                    format!("{key} does not belong here: the annotation is {ACKNOWLEDGE_ANNOTATION}");
+                found.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path(), message).about(object.key()));
+                continue;
+            }
+
             let nearest = nearest_annotation(key);
             let Some((meant, kinds)) = ANNOTATIONS.into_iter().find(|(name, _)| Some(*name) == nearest)
             else {
@@ -57,14 +66,19 @@ fn lint_object(object: &Object) -> Vec<Diagnostic> {
             if kinds.contains(&object.kind()) && (is_checked || (field == "annotations" && key == meant)) {
                 continue;
             }
-            let path = FieldPath::of("metadata").field(field).key(key.as_str());
             let kinds: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
             let message =
                 format!("{key} does not belong here: {meant} is an annotation for {}", kinds.join(", "));
-            found.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path, message).about(object.key()));
+            found.push(Diagnostic::new(&ANNOTATION_WITHOUT_EFFECT, path(), message).about(object.key()));
         }
     }
     found
+}
+
+/// Objects of every kind may have that annotation.
+fn is_misplaced_acknowledgement(field: &str, key: &str) -> bool {
+    let is_correct = field == "annotations" && key == ACKNOWLEDGE_ANNOTATION;
+    key.starts_with("portcullis.dev/ack") && !is_correct
 }
 
 /// The annotation that a key is, or was meant to be.

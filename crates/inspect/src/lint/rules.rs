@@ -1,6 +1,7 @@
 //! The lint rules.
 
 use portcullis_api::{CERTIFICATE_EXPIRED_CODE, Rule, Severity};
+use portcullis_controller_core::acknowledgements::INVALID_CODE as INVALID_ACKNOWLEDGEMENT_CODE;
 use portcullis_controller_core::expiry::CERTIFICATE_EXPIRES_SOON_CODE;
 
 /// Resolution's warning that another namespace takes requests of a route.
@@ -102,6 +103,12 @@ rules! {
         "no action needed";
     ADDRESS_NOT_REQUESTED = "PC0763" Warning: "an address of the Gateway is not added to its Service's externalIPs, as Envoy Gateway would",
         "unless a load balancer assigns it, set spec.externalIPs with the EnvoyProxy's envoyService.patch";
+    ACKNOWLEDGEMENT_INVALID = INVALID_ACKNOWLEDGEMENT_CODE Warning: "a line of portcullis.dev/acknowledge acknowledges nothing",
+        "write a warning's code and a reason on each line, as in: PC0519: the NAS has a self-signed certificate";
+    ACKNOWLEDGEMENT_UNUSED = "PC0781" Info: "an object acknowledges a warning that it does not have",
+        "move the line to the object that the warning names, or remove it so that it hides no later mistake";
+    NO_OBJECTS = "PC0782" Warning: "the input has no object, so nothing was checked",
+        "check the path, or the command that prints the manifests; `portcullis init` writes the first ones";
     UNLIMITED_ON_ENVOY = "PC0802" Warning: "Envoy has no budgets for namespaces, so this policy can stall or end a proxy that others share",
         "unless you trust the namespace with that, give it a Gateway of its own, or use the native engine";
     PEER_ADDRESS_ON_ENVOY = "PC0803" Warning: "Envoy tells a gRPC authorization service the connection's peer, not the client of clientIPDetection",

@@ -15,11 +15,31 @@ use super::{
     BackendId, CertificateSummary, GatewaySummary, PolicyUse, Problem, RouteSummary, certificates, gateways,
     problems, routes,
 };
+use crate::acknowledged::{self, Acknowledged};
 use crate::trace::Explainer;
 use crate::{EffectivePolicies, lint, offline};
 
 /// The listeners that are served, each once, however many addresses it has.
 pub(super) type ServedListeners<'m> = BTreeMap<&'m ListenerId, &'m Arc<Listener>>;
+
+/// A warning that its object acknowledges, and that is therefore no problem.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct AcknowledgedWarning {
+    /// The problem that the warning would otherwise be.
+    pub warning: Problem,
+    /// The reason in the object's annotation.
+    pub reason: String,
+}
+
+impl AcknowledgedWarning {
+    fn new(acknowledged: &Acknowledged) -> AcknowledgedWarning {
+        AcknowledgedWarning {
+            warning: Problem::of(&acknowledged.warning),
+            reason: acknowledged.reason.clone(),
+        }
+    }
+}
 
 /// What follows from one snapshot.
 pub(super) struct Configuration {
@@ -36,6 +56,7 @@ pub(super) struct Configuration {
     stable_period: Range<i64>,
     /// What `check` reports, and what only a running engine does, such as a port that cannot be bound.
     pub(super) problems: Vec<Problem>,
+    pub(super) acknowledged: Vec<AcknowledgedWarning>,
     pub(super) explainer: Explainer,
 }
 
@@ -56,6 +77,7 @@ impl Configuration {
         if engine.source != Source::Files {
             offline::remove_those_of_other_controllers(store, &mut found);
         }
+        let acknowledged = acknowledged::take(&mut found, store, resolved);
         let mut problems = problems::of(&found);
         if engine.source == Source::Files {
             problems::mark_missing_classes(&mut problems);
@@ -71,6 +93,7 @@ impl Configuration {
             certificates: certificates::summaries(&listeners, now),
             stable_period: certificates::stable_period(&listeners, now),
             problems,
+            acknowledged: acknowledged.iter().map(AcknowledgedWarning::new).collect(),
             explainer: Explainer::new(model).for_engine(engine),
             snapshot,
         }

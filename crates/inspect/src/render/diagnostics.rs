@@ -8,6 +8,7 @@ use portcullis_telemetry::escape;
 use serde_json::{Value, json};
 
 use super::Paint;
+use crate::acknowledged::Acknowledged;
 
 /// Renders diagnostics as text: message, position, object, field and hint.
 pub fn diagnostics_text(diagnostics: &[Diagnostic], paint: Paint) -> String {
@@ -26,14 +27,30 @@ fn write_one(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
         Severity::Info => paint.info(label),
     };
     let _ = writeln!(text, "{label}: {}", paint.strong(&diagnostic.message));
+    write_location(text, diagnostic, paint);
+    if !diagnostic.hint().is_empty() {
+        let _ = writeln!(text, "  {}: {}", paint.hint("hint"), escape::line(diagnostic.hint()));
+    }
+}
+
+/// Renders acknowledged warnings as text, each with its reason in place of the hint.
+pub(crate) fn acknowledged_text(acknowledged: &[Acknowledged], paint: Paint) -> String {
+    let mut text = String::new();
+    for Acknowledged { warning, reason } in acknowledged {
+        let label = paint.faint(format!("acknowledged[{}]", warning.rule.code));
+        let _ = writeln!(text, "{label}: {}", escape::line(&warning.message));
+        write_location(&mut text, warning, paint);
+        let _ = writeln!(text, "  {}: {}", paint.faint("reason"), escape::line(reason));
+    }
+    text
+}
+
+fn write_location(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
     let place = diagnostic.position.as_ref().map(ToString::to_string);
     let path = (!diagnostic.path.is_root()).then(|| diagnostic.path.to_string());
     let location: Vec<String> = [place, diagnostic.subject(), path].into_iter().flatten().collect();
     if !location.is_empty() {
         let _ = writeln!(text, "  {} {}", paint.faint("-->"), escape::line(&location.join("  ")));
-    }
-    if !diagnostic.hint().is_empty() {
-        let _ = writeln!(text, "  {}: {}", paint.hint("hint"), escape::line(diagnostic.hint()));
     }
 }
 
@@ -56,6 +73,26 @@ pub fn tally(diagnostics: &[Diagnostic]) -> String {
 /// Renders diagnostics as JSON.
 pub fn diagnostics_json(diagnostics: &[Diagnostic]) -> Value {
     json!({ "diagnostics": diagnostics.iter().map(one_json).collect::<Vec<_>>() })
+}
+
+/// Like [`diagnostics_json`], with the key `acknowledged` if there are such warnings.
+pub(crate) fn json_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: &[Acknowledged]) -> Value {
+    let mut entries = Vec::new();
+    for Acknowledged { warning, reason } in acknowledged {
+        let mut entry = one_json(warning);
+        if let Some(fields) = entry.as_object_mut() {
+            fields.insert("reason".to_owned(), reason.as_str().into());
+        }
+        entries.push(entry);
+    }
+
+    let mut output = diagnostics_json(diagnostics);
+    if let Some(fields) = output.as_object_mut()
+        && !entries.is_empty()
+    {
+        fields.insert("acknowledged".to_owned(), entries.into());
+    }
+    output
 }
 
 fn one_json(diagnostic: &Diagnostic) -> Value {

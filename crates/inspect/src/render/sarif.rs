@@ -7,17 +7,35 @@ use std::path::Path;
 use portcullis_api::{Diagnostic, Rule, Severity};
 use serde_json::{Value, json};
 
+use crate::acknowledged::Acknowledged;
+
 /// One run of `check` as a SARIF log.
 pub fn sarif(diagnostics: &[Diagnostic]) -> Value {
-    let rules: BTreeMap<&str, &Rule> = diagnostics.iter().map(|d| (d.rule.code, d.rule)).collect();
+    sarif_with_acknowledged(diagnostics, &[])
+}
+
+/// Like [`sarif`], with each acknowledged warning as a suppressed result (SARIF §3.35).
+pub(crate) fn sarif_with_acknowledged(diagnostics: &[Diagnostic], acknowledged: &[Acknowledged]) -> Value {
+    let all = diagnostics.iter().chain(acknowledged.iter().map(|entry| &entry.warning));
+    let rules: BTreeMap<&str, &Rule> =
+        all.map(|diagnostic| (diagnostic.rule.code, diagnostic.rule)).collect();
     let rule_indexes: BTreeMap<&str, usize> =
         rules.keys().enumerate().map(|(index, code)| (*code, index)).collect();
-    let results: Vec<Value> = diagnostics
-        .iter()
-        .map(|diagnostic| {
-            result(diagnostic, rule_indexes.get(diagnostic.rule.code).copied().unwrap_or_default())
-        })
-        .collect();
+    let indexed_result = |diagnostic: &Diagnostic| {
+        result(diagnostic, rule_indexes.get(diagnostic.rule.code).copied().unwrap_or_default())
+    };
+
+    let mut results: Vec<Value> = diagnostics.iter().map(indexed_result).collect();
+    for Acknowledged { warning, reason } in acknowledged {
+        let mut suppressed = indexed_result(warning);
+        if let Some(fields) = suppressed.as_object_mut() {
+            fields.insert("suppressions".to_owned(), json!([{"kind": "inSource", "justification": reason}]));
+            // Not every code host reads suppressions.
+            fields.insert("level".to_owned(), level(Severity::Info).into());
+        }
+        results.push(suppressed);
+    }
+
     json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
         "version": "2.1.0",

@@ -1,16 +1,16 @@
 //! The objects behind a reference to an application or an authorization service.
 
-use portcullis_controller_core::FatalError;
+use portcullis_controller_core::{FatalError, acknowledgements};
 use serde_json::{Value, json};
 
-use super::fields::Fields;
+use super::fields::{Fields, annotation};
 use super::folder::{Folder, in_namespace_of};
 use super::manifest::{Manifest, ObjectId};
 use super::removal::referents_of;
 use super::scope::Scope;
 use super::yaml_edit::parse;
 use crate::init::BackendAddress;
-use crate::init::backend_manifests::{self, H2C};
+use crate::init::backend_manifests::{self, H2C, INSECURE_ACKNOWLEDGEMENT};
 
 const SERVICE: &str = "Service";
 const SLICE: &str = "EndpointSlice";
@@ -82,6 +82,12 @@ fn copy_address(new: &Manifest, old: &mut Value) {
     };
     for field in fields {
         old.assign(field, new.value.at(field).clone());
+    }
+
+    // An acknowledgement that the user has written stays, whatever the address.
+    let acknowledgement = annotation(acknowledgements::ANNOTATION);
+    if old.text(&acknowledgement).is_none_or(|text| text == INSECURE_ACKNOWLEDGEMENT) {
+        old.assign(&acknowledgement, new.value.at(&acknowledgement).clone());
     }
 }
 

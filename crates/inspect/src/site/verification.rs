@@ -68,7 +68,10 @@ impl Served {
     pub(super) fn gateway_warnings(&self, site: &Scope<'_>) -> impl Iterator<Item = String> {
         let gateway = ObjectKey::new(Kind::Gateway, site.id.namespace.as_str(), site.id.name.as_str());
         let own = self.diagnostics.iter().filter(move |found| found.object.as_ref() == Some(&gateway));
-        own.filter(|found| found.severity() == Severity::Warning).map(|found| found.message.clone())
+        let warnings = own.filter(|found| found.severity() == Severity::Warning);
+        warnings
+            .filter(|found| !self.configuration.offline().acknowledges(found))
+            .map(|found| found.message.clone())
     }
 
     fn aliases(&self) -> &path_aliases::Findings {
@@ -86,7 +89,9 @@ impl Served {
             let gateway = &bypass.protected.gateway;
             *gateway.namespace == site.id.namespace && *gateway.name == site.id.name
         };
-        self.aliases().bypasses.iter().filter(is_own).map(Bypass::to_string).chain(self.unsearched())
+        let is_open = |bypass: &&Bypass| !self.configuration.offline().acknowledges(&bypass.warning());
+        let bypasses = self.aliases().bypasses.iter().filter(is_own).filter(is_open);
+        bypasses.map(Bypass::to_string).chain(self.unsearched())
     }
 
     /// A sentence for each bypass that `before` does not have. One by a rewrite within a site fails the change. One between

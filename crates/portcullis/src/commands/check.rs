@@ -7,7 +7,7 @@ use portcullis_api::Severity;
 use portcullis_controller::FatalError;
 use portcullis_inspect::Rendered;
 use portcullis_inspect::check::Report;
-use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
+use portcullis_inspect::render::Paint;
 
 use crate::exit::Outcome;
 use crate::options::{PathOptions, ResolutionOptions, values};
@@ -37,7 +37,7 @@ pub(crate) struct Check {
     /// Also print notes (informational findings) in text output
     #[arg(long)]
     notes: bool,
-    /// Fail on warnings too, and with --for cluster on what has not been rendered
+    /// Fail on warnings too, unless their objects acknowledge them, and with --for cluster on what has not been rendered
     #[arg(long)]
     strict: bool,
     /// Validate for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
@@ -75,8 +75,8 @@ impl Check {
         let report = self.report()?;
         match self.output {
             Format::Text => output::print(&report.text(self.notes, Paint::stdout()))?,
-            Format::Json => output::print_json(&diagnostics_json(&report.diagnostics))?,
-            Format::Sarif => output::print_json(&sarif(&report.diagnostics))?,
+            Format::Json => output::print_json(&report.json())?,
+            Format::Sarif => output::print_json(&report.sarif())?,
         }
         let failing = if self.strict { Severity::Warning } else { Severity::Error };
         Ok(if report.diagnostics.iter().any(|found| found.severity() >= failing) {

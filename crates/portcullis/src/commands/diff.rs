@@ -80,6 +80,7 @@ enum FailOn {
     Added,
     MayChange,
     NotCompared,
+    Acknowledged,
 }
 
 impl FailOn {
@@ -93,6 +94,7 @@ impl FailOn {
             FailOn::Added => diff.has(Group::Added),
             FailOn::MayChange => diff.is_incomplete(),
             FailOn::NotCompared => diff.has_uncompared_input(),
+            FailOn::Acknowledged => diff.has_new_acknowledgement(),
         }
     }
 }

@@ -28,6 +28,28 @@ fn initialized(options: &str) -> Option<Sites> {
 }
 
 #[test]
+fn an_unverified_application_is_acknowledged_for_as_long_as_it_is_unverified() {
+    let Some(sites) = initialized("") else { return };
+    let summary = || {
+        sites.ok(
+            "portcullis check --strict gateway | tail -n 1; portcullis check --strict gateway > /dev/null",
+        )
+    };
+    sites.ok("site set a.example.com --to https://nas.internal");
+    let verified = sites.manifests();
+
+    let output = sites.ok("site set a.example.com --to https://nas.internal --backend-insecure");
+    assert!(output.contains("warning[PC0519]"), "{output}");
+    assert!(summary().ends_with(": nothing to report; 1 acknowledged warning\n"));
+
+    sites.ok("site set a.example.com --to https://nas.internal");
+    assert_eq!(sites.manifests(), verified);
+
+    sites.ok("site add b.example.com --to https://other.internal --backend-insecure");
+    assert!(summary().ends_with(": nothing to report; 1 acknowledged warning\n"));
+}
+
+#[test]
 fn options_combine_in_any_order_can_be_repeated_and_leave_nothing_behind() {
     let Some(sites) = initialized("") else { return };
     let unquoted = || format!("{:#?}", sites.manifests()).replace("\\\"", "");

@@ -1,0 +1,98 @@
+//! Warnings that an object's author has accepted, in the annotation `portcullis.dev/acknowledge`.
+//!
+//! Each line of the annotation has a warning's code and a reason, as in `PC0519: the NAS has a self-signed certificate`.
+
+use std::ops::RangeInclusive;
+
+use portcullis_api::{Diagnostic, Object, ObjectKey, Rule, Severity};
+use portcullis_resolve::{Resolved, Status};
+use portcullis_store::Store;
+
+/// The name of the annotation.
+pub const ANNOTATION: &str = "portcullis.dev/acknowledge";
+
+/// The warning about a mistake in the annotation.
+pub const INVALID_CODE: &str = "PC0780";
+
+/// The warnings about something that has happened to a running gateway, which nobody has chosen.
+const INCIDENTS: [RangeInclusive<&str>; 5] =
+    ["PC0370"..="PC0372", "PC0625"..="PC0625", "PC0710"..="PC0711", "PC0731"..="PC0732", "PC0750"..="PC0759"];
+
+/// The warnings on the object that harms another namespace. Other such warnings are on the object that is harmed.
+const HARMING_OTHERS: [&str; 2] = ["PC0743", "PC0802"];
+
+/// The warnings on a policy that takes away the settings of a wider one, which may be the Gateway owner's.
+const REPLACING_POLICIES: [&str; 2] = ["PC0461", "PC0483"];
+
+/// One line of the annotation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Acknowledgement<'o> {
+    /// The text before the colon, which need not be a known code.
+    pub code: &'o str,
+    /// The text after the colon. A line without a reason acknowledges nothing.
+    pub reason: &'o str,
+}
+
+/// Why a diagnostic cannot be acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    /// Only warnings can be acknowledged.
+    #[error("it is not a warning")]
+    NoWarning,
+    /// The warning reports a failure, not a choice.
+    #[error("it reports a failure, not a choice")]
+    Incident,
+    /// Another namespace bears the consequences.
+    #[error("another namespace bears the consequences")]
+    OtherNamespace,
+}
+
+/// The lines of an object's annotation, without empty lines and comments.
+pub fn written_on(object: &Object) -> impl Iterator<Item = Acknowledgement<'_>> {
+    let annotations = object.metadata().annotations.as_ref();
+    let text = annotations.and_then(|annotations| annotations.get(ANNOTATION));
+    let lines = text.into_iter().flat_map(|text| text.lines()).map(str::trim);
+
+    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(|line| {
+        let (code, reason) = line.split_once(':').unwrap_or((line, ""));
+        Acknowledgement { code: code.trim(), reason: reason.trim() }
+    })
+}
+
+/// What keeps an object from acknowledging a rule's diagnostics, if anything.
+#[must_use]
+pub fn obstacle(rule: &Rule, object: &ObjectKey, resolved: &Resolved) -> Option<Obstacle> {
+    if rule.severity != Severity::Warning {
+        return Some(Obstacle::NoWarning);
+    }
+    if rule.code == INVALID_CODE || INCIDENTS.iter().any(|codes| codes.contains(&rule.code)) {
+        return Some(Obstacle::Incident);
+    }
+    if HARMING_OTHERS.contains(&rule.code) {
+        return Some(Obstacle::OtherNamespace);
+    }
+    if REPLACING_POLICIES.contains(&rule.code) && applies_to_foreign_gateway(object, resolved) {
+        return Some(Obstacle::OtherNamespace);
+    }
+    None
+}
+
+fn applies_to_foreign_gateway(policy: &ObjectKey, resolved: &Resolved) -> bool {
+    let Some(Status::Policy(status)) = resolved.statuses.get(policy).map(AsRef::as_ref) else { return false };
+    let mut namespaces =
+        status.ancestors.iter().filter_map(|ancestor| ancestor.ancestor_ref.namespace.as_ref());
+    namespaces.any(|namespace| namespace.as_str() != &*policy.namespace)
+}
+
+/// The reason with which a diagnostic's object acknowledges it. `None` unless the diagnostic is validly acknowledged.
+#[must_use]
+pub fn reason<'s>(diagnostic: &Diagnostic, store: &'s Store, resolved: &Resolved) -> Option<&'s str> {
+    let key = diagnostic.object.as_ref()?;
+    let mut lines = written_on(store.get(key)?);
+    let line = lines.find(|line| line.code == diagnostic.rule.code && !line.reason.is_empty())?;
+
+    if obstacle(diagnostic.rule, key, resolved).is_some() {
+        return None;
+    }
+    Some(line.reason)
+}

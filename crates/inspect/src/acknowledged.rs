@@ -1,0 +1,24 @@
+//! Sets apart the warnings that their objects acknowledge.
+
+use portcullis_api::Diagnostic;
+use portcullis_controller_core::acknowledgements;
+use portcullis_resolve::Resolved;
+use portcullis_store::Store;
+
+/// A warning that its object acknowledges.
+#[derive(Clone, Debug)]
+pub(crate) struct Acknowledged {
+    pub(crate) warning: Diagnostic,
+    pub(crate) reason: String,
+}
+
+/// Removes the acknowledged warnings from `found`, and returns them.
+pub(crate) fn take(found: &mut Vec<Diagnostic>, store: &Store, resolved: &Resolved) -> Vec<Acknowledged> {
+    let mut acknowledged = Vec::new();
+    found.retain(|diagnostic| {
+        let Some(reason) = acknowledgements::reason(diagnostic, store, resolved) else { return true };
+        acknowledged.push(Acknowledged { warning: diagnostic.clone(), reason: reason.to_owned() });
+        false
+    });
+    acknowledged
+}

@@ -1,0 +1,168 @@
+//! Input without any object, which is often the configuration of another proxy.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use portcullis_api::{Diagnostic, FieldPath, Position, Severity};
+use portcullis_files::rules::{NO_FILES, NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_CHECKED, NOT_YAML};
+
+use crate::lint::NO_OBJECTS;
+
+/// How many files are examined, and how much of each, in bytes.
+const MAX_FILES: usize = 32;
+const MAX_BYTES: u64 = 64 * 1024;
+
+const COMING_FROM: &str = "docs/start/coming-from.md";
+
+struct OtherProxy {
+    name: &'static str,
+    /// What the name of its usual file begins with, in lower case.
+    file_name: &'static str,
+    /// What lines of its configuration begin with, and those of the others do not.
+    keywords: &'static [&'static str],
+    /// The page of the manual for its users.
+    page: &'static str,
+}
+
+const OTHER_PROXIES: [OtherProxy; 6] = [
+    OtherProxy {
+        name: "nginx",
+        file_name: "nginx.conf",
+        keywords: &["server_name ", "location ", "proxy_pass ", "worker_processes ", "server {"],
+        page: COMING_FROM,
+    },
+    OtherProxy {
+        name: "Caddy",
+        file_name: "caddyfile",
+        keywords: &["reverse_proxy ", "file_server", "php_fastcgi "],
+        page: COMING_FROM,
+    },
+    OtherProxy {
+        name: "Traefik",
+        file_name: "traefik.",
+        keywords: &["entryPoints:", "routers:", "[entryPoints", "[http.routers"],
+        page: COMING_FROM,
+    },
+    OtherProxy {
+        name: "HAProxy",
+        file_name: "haproxy.cfg",
+        keywords: &["frontend ", "default_backend ", "use_backend "],
+        page: COMING_FROM,
+    },
+    OtherProxy {
+        name: "Apache httpd",
+        file_name: "httpd.conf",
+        keywords: &["<VirtualHost", "ProxyPass "],
+        page: COMING_FROM,
+    },
+    OtherProxy {
+        name: "Envoy",
+        file_name: "envoy.",
+        keywords: &["static_resources:"],
+        page: "docs/tasks/envoy.md",
+    },
+];
+
+/// The warning for an input that has no object. `found` has the input's other diagnostics.
+///
+/// `None` if another diagnostic already explains that, unless the input is another proxy's configuration.
+pub(super) fn warning(found: &[Diagnostic]) -> Option<Diagnostic> {
+    for file in unread_files(found).into_iter().take(MAX_FILES) {
+        let Some(proxy) = recognize(&file) else { continue };
+
+        let message =
+            format!("this looks like a configuration of {}, but Portcullis reads manifests", proxy.name);
+        let hint = format!("see {}/blob/main/{}", env!("CARGO_PKG_REPOSITORY"), proxy.page);
+        let position = Position { file: file.into(), line: 1, column: 1 };
+        return Some(Diagnostic::new(&NO_OBJECTS, FieldPath::ROOT, message).with_hint(hint).at(position));
+    }
+
+    let explains = |found: &Diagnostic| found.severity() > Severity::Info || *found.rule == NOT_CHECKED;
+    if found.iter().any(explains) {
+        return None;
+    }
+    Some(Diagnostic::new(&NO_OBJECTS, FieldPath::ROOT, "the input has no object that Portcullis reads"))
+}
+
+/// The files that are no manifests, and those in a directory without manifests.
+fn unread_files(found: &[Diagnostic]) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for diagnostic in found {
+        let Some(position) = &diagnostic.position else { continue };
+        if [&NOT_A_MANIFEST, &NOT_AN_OBJECT, &NOT_YAML].contains(&diagnostic.rule) {
+            files.push(position.file.to_path_buf());
+        } else if *diagnostic.rule == NO_FILES {
+            let entries = fs::read_dir(&*position.file).into_iter().flatten().flatten();
+            files.extend(entries.map(|entry| entry.path()));
+        }
+    }
+
+    // Reading a pipe again would wait for ever.
+    files.retain(|file| file.is_file());
+    files.sort();
+    files.dedup();
+    files
+}
+
+fn recognize(file: &Path) -> Option<&'static OtherProxy> {
+    let file_name = file.file_name()?.to_string_lossy().to_lowercase();
+    if let Some(proxy) = OTHER_PROXIES.iter().find(|proxy| file_name.starts_with(proxy.file_name)) {
+        return Some(proxy);
+    }
+
+    let mut bytes = Vec::new();
+    File::open(file).ok()?.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    let has_keyword = |keyword: &&str| {
+        text.lines().any(|line| line.trim_start_matches([' ', '\t', '\u{feff}']).starts_with(keyword))
+    };
+    OTHER_PROXIES.iter().find(|proxy| proxy.keywords.iter().any(has_keyword))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::Report;
+    use crate::offline::ServingOptions;
+
+    fn warnings(path: PathBuf) -> Vec<String> {
+        let report = Report::for_files(&[path], false, ServingOptions::default());
+        let found = report.diagnostics.into_iter().filter(|found| *found.rule == NO_OBJECTS);
+        found.map(|found| found.message).collect()
+    }
+
+    fn looks_like(name: &str) -> Vec<String> {
+        vec![format!("this looks like a configuration of {name}, but Portcullis reads manifests")]
+    }
+
+    #[test]
+    fn input_without_an_object_is_a_warning_that_names_another_proxy() {
+        let nothing = || vec!["the input has no object that Portcullis reads".to_owned()];
+        for (name, text, expected) in [
+            ("default", "\u{feff}server {\r\n  listen 80;\r\n}\r\n", looks_like("nginx")),
+            ("Caddyfile", "a.test {\n  respond hello\n}\n", looks_like("Caddy")),
+            ("site", "a.test {\n\treverse_proxy :3000\n}\n", looks_like("Caddy")),
+            ("dynamic.yml", "http:\n  routers:\n    a: {}\n", looks_like("Traefik")),
+            ("dynamic.toml", "[http.routers.a]\nrule = \"x\"\n", looks_like("Traefik")),
+            ("lb.cfg", "frontend a\n  bind :80\n", looks_like("HAProxy")),
+            ("site.conf", "<VirtualHost *:80>\n</VirtualHost>\n", looks_like("Apache httpd")),
+            ("front.yaml", "static_resources:\n  listeners: []\n", looks_like("Envoy")),
+            ("empty.yaml", "", nothing()),
+            ("app.yaml", "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}}", nothing()),
+            ("broken.yaml", "{apiVersion: v1, kind: Service", Vec::new()),
+            ("traefik.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: a}}", Vec::new()),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            fs::write(folder.path().join(name), text).unwrap();
+            assert_eq!(warnings(folder.path().join(name)), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_directory_of_another_proxy_is_recognized_too() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("nginx.conf"), "events {}\n").unwrap();
+        assert_eq!(warnings(folder.path().to_owned()), looks_like("nginx"));
+    }
+}

@@ -1,0 +1,58 @@
+//! Lines of `portcullis.dev/acknowledge` that acknowledge nothing.
+
+use std::collections::BTreeSet;
+
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Rule};
+use portcullis_controller_core::acknowledgements::{self, ANNOTATION, Acknowledgement};
+use portcullis_resolve::Resolved;
+use portcullis_store::Store;
+
+use super::rules::{ACKNOWLEDGEMENT_INVALID, ACKNOWLEDGEMENT_UNUSED};
+
+/// The most characters of a line that a message repeats.
+const MAX_QUOTED_CHARS: usize = 40;
+
+/// `rules` has all rules, and `found` all other diagnostics of the configuration.
+pub(crate) fn lint(
+    store: &Store,
+    resolved: &Resolved,
+    rules: &[&Rule],
+    found: &[Diagnostic],
+) -> Vec<Diagnostic> {
+    let present: BTreeSet<(&ObjectKey, &str)> =
+        found.iter().filter_map(|found| Some((found.object.as_ref()?, found.rule.code))).collect();
+    let path = FieldPath::of("metadata").field("annotations").key(ANNOTATION);
+
+    let mut findings = Vec::new();
+    for object in store.objects() {
+        for line in acknowledgements::written_on(object) {
+            let key = object.key();
+            if let Some(message) = mistake(line, &key, resolved, rules) {
+                findings.push(Diagnostic::new(&ACKNOWLEDGEMENT_INVALID, path.clone(), message).about(key));
+            } else if !present.contains(&(&key, line.code)) {
+                let message = format!("{} is acknowledged, but the object has no such warning", line.code);
+                findings.push(Diagnostic::new(&ACKNOWLEDGEMENT_UNUSED, path.clone(), message).about(key));
+            }
+        }
+    }
+    findings
+}
+
+fn mistake(
+    line: Acknowledgement<'_>,
+    object: &ObjectKey,
+    resolved: &Resolved,
+    rules: &[&Rule],
+) -> Option<String> {
+    let Some(rule) = rules.iter().find(|rule| rule.code == line.code) else {
+        let quoted: String = line.code.chars().take(MAX_QUOTED_CHARS).collect();
+        return Some(format!("{quoted:?} is not the code of a warning"));
+    };
+    if let Some(obstacle) = acknowledgements::obstacle(rule, object, resolved) {
+        return Some(format!("{} cannot be acknowledged: {obstacle}", rule.code));
+    }
+    if line.reason.is_empty() {
+        return Some(format!("the acknowledgement of {} has no reason", rule.code));
+    }
+    None
+}
