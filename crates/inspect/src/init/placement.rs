@@ -94,6 +94,18 @@ fn starts_with(file: &Path, header: &str) -> bool {
     fs::read_to_string(file).is_ok_and(|text| text.starts_with(header))
 }
 
+/// The name by which `site` knows the site that serves this host.
+fn first_name<'o>(objects: &'o [Object], host: &'o str) -> &'o str {
+    for gateway in gateways(objects) {
+        let names: Vec<&str> =
+            gateway.spec.listeners.iter().filter_map(|it| it.hostname.as_deref()).collect();
+        if names.contains(&host) {
+            return names.first().copied().unwrap_or(host);
+        }
+    }
+    host
+}
+
 fn gateways(objects: &[Object]) -> impl Iterator<Item = &portcullis_api::gateway::Gateway> {
     objects
         .iter()
@@ -114,11 +126,12 @@ impl Placement {
         let listeners = gateways(objects).flat_map(|gateway| &gateway.spec.listeners);
         let served: BTreeSet<&str> = listeners.filter_map(|listener| listener.hostname.as_deref()).collect();
         if let Some(host) = site.hosts().find(|host| served.contains(host.as_str())) {
+            let command = site_command(root, &format!("set {} --help", first_name(objects, host.as_str())));
             return Err(FatalError::new(format!(
                 "{} serves {host} already; nothing was written",
                 root.display()
             ))
-            .hint(format!("to change that site: {}", site_command(root, &format!("set {host} --help")))));
+            .hint(format!("to change that site: {command}")));
         }
         let keys: Vec<ObjectKey> = objects.iter().map(Object::key).collect();
         let of_gateway = gateways(objects).next().map(|gateway| gateway.spec.gateway_class_name.as_str());

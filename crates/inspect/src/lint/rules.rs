@@ -30,7 +30,7 @@ rules! {
     REQUESTS_NOT_SEARCHED = "PC0704" Warning: "too many or too complex matches to tell whether a rule takes requests from a protected one",
         "start the host's regular expressions with distinct literal text, or give its rules the same protections";
     AUTH_PREFIX_WITHOUT_SLASH = "PC0705" Warning: "the path prefix for Authelia lacks its trailing slash, so a request's path can choose the host whose access rules apply",
-        "add the slash to the path, or repeat site set --forward-auth with the same URL";
+        "add the slash to the path; for a site, repeat site set --forward-auth with a URL that ends in /*";
     CERTIFICATE_EXPIRED = CERTIFICATE_EXPIRED_CODE Warning: "a certificate that has expired",
         "renew it: it is still served, and clients will reject it";
     CERTIFICATE_EXPIRES_SOON = CERTIFICATE_EXPIRES_SOON_CODE Warning: "a certificate that expires soon",

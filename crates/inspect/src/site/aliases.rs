@@ -7,6 +7,7 @@ use super::certificates;
 use super::fields::Fields;
 use super::folder::free_name;
 use super::listener_certificate::{DNS_PROVIDER, ListenerCertificate};
+use super::logins::{self, Login};
 use super::manifest::{GATEWAY, Manifest, PARENTS, TARGETS};
 use super::scope::{LISTENERS, Scope, hosts};
 use super::www;
@@ -60,6 +61,10 @@ pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalErr
         if route.value.items(HOSTNAMES).iter().any(|name| *name == *site.host) {
             site.update(&route.id, |route| route.push(HOSTNAMES, alias.as_str().into()))?;
         }
+    }
+
+    if matches!(Login::Oidc.current(site), Ok(Some(_))) {
+        site.notes.push(logins::registration_note(alias.as_str()));
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 pub(super) use self::id_token::{GroupsClaim, ID_TOKEN_PROVIDER, IdTokenCheck, set_id_token_check};
 use self::providers::Provider;
+use super::aliases;
 use super::edits::{ForwardAuth, Oidc};
 use super::fields::{Fields, annotation};
 use super::manifest::{Manifest, RULES, SECRET, SECURITY_POLICY};
@@ -19,6 +20,9 @@ use super::{access, backends};
 
 /// The default, `/logout`, is a path of many applications.
 const LOGOUT_PATH: &str = "/oauth2/logout";
+
+/// The endpoint of Authelia that takes the request's path from the rest of its own.
+const AUTHELIA_EXT_AUTHZ: &str = "/api/authz/ext-authz";
 
 const EVERYONE_NOTE: &str = "everyone whom the provider logs in is let in, unless you add --oidc-allow";
 
@@ -147,8 +151,9 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
         &[("client-secret", &oidc.client_secret)],
     )?;
 
-    let callback = format!("https://{}/oauth2/callback", site.host);
-    site.notes.push(format!("register the redirect URI {callback}, with the port if browsers use one"));
+    for name in [site.host.clone()].into_iter().chain(aliases::names(site)) {
+        site.notes.push(registration_note(&name));
+    }
     if provider.needs_offline_scope() {
         site.notes.push(
             "allow the client the scope offline_access and refresh tokens, which keep users logged in"
@@ -159,6 +164,26 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
 
     Login::Oidc.store(site, settings)?;
     set_id_token_check(site, check)
+}
+
+/// What the user must register at the provider for one of the site's names.
+pub(super) fn registration_note(name: &str) -> String {
+    format!(
+        "register the redirect URI https://{name}/oauth2/callback and the post-logout URI https://{name}/, \
+         with the port if browsers use one"
+    )
+}
+
+/// Fails for a check from which Authelia could not tell the request's host and path.
+fn refuse_incomplete_authelia_path(target: &str) -> Result<(), FatalError> {
+    let Some((base, rest)) = target.split_once(AUTHELIA_EXT_AUTHZ) else { return Ok(()) };
+    if !matches!(rest, "" | "/" | "*") {
+        return Ok(());
+    }
+    Err(FatalError::usage(format!("with {target}, Authelia would judge a request by the wrong access rules"))
+        .hint(format!(
+            "end the URL with {base}/api/authz/forward-auth, or with {base}{AUTHELIA_EXT_AUTHZ}/*"
+        )))
 }
 
 /// Matches a browser's requests other than navigations. They cannot show a login page, and each login that they started
@@ -172,6 +197,8 @@ fn deny_redirect() -> Value {
 }
 
 pub(super) fn set_forward_auth(site: &mut Scope<'_>, auth: &ForwardAuth) -> Result<(), FatalError> {
+    refuse_incomplete_authelia_path(&auth.target)?;
+
     let current = Login::ForwardAuth.current(site)?;
     let kept = current
         .as_ref()

@@ -11,6 +11,7 @@ use super::path_policies::keeping_paths_protected;
 use super::path_settings::PathSettings;
 use super::scope::Scope;
 use super::settings::SitePath;
+use super::trusted_proxies;
 
 /// The paths that single sign-on responds to itself.
 const OIDC_PATHS: [&str; 2] = ["/oauth2/callback", "/oauth2/logout"];
@@ -132,6 +133,12 @@ pub(super) fn set_no_login_from(site: &mut Scope<'_>, networks: &[IpNet]) -> Res
     if let Some(network) = networks.iter().find(|network| network.prefix_len() == 0) {
         return Err(FatalError::usage(format!("{network} would let everyone skip the login"))
             .hint("name your own networks, or remove the login with `site unset`"));
+    }
+    if let Some(proxy) = trusted_proxies::overlapping(site.folder, networks) {
+        site.notes.push(format!(
+            "--no-login-from overlaps the trusted proxies {proxy}: a request that such a proxy sends without \
+             X-Forwarded-For skips the login"
+        ));
     }
     access::update_rules(site, |rules| rules.no_login_from = networks.iter().map(IpNet::trunc).collect())
 }

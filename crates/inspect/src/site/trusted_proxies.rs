@@ -30,6 +30,17 @@ pub(super) fn of(folder: &Folder) -> Option<String> {
     (!networks.is_empty()).then(|| networks.join(", "))
 }
 
+fn current(folder: &Folder) -> impl Iterator<Item = IpNet> {
+    let listed = folder.get(&id()).into_iter().flat_map(|policy| policy.value.items(NETWORKS));
+    listed.filter_map(|network| network.as_str()?.parse().ok())
+}
+
+/// The first network of trusted proxies that has an address in common with these networks.
+pub(super) fn overlapping(folder: &Folder, networks: &[IpNet]) -> Option<IpNet> {
+    current(folder)
+        .find(|proxies| networks.iter().any(|other| other.contains(proxies) || proxies.contains(other)))
+}
+
 /// Replaces the networks. Without any, the policy is removed, unless the user has added to it.
 pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalError> {
     if let Some(everyone) = networks.iter().find(|network| network.prefix_len() == 0) {
@@ -53,9 +64,7 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
 
 /// A proxy that is no longer trusted is the client, so an allow list that has its address would admit everyone behind it.
 fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
-    let listed = folder.get(&id()).into_iter().flat_map(|policy| policy.value.items(NETWORKS));
-    let current = listed.filter_map(|network| network.as_str()?.parse::<IpNet>().ok());
-    for removed in current.filter(|network| !kept.iter().any(|other| other.contains(network))) {
+    for removed in current(folder).filter(|network| !kept.iter().any(|other| other.contains(network))) {
         let overlaps = |allowed: &IpNet| allowed.contains(&removed) || removed.contains(allowed);
         if let Some(policy) =
             folder.of_kind(SECURITY_POLICY).find(|policy| privileged_networks(policy).iter().any(overlaps))

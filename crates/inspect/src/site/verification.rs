@@ -23,7 +23,7 @@ use crate::lint::{distinct_ports, lint_open_listeners};
 use crate::offline::Offline;
 use crate::trace::{Detail, Explainer, RequestQuery};
 
-const BYPASS_HINT: &str = "both lead to the same path of an application: change the --password of both in one command, or do without --strip-prefix";
+const BYPASS_HINT: &str = "both lead to the same path of an application: give both the same --password, --allow and --no-login in one command, or do without --strip-prefix";
 
 /// What a path without the login lacks: the login itself, the rules about users, and the requirement to have them.
 const LOGIN_CATEGORIES: [ProtectionCategory; 4] = [

@@ -107,6 +107,10 @@ pub(in crate::site) fn set_id_token_check(
         jwt = json!({"providers": [provider(policy.value.at(JWT).at("/providers/0"), &oidc)]});
         site.notes.retain(|note| note != EVERYONE_NOTE);
     }
+    if check == IdTokenCheck::ClaimsWithGroups && Provider::of(&oidc) == Provider::Google {
+        return Err(FatalError::usage("Google's ID tokens have no groups, so no member would get in")
+            .hint("give --oidc-allow addresses, or a domain such as @example.com"));
+    }
 
     site.update(&policy.id, |policy| {
         policy.set(OIDC, oidc);

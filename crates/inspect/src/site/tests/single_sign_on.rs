@@ -126,3 +126,17 @@ fn the_check_of_the_id_token_needs_a_login_and_never_joins_the_users_own_jwt() {
     sites.set_issuer(KEYCLOAK, "wiki");
     assert_eq!(sites.access_spec()["jwt"]["providers"][0]["name"], "own");
 }
+
+#[test]
+fn groups_are_refused_for_google_whichever_is_set_first() {
+    let sites = Sites::new();
+    sites.set_issuer(GOOGLE, "wiki");
+    assert!(sites.admit(GROUP).unwrap_err().starts_with("Google's ID tokens have no groups"));
+
+    sites.set_issuer(GENERIC, "wiki");
+    sites.admit(GROUP).unwrap();
+    let oidc = Oidc { issuer: GOOGLE.into(), client_id: "wiki".into(), client_secret: "s".into() };
+    assert!(
+        sites.change(&[Edit::Oidc(Some(oidc))]).unwrap_err().starts_with("Google's ID tokens have no groups")
+    );
+}

@@ -93,3 +93,28 @@ fn the_example_of_the_manual_passes_the_strict_check_and_a_second_site_for_its_a
     let (code, output) = sites.shell("portcullis check --strict gateway");
     assert_eq!((code, output.contains("PC0748")), (1, true), "{output}");
 }
+
+#[test]
+fn site_says_what_a_login_needs_and_refuses_a_check_that_authelia_would_misread() {
+    let Some(sites) = Sites::new(Engine::Native) else { return };
+    sites.ok("site trusted-proxies 10.0.0.9");
+    let login = "--oidc https://id.localhost --oidc-client-id a --no-login-from 10.0.0.0/24";
+    let added = sites.ok(&format!("echo secret | site add a.localhost --to 1 --alias b.localhost {login}"));
+    for note in [
+        "https://a.localhost/oauth2/callback",
+        "https://b.localhost/oauth2/callback",
+        "trusted proxies 10.0.0.9",
+    ] {
+        assert_eq!(added.matches(note).count(), 1, "{note}: {added}");
+    }
+    assert!(
+        sites.ok("site set a.localhost --alias c.localhost").contains("https://c.localhost/oauth2/callback")
+    );
+    assert!(sites.shell("site add c.localhost --to 1").1.contains("site set a.localhost --help"));
+
+    for (ending, code) in [("", 2), ("/", 2), ("*", 2), ("/*", 0)] {
+        let command =
+            format!("site set a.localhost --forward-auth 'localhost:1/api/authz/ext-authz{ending}'");
+        assert_eq!(sites.shell(&command).0, code, "{command}");
+    }
+}
