@@ -68,6 +68,8 @@ const FEATURES: [(ProxyFeature, &str); 13] = [
 
 /// The name of [`ProxySupport::keeps_auth_path_prefix`]. [`ProxyFeature`] is released, and can have no further variant.
 const LITERAL_AUTH_PATH_PREFIX: &str = "literalAuthPathPrefix";
+/// The name of [`ProxySupport::enforces_rule_extras`].
+const LIMIT_KEYS_AND_CLIENT_HEADERS: &str = "limitKeysAndClientHeaders";
 
 /// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
 /// with it. Later features do not belong here.
@@ -84,12 +86,13 @@ pub struct ProxySupport {
     /// One bit for each [`ProxyFeature`].
     features: u64,
     keeps_auth_path_prefix: bool,
+    enforces_rule_extras: bool,
 }
 
 impl ProxySupport {
     fn new(filters: FilterKinds, features: impl Iterator<Item = ProxyFeature>) -> ProxySupport {
         let features = features.fold(0, |bits, feature| bits | 1 << feature as u32);
-        ProxySupport { filters, features, keeps_auth_path_prefix: false }
+        ProxySupport { filters, features, keeps_auth_path_prefix: false, enforces_rule_extras: false }
     }
 
     /// A proxy of this release with these filters. It has every feature, except those that go with a filter that it lacks.
@@ -100,7 +103,7 @@ impl ProxySupport {
         };
         let features = FEATURES.into_iter().map(|(feature, _)| feature);
         let support = ProxySupport::new(filters, features.filter(|feature| !is_lacking(*feature)));
-        ProxySupport { keeps_auth_path_prefix: true, ..support }
+        ProxySupport { keeps_auth_path_prefix: true, enforces_rule_extras: true, ..support }
     }
 
     /// Reads an announcement. Names of a later release are ignored.
@@ -119,6 +122,7 @@ impl ProxySupport {
             FEATURES.into_iter().filter(|(_, known)| names(FEATURE_PREFIX).any(|name| name == *known));
         ProxySupport {
             keeps_auth_path_prefix: names(FEATURE_PREFIX).any(|name| name == LITERAL_AUTH_PATH_PREFIX),
+            enforces_rule_extras: names(FEATURE_PREFIX).any(|name| name == LIMIT_KEYS_AND_CLIENT_HEADERS),
             ..ProxySupport::new(filters, named.map(|(feature, _)| feature))
         }
     }
@@ -132,6 +136,9 @@ impl ProxySupport {
         if self.keeps_auth_path_prefix {
             names.push(format!("{FEATURE_PREFIX}{LITERAL_AUTH_PATH_PREFIX}"));
         }
+        if self.enforces_rule_extras {
+            names.push(format!("{FEATURE_PREFIX}{LIMIT_KEYS_AND_CLIENT_HEADERS}"));
+        }
         names
     }
 
@@ -140,6 +147,14 @@ impl ProxySupport {
     #[must_use]
     pub const fn keeps_auth_path_prefix(self) -> bool {
         self.keeps_auth_path_prefix
+    }
+
+    /// Whether the proxy reads the keys of rate limits, and a rule's header for the client's address. Proxies up to 0.4.0
+    /// ignore both.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn enforces_rule_extras(self) -> bool {
+        self.enforces_rule_extras
     }
 
     /// Whether the proxy has a feature.
@@ -212,6 +227,7 @@ mod tests {
                 "portcullis.dev/feature/originRegexes",
                 "portcullis.dev/feature/claimPaths",
                 "portcullis.dev/feature/literalAuthPathPrefix",
+                "portcullis.dev/feature/limitKeysAndClientHeaders",
             ]
         );
     }

@@ -21,6 +21,7 @@ use crate::host::{Host, ServiceId};
 use crate::https_login;
 use crate::implied;
 use crate::passed::{PassedFilter, RuleFilter};
+use crate::preparation::RuleClientDetection;
 use crate::registry::CompiledFilter;
 use crate::request_buffer::UnsizedBodyFilter;
 use crate::router::RouterStep;
@@ -33,6 +34,7 @@ pub struct Chain {
     /// `None` for those that the listener implies.
     configs: Box<[Option<RuleFilter>]>,
     skippable: Option<Box<SkippableFilters>>,
+    client_detection: Option<Box<RuleClientDetection>>,
     router: RouterStep,
     services: Services,
     redirects_internally: bool,
@@ -95,6 +97,7 @@ impl Chain {
             filters: compiled.into(),
             skippable: scope.rule.and_then(|rule| SkippableFilters::new(rule, &configs)),
             configs: configs.into_iter().map(|filter| RuleFilter::new(scope.rule?, filter?)).collect(),
+            client_detection: scope.rule.and_then(|rule| RuleClientDetection::of_rule(rule)).map(Box::new),
             router,
             services: context.services,
             redirects_internally,
@@ -163,6 +166,14 @@ impl Chain {
     #[must_use]
     pub fn has_request_hooks(&self) -> bool {
         !self.filters.is_empty()
+    }
+
+    /// How its rule finds the client, if not as the listener does. The caller applies that before any hook.
+    #[inline]
+    #[must_use]
+    #[doc(hidden)]
+    pub fn client_detection(&self) -> Option<&RuleClientDetection> {
+        self.client_detection.as_deref()
     }
 
     /// Whether one of its filters replies to CORS preflight requests.

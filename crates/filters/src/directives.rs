@@ -84,7 +84,12 @@ impl HttpFilter for DirectivesFilter {
     }
 }
 
-async fn run(evaluation: &mut Evaluation, block: &[Directive], host: &mut impl Host) -> Result<bool, Stop> {
+/// Runs a block in the turn of the request's namespace.
+pub(crate) async fn run(
+    evaluation: &mut Evaluation,
+    block: &[Directive],
+    host: &mut impl Host,
+) -> Result<bool, Stop> {
     if block.is_empty() {
         return Ok(false);
     }

@@ -5,6 +5,7 @@
 
 mod client_options;
 mod forwarding_headers;
+mod rule_client;
 mod rule_forwarding;
 
 use std::net::IpAddr;
@@ -14,6 +15,8 @@ use portcullis_model::{CertificateDetail, ClientOptions, FormatString};
 use portcullis_routing::Scheme;
 
 pub use client_options::normalize_path;
+#[doc(hidden)]
+pub use rule_client::RuleClientDetection;
 pub use rule_forwarding::{apply_forwarded_host, apply_forwarding};
 
 /// The connection that a request arrives on, and the record of what is found out about it.

@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 use crate::{
-    AuthProtocol, ClientOptions, EffectiveField, EffectivePolicy, ExternalAuth, Listener, ListenerProtocol,
-    NamedTlsValue, Origin, Rule, RuleOptions,
+    AuthProtocol, ClientHeader, ClientOptions, EffectiveField, EffectivePolicy, ExternalAuth, LimitKey,
+    Listener, ListenerProtocol, NamedTlsValue, Origin, Rule, RuleOptions,
 };
 
 const RULE_EXTRAS: &str = "extras";
 /// The path of the ClientTrafficPolicy's field.
 const ALPN_PROTOCOLS: &str = "tls.alpnProtocols";
 
-/// Further [`RuleOptions`]. None may be a protection, since an older proxy serves the rule without them.
+/// Further [`RuleOptions`]. An older proxy serves the rule without them, unless they [change a protection](Self::changes_protections).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
@@ -34,6 +34,23 @@ pub struct RuleExtras {
     /// allows the request. An older proxy checks with the request's method, and allows only on 200.
     #[serde(skip_serializing_if = "is_default")]
     pub checks_as_forward_auth: bool,
+    /// The keys of the rule's limits that do not count by the client's address alone.
+    #[serde(skip_serializing_if = "is_default")]
+    #[doc(hidden)]
+    pub limit_keys: Vec<LimitKey>,
+    /// The header that names the client, if that is not the listener's. Only the native engine reads it.
+    #[serde(skip_serializing_if = "is_default")]
+    #[doc(hidden)]
+    pub client_header: Option<ClientHeader>,
+}
+
+impl RuleExtras {
+    /// Whether a proxy that ignored them would enforce other limits or address lists than the rule has.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn changes_protections(&self) -> bool {
+        !self.limit_keys.is_empty() || self.client_header.is_some()
+    }
 }
 
 impl RuleOptions {
@@ -142,6 +159,7 @@ mod tests {
             realm: Some("A \"b\"".into()),
             keeps_accept_encoding: true,
             checks_as_forward_auth: true,
+            ..RuleExtras::default()
         };
         let mut options = RuleOptions::default();
         options.set_extras(&extras);

@@ -18,6 +18,7 @@ mod access_log;
 mod backend_tls_defaults;
 mod browser_page;
 mod certificate;
+mod client_header;
 mod client_options;
 mod cluster;
 mod connection_options;
@@ -34,6 +35,7 @@ mod ingress;
 mod interner;
 mod key_type;
 mod l4_route;
+mod limit_key;
 mod listener;
 mod listener_options;
 mod matching;
@@ -71,6 +73,8 @@ pub use access_log::{
 pub use backend_tls_defaults::{BackendTlsDefaults, InheritedTls};
 pub use browser_page::BrowserPage;
 pub use certificate::{Certificate, CertificateError};
+#[doc(hidden)]
+pub use client_header::ClientHeader;
 pub use client_options::{
     CertificateDetail, ClientConnectionOptions, ClientHeaderOptions, ClientIpDetection, ClientIpSource,
     ClientOptions, ClientTimeouts, ClientTlsOptions, EscapedSlashes, Http1Options, NormalizedPath,
@@ -93,6 +97,8 @@ pub use hostname::{HostPattern, HostRank, Hostname};
 pub use ingress::{INGRESS_PROBE_PATH, RequestHandling, ingress_path};
 pub use key_type::KeyType;
 pub use l4_route::{L4Route, L4Routes, Transport};
+#[doc(hidden)]
+pub use limit_key::LimitKey;
 pub use listener::{
     ACME_TLS_ALPN, ConsumerNamespace, Listener, ListenerChange, ListenerId, ListenerProtocol, Port,
     RouteOrder,

@@ -377,6 +377,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     fn enter_rule(&mut self, matched: &RouteMatch) -> Result<(), RequestError> {
         self.namespace = RouteNamespace::of(matched);
         self.has_error_pages = matched.entry.rule().has_error_pages();
+        self.detect_rule_client(matched);
         self.admit(&matched.entry.rule().id.route)?;
         self.check_method(matched)?;
         self.check_tunnel(matched)?;

@@ -95,6 +95,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_settings(rule, proxy)
         || rule.auths().any(|auth| would_misread_auth(auth, proxy))
+        || (!proxy.enforces_rule_extras() && rule.extras().changes_protections())
         || (!proxy.has(Ingresses) && rule.path_rank().is_some())
         || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
     let lacks_labels = !proxy.has(OriginLabels) && rule.filters.iter().any(has_origin_labels);

@@ -18,6 +18,7 @@ mod external_auth;
 mod first_release;
 mod mesh;
 mod proxy_protocol;
+mod rule_extras;
 mod security_policies;
 
 use super::NativeTranslator;

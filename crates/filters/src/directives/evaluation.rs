@@ -14,7 +14,7 @@ use crate::variables::{Variables, normalized_path};
 const CPU_LIMIT: Stop = Stop::Error { status: 400, reason: Reason::CpuLimit };
 
 pub(crate) struct Evaluation {
-    pub(super) variables: Variables,
+    pub(crate) variables: Variables,
     /// Those of the blocks that were entered.
     pub(super) edits: Vec<ResponseEdit>,
     /// Whether the request has to be matched again.

@@ -99,9 +99,7 @@ pub(super) fn detect_client(
     head: &RequestHead,
 ) -> Result<(), PreparationError> {
     let Some(name) = detection.header_name() else { return Ok(()) };
-    // Lossy, so that bytes which a client puts first cannot hide the entries that trusted proxies append.
-    let values = head.fields.get_all(name.as_bytes()).map(String::from_utf8_lossy);
-    let value = values.reduce(|list, next| Cow::Owned(list.into_owned() + "," + &next)).unwrap_or_default();
+    let value = joined_values(head, name);
 
     match (detection.detect(source.peer(), &value), detection) {
         (Some(address), _) => source.set_client(Some(address)),
@@ -112,6 +110,13 @@ pub(super) fn detect_client(
         (None, _) => {}
     }
     Ok(())
+}
+
+/// The values of a header, as one list.
+pub(super) fn joined_values<'h>(head: &'h RequestHead, name: &'h str) -> Cow<'h, str> {
+    // Lossy, so that bytes which a client puts first cannot hide the entries that trusted proxies append.
+    let values = head.fields.get_all(name.as_bytes()).map(String::from_utf8_lossy);
+    values.reduce(|list, next| Cow::Owned(list.into_owned() + "," + &next)).unwrap_or_default()
 }
 
 /// Normalizes the path for route matching and the backend, or returns the listener's redirect to the normalized one.

@@ -1,23 +1,26 @@
-//! The rate limit for each client address.
+//! The rate limit for each client address, or for each value of another key.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portcullis_model::{ClientNetworks, ClientRateLimit, Origin, Reason};
+use portcullis_model::{ClientNetworks, ClientRateLimit, LimitKey, Origin, Reason};
 
 use super::buckets::{BucketCountKey, TokenBuckets};
 use crate::chain::CompileError;
-use crate::context::CompileContext;
+use crate::context::{ChainScope, CompileContext};
+use crate::directives::{self, Evaluation};
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 use crate::state::{SharedState, StateKey};
+use crate::variables::Variables;
 
 #[derive(Debug)]
 pub(crate) struct ClientRateLimitFilter {
     config: Arc<ClientRateLimit>,
+    key: Option<LimitKey>,
     buckets: Arc<SharedState<BucketKey>>,
 }
 
@@ -40,11 +43,14 @@ impl HttpFilter for ClientRateLimitFilter {
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let (registry, tokens) = (context.scope.registry, config.burst.saturating_add(1));
         let refill = config.unit.duration().saturating_mul(tokens) / config.requests.max(1);
-        let count = registry.get_or_insert(BucketCountKey(context.scope.namespace()), Default::default);
+        let count = registry
+            .get_or_insert(BucketCountKey(charged_namespace(config, context.scope)), Default::default);
         let key = BucketKey { owner: config.owner.clone(), tokens, refill };
         let buckets =
             registry.get_or_insert(key, || TokenBuckets::new(tokens, refill, Instant::now(), count));
-        Ok(ClientRateLimitFilter { config: Arc::clone(config), buckets })
+
+        let key = context.scope.rule.and_then(|rule| rule.limit_key(config));
+        Ok(ClientRateLimitFilter { config: Arc::clone(config), key, buckets })
     }
 
     async fn on_request_head(
@@ -52,13 +58,40 @@ impl HttpFilter for ClientRateLimitFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        match limited_client(host, &self.config.exempt) {
-            Some(client) if self.buckets.take_distinct(&client, Instant::now()).is_exceeded => {
-                Err(rejection(host, self.config.status))
+        let Some(client) = limited_client(host, &self.config.exempt) else { return Ok(Next::Continue) };
+        let quota = match &self.key {
+            None => self.buckets.take_distinct(&client, Instant::now()),
+            Some(key) => {
+                let value = key_value(key, host).await?;
+                if value.is_empty() {
+                    return Ok(Next::Continue);
+                }
+                self.buckets.take_distinct(&value, Instant::now())
             }
-            _ => Ok(Next::Continue),
+        };
+        if quota.is_exceeded {
+            return Err(rejection(host, self.config.status));
         }
+        Ok(Next::Continue)
     }
+}
+
+/// The namespace whose budget the buckets use. A zone serves all namespaces, so no single one pays for it.
+fn charged_namespace(limit: &ClientRateLimit, scope: ChainScope<'_>) -> Arc<str> {
+    if scope.rule_id().is_some_and(|id| id.route == limit.owner) {
+        scope.namespace()
+    } else {
+        Arc::clone(&scope.listener.id.gateway.namespace)
+    }
+}
+
+async fn key_value(key: &LimitKey, host: &mut impl Host) -> Result<Vec<u8>, Stop> {
+    if key.directives.is_empty() && !Variables::need_state(&key.value) {
+        return Variables::stateless(host.client_address().ip()).expand(&key.value, host.request());
+    }
+    let mut evaluation = Evaluation::new(Variables::new(host));
+    directives::run(&mut evaluation, &key.directives, host).await?;
+    evaluation.variables.expand(&key.value, host.request())
 }
 
 /// The address that a request counts against, unless it is exempt. An unknown client never is.

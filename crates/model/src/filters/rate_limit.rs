@@ -20,11 +20,12 @@ pub struct LocalRateLimit {
     pub rules: Vec<RateLimitRule>,
 }
 
-/// A token bucket for each client address, like nginx's `limit_req` with `nodelay`.
+/// A token bucket for each client address, like nginx's `limit_req` with `nodelay`. The rule's [extras](crate::RuleExtras) may
+/// give it another key.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientRateLimit {
-    /// The object whose rules share the buckets.
+    /// The object whose rules share the buckets, or the zone that all rules with this owner share.
     pub owner: Origin,
     /// The requests allowed per unit; at least 1.
     pub requests: u32,

@@ -10,13 +10,21 @@ pub(super) fn easier_to_forge(old: &Protections, new: &Protections) -> Vec<Prote
     let Some((old_options, new_options)) = old.client.as_ref().zip(new.client.as_ref()) else {
         return Vec::new();
     };
-    if !trusts_more_proxy_headers(old_options, new_options)
-        && !trusts_more_headers(&old_options.client_ip.source, &new_options.client_ip.source)
+    let old_source = source_in_effect(old, old_options);
+    let new_source = source_in_effect(new, new_options);
+    if !trusts_more_proxy_headers(old_options, new_options) && !trusts_more_headers(&old_source, &new_source)
     {
         return Vec::new();
     }
     let before: Vec<_> = categories_by_address(old).collect();
     categories_by_address(new).filter(|category| before.contains(category)).collect()
+}
+
+fn source_in_effect(protections: &Protections, options: &ClientOptions) -> ClientIpSource {
+    match &protections.client_header {
+        Some(header) => header.as_source(),
+        None => options.client_ip.source.clone(),
+    }
 }
 
 fn categories_by_address(protections: &Protections) -> impl Iterator<Item = ProtectionCategory> {

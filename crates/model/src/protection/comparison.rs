@@ -126,6 +126,7 @@ fn weakened_categories(old: &Protections, new: &Protections) -> BTreeSet<Protect
         (Authentication, skips_more_authentication(old, new)),
         (Extension, has_fewer(Extension, &old.filters, &new.filters)),
         (RateLimit, rate_limits::limit_less(&old.filters, &new.filters)),
+        (RateLimit, rate_limits::has_new_exemption(old, new)),
         (Snippet, snippets::deny_less(&old.filters, &new.filters)),
         (ClientCertificate, client_certificates::checks_less(old, new)),
         (BackendTls, new.backends.verify_less_than(&old.backends)),

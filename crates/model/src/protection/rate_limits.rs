@@ -2,6 +2,7 @@
 
 use std::slice;
 
+use super::Protections;
 use super::client_address::covers;
 use crate::{
     ClientNetworks, ClientSelector, Filter, FilterKind, GlobalRateLimitRule, RateLimitCost, RateLimitRule,
@@ -86,6 +87,16 @@ pub(super) fn limit_less(old: &[Filter], new: &[Filter]) -> bool {
         was_counted && !old_shadowed.contains(shadowed) && !new.contains(&enforced)
     };
     new_shadowed.iter().any(is_turned_off) || has_fewer(&old, &new) || leaves_requests_out(&old, &new)
+}
+
+/// Whether a limit for every request has given way to one whose key may be empty.
+pub(super) fn has_new_exemption(old: &Protections, new: &Protections) -> bool {
+    let conditional = |side: &Protections| side.limit_keys.iter().filter(|key| key.may_be_empty()).count();
+    let unconditional = |side: &Protections| {
+        let limits = side.filters.iter().filter(|filter| filter.kind() == FilterKind::ClientRateLimit);
+        limits.count().saturating_sub(conditional(side))
+    };
+    conditional(new) > conditional(old) && unconditional(new) < unconditional(old)
 }
 
 /// Without a local exception its requests fall to the default, which may be stricter.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use super::ProtectionCategory;
 use super::backend_tls::{BackendConnections, ClientStream};
 use crate::{
-    Action, AuthorizationRules, ClientMode, ClientNetworks, ClientOptions, ClientValidation, Filter,
-    FilterKinds, HostPattern, L4Route, Listener, ListenerFilters, ListenerProtocol, Model, Rule,
-    SkippingClients, WeightedBackend,
+    Action, AuthorizationRules, ClientHeader, ClientMode, ClientNetworks, ClientOptions, ClientValidation,
+    Filter, FilterKinds, HostPattern, L4Route, LimitKey, Listener, ListenerFilters, ListenerProtocol, Model,
+    Rule, SkippingClients, WeightedBackend,
 };
 
 /// The protections that a request or a connection must pass. The default is that of a request which no rule takes.
@@ -28,6 +28,10 @@ pub struct Protections {
     /// That of the request's host.
     pub(super) host_validation: Option<Arc<ClientValidation>>,
     pub(super) client: Option<Arc<ClientOptions>>,
+    /// The rule's header for the client's address, which replaces the detection in `client`.
+    pub(super) client_header: Option<ClientHeader>,
+    /// The keys of the rate limits among `filters`.
+    pub(super) limit_keys: Vec<LimitKey>,
     pub(super) backends: BackendConnections,
     pub(super) reach: Reach,
     /// The access controls of the rule that a denial is an exception from.
@@ -113,6 +117,10 @@ impl Protections {
                 protections.filters.push(filter.clone());
             }
         }
+
+        let extras = rule.extras();
+        protections.client_header = extras.client_header;
+        protections.limit_keys = extras.limit_keys;
 
         protections.is_closed |= rule.denies_every_request();
         protections.is_denial |= rule.is_denial();

@@ -11,6 +11,7 @@ use portcullis_telemetry::ExpansionBudget;
 
 use super::client_options::{BAD_REQUEST, check_path};
 use super::operators::RequestFormatter;
+use super::route::RouteMatch;
 use super::{Client, ConnectionContext, Exchange, RequestError};
 use crate::error::ProxyError;
 use crate::reason::Reason;
@@ -46,6 +47,21 @@ fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &m
 }
 
 impl<D> Exchange<'_, D> {
+    /// Sets the client for a rule. One that an earlier rule's header has named does not count there.
+    #[inline]
+    pub(super) fn detect_rule_client(&mut self, matched: &RouteMatch) {
+        self.record.restore_client();
+        let chain = matched.entry.compiled().policy.filters.chain();
+        let Some(detection) = chain.and_then(|bound| bound.chain.client_detection()) else { return };
+
+        let peer = self.ctx.client.address;
+        match detection.client(peer.ip(), &self.scratch.request) {
+            Some(client) if client == peer.ip() => self.record.replace_client(peer, false),
+            Some(client) => self.record.replace_client(SocketAddr::new(client, 0), false),
+            None => self.record.replace_client(peer, true),
+        }
+    }
+
     #[inline]
     pub(super) fn apply_forwarding(&mut self, rule: &Rule) {
         if let Some(forwarding) = rule.forwarding() {

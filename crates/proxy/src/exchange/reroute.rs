@@ -31,6 +31,7 @@ impl<D: Downstream> Exchange<'_, D> {
                 HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
                 HooksOutcome::Rerouted(other) => {
                     self.namespace = RouteNamespace::of(&other);
+                    self.detect_rule_client(&other);
                     if self.filters.tunnel_access.is_some() {
                         self.note_tunnel_match(&other);
                     }

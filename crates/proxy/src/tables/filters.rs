@@ -35,7 +35,8 @@ impl Filters {
         gateway: &GatewayTls,
     ) -> Result<Filters, CompileError> {
         let mut filters = filters.into_iter().peekable();
-        if filters.peek().is_none() {
+        let detects_client = || scope.rule.is_some_and(|rule| rule.extras().client_header.is_some());
+        if filters.peek().is_none() && !detects_client() {
             return Ok(Filters(None));
         }
         let filters = filters.inspect(|filter| {

@@ -27,6 +27,12 @@ use crate::worker::Worker;
 /// What command operators yield for a header to which a filter adds a credential.
 const PLACEHOLDER: &[u8] = b"redacted";
 
+/// The client of a request, as its listener has detected it.
+pub(crate) struct ListenerClient {
+    address: SocketAddr,
+    is_unknown: bool,
+}
+
 /// A request in progress.
 pub(crate) struct Record {
     pub(crate) started: Instant,
@@ -34,6 +40,8 @@ pub(crate) struct Record {
     pub(crate) client: SocketAddr,
     /// A trusted proxy has named a client whose address cannot be read, so `client` is that proxy.
     pub(crate) is_client_unknown: bool,
+    /// The previous two as the listener has set them, while a rule's own header replaces them.
+    pub(crate) listener_client: Option<Box<ListenerClient>>,
     pub(crate) version: Version,
     pub(crate) request_id: Vec<u8>,
     /// Method, authority and path as received; kept only if requests are logged or tapped.
@@ -89,6 +97,7 @@ impl Record {
             started: Instant::now(),
             client,
             is_client_unknown: false,
+            listener_client: None,
             version,
             request_id: Vec::new(),
             summary: None,
@@ -374,6 +383,23 @@ impl Record {
         let rule = self.rule.as_ref().map(|entry| &**entry.rule());
         let backend = rule.zip(self.backend).and_then(|(rule, index)| rule.backends().get(index as usize));
         worker.shared.taps.publish(&entry, backend, || tap.line(&entry, rule, backend));
+    }
+
+    /// Replaces the client by the one that a rule has detected.
+    pub(crate) fn replace_client(&mut self, address: SocketAddr, is_unknown: bool) {
+        let earlier = ListenerClient { address: self.client, is_unknown: self.is_client_unknown };
+        self.listener_client.get_or_insert_with(|| Box::new(earlier));
+        self.client = address;
+        self.is_client_unknown = is_unknown;
+    }
+
+    /// Undoes [`replace_client`](Self::replace_client).
+    #[inline]
+    pub(crate) fn restore_client(&mut self) {
+        if let Some(earlier) = self.listener_client.take() {
+            self.client = earlier.address;
+            self.is_client_unknown = earlier.is_unknown;
+        }
     }
 
     /// The entry for the built-in access log and the tap, which name the client pod.

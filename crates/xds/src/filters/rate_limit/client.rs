@@ -1,5 +1,5 @@
-//! The rate limit for each client address, as Envoy's `local_ratelimit` filter. An Ingress has one set of buckets in each
-//! virtual host.
+//! The rate limit for each client address, as Envoy's `local_ratelimit` filter. An Ingress or a zone has one set of
+//! buckets in each virtual host, which therefore stands for the host in a key.
 
 use envoy_types::pb::envoy::config::route::v3::RateLimit;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::LocalRateLimitDescriptor;
@@ -17,14 +17,20 @@ use crate::routes::{RuleContext, fraction};
 use crate::values::{any, boolean, duration, number};
 
 impl Translate for &ClientRateLimit {
-    fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let ClientRateLimit { owner, requests, unit, burst, exempt, status } = self;
         let bucket = TokenBucket {
             max_tokens: burst.saturating_add(1),
             tokens_per_fill: Some(number(*requests)),
             fill_interval: Some(duration(unit.duration())),
         };
-        let (actions, entries): (Vec<_>, Vec<Entry>) = selector::each_client_except(exempt).unzip();
+        // `resolve` gives Envoy no key that reads more than the client and the host.
+        let (actions, entries): (Vec<_>, Vec<Entry>) =
+            if rule.limit_key(self).is_none_or(|key| key.has_client()) {
+                selector::each_client_except(exempt).unzip()
+            } else {
+                [selector::all_requests()].into_iter().unzip()
+            };
         let settings = RateLimitFilter {
             status: Some(HttpStatus { code: (*status).into() }),
             token_bucket: Some(local::bucket(None)),

@@ -76,6 +76,13 @@ pub(super) fn each_client_except(exempt: &ClientNetworks) -> impl Iterator<Item 
     all.map(|(entry, specifier)| (Action { action_specifier: Some(specifier) }, entry))
 }
 
+/// The action that gives all requests the same descriptor, with the entry that matches it.
+pub(super) fn all_requests() -> (Action, Entry) {
+    let yielded = ConditionalEntry { key: "requests".to_owned(), value: "all".to_owned() };
+    let entry = Entry { key: yielded.key.clone(), value: yielded.value.clone() };
+    (Action { action_specifier: Some(yielded.always()) }, entry)
+}
+
 /// The descriptor entry that an action yields if its condition holds. Each method builds the action for one condition.
 struct ConditionalEntry {
     key: String,

@@ -1,0 +1,32 @@
+//! The client's address, for a rule that has its own header for that.
+
+use std::net::IpAddr;
+
+use portcullis_http1::RequestHead;
+use portcullis_model::{ClientIpSource, HeaderName, Rule};
+
+use super::client_options::joined_values;
+
+/// Finds the client of a rule's requests, in place of the listener.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct RuleClientDetection {
+    header: HeaderName,
+    detection: ClientIpSource,
+}
+
+impl RuleClientDetection {
+    /// `None` if the rule leaves the client as the listener has found it.
+    #[must_use]
+    pub fn of_rule(rule: &Rule) -> Option<RuleClientDetection> {
+        let header = rule.extras().client_header?;
+        Some(RuleClientDetection { detection: header.detection(), header: header.name })
+    }
+
+    /// The client that the header names, or else the peer. `None` if a trusted proxy has named one whose address cannot be read.
+    #[must_use]
+    pub fn client(&self, peer: IpAddr, head: &RequestHead) -> Option<IpAddr> {
+        let value = joined_values(head, self.header.as_str());
+        if self.detection.has_entry(peer, &value) { self.detection.detect(peer, &value) } else { Some(peer) }
+    }
+}

@@ -1,0 +1,56 @@
+//! What a rate limit counts by, as the key of nginx's `limit_req_zone` says.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{ClientRateLimit, Directive, Origin, Rule, Template, TemplatePart};
+
+/// Gives a [`ClientRateLimit`] a bucket for each value of a text, instead of one for each client address.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[doc(hidden)]
+pub struct LimitKey {
+    /// The [`ClientRateLimit::owner`] of the limit.
+    pub zone: Origin,
+    /// The `set` and `if` directives that define the variables of `value`.
+    pub directives: Vec<Directive>,
+    /// A request for which this text is empty is not limited.
+    pub value: Template,
+}
+
+impl LimitKey {
+    /// Whether each client has buckets of its own, whatever the request is.
+    #[must_use]
+    pub fn has_client(&self) -> bool {
+        self.value.0.contains(&TemplatePart::ClientIp)
+    }
+
+    /// Whether each host has buckets of its own, whatever the request is.
+    #[must_use]
+    pub fn has_host(&self) -> bool {
+        self.value.0.contains(&TemplatePart::Host)
+    }
+
+    /// Whether it reads nothing but the client's address and the host.
+    #[must_use]
+    pub fn is_basic(&self) -> bool {
+        self.value.0.iter().all(is_always_present)
+    }
+
+    /// Whether some requests may have an empty key, and so no limit.
+    pub(crate) fn may_be_empty(&self) -> bool {
+        !self.value.0.iter().any(is_always_present)
+    }
+}
+
+fn is_always_present(part: &TemplatePart) -> bool {
+    matches!(part, TemplatePart::Text(_) | TemplatePart::ClientIp | TemplatePart::Host)
+}
+
+impl Rule {
+    /// The key of one of its limits. `None` if the limit counts by the client's address alone.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn limit_key(&self, limit: &ClientRateLimit) -> Option<LimitKey> {
+        self.extras().limit_keys.into_iter().find(|key| key.zone == limit.owner)
+    }
+}
