@@ -47,7 +47,7 @@ impl RuleConverter<'_, '_> {
                  Domain, SameSite and Secure are left out",
             ),
             Filter::Compression(compression) => self.compression(compression),
-            Filter::ClientRateLimit(limit) => self.rate_limit(limit),
+            Filter::ClientRateLimit(limit) => self.rate_limit(limit, rule)?,
             Filter::AddressFilter(rules) => self.authorization(rules),
             Filter::BasicAuth(users) => {
                 if rule.extras().realm.is_some() {

@@ -4,13 +4,21 @@ use portcullis_model::{ClientRateLimit, RateLimitUnit, Rule};
 use serde_json::{Value, json};
 
 use super::policies::EVERYONE;
-use super::rules::RuleConverter;
+use super::rules::{Inexpressible, RuleConverter};
 
 /// Seconds in a minute, and minutes in an hour.
 const UNITS_PER_LONGER_UNIT: u32 = 60;
 
 impl RuleConverter<'_, '_> {
-    pub(super) fn rate_limit(&mut self, limit: &ClientRateLimit) {
+    pub(super) fn rate_limit(&mut self, limit: &ClientRateLimit, rule: &Rule) -> Result<(), Inexpressible> {
+        // A policy counts for each rule, which stands for the host in a key.
+        if let Some(key) = rule.limit_key(limit) {
+            if !key.is_basic() || !key.has_client() {
+                let zone = &key.zone.name;
+                return self.inexpressible(format_args!("no policy has the key of limit_req_zone {zone}"));
+            }
+            self.differs("the hosts of a route share its rate limit");
+        }
         self.differs(
             "the rate limit counts for each rule, allows several bursts in a row, and responds with 429",
         );
@@ -25,6 +33,7 @@ impl RuleConverter<'_, '_> {
         }
         let rate_limit = json!({"local": {"rules": self.parts.rate_limits}});
         self.parts.policies.traffic.insert("rateLimit".into(), rate_limit);
+        Ok(())
     }
 
     pub(super) fn body_limit(&mut self, bytes: u64, rule: &Rule) {

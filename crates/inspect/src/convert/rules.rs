@@ -93,6 +93,9 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         let rule = ordered.rule;
         let mut converter =
             RuleConverter { host, ingress: &rule.id.route, scheme, parts: RuleParts::default() };
+        if rule.extras().client_header.is_some() {
+            return converter.inexpressible("a route cannot have a real_ip_header of its own");
+        }
         for filter in &rule.filters {
             converter.filter(filter, rule)?;
         }

@@ -56,7 +56,7 @@ pub(super) fn record(
     let url = Url { authority: query.authority(), path: &query.path, matched_path, prefix_len };
     let mut filters = listener.filter_chain(rule, None).rule;
     filters.retain(|filter| !skips(filter));
-    explanation.filters = url.views(&filters, query);
+    explanation.filters = filters.iter().map(|filter| url.view_in_rule(filter, Some(rule), query)).collect();
     explanation.skip_authentication = SkipView::new(rule, client);
     explanation.timeouts = timeouts(rule);
     explanation.retry = rule.retry.as_deref().map(retry);
@@ -232,16 +232,20 @@ pub(super) fn endpoint_views(endpoints: &Endpoints, locality: &Locality) -> Vec<
     endpoints.endpoints.iter().map(view).collect()
 }
 
-/// Describes one filter for a request, apart from its rule.
-pub(crate) fn filter_view(filter: &Filter, query: &RequestQuery) -> FilterView {
+/// Describes one filter for a request, apart from how its rule has matched.
+pub(crate) fn filter_view(filter: &Filter, rule: Option<&Rule>, query: &RequestQuery) -> FilterView {
     let url =
         Url { authority: query.authority(), path: &query.path, matched_path: &query.path, prefix_len: None };
-    url.view(filter, query)
+    url.view_in_rule(filter, rule, query)
 }
 
 impl Url<'_> {
-    fn views(&self, filters: &[&Filter], query: &RequestQuery) -> Vec<FilterView> {
-        filters.iter().map(|filter| self.view(filter, query)).collect()
+    /// The key of a rate limit is a setting of its rule.
+    fn view_in_rule(&self, filter: &Filter, rule: Option<&Rule>, query: &RequestQuery) -> FilterView {
+        if let (Filter::ClientRateLimit(limit), Some(rule)) = (filter, rule) {
+            return ingress_filters::rate_limit(limit, rule.limit_key(limit).as_ref());
+        }
+        self.view(filter, query)
     }
 
     fn view(&self, filter: &Filter, query: &RequestQuery) -> FilterView {
@@ -284,7 +288,7 @@ impl Url<'_> {
             Filter::Oidc(filter) => FilterView::Oidc { summary: security_filters::oidc(filter) },
             Filter::Jwt(filter) => FilterView::Jwt { summary: security_filters::jwt(filter) },
             Filter::BodyLimit(filter) => ingress_filters::body_limit(*filter),
-            Filter::ClientRateLimit(filter) => ingress_filters::rate_limit(filter),
+            Filter::ClientRateLimit(filter) => ingress_filters::rate_limit(filter, None),
             Filter::ClientCertificate(filter) => ingress_filters::client_certificate(filter),
             Filter::ClientConcurrencyLimit(filter) => ingress_filters::concurrency_limit(filter),
             Filter::Directives(filter) => ingress_filters::directives(filter),

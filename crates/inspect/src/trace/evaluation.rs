@@ -28,7 +28,7 @@ use self::unknown_inputs::UnknownInputs;
 use super::authentication_skip::is_skipped;
 use super::explanation::{EarlierRule, Explanation, Rejection};
 use super::matching::RuleMatch;
-use super::preparation::QuerySource;
+use super::preparation::{Client, QuerySource};
 use super::query::RequestQuery;
 use super::unjudged::{Cause, Scope, Unjudged};
 use super::{access_control, action};
@@ -118,7 +118,13 @@ pub(super) fn record<'t>(
         apply_forwarded_host(rule, arrival.received, evaluation.host.request());
     }
     let query = evaluation.host.query();
-    let client = arrival.source.client;
+    let client = evaluation.host.client;
+    if client != arrival.source.client {
+        explanation.client_address = match client {
+            Client::At(address) => Some(address),
+            Client::Behind(_) | Client::Unspecified => None,
+        };
+    }
     action::record(
         model,
         arrival.table.listener(),
@@ -186,6 +192,7 @@ impl<'t> Evaluation<'t> {
     /// Runs the filters of the current rule, except those that the request has `passed` in another.
     fn run_chain(&mut self, passed: &[&Filter]) -> ChainEnd<'t> {
         let rule = self.host.rule.rule();
+        self.host.detect_rule_client();
         self.check_upgrade(rule);
         if let Some(forwarding) = rule.forwarding() {
             let Arrival { options, source, received, .. } = self.arrival;
@@ -201,7 +208,7 @@ impl<'t> Evaluation<'t> {
             if passed.contains(&filter) {
                 continue;
             }
-            if is_skipped(rule, filter, self.arrival.source.client) {
+            if is_skipped(rule, filter, self.host.client) {
                 self.skip(filter);
                 continue;
             }

@@ -2,7 +2,7 @@
 
 use portcullis_model::{
     AuthorizationRule, AuthorizationRules, BodyLimit, ClientCertificateCheck, ClientConcurrencyLimit,
-    ClientMode, ClientRateLimit, Directives, ErrorPages, ForwardAuth, ProxyHeaders,
+    ClientMode, ClientRateLimit, Directives, ErrorPages, ForwardAuth, LimitKey, ProxyHeaders,
 };
 
 use super::action::duration;
@@ -56,11 +56,17 @@ pub(super) fn body_limit(BodyLimit { limit }: BodyLimit) -> FilterView {
 
 pub(super) fn rate_limit(
     ClientRateLimit { requests, unit, burst, status, .. }: &ClientRateLimit,
+    key: Option<&LimitKey>,
 ) -> FilterView {
     let period = duration(unit.duration());
+    let counted = match key {
+        None => "from one address".to_owned(),
+        Some(key) if key.is_basic() => format!("with the same {}", key.value),
+        Some(key) => format!("with the same {} unless that is empty", key.value),
+    };
     FilterView::LocalRateLimit {
         summary: format!(
-            "{status} above {requests} requests in {period} from one address, after a burst of {burst}"
+            "{status} above {requests} requests in {period} {counted}, after a burst of {burst}"
         ),
     }
 }

@@ -82,7 +82,7 @@ impl Comparison<'_, '_> {
             (Filter::DynamicRewrite(_), _) => {
                 "rewrites the host or path, depending on the request".to_owned()
             }
-            (_, Some((query, _))) => filter_view(filter, query).to_string(),
+            (_, Some((query, _))) => filter_view(filter, treatment.rule, query).to_string(),
             (_, None) => filter.kind().to_string(),
         };
         self.state(side, aspect(filter.kind()), words + suffix);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use portcullis_model::{
-    Action, CustomResponse, FilterKind, Forward, PathRewrite, ProtectionCategory, Retry, Rule, RuleOptions,
-    Timeouts,
+    Action, CustomResponse, Filter, FilterKind, Forward, PathRewrite, ProtectionCategory, Retry, Rule,
+    RuleOptions, Template, TemplatePart, Timeouts,
 };
 
 use super::{Both, Comparison, Side};
@@ -70,6 +70,8 @@ impl Comparison<'_, '_> {
         }
         self.fields("rule", "", &options);
         self.extras();
+        self.limit_keys();
+        self.client_header();
         self.authentication_skip();
         self.proxying();
         self.forwarding();
@@ -102,6 +104,39 @@ impl Comparison<'_, '_> {
         if let Some(rules) = authenticating {
             self.worded("realm", &rules.map(|rule| rule.extras().realm), |_, realm| format!("{realm:?}"));
         }
+    }
+
+    /// A limit that only one side has is described with its key. The entries of a map may be credentials, and are not shown.
+    fn limit_keys(&mut self) {
+        let has_limit = |rule: &&Rule| rule.filter_kinds().contains(FilterKind::ClientRateLimit);
+        let Some(rules) = self.treatments.map(|it| it.rule.filter(has_limit)).both() else { return };
+        let keys = rules.map(|rule| {
+            let key_of = |filter: &Filter| match filter {
+                Filter::ClientRateLimit(limit) => Some(match rule.limit_key(limit) {
+                    Some(key) => (key.value, key.directives),
+                    None => (Template(vec![TemplatePart::ClientIp]), Vec::new()),
+                }),
+                _ => None,
+            };
+            rule.filters.iter().filter_map(key_of).collect::<Vec<_>>()
+        });
+        self.of_protection(Some(ProtectionCategory::RateLimit), |this| {
+            for (old, new) in keys.old.iter().zip(&keys.new) {
+                let pair = Both { old: Some(old), new: Some(new) };
+                this.worded("key of a rate limit", &pair, |_, (value, _)| value.to_string());
+            }
+        });
+    }
+
+    fn client_header(&mut self) {
+        let headers = self.treatments.map(|it| it.rule.and_then(|rule| rule.extras().client_header));
+        let category = self.has_address_conditions().then_some(ProtectionCategory::Authorization);
+        self.of_protection(category, |this| {
+            this.worded("client address", &headers, |_, header| {
+                let networks: Vec<String> = header.networks.iter().map(ToString::to_string).collect();
+                format!("in {}, from peers in {}", header.name.as_str(), networks.join(", "))
+            });
+        });
     }
 
     fn authentication_skip(&mut self) {

@@ -95,11 +95,7 @@ impl Evaluation<'_> {
     }
 
     fn reduction(&mut self) -> Reduction<'_> {
-        Reduction {
-            unknown: &mut self.unknown,
-            markers: &mut self.markers,
-            client: self.arrival.source.client,
-        }
+        Reduction { unknown: &mut self.unknown, markers: &mut self.markers, client: self.host.client }
     }
 
     /// Denies the request if no client could pass with it.

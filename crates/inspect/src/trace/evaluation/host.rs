@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use portcullis_filters::preparation::{RequestSource, RuleClientDetection};
 use portcullis_filters::{
     BodyChunk, BodyFilter, BodySource, CallFailed, ConnectionInfo, DeferredSubrequest, DynamicMetadata,
     Formatter, Host, Reservation, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, Timer,
@@ -32,6 +33,8 @@ pub(super) struct SimulatedHost<'t> {
     arrival: Arrival<'t>,
     /// The rule whose filters run.
     pub(super) rule: RuleMatch<'t>,
+    /// The client, as that rule detects it.
+    pub(super) client: Client,
     pub(super) has_matched_again: bool,
     is_route_stale: bool,
     new_rule: Option<RuleMatch<'t>>,
@@ -49,6 +52,7 @@ impl<'t> SimulatedHost<'t> {
         Ok(SimulatedHost {
             arrival,
             rule,
+            client: arrival.source.client,
             has_matched_again: false,
             is_route_stale: false,
             new_rule: None,
@@ -56,6 +60,18 @@ impl<'t> SimulatedHost<'t> {
             metadata: DynamicMetadata::default(),
             trusted_headers: TrustedHeaders::default(),
         })
+    }
+
+    /// As in the proxy, a client that an earlier rule's header has named does not count in the current rule.
+    pub(super) fn detect_rule_client(&mut self) {
+        let source = self.arrival.source;
+        self.client = source.client;
+        if source.client != Client::Unspecified
+            && let Some(detection) = RuleClientDetection::of_rule(self.rule.rule())
+        {
+            let peer = source.peer();
+            self.client = detection.client(peer, &self.head).map_or(Client::Behind(peer), Client::At);
+        }
     }
 
     pub(super) fn path(&self) -> String {
@@ -140,11 +156,11 @@ impl Host for SimulatedHost<'_> {
     }
 
     fn client_address(&self) -> SocketAddr {
-        SocketAddr::new(self.arrival.source.client.address().unwrap_or(NO_ADDRESS), 0)
+        SocketAddr::new(self.client.address().unwrap_or(NO_ADDRESS), 0)
     }
 
     fn is_client_unknown(&self) -> bool {
-        matches!(self.arrival.source.client, Client::Behind(_))
+        matches!(self.client, Client::Behind(_))
     }
 
     fn connection(&self) -> ConnectionInfo<'_> {
