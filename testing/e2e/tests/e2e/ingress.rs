@@ -3,6 +3,7 @@
 mod access;
 mod canaries;
 mod client_certificates;
+mod client_header;
 mod commands;
 mod config_map;
 mod convert;
@@ -14,6 +15,7 @@ mod namespaces;
 mod paths;
 mod proxy_protocol;
 mod proxying;
+mod request_limits;
 mod responses;
 mod snippets;
 mod tls;

@@ -442,3 +442,31 @@ fn authentication_is_lost_or_weakened_if_more_clients_skip_it() {
     let behind_proxy = [site("10.0.0.0/8"), vec![trusting]].concat();
     assert_eq!(losses(&site("10.0.0.0/8"), &behind_proxy), "weakened authentication");
 }
+
+#[test]
+fn the_limit_of_the_http_snippet_must_keep_counting_every_request() {
+    let site = |key: &str| {
+        let http = format!(
+            "map $http_x_partner $key {{ default $binary_remote_addr; yes ''; }} \
+             limit_req_zone {key} zone=all:1m rate=5r/s; limit_req zone=all;"
+        );
+        ingress(&json!({}), &json!({"http-snippet": http}))
+    };
+    let by_host = site("$host");
+    let by_client = site("$binary_remote_addr");
+    assert_eq!(losses(&by_host, &ingress(&json!({}), &json!({}))), "lost rate limit");
+    assert_eq!(losses(&by_host, &site("$key")), "weakened rate limit");
+    assert_eq!(losses(&site("$key"), &by_host), NONE);
+    assert_eq!(losses(&by_host, &by_client), NONE);
+    assert_eq!(Diff::between(&configuration(&by_host), &configuration(&by_client)).changes.len(), 1);
+}
+
+#[test]
+fn a_new_real_ip_header_of_a_host_weakens_its_address_list() {
+    let config = json!({"use-forwarded-headers": "true", "proxy-real-ip-cidr": "10.0.0.0/8"});
+    let site = |snippet: &str| {
+        ingress(&json!({"allowlist-source-range": "192.0.2.0/24", "server-snippet": snippet}), &config)
+    };
+    assert_eq!(losses(&site(""), &site("real_ip_header X-Visitor;")), "weakened authorization");
+    assert_eq!(losses(&site(""), &site("real_ip_header X-Forwarded-For;")), NONE);
+}

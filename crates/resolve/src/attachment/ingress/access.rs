@@ -14,6 +14,7 @@ use portcullis_model::{
 
 use super::gateway_defaults::{CLIENT_ADDRESS_KEYS, DefaultsOf};
 use super::reader::{AnnotationReader, Setting};
+use super::request_limits::RequestLimit;
 use super::snippets::Snippet;
 use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
@@ -23,6 +24,8 @@ use crate::references::object_data;
 
 const DEFAULT_BODY_BYTES: u64 = 1 << 20;
 const MAX_REALM_BYTES: usize = 200;
+/// The highest rate or number of requests in a limit.
+pub(super) const MAX_LIMIT_REQUESTS: u32 = 1_000_000;
 
 /// The rules of the annotations and the ConfigMap, in nginx's order.
 pub(super) fn address_rules(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
@@ -138,15 +141,22 @@ pub(super) fn client_address_problem(reader: &mut AnnotationReader<'_>) -> Optio
     ))
 }
 
-pub(super) fn rate_limit(
+/// The limits of `limit-rps` and `limit-rpm`.
+pub(super) fn rate_limits(reader: &mut AnnotationReader<'_>) -> Vec<RequestLimit> {
+    let per_second = rate_limit(reader, Annotation::LimitRps, RateLimitUnit::Second);
+    let per_minute = rate_limit(reader, Annotation::LimitRpm, RateLimitUnit::Minute);
+    per_second.into_iter().chain(per_minute).collect()
+}
+
+fn rate_limit(
     reader: &mut AnnotationReader<'_>,
     name: Annotation,
     unit: RateLimitUnit,
-) -> Option<Filter> {
+) -> Option<RequestLimit> {
     let ClientLimit { requests, exempt, status } = limit(reader, name, ConfigKey::LimitReqStatusCode)?;
     let burst = requests * reader.number(Annotation::LimitBurstMultiplier, 1..=1000).unwrap_or(5);
     let limit = ClientRateLimit { owner: origin(reader.key), requests, unit, burst, exempt, status };
-    Some(Filter::ClientRateLimit(Arc::new(limit)))
+    Some(RequestLimit::per_client(limit))
 }
 
 pub(super) fn concurrency_limit(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
@@ -168,11 +178,16 @@ struct ClientLimit {
 fn limit(reader: &mut AnnotationReader<'_>, name: Annotation, status_key: ConfigKey) -> Option<ClientLimit> {
     let value = reader.get(name).filter(|value| value.text != "0")?;
     let requests =
-        reader.validator.integer(&value.path, value.text.parse().unwrap_or(0i64), 1..=1_000_000)?;
+        reader.validator.integer(&value.path, value.text.parse().unwrap_or(0i64), 1..=MAX_LIMIT_REQUESTS)?;
     let exempt = reader.get(Annotation::LimitAllowlist).or_else(|| reader.get(Annotation::LimitWhitelist));
     let exempt = exempt.map_or_else(|| Some(Vec::new().into()), |value| networks(reader, &value))?;
-    let status = reader.config(status_key).and_then(|value| reader.in_range(&value, 400..=599));
-    Some(ClientLimit { requests, exempt, status: status.unwrap_or(503) })
+    Some(ClientLimit { requests, exempt, status: limit_status(reader, status_key) })
+}
+
+/// The status of a request that exceeds a limit.
+pub(super) fn limit_status(reader: &mut AnnotationReader<'_>, key: ConfigKey) -> u16 {
+    let status = reader.config(key).and_then(|value| reader.in_range(&value, 400..=599));
+    status.unwrap_or(503)
 }
 
 /// The limit of a path, in bytes. Every path has its own, so that of a server snippet covers only the snippet's locations.

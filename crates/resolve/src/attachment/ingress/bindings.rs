@@ -21,6 +21,8 @@ pub(super) fn part(reader: &AnnotationReader<'_>, name: &str) -> Option<Template
     let text = |text: &str| Some(TemplatePart::Text(text.into()));
     let placeholder = || Some(TemplatePart::Variable(format!("{PLACEHOLDER_PREFIX}{name}").into()));
     match name {
+        // No placeholder is ever bound in a key.
+        "server_port" | "https" if reader.uses.is_in_limit_key => None,
         "server_port" | "https" => placeholder(),
         "upstream_cache_status" => text(""),
         "server_name" => match &*reader.ingress.hosts() {
@@ -28,7 +30,7 @@ pub(super) fn part(reader: &AnnotationReader<'_>, name: &str) -> Option<Template
             _ => None,
         },
         // ingress-nginx sets the others in the location of a path.
-        _ if reader.uses.is_in_server => None,
+        _ if reader.uses.is_in_server || reader.uses.is_in_limit_key => None,
         "namespace" => text(&reader.key.namespace),
         "ingress_name" => text(&reader.key.name),
         _ => {

@@ -15,6 +15,7 @@ use portcullis_model::{AuthorizationAction, AuthorizationRule, HeaderName};
 use super::config::{NginxConfig, is_known_to_ingress_nginx};
 use super::gateway_defaults::{GatewayDefaults, requires_tls13};
 use super::http_snippet::HttpSnippet;
+use super::log_paths::{self, ACCESS_LOG_PATH_KEYS};
 use super::paths::any_key;
 use super::reader::{CAUSES, annotation_field, config_field, is_off, parse_flag};
 use crate::attachment::route_attachment::{GatewayOfClass, default_class};
@@ -277,6 +278,7 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
                 Some(intended) => {
                     validator.invalid::<()>(&path, format_args!("it is unknown: did you mean {intended}?"));
                 }
+                None if ACCESS_LOG_PATH_KEYS.contains(&name) => log_paths::report(validator, name, value),
                 None if is_known_to_ingress_nginx(name) => {
                     validator.partly_ignored(&path, "it has no effect");
                 }

@@ -28,7 +28,7 @@ pub(super) const CLIENT_ADDRESS_KEYS: [ConfigKey; 3] =
     [ConfigKey::UseProxyProtocol, ConfigKey::UseForwardedHeaders, ConfigKey::EnableRealIp];
 
 /// What `real_ip_header` calls the PROXY header.
-const PROXY_PROTOCOL: &str = "proxy_protocol";
+pub(super) const PROXY_PROTOCOL: &str = "proxy_protocol";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GatewayDefaults {
@@ -163,7 +163,7 @@ pub(super) fn requires_tls13(config: &NginxConfig) -> bool {
 }
 
 /// The load balancer's networks, by default `0.0.0.0/0` as in ingress-nginx. `None` if an entry is invalid.
-fn trusted_networks(config: &NginxConfig) -> Option<Vec<IpNet>> {
+pub(super) fn trusted_networks(config: &NginxConfig) -> Option<Vec<IpNet>> {
     let entries = config.get(ConfigKey::ProxyRealIpCidr).unwrap_or("0.0.0.0/0").split(',');
     entries.map(str::trim).filter(|entry| !entry.is_empty()).map(parse_network).collect()
 }

@@ -244,6 +244,8 @@ pub(super) struct HostClaims {
     pub(super) namespaces: TwoNamespaces,
     /// Of those outside the Gateway's namespace whose settings for the whole host restrict requests.
     pub(super) restricting: TwoNamespaces,
+    /// Whether one that uses the host asks for regex mode.
+    pub(super) has_regex: bool,
 }
 
 impl HostClaims {
@@ -266,6 +268,7 @@ impl Query for ClaimsOn {
                 continue;
             }
             claims.namespaces.add(namespace);
+            claims.has_regex |= claim.is_regex;
             if claim.protections.checks_requests() && *namespace != self.gateway.namespace {
                 claims.restricting.add(namespace);
             }

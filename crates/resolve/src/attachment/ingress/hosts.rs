@@ -32,6 +32,8 @@ pub(super) struct Host {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct HostSettings {
     pub(super) is_regex: bool,
+    /// Whether ingress-nginx, which knows no namespaces on a host, would be in regex mode.
+    pub(super) is_regex_in_any_namespace: bool,
     /// Whether it has `spec.tls`, or the wildcard that covers it has.
     pub(super) has_tls: bool,
     /// The oldest Ingress, which alone decides what happens to the requests that no path matches.
@@ -150,6 +152,7 @@ impl Query for SettingsOf {
         HostSettings {
             sticky_paths: sticky_paths.filter(|path| path.host == self.host).cloned().collect(),
             is_regex: mains.clone().any(|claim| claim.is_regex),
+            is_regex_in_any_namespace: claims.has_regex,
             has_tls: mains.clone().any(|claim| claim.has_tls) || self.has_wildcard_tls(view),
             oldest: own.clone().find(|claim| claim.uses_hosts()).map(|claim| claim.order.key.clone()),
             backend_tls: mains.clone().find_map(|claim| claim.backend_tls.clone()),

@@ -13,6 +13,7 @@ use super::reader::{AnnotationReader, CAUSES, nginx_field, parse_flag};
 use crate::attachment::listeners::DeclaredListeners;
 use crate::attachment::route_attachment::ingress_attachment;
 use crate::base::age::age;
+use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 use crate::base::finding::Finding;
 use crate::base::origin::origin;
 
@@ -36,8 +37,11 @@ pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
         return false;
     };
     if !reader.class.allows_passthrough {
-        let reason = format_args!("the IngressClass has {SSL_PASSTHROUGH}: \"false\", so TLS is terminated");
-        reader.validator.ignored(&value.path, reason);
+        let reason = format_args!(
+            "it has no effect, as in ingress-nginx without --enable-ssl-passthrough: the IngressClass has \
+             {SSL_PASSTHROUGH}: \"false\", so TLS is terminated"
+        );
+        reader.validator.report(&INGRESS_SETTING_UNKNOWN, &value.path, reason);
         return false;
     }
     let listeners = listener_hostnames(reader, true);

@@ -72,7 +72,10 @@ impl<'a> AnnotationReader<'a> {
             class,
             variables: Vec::new(),
             geo_ip_variables: Vec::new(),
-            uses: VariableUses::default(),
+            uses: VariableUses {
+                empty: snippets::empty_variables(ingress, &class.config),
+                ..VariableUses::default()
+            },
             read: Vec::new(),
         }
     }

@@ -25,7 +25,8 @@ use super::server_names::{ServerNames, client_auth_rival};
 use super::settings::IngressSettings;
 use super::snippets::{self, Snippet};
 use super::{
-    access, bindings, error_pages, forward_auth, gateway_owner, geo_ip, maps, passthrough, variables,
+    access, bindings, error_pages, forward_auth, gateway_owner, geo_ip, maps, passthrough, request_limits,
+    variables,
 };
 use crate::attachment::restrictions::check_canary;
 use crate::attachment::routes::IngressRoutes;
@@ -231,10 +232,22 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         self.add_with_canary(rule, path);
         if !is_regex {
             if path.path.contains(['*', '(', '[']) {
-                self.reader.validator.partly_ignored(&field(), "without use-regex, it is matched as text");
+                self.report_expression_as_text(&field());
             }
             self.report_whole_segments(path, &field());
             self.rules.extend(slash_redirect(&path.path));
+        }
+    }
+
+    /// ingress-nginx matches such a path as text too, unless another namespace has put the host into regex mode.
+    fn report_expression_as_text(&mut self, field: &FieldPath) {
+        let validator = &mut self.reader.validator;
+        if self.host.shared.is_regex_in_any_namespace {
+            let problem = "without use-regex in its own namespace, it is matched as text";
+            validator.partly_ignored(field, problem);
+        } else {
+            let problem = "without use-regex, it is matched as text, as in ingress-nginx";
+            validator.report(&INGRESS_SETTING_UNKNOWN, field, problem);
         }
     }
 
@@ -315,6 +328,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             server.action.clone().or_else(|| snippet.action.clone()).unwrap_or(action),
         );
         rule.skips_access_log = snippet.skips_access_log || server.skips_access_log;
+        rule.client_header.clone_from(&server.client_header);
         let directives = Directives {
             server: server.directives.clone(),
             location: snippet.directives.clone(),
@@ -334,6 +348,11 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             rule.filters.extend(access::address_filter(&settings.blocked, snippet, server));
             rule.proxy_headers =
                 Some([false, true].map(|is_tls| snippet.headers.request_filter(self.reader, is_tls)));
+        }
+        if matches!(rule.action, Action::Forward(_)) {
+            let limits = request_limits::in_effect(snippet, server, &settings.class_limits);
+            rule.filters.extend(limits.filters);
+            rule.limit_keys = limits.keys;
         }
         rule
     }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_api::ingress::Ingress;
 use portcullis_model::{
-    Action, Age, CatchAll, Failure, FailureReason, Filter, HeaderMatch, HeaderName, HostPattern, HostTls,
-    Match, NginxMetricLabels, Origin, PathRewrite, PathSource, Pattern, Redirect, Route, Rule, RuleId,
-    RuleOptions, Timeouts, ValueMatch,
+    Action, Age, CatchAll, ClientHeader, Failure, FailureReason, Filter, HeaderMatch, HeaderName,
+    HostPattern, HostTls, LimitKey, Match, NginxMetricLabels, Origin, PathRewrite, PathSource, Pattern,
+    Redirect, Route, Rule, RuleId, RuleOptions, Timeouts, ValueMatch,
 };
 
 use super::canary::Condition;
@@ -32,6 +32,9 @@ pub(super) struct HostRule {
     /// Whether it is exempt from the redirect to HTTPS.
     pub(super) allows_plaintext: bool,
     pub(super) skips_access_log: bool,
+    /// Those of the rate limits among `filters`.
+    pub(super) limit_keys: Vec<LimitKey>,
+    pub(super) client_header: Option<ClientHeader>,
     pub(super) metric_labels: Option<Arc<NginxMetricLabels>>,
 }
 
@@ -46,6 +49,8 @@ impl HostRule {
             action,
             allows_plaintext,
             skips_access_log: false,
+            limit_keys: Vec::new(),
+            client_header: None,
             metric_labels: None,
         }
     }
@@ -136,7 +141,17 @@ impl<'s> RouteBuilder<'s> {
     fn rule(
         &self,
         name: &ServerName,
-        HostRule { location, condition, filters, action, skips_access_log, metric_labels, .. }: &HostRule,
+        HostRule {
+            location,
+            condition,
+            filters,
+            action,
+            skips_access_log,
+            metric_labels,
+            limit_keys,
+            client_header,
+            ..
+        }: &HostRule,
     ) -> Rule {
         let headers = Vec::from_iter(one_label(&name.pattern));
         let mut matched = Match {
@@ -167,7 +182,10 @@ impl<'s> RouteBuilder<'s> {
             proxying: matches!(action, Action::Forward(_)).then_some(self.settings.proxy.proxying),
             ..RuleOptions::default()
         };
-        options.set_extras(&self.settings.extras);
+        let mut extras = self.settings.extras.clone();
+        extras.limit_keys.clone_from(limit_keys);
+        extras.client_header.clone_from(client_header);
+        options.set_extras(&extras);
         Rule {
             id: RuleId { route: self.origin.clone(), index: 0, name: None },
             matches: vec![matched],
@@ -250,7 +268,11 @@ fn misdirected(rule: Rule) -> Rule {
 /// A rule with the same matches, for an action that needs no backend.
 fn without_forwarding(mut rule: Rule, action: Action) -> Rule {
     if let Some(options) = &mut rule.options {
-        Arc::make_mut(options).forwarding = None;
+        let options = Arc::make_mut(options);
+        options.forwarding = None;
+        let mut extras = options.extras();
+        extras.limit_keys.clear();
+        options.set_extras(&extras);
     }
     Rule { filters: Vec::new(), action, retry: None, ..rule }
 }

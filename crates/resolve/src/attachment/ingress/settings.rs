@@ -3,8 +3,7 @@
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::{Annotation, ConfigKey};
 use portcullis_model::{
-    Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RateLimitUnit, RuleExtras,
-    RuleTracing,
+    Action, AuthorizationRule, Directive, Directives, ErrorPages, Filter, RuleExtras, RuleTracing,
 };
 
 use super::affinity::Affinity;
@@ -16,6 +15,7 @@ use super::host_claims::{self, HostProtections, MAX_PATHS};
 use super::paths::Location;
 use super::proxying::{self, ProxySettings};
 use super::reader::{AnnotationReader, Setting};
+use super::request_limits::{self, RequestLimit};
 use super::responses::{self, is_url, redirect_to};
 use super::snippets::{self, Snippet};
 use super::{access, error_pages, gateway_owner, response_rewrites, tracing};
@@ -39,6 +39,8 @@ pub(super) struct IngressSettings<'a> {
     pub(super) server: Snippet,
     pub(super) protections: HostProtections,
     pub(super) blocked: Vec<AuthorizationRule>,
+    /// The `limit_req` of the `http-snippet`.
+    pub(super) class_limits: Vec<RequestLimit>,
     pub(super) error_pages: ErrorPages,
     pub(super) hsts: Option<Filter>,
     pub(super) forwarding: ForwardingSettings,
@@ -91,13 +93,7 @@ impl<'a> IngressSettings<'a> {
         let Redirection { redirect, rewrite_target } = Redirection::read(reader);
         location.action = location.action.or(redirect);
         server.locations.splice(..0, app_root(reader));
-        let filters = [
-            headers::cors(reader),
-            access::rate_limit(reader, Annotation::LimitRps, RateLimitUnit::Second),
-            access::rate_limit(reader, Annotation::LimitRpm, RateLimitUnit::Minute),
-            access::concurrency_limit(reader),
-            proxying::mirror(reader),
-        ];
+        let filters = [headers::cors(reader), access::concurrency_limit(reader), proxying::mirror(reader)];
         let proxy = ProxySettings::read(reader, &location);
         check_whole(reader, &location.headers);
         IngressSettings {
@@ -108,6 +104,7 @@ impl<'a> IngressSettings<'a> {
             server,
             protections,
             blocked: access::blocked(reader),
+            class_limits: request_limits::of_class(reader),
             error_pages: error_pages::read(reader),
             basic_auth,
             extras,
@@ -183,13 +180,14 @@ fn path_snippet(reader: &mut AnnotationReader<'_>, has_basic_auth: bool) -> Snip
     if has_basic_auth {
         headers.request.0.extend(headers::fixed(&[("authorization", "")]).0);
     }
+    let request_limits = access::rate_limits(reader);
     let body_limit = Some(access::body_size(reader));
     let log_is_off =
         reader.get(Annotation::EnableAccessLog).filter(|value| reader.flag(value) == Some(false));
     let skips_access_log = log_is_off.is_some_and(|value| gateway_owner::may_skip_access_log(reader, &value));
     snippets::configuration(
         reader,
-        Snippet { headers, addresses, body_limit, skips_access_log, ..Snippet::default() },
+        Snippet { headers, addresses, request_limits, body_limit, skips_access_log, ..Snippet::default() },
     )
 }
 

@@ -3,6 +3,7 @@
 //! [`block`] reads one context, and [`rewrite_module`] the directives that run for each request. A block without
 //! conditions becomes filters that Envoy has too.
 
+mod auth_snippet;
 mod block;
 mod cookie_flags;
 mod nested_locations;
@@ -15,8 +16,9 @@ use std::sync::Arc;
 use portcullis_api::FieldPath;
 use portcullis_api::ingress::snippet::{self, Directive as Source};
 use portcullis_api::ingress::{Annotation, ConfigKey};
-use portcullis_model::{Action, AuthorizationRule, Directive, HeaderName, Hostname};
+use portcullis_model::{Action, AuthorizationRule, ClientHeader, Directive, HeaderName, Hostname};
 
+pub(super) use self::auth_snippet::{auth_headers, empty_variables};
 use self::block::{BlockReader, Context};
 use self::nested_locations::Precedence;
 pub(super) use self::rewrite_module::{as_compared, is_comparable, rewrite, with_groups};
@@ -25,6 +27,7 @@ use super::compression::CodingSettings;
 use super::headers::HeaderSettings;
 use super::paths::Location;
 use super::reader::{AnnotationReader, Setting};
+use super::request_limits::RequestLimit;
 use super::{geo_ip, maps};
 use crate::base::causes::INGRESS_TUNING_IGNORED;
 use crate::base::validator::Validator;
@@ -35,7 +38,7 @@ const MAX_DIRECTIVES: usize = 128;
 /// The directives that tune what the proxy does not have.
 const TUNING: &str = "chunked_transfer_encoding client_body_buffer_size client_header_buffer_size etag \
     gzip_buffers gzip_comp_level gzip_http_version gzip_proxied gzip_vary \
-    large_client_header_buffers log_not_found proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size \
+    large_client_header_buffers limit_req_log_level log_not_found proxy_buffer_size proxy_buffering proxy_buffers proxy_busy_buffers_size \
     proxy_cache_bypass proxy_http_version proxy_request_buffering proxy_ssl_server_name server_tokens \
     fastcgi_buffer_size fastcgi_buffers map_hash_bucket_size map_hash_max_size proxy_headers_hash_bucket_size \
     proxy_headers_hash_max_size proxy_max_temp_file_size sendfile server_names_hash_bucket_size tcp_nodelay tcp_nopush \
@@ -57,6 +60,11 @@ pub(super) struct Snippet {
     pub(super) addresses: Vec<AuthorizationRule>,
     /// The methods of `limit_except`, and the rules for all others.
     pub(super) limit_except: Option<(Vec<Arc<str>>, Vec<AuthorizationRule>)>,
+    pub(super) request_limits: Vec<RequestLimit>,
+    /// `limit_req_status`.
+    pub(super) limit_status: Option<u16>,
+    /// The `real_ip_header` of a server, unless the listener reads the same.
+    pub(super) client_header: Option<ClientHeader>,
     /// What only the native engine can run.
     pub(super) directives: Vec<Directive>,
     pub(super) sub_filters: SubFilters,
@@ -114,7 +122,7 @@ pub(super) fn define_variables(reader: &mut AnnotationReader<'_>, snippet: &mut 
     snippet.directives.extend(geo_ip::take_directives(reader));
 }
 
-/// The directives of an annotation and of a key, each with its source.
+/// The directives of an annotation and of a key, each with its source. Also declares the variables that they set.
 fn blocks<'a>(
     reader: &mut AnnotationReader<'a>,
     annotation: Annotation,
@@ -130,6 +138,9 @@ fn blocks<'a>(
         && let Some(block) = parse(reader, &at, true)
     {
         blocks.push((at, block));
+    }
+    for (_, block) in &blocks {
+        reader.variables.extend(declared_variables(block));
     }
     blocks
 }
@@ -148,41 +159,35 @@ fn read(
     }
 }
 
-/// The headers that `auth-snippet` sets.
-pub(super) fn auth_headers(
-    reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
-    is_global: bool,
-) -> Option<Vec<(String, String)>> {
-    let mut headers = Vec::new();
-    for directive in parse(reader, at, is_global)? {
-        match (&*words(&directive), &directive.block) {
-            (&["proxy_set_header", name, value], None) => headers.push((name.to_owned(), value.to_owned())),
-            _ => report_other(&mut reader.validator, &at.path, &directive)?,
-        }
-    }
-    Some(headers)
-}
-
-/// Also declares the variables that it sets.
 fn parse(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, is_global: bool) -> Option<Vec<Source>> {
     if !is_global && !reader.is_configured(ConfigKey::AllowSnippetAnnotations, false) {
         return reader.invalid(at, "the class's ConfigMap does not set allow-snippet-annotations");
     }
     let block = reader.valid(at, snippet::parse(at.text))?;
-    let mut pending = Vec::from_iter(&block);
-    let mut count = 0;
-    while let Some(directive) = pending.pop() {
-        pending.extend(directive.block.iter().flatten());
-        count += 1;
-        if let ["set" | "auth_request_set", name, _] = *words(directive) {
-            reader.variables.extend(rewrite_module::variable_name(name));
-        }
-    }
-    if count > MAX_DIRECTIVES {
+    if all_directives(&block).len() > MAX_DIRECTIVES {
         return reader.invalid(at, format_args!("it has more than {MAX_DIRECTIVES} directives"));
     }
     Some(block)
+}
+
+/// The directives of a block, with those of the blocks in it.
+fn all_directives(block: &[Source]) -> Vec<&Source> {
+    let mut all = Vec::new();
+    let mut pending = Vec::from_iter(block);
+    while let Some(directive) = pending.pop() {
+        pending.extend(directive.block.iter().flatten());
+        all.push(directive);
+    }
+    all
+}
+
+/// The variables that a block sets.
+fn declared_variables(block: &[Source]) -> Vec<Arc<str>> {
+    let declared = |directive: &Source| match *words(directive) {
+        ["set" | "auth_request_set", name, _] => rewrite_module::variable_name(name),
+        _ => None,
+    };
+    all_directives(block).into_iter().filter_map(declared).collect()
 }
 
 /// Whether a text is a snippet that only tunes nginx or sets ordinary headers, also within locations.

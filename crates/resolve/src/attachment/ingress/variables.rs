@@ -26,6 +26,10 @@ pub(super) enum TemplateError {
 pub(super) struct VariableUses {
     /// Whether a server snippet is being read.
     pub(super) is_in_server: bool,
+    /// Whether the key of a `limit_req_zone` is being read.
+    pub(super) is_in_limit_key: bool,
+    /// The variables that are declared, and that nothing sets.
+    pub(super) empty: Vec<Arc<str>>,
     /// Whether a string has a [placeholder](bindings).
     pub(super) has_placeholders: bool,
     /// The [maps] that are being lowered, the outermost first.
@@ -51,7 +55,15 @@ pub(super) fn of_ingress(reader: &AnnotationReader<'_>, text: &str) -> Result<Te
         if is_mapped || reader.variables.iter().any(|own| **own == *name) {
             return Some(TemplatePart::Variable(name.into()));
         }
-        bindings::part(reader, name)
+        // A key is only compared, so the text of the address serves as well as its bytes.
+        if reader.uses.is_in_limit_key && name == "binary_remote_addr" {
+            return Some(TemplatePart::ClientIp);
+        }
+        if let Some(part) = bindings::part(reader, name) {
+            return Some(part);
+        }
+        let is_empty = reader.uses.empty.iter().any(|declared| **declared == *name);
+        is_empty.then(|| TemplatePart::Text(Arc::default()))
     })
 }
 

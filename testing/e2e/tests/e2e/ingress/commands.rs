@@ -5,10 +5,10 @@ use portcullis_e2e::program;
 use portcullis_testkit::CertAndKey;
 use serde_json::Value;
 
-use super::{ALL_NAMESPACES, BASIC_AUTH, backends};
+use super::{ALL_NAMESPACES, BASIC_AUTH, SNIPPETS, backends};
 
 /// The exit code and standard output of a command that reads these manifests.
-fn run(arguments: &[&str], yaml: &str) -> (Option<i32>, String) {
+pub(super) fn run(arguments: &[&str], yaml: &str) -> (Option<i32>, String) {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     std::fs::write(&file, yaml).unwrap();
     let output = program::output([arguments, &["--from", file.path().to_str().unwrap()]].concat());
@@ -21,7 +21,7 @@ fn check(yaml: &str) -> (Option<i32>, Vec<String>, String) {
     check_with(&[], &(gateway + &backends() + yaml))
 }
 
-fn check_with(options: &[&str], yaml: &str) -> (Option<i32>, Vec<String>, String) {
+pub(super) fn check_with(options: &[&str], yaml: &str) -> (Option<i32>, Vec<String>, String) {
     let (exit, text) = run(&[&["check"], options].concat(), yaml);
     let codes = text
         .split(|c: char| !c.is_ascii_alphanumeric())
@@ -280,4 +280,49 @@ fn a_config_map_of_headers_that_is_not_in_the_files_closes_no_ingress_in_a_clust
     let yaml = http_gateway(80) + &class + &ingress("a", &[], &["Prefix a.test/ app"]);
     let (exit, text) = run(&["check", "--for=cluster"], &yaml);
     assert_eq!(exit, Some(0), "{text}");
+}
+
+#[test]
+fn what_ingress_nginx_ignores_too_is_no_loss() {
+    let class = ingress_class(&[SNIPPETS]).replace(
+        "portcullis.dev/config-map",
+        "portcullis.dev/ssl-passthrough: 'false', portcullis.dev/config-map",
+    );
+    let declaration = [
+        ("auth-url", "https://sso.example.com/validate"),
+        ("auth-snippet", "auth_request_set $failures $upstream_http_x_failures;"),
+    ];
+    for object in [
+        ingress("a", &[], &["ImplementationSpecific a.test/api/.* app"]),
+        ingress("a", &[("ssl-passthrough", "true")], &["Prefix a.test/ app"]),
+        ingress("a", &declaration, &["Prefix a.test/ app"]),
+        ingress("a", &[("server-snippet", "real_ip_header X-Visitor;")], &["Prefix a.test/ app"]),
+    ] {
+        let (exit, codes, summary) = check(&(class.clone() + &object));
+        assert_eq!((exit, &*codes.join(" ")), (Some(0), "PC0909"), "{object}");
+        assert_eq!(summary, "Ingresses: 1 served whole, 0 with warnings, 0 with errors, 0 not served");
+    }
+}
+
+#[test]
+fn an_expression_as_text_is_a_loss_if_another_namespace_had_made_it_an_expression() {
+    let yaml = ingress_class(&[])
+        + &ingress("a", &[], &["ImplementationSpecific a.test/api/.* app"])
+        + &ingress("tenant/b", &[("use-regex", "true")], &["Prefix a.test/other other"]);
+    let (_, codes, _) = check(&yaml);
+    assert_eq!(codes.join(" "), "PC0903 PC0905");
+}
+
+#[test]
+fn an_access_log_path_is_a_loss_only_if_it_names_a_file() {
+    for (key, file, expected) in [
+        ("access-log-path", "/dev/stdout", ""),
+        ("access-log-path", "/var/log/nginx/access.log", ""),
+        ("access-log-path", "/var/log/shared/access.log", "PC0903"),
+        ("http-access-log-path", "/tmp/http.log", "PC0903"),
+    ] {
+        let (_, codes, _) =
+            check(&(ingress_class(&[(key, file)]) + &ingress("a", &[], &["Prefix a.test/ app"])));
+        assert_eq!(codes.join(" "), expected, "{key}: {file}");
+    }
 }

@@ -138,7 +138,7 @@ fn an_ingress_cannot_hide_its_requests_from_the_logs_of_an_envoy_proxy() {
 }
 
 #[test]
-fn real_ip_header_counts_only_for_the_whole_gateway() {
+fn real_ip_header_counts_for_the_whole_gateway_but_not_for_one_path() {
     let config =
         [SNIPPETS, ("enable-real-ip", "true"), ("server-snippet", "real_ip_header CF-Connecting-IP;")];
     let yaml = ingress_class(&config).replace("portcullis.dev/config-map", CONFIGURE_GATEWAY)

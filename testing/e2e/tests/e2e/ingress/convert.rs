@@ -36,7 +36,7 @@ const SETTINGS: [&[(&str, &str)]; 12] = [
 ];
 
 /// The exit code, standard output and standard error of a command on these manifests.
-fn run(arguments: &[&str], yaml: &str) -> (Option<i32>, String, String) {
+pub(super) fn run(arguments: &[&str], yaml: &str) -> (Option<i32>, String, String) {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     fs::write(&file, yaml).unwrap();
     let output = program::output([arguments, &[file.path().to_str().unwrap()]].concat());

@@ -132,6 +132,28 @@ fn variables_from_the_authorizer_reach_the_backend_and_error_pages() {
 }
 
 #[test]
+fn a_variable_that_auth_snippet_declares_stays_empty() {
+    let port = echo::spawn(|request| {
+        echo::response(if request.header("cookie").is_some() { 200 } else { 401 }, "x-fails: 3\r\n", "")
+    });
+    let annotations = [
+        ("auth-url", &*format!("http://127.0.0.1:{port}/validate")),
+        ("auth-signin", "https://sso.test/login?rd=$scheme://$http_host$request_uri&fails=$fails"),
+        ("auth-snippet", "# for the login\nauth_request_set $fails $upstream_http_x_fails;"),
+        ("configuration-snippet", "proxy_set_header X-Fails $fails;"),
+    ];
+    let Some(engines) = start(&[SNIPPETS], &[ingress("a", &annotations, &["Prefix a.test/ app"])]) else {
+        return;
+    };
+    engines.check(&[
+        get("a login", "a.test/page")
+            .status(302)
+            .response_header("location", "https://sso.test/login?rd=http://a.test/page&fails="),
+        get("allowed", "a.test/").header("cookie", "a").header("x-fails", "0").no_backend_header("x-fails"),
+    ]);
+}
+
+#[test]
 fn a_nested_location_keeps_its_requests_from_the_backend() {
     let snippet = "location /nest/docs { return 200 prefix; } location ~* \\.ENV$ { deny all; } \
                    location = /nest/docs/a.env { if ($arg_go) { return 301 /there; } }";

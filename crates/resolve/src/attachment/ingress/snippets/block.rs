@@ -15,6 +15,7 @@ use crate::attachment::ingress::headers::{BackendHost, header_name, read_templat
 use crate::attachment::ingress::paths::Location;
 use crate::attachment::ingress::reader::{AnnotationReader, Setting};
 use crate::attachment::ingress::responses::{fixed_response, is_url};
+use crate::attachment::ingress::{client_header, request_limits};
 use crate::base::engine::Capability;
 use crate::references::backends::ServiceCluster;
 
@@ -242,7 +243,20 @@ impl BlockReader<'_, '_> {
             ["proxy_ssl_name" | "grpc_ssl_name", name] if self.context != Context::Location => {
                 snippet.backend_name = Some(host_name(name)?);
             }
-            ["real_ip_header", source] => self.real_ip_header(source)?,
+            ["limit_req", ref parameters @ ..] => {
+                request_limits::add(reader, at, parameters, &mut snippet.request_limits)?;
+            }
+            ["limit_req_status", text] => {
+                snippet.limit_status = Some(text.parse().ok().filter(|status| (400..600).contains(status))?);
+            }
+            ["real_ip_header", source] if client_header::changes_nothing(reader, at, source) => {}
+            ["real_ip_header", source] if self.context == Context::Server => {
+                snippet.client_header = Some(client_header::read(reader, at, source)?);
+            }
+            // nginx would read it only for the requests in which the server's header names no client.
+            ["real_ip_header", _] => {
+                return reader.invalid(at, "real_ip_header works only for a whole host: put it into server-snippet, outside any location");
+            }
             ["modsecurity", "on"] | ["modsecurity_rules" | "modsecurity_rules_file", _] => {
                 reader.class.waf.report_setting(&mut reader.validator, &at.path);
             }
@@ -251,15 +265,6 @@ impl BlockReader<'_, '_> {
             _ => return None,
         }
         Some(())
-    }
-
-    fn real_ip_header(&mut self, source: &str) -> Option<()> {
-        if self.reader.class.defaults.as_ref().is_some_and(|defaults| defaults.finds_clients_in(source)) {
-            return Some(());
-        }
-        let problem =
-            "real_ip_header must name the source that the ConfigMap configures for the whole Gateway";
-        self.reader.invalid(self.at, problem)
     }
 
     fn header(&mut self, name: &str, value: &str, is_added: bool) -> Option<()> {

@@ -1,0 +1,68 @@
+//! `auth-snippet`, which ingress-nginx puts into the location of the check request.
+//!
+//! nginx runs `auth_request_set` only in a location that has `auth_request`. In this one it declares a variable that stays
+//! empty. Vouch Proxy's usual annotations rely on that declaration, since their `auth-signin` reads such variables.
+
+use std::sync::Arc;
+
+use portcullis_api::ingress::{Annotation, ConfigKey, Ingress, snippet};
+
+use super::rewrite_module::variable_name;
+use super::{declared_variables, parse, report_other, words};
+use crate::attachment::ingress::config::NginxConfig;
+use crate::attachment::ingress::reader::{AnnotationReader, Setting};
+use crate::base::causes::INGRESS_SETTING_UNKNOWN;
+
+/// The headers that `auth-snippet` sets.
+pub(in crate::attachment::ingress) fn auth_headers(
+    reader: &mut AnnotationReader<'_>,
+    at: &Setting<'_>,
+    is_global: bool,
+) -> Option<Vec<(String, String)>> {
+    let mut headers = Vec::new();
+    let mut variables = Vec::new();
+    for directive in parse(reader, at, is_global)? {
+        match (&*words(&directive), &directive.block) {
+            (&["proxy_set_header", name, value], None) => headers.push((name.to_owned(), value.to_owned())),
+            (&["auth_request_set", name, _], None) if variable_name(name).is_some() => {
+                variables.push(name.to_owned());
+            }
+            _ => report_other(&mut reader.validator, &at.path, &directive)?,
+        }
+    }
+
+    if !variables.is_empty() {
+        let problem = format_args!(
+            "as in ingress-nginx, auth_request_set gives no value to {} here: it works only in configuration-snippet",
+            variables.join(", ")
+        );
+        reader.validator.report(&INGRESS_SETTING_UNKNOWN, &at.path, problem);
+    }
+    Some(headers)
+}
+
+/// The variables that an `auth-snippet` declares, and that no other snippet sets.
+pub(in crate::attachment::ingress) fn empty_variables(
+    ingress: &Ingress,
+    config: &NginxConfig,
+) -> Vec<Arc<str>> {
+    let mut empty =
+        declared_in([ingress.value_of(Annotation::AuthSnippet), config.get(ConfigKey::GlobalAuthSnippet)]);
+    if empty.is_empty() {
+        return empty;
+    }
+    let set_elsewhere = declared_in([
+        ingress.value_of(Annotation::ConfigurationSnippet),
+        ingress.value_of(Annotation::ServerSnippet),
+        config.get(ConfigKey::LocationSnippet),
+        config.get(ConfigKey::ServerSnippet),
+    ]);
+    empty.retain(|name| !set_elsewhere.contains(name));
+    empty
+}
+
+/// A snippet that cannot be parsed is reported where it is read.
+fn declared_in<'t>(snippets: impl IntoIterator<Item = Option<&'t str>>) -> Vec<Arc<str>> {
+    let blocks = snippets.into_iter().flatten().filter_map(|text| snippet::parse(text).ok());
+    blocks.flat_map(|block| declared_variables(&block)).collect()
+}
