@@ -18,6 +18,7 @@ use super::request_limits::RequestLimit;
 use super::snippets::Snippet;
 use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
+use crate::base::engine::Capability;
 use crate::base::origin::origin;
 use crate::references::filter_builders::basic_auth;
 use crate::references::object_data;
@@ -186,8 +187,21 @@ fn limit(reader: &mut AnnotationReader<'_>, name: Annotation, status_key: Config
 
 /// The status of a request that exceeds a limit.
 pub(super) fn limit_status(reader: &mut AnnotationReader<'_>, key: ConfigKey) -> u16 {
-    let status = reader.config(key).and_then(|value| reader.in_range(&value, 400..=599));
+    let status = reader.config(key).and_then(|value| read_limit_status(reader, &value));
     status.unwrap_or(503)
+}
+
+/// Envoy rejects a whole route table for a status that its `HttpStatus` does not list, such as nginx's 444.
+pub(super) fn read_limit_status(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<u16> {
+    let status = reader.in_range(value, 400..=599)?;
+    let is_known_to_envoy =
+        matches!(status, 400..=417 | 421..=424 | 426 | 428 | 429 | 431 | 500..=508 | 510 | 511);
+    if is_known_to_envoy || reader.validator.view.engine().has(Capability::AllNginxSettings) {
+        return Some(status);
+    }
+    let problem = format_args!("Envoy's rate limits cannot respond with {status}, so they respond with 429");
+    reader.validator.partly_ignored(&value.path, problem);
+    Some(429)
 }
 
 /// The limit of a path, in bytes. Every path has its own, so that of a server snippet covers only the snippet's locations.

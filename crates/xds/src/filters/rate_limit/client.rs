@@ -46,13 +46,11 @@ impl Translate for &ClientRateLimit {
             }],
             ..local::idle()
         };
+
+        // Routes with one key get the same settings, and each Ingress may use a zone with its own burst and status.
+        let settings_key =
+            if *owner == rule.id.route { owner.to_string() } else { format!("{owner}/{burst}/{status}") };
         let kind = format!("client_ratelimit/{index}");
-        vec![EnvoyFilter::with_settings(
-            &kind,
-            &owner.to_string(),
-            any(&local::idle()),
-            any(&settings),
-            context,
-        )]
+        vec![EnvoyFilter::with_settings(&kind, &settings_key, any(&local::idle()), any(&settings), context)]
     }
 }

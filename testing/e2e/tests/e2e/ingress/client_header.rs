@@ -84,7 +84,7 @@ fn only_the_namespace_of_the_gateway_chooses_the_address_that_its_policies_see()
 #[test]
 fn check_explain_and_convert_know_the_header() {
     let yaml = installation(80) + &ingress("a", &[OWN_HEADER], &["Prefix a.test/ app"]);
-    let codes = |yaml: &str| commands::check_with(&["--for=cluster"], yaml).1.join(" ");
+    let codes = |yaml: &str| commands::check_with(&[], yaml).1.join(" ");
     let client_policy = policy(
         "ClientTrafficPolicy",
         "Gateway",

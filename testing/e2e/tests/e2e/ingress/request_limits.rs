@@ -82,12 +82,13 @@ fn a_block_inherits_limits_only_if_it_has_none() {
         ingress("e", &[("configuration-snippet", "return 204;")], &["Prefix returns.test/ app"]),
     ];
     let Some(engines) = start(&[SNIPPETS, ("http-snippet", &http)], &objects) else { return };
-    for engine in Engine::ALL {
+    // Envoy cannot respond with 418.
+    for (engine, own_status) in [(Engine::Native, 418), (Engine::Envoy, 429)] {
         for (url, expected) in [
             ("inherits.test/", [200, 200, 503]),
             ("annotation.test/", [200; 3]),
             ("server.test/path", [200; 3]),
-            ("server.test/", [200, 418, 418]),
+            ("server.test/", [200, own_status, own_status]),
             ("returns.test/", [204; 3]),
         ] {
             let statuses = [url; 3].map(|url| engines.send(engine, &get("counted", url)).status);

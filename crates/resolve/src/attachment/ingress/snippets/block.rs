@@ -7,7 +7,7 @@ use portcullis_model::{
 };
 
 use super::{ErrorTarget, Snippet, cookie_flags, nested_locations, report_other, rewrite_module, words};
-use crate::attachment::ingress::access::{address_rule, size};
+use crate::attachment::ingress::access::{address_rule, read_limit_status, size};
 use crate::attachment::ingress::backend_tls::host_name;
 use crate::attachment::ingress::error_pages::statuses;
 use crate::attachment::ingress::gateway_owner::may_skip_access_log;
@@ -247,7 +247,7 @@ impl BlockReader<'_, '_> {
                 request_limits::add(reader, at, parameters, &mut snippet.request_limits)?;
             }
             ["limit_req_status", text] => {
-                snippet.limit_status = Some(text.parse().ok().filter(|status| (400..600).contains(status))?);
+                snippet.limit_status = read_limit_status(reader, &Setting { text, path: at.path.clone() });
             }
             ["real_ip_header", source] if client_header::changes_nothing(reader, at, source) => {}
             ["real_ip_header", source] if self.context == Context::Server => {
