@@ -249,14 +249,7 @@ impl BlockReader<'_, '_> {
             ["limit_req_status", text] => {
                 snippet.limit_status = read_limit_status(reader, &Setting { text, path: at.path.clone() });
             }
-            ["real_ip_header", source] if client_header::changes_nothing(reader, at, source) => {}
-            ["real_ip_header", source] if self.context == Context::Server => {
-                snippet.client_header = Some(client_header::read(reader, at, source)?);
-            }
-            // nginx would read it only for the requests in which the server's header names no client.
-            ["real_ip_header", _] => {
-                return reader.invalid(at, "real_ip_header works only for a whole host: put it into server-snippet, outside any location");
-            }
+            ["real_ip_header", source] => self.real_ip_header(source)?,
             ["modsecurity", "on"] | ["modsecurity_rules" | "modsecurity_rules_file", _] => {
                 reader.class.waf.report_setting(&mut reader.validator, &at.path);
             }
@@ -264,6 +257,19 @@ impl BlockReader<'_, '_> {
             ["real_ip_recursive", "on"] | ["modsecurity" | "proxy_ssl_verify" | "proxy_redirect", "off"] => {}
             _ => return None,
         }
+        Some(())
+    }
+
+    fn real_ip_header(&mut self, source: &str) -> Option<()> {
+        if client_header::changes_nothing(self.reader, self.at, source) {
+            return Some(());
+        }
+        // In a location, nginx would read it only for the requests in which the server's header names no client.
+        if self.context != Context::Server {
+            let problem = "real_ip_header works only for a whole host: put it into server-snippet, outside any location";
+            return self.reader.invalid(self.at, problem);
+        }
+        self.snippet.client_header = Some(client_header::read(self.reader, self.at, source)?);
         Some(())
     }
 
