@@ -13,7 +13,7 @@ use std::time::Duration;
 use portcullis_api::Diagnostic;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_controller_core::Startup;
-use portcullis_files::{LoadResult, Watcher};
+use portcullis_files::{LoadResult, Loader, Watcher};
 use portcullis_fleet::cluster::native_log_level;
 use portcullis_proxy::{Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, process_settings};
@@ -75,7 +75,17 @@ impl Manifests {
     /// # Errors
     /// If they cannot be watched. Errors in their content are [`diagnostics`](Self::diagnostics).
     pub fn watch(paths: &[PathBuf]) -> Result<Self, FatalError> {
-        let (loaded, watcher) = portcullis_files::watch(paths)
+        Self::watch_with(&Loader::default(), paths)
+    }
+
+    /// Like [`watch`](Self::watch), with a loader's settings.
+    ///
+    /// # Errors
+    /// If the files cannot be watched.
+    #[doc(hidden)]
+    pub fn watch_with(loader: &Loader, paths: &[PathBuf]) -> Result<Self, FatalError> {
+        let (loaded, watcher) = loader
+            .watch(paths)
             .map_err(|error| FatalError::new(format!("cannot watch the files: {error}")))?;
         let mut store = Store::new();
         store.apply(

@@ -9,6 +9,7 @@ mod templates;
 use crate::checkout::{Deployment, UnknownFields};
 use crate::kustomize::{Kustomization, in_namespace};
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
+use crate::missing_namespaces::NamespaceUse;
 use crate::positions::{Layouts, Source, at};
 use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
 use crate::yaml::{self, Content, InvalidDocument, Location, Node, ParseError, Scalar};
@@ -16,7 +17,7 @@ use crate::{encoding, invisible, test_file};
 pub(crate) use definition::Definition;
 use portcullis_api::diagnostic::{CappedDiagnostics, with_separators};
 use portcullis_api::pod::Pod;
-use portcullis_api::{AdmissionResult, Diagnostic, FieldPath, Kind, Object, Position, admit};
+use portcullis_api::{AdmissionResult, Diagnostic, FieldPath, Kind, Object, ObjectKey, Position, admit};
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,6 +39,7 @@ pub(crate) struct Contents {
     pub(crate) patches: Vec<PathBuf>,
     /// The fields in which a stand-in has taken the place of a variable.
     pub(crate) unknown: UnknownFields,
+    pub(crate) namespace_use: NamespaceUse,
 }
 
 /// Why a file cannot be used.
@@ -236,6 +238,7 @@ impl<'a> DocumentCollector<'a> {
         };
         let admitted = with_root_cause(admitted, self.file, node, self.deployment.is_some());
         self.follows_object = admitted.key.is_some();
+        self.record_namespace(node, admitted.key.as_ref());
         if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
             self.contents.has_unidentified = true;
         } else if node.get("metadata").is_none() {
@@ -258,6 +261,25 @@ impl<'a> DocumentCollector<'a> {
         self.policies.extend(policy.map(|policy| (policy.clone(), node.clone())));
         self.contents.definitions.extend(definitions);
         self.contents.definitions.extend(self.pod(node, source));
+    }
+
+    fn record_namespace(&mut self, node: &Node, key: Option<&ObjectKey>) {
+        let used = &mut self.contents.namespace_use;
+        let written = node.get("metadata").and_then(|metadata| metadata.get("namespace")?.as_str());
+        if let Some(written) = written.filter(|name| !name.is_empty()) {
+            if written != "default" && used.named.is_none() {
+                used.named = portcullis_api::names::Namespace::new(written).ok().map(|_| written.to_owned());
+            }
+            return;
+        }
+
+        let is_supplied = self.namespace.is_some() || self.deployment.is_some_and(Deployment::sets_namespace);
+        if let Some(key) = key
+            && key.kind.is_namespaced()
+            && !is_supplied
+        {
+            used.defaulted.get_or_insert_with(|| (key.clone(), at(self.file, node.location)));
+        }
     }
 
     /// A Pod that has an address. Those of a checkout do not count, since its cluster runs its own.

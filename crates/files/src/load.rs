@@ -8,6 +8,7 @@ use portcullis_api::{Diagnostic, Object};
 use portcullis_store::{Change, Report};
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The result of loading files.
 #[derive(Clone, Debug)]
@@ -26,29 +27,19 @@ pub struct LoadResult {
 ///
 /// It never fails: unreadable input is reported in the diagnostics.
 pub fn load(paths: &[PathBuf]) -> LoadResult {
-    LoadResult::from_reader(&mut Reader::start(paths, &mut |_| {}))
+    Loader::default().load(paths)
 }
 
 /// Like [`load`], but an object without a namespace gets that of the nearest kustomization beside or above its
 /// file, within `paths`. Nothing else in a kustomization is applied.
 pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> LoadResult {
-    LoadResult::from_reader(&mut Reader::start_with(
-        paths,
-        &mut |_| {},
-        Some(FolderNamespaces::new(paths)),
-        None,
-    ))
+    Loader::default().load_with_kustomize_namespaces(paths)
 }
 
 /// Like [`load_with_kustomize_namespaces`], for a GitOps repository that has not been rendered. What cannot be checked is
 /// reported as that, and not as an error. Standard input counts as rendered.
 pub fn load_checkout(paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
-    let mut reader =
-        Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::new(paths)), Some(Checkout::default()));
-    let mut loaded = LoadResult::from_reader(&mut reader);
-    let checkout = reader.checkout.unwrap_or_default();
-    checkout.remove_unused_copies(&mut loaded.objects);
-    (loaded, checkout.unknown)
+    Loader::default().load_checkout(paths)
 }
 
 /// Loads `bytes` as if they were a single file called `name`.
@@ -58,11 +49,56 @@ pub fn read(name: &Path, bytes: &[u8]) -> LoadResult {
 
 /// Loads files that are in memory, each with its name.
 pub fn read_all<'n>(files: impl IntoIterator<Item = (&'n Path, Vec<u8>)>) -> LoadResult {
-    let mut reader = Reader::empty();
+    let mut reader = Reader::empty(&Loader::default());
     for (name, bytes) in files {
         reader.put_file(name, Ok((bytes, None)));
     }
     LoadResult::from_reader(&mut reader)
+}
+
+/// Loads files with settings. The functions of the same names use the default ones.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Loader {
+    pub(crate) namespace: Option<Arc<str>>,
+}
+
+impl Loader {
+    /// Objects that nothing else gives a namespace get this one instead of `default`.
+    pub fn in_namespace(namespace: &str) -> Loader {
+        Loader { namespace: Some(namespace.into()) }
+    }
+
+    /// See [`load`].
+    pub fn load(&self, paths: &[PathBuf]) -> LoadResult {
+        LoadResult::from_reader(&mut Reader::start(self, paths, &mut |_| {}))
+    }
+
+    /// See [`load_with_kustomize_namespaces`].
+    pub fn load_with_kustomize_namespaces(&self, paths: &[PathBuf]) -> LoadResult {
+        let namespaces = Some(FolderNamespaces::new(paths));
+        LoadResult::from_reader(&mut Reader::start_with(self, paths, &mut |_| {}, namespaces, None))
+    }
+
+    /// See [`load_checkout`].
+    pub fn load_checkout(&self, paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
+        let namespaces = Some(FolderNamespaces::new(paths));
+        let mut reader = Reader::start_with(self, paths, &mut |_| {}, namespaces, Some(Checkout::default()));
+        let mut loaded = LoadResult::from_reader(&mut reader);
+        let checkout = reader.checkout.unwrap_or_default();
+        checkout.remove_unused_copies(&mut loaded.objects);
+        (loaded, checkout.unknown)
+    }
+
+    /// Like [`read`], for what a tool has printed.
+    pub fn read_output(&self, name: &Path, bytes: &[u8], is_for_cluster: bool) -> LoadResult {
+        let mut reader = Reader::empty(self);
+        if is_for_cluster {
+            reader.cluster_output = Some(name.to_owned());
+        }
+        reader.put_file(name, Ok((bytes.to_vec(), None)));
+        LoadResult::from_reader(&mut reader)
+    }
 }
 
 impl LoadResult {

@@ -7,6 +7,8 @@ use crate::contents::{self, Contents};
 use crate::io_error::{describe_io_error, with_hint_for};
 use crate::kustomize::{FolderNamespaces, Patches};
 use crate::limits::MAX_FILE_BYTES;
+use crate::load::Loader;
+use crate::missing_namespaces::{NamespaceUse, NamespaceUses, is_helm_output};
 use crate::progress::{self, LoadStage};
 use crate::rules::{POSSIBLY_TRUNCATED, UNREADABLE};
 use crate::sources::SourceMap;
@@ -32,6 +34,11 @@ pub(crate) struct Reader {
     namespaces: Option<FolderNamespaces>,
     /// Present if the files are a repository that has not been rendered.
     pub(crate) checkout: Option<Checkout>,
+    /// The namespace of the objects that nothing else gives one, in place of `default`.
+    default_namespace: Option<Arc<str>>,
+    namespace_uses: NamespaceUses,
+    /// The name of the stream, if there is one, that a tool has rendered for a cluster.
+    pub(crate) cluster_output: Option<PathBuf>,
 }
 
 /// The side results of a rescan.
@@ -45,23 +52,27 @@ pub(crate) struct RescanResult {
 }
 
 impl Reader {
-    pub(crate) fn empty() -> Self {
+    pub(crate) fn empty(loader: &Loader) -> Self {
         Self {
             tree: Tree::default(),
             catalog: Catalog::default(),
             patches: Patches::default(),
             namespaces: None,
             checkout: None,
+            default_namespace: loader.namespace.clone(),
+            namespace_uses: NamespaceUses::default(),
+            cluster_output: None,
         }
     }
 
     /// Reads everything for the first time, standard input last.
-    pub(crate) fn start(paths: &[PathBuf], watch: Watch<'_>) -> Self {
-        Self::start_with(paths, watch, None, None)
+    pub(crate) fn start(loader: &Loader, paths: &[PathBuf], watch: Watch<'_>) -> Self {
+        Self::start_with(loader, paths, watch, None, None)
     }
 
     /// The same, optionally with kustomizations' namespaces.
     pub(crate) fn start_with(
+        loader: &Loader,
         paths: &[PathBuf],
         watch: Watch<'_>,
         namespaces: Option<FolderNamespaces>,
@@ -69,7 +80,10 @@ impl Reader {
     ) -> Self {
         let (standard_input, paths): (Vec<PathBuf>, Vec<PathBuf>) =
             paths.iter().cloned().partition(|path| path.as_os_str() == STDIN);
-        let mut reader = Self { tree: Tree::new(&paths), namespaces, checkout, ..Self::empty() };
+        // Only the manifests of a cluster take namespaces from kustomizations.
+        let cluster_output = namespaces.as_ref().map(|_| PathBuf::from(STDIN));
+        let mut reader =
+            Self { tree: Tree::new(&paths), namespaces, checkout, cluster_output, ..Self::empty(loader) };
         let result = reader.tree.scan_roots(ScanCause::Changed, &|_| false, watch);
         reader.checkout.iter_mut().for_each(|checkout| checkout.index(&result.changed));
         reader.apply_scan(result);
@@ -128,12 +142,14 @@ impl Reader {
         match bytes {
             Ok((bytes, file_id)) => {
                 let namespace = self.namespaces.as_mut().and_then(|namespaces| namespaces.for_file(&file));
+                let namespace = namespace.or_else(|| self.default_namespace.clone());
                 let mut contents = match self.checkout.as_mut().filter(|_| path.as_os_str() != STDIN) {
                     Some(checkout) => Ok(checkout.read(path, &file, &bytes, namespace.as_deref())),
                     None => contents::read(&file, &bytes, namespace.as_deref(), None),
                 };
                 if let Ok(contents) = &mut contents {
                     self.patches.set(path, &contents.patches);
+                    self.record_namespace_use(path, &bytes, std::mem::take(&mut contents.namespace_use));
                     contents.diagnostics.extend(self.possibly_truncated(path, contents));
                 }
                 self.catalog.put(path, file_id, contents);
@@ -155,6 +171,16 @@ impl Reader {
     fn remove(&mut self, path: &Path) {
         self.catalog.remove(path);
         self.patches.set(path, &[]);
+        self.namespace_uses.set(path, NamespaceUse::default());
+    }
+
+    /// In a file that a person has written, an object without a namespace is meant to be in `default`.
+    fn record_namespace_use(&mut self, path: &Path, bytes: &[u8], mut used: NamespaceUse) {
+        let is_cluster_output = self.cluster_output.as_deref() == Some(path);
+        if used.defaulted.is_some() && !is_cluster_output && !is_helm_output(bytes) {
+            used.defaulted = None;
+        }
+        self.namespace_uses.set(path, used);
     }
 
     /// Warns that objects are still served although their file no longer has them. It is needed because the note
@@ -198,6 +224,11 @@ impl Reader {
         let mut file_diagnostics = self.catalog.diagnostics();
         let objects = |path: &Path| self.catalog.keys(path).cloned().collect();
         self.patches.explain(&mut file_diagnostics, objects, |path| self.tree.display_path(path));
+        let missing_namespaces = self.namespace_uses.diagnostics();
+        if !missing_namespaces.is_empty() {
+            file_diagnostics.extend(missing_namespaces);
+            file_diagnostics.sort_by(|one, other| one.position.cmp(&other.position));
+        }
         let mut diagnostics = self.tree.diagnostics();
         diagnostics.extend(cap_diagnostics(file_diagnostics));
         diagnostics

@@ -105,6 +105,9 @@ rules! {
     /// Any other I/O of a running process.
     IO_FAILING = "PC0128" Error: "a read or write of the running process fails, and is being retried",
         "remove the cause that the message names; no restart is needed";
+    /// A tool's output in which only some objects have a namespace.
+    NAMESPACE_MISSING = "PC0131" Warning: "rendered manifests mix objects with and without a namespace",
+        "pass --namespace with the namespace that they are installed in, as for helm -n; that may be default";
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ mod unreadable;
 
 pub use manual::ManualWatcher;
 
-use crate::load::LoadResult;
+use crate::load::{LoadResult, Loader};
 use clock::Clock;
 use notifier::Notifier;
 use portcullis_api::Diagnostic;
@@ -50,11 +50,22 @@ pub struct Watcher {
 /// If no thread can be started. Paths that cannot be watched are polled every two seconds instead, with a
 /// diagnostic. On systems other than Linux, all paths are polled.
 pub fn watch(paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
-    let (stop, messages) = std::sync::mpsc::channel();
-    let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);
-    let (loaded, reloader) = Reloader::start(paths, Notifier::new(Some(stop.clone())), Clock::System);
-    std::thread::Builder::new().name("files".into()).spawn(move || reloader.run(&messages, &updates))?;
-    Ok((loaded, Watcher { updates: receiver, stop }))
+    Loader::default().watch(paths)
+}
+
+impl Loader {
+    /// See [`watch`].
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub fn watch(&self, paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
+        let (stop, messages) = std::sync::mpsc::channel();
+        let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);
+        let (loaded, reloader) =
+            Reloader::start(self, paths, Notifier::new(Some(stop.clone())), Clock::System);
+        std::thread::Builder::new().name("files".into()).spawn(move || reloader.run(&messages, &updates))?;
+        Ok((loaded, Watcher { updates: receiver, stop }))
+    }
 }
 
 impl Watcher {

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
+use portcullis_files::{LoadResult, Loader, UnknownFields};
 use portcullis_resolve::Capability;
 use serde_json::Value;
 
@@ -34,8 +35,13 @@ pub struct Report {
 impl Report {
     /// Checks manifests for `portcullis run`; for Envoy if `envoy` is set or a GatewayClass selects it.
     pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
-        let offline = Offline::read(paths, envoy, options);
-        Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
+        Self::of_offline(&Offline::read(paths, envoy, options))
+    }
+
+    /// Like [`Self::for_files`], for what has been read.
+    #[doc(hidden)]
+    pub fn of_offline(offline: &Offline) -> Self {
+        Self::new(findings(offline, Timestamp::now().as_second()), offline)
     }
 
     /// Checks manifests for `portcullis run` that are not in a file yet.
@@ -55,8 +61,16 @@ impl Report {
         admin: SocketAddr,
         options: ServingOptions,
     ) -> Result<Self, FatalError> {
+        Self::of_running(Offline::read(paths, envoy, options), admin)
+    }
+
+    /// Like [`Self::for_running`], for what has been read.
+    ///
+    /// # Errors
+    /// If the admin endpoint cannot be queried.
+    #[doc(hidden)]
+    pub fn of_running(mut offline: Offline, admin: SocketAddr) -> Result<Self, FatalError> {
         let live = admin::endpoints(admin)?;
-        let mut offline = Offline::read(paths, envoy, options);
         offline.read_acme_states(admin)?;
         offline.read_unavailable_ports(admin);
         let now = Timestamp::now().as_second();
@@ -76,7 +90,8 @@ impl Report {
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        Ok(Self::of_cluster(&ForCluster::read(paths, envoy, options)?))
+        let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
+        Self::of_loaded_for_cluster((loaded, UnknownFields::new()), envoy, options)
     }
 
     /// Like [`Self::for_cluster`], for a repository that has not been rendered. What cannot be checked is no error.
@@ -84,7 +99,20 @@ impl Report {
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn for_checkout(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        Ok(Self::of_cluster(&ForCluster::new(portcullis_files::load_checkout(paths), envoy, options)?))
+        Self::of_loaded_for_cluster(portcullis_files::load_checkout(paths), envoy, options)
+    }
+
+    /// Like [`Self::for_checkout`], for what has been loaded.
+    ///
+    /// # Errors
+    /// If no placeholder certificate can be generated.
+    #[doc(hidden)]
+    pub fn of_loaded_for_cluster(
+        loaded: (LoadResult, UnknownFields),
+        envoy: bool,
+        options: ServingOptions,
+    ) -> Result<Self, FatalError> {
+        Ok(Self::of_cluster(&ForCluster::new(loaded, envoy, options)?))
     }
 
     /// Like [`Self::for_cluster`] or [`Self::for_files`], for the output of a command.
@@ -97,10 +125,11 @@ impl Report {
         envoy: bool,
         options: ServingOptions,
     ) -> Result<Self, FatalError> {
+        let loaded = rendered.load(&Loader::default(), for_cluster);
         if for_cluster {
-            return Ok(Self::of_cluster(&ForCluster::of_rendered(rendered.load(), envoy, options)?));
+            return Ok(Self::of_cluster(&ForCluster::of_rendered(loaded, envoy, options)?));
         }
-        let offline = Offline::new(rendered.load(), envoy, options);
+        let offline = Offline::new(loaded, envoy, options);
         Ok(Self::new(findings(&offline, Timestamp::now().as_second()), &offline))
     }
 

@@ -45,7 +45,7 @@ use crate::samples::{Both, Matches, Side};
 use acknowledgements::NewAcknowledgement;
 use changes::Collector;
 pub use groups::Group;
-pub use input::{Configuration, Input};
+pub use input::{Configuration, Input, ReadOptions};
 use not_compared::NotCompared;
 use outages::Outage;
 pub(crate) use requests::ChangedRequest;

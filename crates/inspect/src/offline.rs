@@ -101,7 +101,8 @@ impl Offline {
     }
 
     /// The same for what has been loaded.
-    pub(crate) fn new(loaded: LoadResult, envoy: bool, options: ServingOptions) -> Self {
+    #[doc(hidden)]
+    pub fn new(loaded: LoadResult, envoy: bool, options: ServingOptions) -> Self {
         let engine = |store: &Store| if envoy { bootstrap::engine() } else { selected_engine(store) };
         Self::from_loaded(loaded, options, engine)
     }
@@ -111,9 +112,9 @@ impl Offline {
         Self::from_loaded(loaded, ServingOptions::default(), selected_engine)
     }
 
-    /// Reads files and directories for a given engine.
-    pub(crate) fn read_for(engine: Engine, paths: &[PathBuf], options: ServingOptions) -> Self {
-        Self::from_loaded(portcullis_files::load(paths), options, |_| engine)
+    /// Resolves loaded files for a given engine.
+    pub(crate) fn for_engine(engine: Engine, loaded: LoadResult, options: ServingOptions) -> Self {
+        Self::from_loaded(loaded, options, |_| engine)
     }
 
     /// Reads manifests that are not in a file yet, for the native engine.

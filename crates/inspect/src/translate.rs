@@ -12,6 +12,7 @@ use portcullis_ads::{JsonError, ResourceType, Snapshot};
 use portcullis_api::Diagnostic;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_controller_core::{FatalError, bootstrap, metric_sinks};
+use portcullis_files::{LoadResult, load};
 use portcullis_fleet::bootstrap::MetricSink;
 use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
 use portcullis_xds::{Settings, Translator};
@@ -22,7 +23,13 @@ use crate::{Offline, ServingOptions, credentials, render};
 
 /// The engine-neutral model.
 pub fn to_model(paths: &[PathBuf], options: ServingOptions) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(Engine::native_from_files(), paths, options);
+    loaded_to_model(load(paths), options)
+}
+
+/// Like [`to_model`], for what has been loaded.
+#[doc(hidden)]
+pub fn loaded_to_model(loaded: LoadResult, options: ServingOptions) -> Result<(Value, Offline), FatalError> {
+    let offline = Offline::for_engine(Engine::native_from_files(), loaded, options);
     let json = serde_json::to_value(&*offline.resolver.resolved().model);
     Ok((redacted(json)?, offline))
 }
@@ -33,7 +40,7 @@ pub fn to_xds(
     port_offset: u16,
     options: ServingOptions,
 ) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(bootstrap::engine(), paths, options);
+    let offline = Offline::for_engine(bootstrap::engine(), load(paths), options);
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
     let json = xds(translator.update(&offline.resolver.resolved().model));
     Ok((redacted(json)?, offline))
@@ -51,9 +58,19 @@ pub fn xds_snapshot(
     port_offset: u16,
     options: ServingOptions,
 ) -> (Snapshot, Vec<Diagnostic>) {
+    loaded_to_xds_snapshot(load(paths), port_offset, options)
+}
+
+/// Like [`xds_snapshot`], for what has been loaded.
+#[doc(hidden)]
+pub fn loaded_to_xds_snapshot(
+    loaded: LoadResult,
+    port_offset: u16,
+    options: ServingOptions,
+) -> (Snapshot, Vec<Diagnostic>) {
     // The objects and the resolver are dropped first, so that the translation reuses their memory.
     let (model, admission) = {
-        let offline = Offline::read_for(bootstrap::engine(), paths, options);
+        let offline = Offline::for_engine(bootstrap::engine(), loaded, options);
         (Arc::clone(&offline.resolver.resolved().model), offline.admission)
     };
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
@@ -62,7 +79,14 @@ pub fn xds_snapshot(
 
 /// Envoy's bootstrap, wrapped in an EnvoyProxy.
 pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
-    let (offline, engine) = (Offline::read(paths, true, ServingOptions::default()), bootstrap::engine());
+    loaded_to_bootstrap(load(paths))
+}
+
+/// Like [`to_bootstrap`], for what has been loaded.
+#[doc(hidden)]
+pub fn loaded_to_bootstrap(loaded: LoadResult) -> Result<(Value, Offline), FatalError> {
+    let offline = Offline::new(loaded, true, ServingOptions::default());
+    let engine = bootstrap::engine();
     let sinks = metric_sinks::of(&process_metric_collectors(&offline.store, &engine), &Settings::default());
     Ok((bootstrap_manifest(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
 }

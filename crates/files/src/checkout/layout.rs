@@ -30,6 +30,10 @@ pub(crate) struct Deployment {
 }
 
 impl Deployment {
+    pub(crate) fn sets_namespace(&self) -> bool {
+        self.namespace.is_some() || self.default_namespace.is_some()
+    }
+
     fn has_namespace_of(&self, other: &Deployment) -> bool {
         self.namespace == other.namespace && self.default_namespace == other.default_namespace
     }

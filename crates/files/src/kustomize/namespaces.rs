@@ -61,7 +61,11 @@ pub(crate) fn in_namespace(mut object: Value, namespace: Option<&str>) -> Value 
     if let Some(metadata) =
         object.get_mut("metadata").and_then(Value::as_object_mut).filter(|_| !is_cluster_wide)
     {
-        metadata.entry("namespace").or_insert_with(|| namespace.into());
+        // A template leaves the field empty if its value is not set.
+        let written = metadata.entry("namespace").or_insert(Value::Null);
+        if written.is_null() || written.as_str() == Some("") {
+            *written = namespace.into();
+        }
     }
     object
 }

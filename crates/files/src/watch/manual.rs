@@ -32,7 +32,12 @@ impl ManualWatcher {
         let marker_folder = fs::canonicalize(marker_folder)?;
         let (sender, messages) = std::sync::mpsc::channel();
         let started = Instant::now();
-        let (loaded, reloader) = Reloader::start(paths, Notifier::new(Some(sender)), Clock::Manual(started));
+        let (loaded, reloader) = Reloader::start(
+            &crate::Loader::default(),
+            paths,
+            Notifier::new(Some(sender)),
+            Clock::Manual(started),
+        );
         Ok((loaded, Self { reloader, messages, started, marker_folder, markers: 0 }))
     }
 

@@ -8,7 +8,7 @@ use super::index::WatchIndex;
 use super::notifier::Notifier;
 use super::unreadable;
 use crate::limits::{COALESCE_WINDOW, DEBOUNCE, POLL_INTERVAL, RENAME_TIMEOUT, WRITE_IDLE_TIMEOUT};
-use crate::load::LoadResult;
+use crate::load::{LoadResult, Loader};
 use crate::reader::Reader;
 use crate::rules::{NOT_WATCHED, STILL_OPEN};
 use crate::tree::{ScanCause, is_manifest};
@@ -76,8 +76,13 @@ impl Batch {
 
 impl Reloader {
     /// Loads everything. Each directory is watched before it is read, so no change is missed.
-    pub(super) fn start(paths: &[PathBuf], mut notifier: Notifier, clock: Clock) -> (LoadResult, Self) {
-        let mut reader = Reader::start(paths, &mut |folder| notifier.ensure_watched(folder));
+    pub(super) fn start(
+        loader: &Loader,
+        paths: &[PathBuf],
+        mut notifier: Notifier,
+        clock: Clock,
+    ) -> (LoadResult, Self) {
+        let mut reader = Reader::start(loader, paths, &mut |folder| notifier.ensure_watched(folder));
         let mut loaded = LoadResult::from_reader(&mut reader);
         let watch_index = WatchIndex::new(&reader.tree);
         let mut reloader = Self {
@@ -390,8 +395,12 @@ mod tests {
         fs::create_dir(&old).expect("it can be made");
         let text = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}";
         fs::write(old.join("a.yaml"), text).expect("it can be written");
-        let (_, mut reloader) =
-            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), Clock::Manual(Instant::now()));
+        let (_, mut reloader) = Reloader::start(
+            &Loader::default(),
+            &[folder.path().to_owned()],
+            Notifier::new(None),
+            Clock::Manual(Instant::now()),
+        );
 
         let half = |half, path: &Path| {
             let kind = EventKind::Modify(ModifyKind::Name(half));
@@ -419,8 +428,12 @@ mod tests {
             fs::write(folder.path().join(name).with_extension("yaml"), text).expect("it can be written");
         };
         write("a");
-        let (loaded, mut reloader) =
-            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), Clock::Manual(Instant::now()));
+        let (loaded, mut reloader) = Reloader::start(
+            &Loader::default(),
+            &[folder.path().to_owned()],
+            Notifier::new(None),
+            Clock::Manual(Instant::now()),
+        );
         assert_eq!(loaded.diagnostics.iter().map(|d| d.rule.code).collect::<Vec<_>>(), ["PC0108"]);
 
         write("b");
@@ -443,6 +456,7 @@ mod tests {
         fs::write(&file, policy).expect("it can be written");
         let (sender, _messages) = std::sync::mpsc::channel();
         let (_, mut reloader) = Reloader::start(
+            &Loader::default(),
             &[folder.path().to_owned()],
             Notifier::new(Some(sender)),
             Clock::Manual(Instant::now()),
@@ -468,6 +482,7 @@ mod tests {
         fs::create_dir(&inner).expect("it can be made");
         let (sender, messages) = std::sync::mpsc::channel();
         let (_, mut reloader) = Reloader::start(
+            &Loader::default(),
             &[folder.path().to_owned()],
             Notifier::new(Some(sender)),
             Clock::Manual(Instant::now()),

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use portcullis_controller_core::FatalError;
-use portcullis_files::{LoadResult, UnknownFields, describe_io_error};
+use portcullis_files::{LoadResult, Loader, UnknownFields, describe_io_error};
 
 use crate::offline::Rendered;
 
@@ -32,11 +32,11 @@ impl Files {
             .map_err(|error| FatalError::usage(format!("{}: {}", path.display(), describe_io_error(&error))))
     }
 
-    pub(super) fn load(&self, for_cluster: bool) -> (LoadResult, UnknownFields) {
+    pub(super) fn load(&self, loader: &Loader, for_cluster: bool) -> (LoadResult, UnknownFields) {
         match self {
-            Files::Path(path) if for_cluster => portcullis_files::load_checkout(std::slice::from_ref(path)),
-            Files::Path(path) => (portcullis_files::load(std::slice::from_ref(path)), UnknownFields::new()),
-            Files::Stream(stream) => (stream.load(), UnknownFields::new()),
+            Files::Path(path) if for_cluster => loader.load_checkout(std::slice::from_ref(path)),
+            Files::Path(path) => (loader.load(std::slice::from_ref(path)), UnknownFields::new()),
+            Files::Stream(stream) => (stream.load(loader, for_cluster), UnknownFields::new()),
         }
     }
 

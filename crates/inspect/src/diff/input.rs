@@ -7,8 +7,8 @@ use std::sync::Arc;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller_core::{FatalError, object_key};
-use portcullis_files::rules::MISSING;
-use portcullis_files::{LoadResult, UnknownFields};
+use portcullis_files::rules::{MISSING, NAMESPACE_MISSING};
+use portcullis_files::{LoadResult, Loader, UnknownFields};
 use portcullis_model::{Endpoint, EndpointsKey, Model, Origin, Transport};
 use portcullis_resolve::{HostOwners, Restrictions};
 use portcullis_store::{AcmeKey, Bucket, Change, each_target};
@@ -51,6 +51,18 @@ impl Input {
         let (revision, path) = rest.split_once(':').unwrap_or_else(|| (rest, default()));
         Input::Git { revision: revision.to_owned(), path: path.into() }
     }
+}
+
+/// How the files of a side are read.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct ReadOptions<'o> {
+    /// The shell command whose output stands for a directory.
+    pub render: Option<&'o str>,
+    /// Whether the files are a cluster's manifests.
+    pub for_cluster: bool,
+    /// Supplies the default namespace.
+    pub loader: Loader,
 }
 
 /// One side of a comparison.
@@ -107,6 +119,22 @@ impl Configuration {
         source: &ClusterSource,
         options: ServingOptions,
     ) -> Result<Configuration, FatalError> {
+        let reading = ReadOptions { render, for_cluster, loader: Loader::default() };
+        Self::read_as(input, &reading, source, options)
+    }
+
+    /// Like [`read_rendered`](Self::read_rendered), with all settings for files.
+    ///
+    /// # Errors
+    /// As for that function.
+    #[doc(hidden)]
+    pub fn read_as(
+        input: &Input,
+        reading: &ReadOptions<'_>,
+        source: &ClusterSource,
+        options: ServingOptions,
+    ) -> Result<Configuration, FatalError> {
+        let ReadOptions { render, for_cluster, ref loader } = *reading;
         let (given, checkout) = match input {
             Input::Path(path) => (path, None),
             Input::Git { revision, path } => {
@@ -136,7 +164,7 @@ impl Configuration {
             None => Files::open(path)?,
         };
 
-        let (loaded, unknown) = files.load(for_cluster);
+        let (loaded, unknown) = files.load(loader, for_cluster);
         if loaded.diagnostics.iter().any(|found| found.rule == &MISSING) {
             return Err(FatalError::usage(format!("{}: no such file or directory", given.display())));
         }
@@ -282,13 +310,19 @@ impl Configuration {
 
     /// The errors of the files and objects that could not be loaded, and so are missing from the comparison.
     pub fn errors(&self) -> Vec<Diagnostic> {
-        let errors = self.offline.admission.iter().filter(|found| found.is_error()).cloned();
-        errors
-            .map(|error| Diagnostic {
-                position: error.position.as_ref().map(|it| self.as_given(it)),
-                ..error
-            })
-            .collect()
+        let errors = self.offline.admission.iter().filter(|found| found.is_error());
+        errors.map(|error| self.diagnostic_as_given(error)).collect()
+    }
+
+    /// The warnings about rendered objects whose namespace is not known, so that their policies may not be found.
+    #[doc(hidden)]
+    pub fn missing_namespaces(&self) -> Vec<Diagnostic> {
+        let warnings = self.offline.admission.iter().filter(|found| found.rule == &NAMESPACE_MISSING);
+        warnings.map(|warning| self.diagnostic_as_given(warning)).collect()
+    }
+
+    pub(super) fn diagnostic_as_given(&self, found: &Diagnostic) -> Diagnostic {
+        Diagnostic { position: found.position.as_ref().map(|it| self.as_given(it)), ..found.clone() }
     }
 
     /// Whether it serves nothing at all, which suggests that its Gateway is elsewhere.

@@ -9,6 +9,7 @@ mod unloaded;
 mod unmodelled;
 mod unserved;
 
+use portcullis_api::Diagnostic;
 use serde::Serialize;
 
 use super::{Both, Configuration};
@@ -36,6 +37,7 @@ pub(super) struct NotCompared {
 #[serde(rename_all = "camelCase")]
 pub(super) enum Reason {
     NotLoaded,
+    NoNamespace,
     NotRead,
     NotServed,
     NotModelled,
@@ -59,6 +61,7 @@ impl Reason {
     pub(super) fn words(self) -> &'static str {
         match self {
             Reason::NotLoaded => "it cannot be loaded",
+            Reason::NoNamespace => "its namespace is not known, which --namespace supplies",
             Reason::NotRead => {
                 "it includes files outside the compared path, which a wider path or --render reads"
             }
@@ -97,6 +100,24 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     let mut found = unserved::find(configurations);
     found.extend(unloaded::find(configurations));
     found.extend(unmodelled::find(configurations));
+    found.extend(without_namespace(configurations));
     found.sort();
     found
+}
+
+/// The first object of each output whose namespace is unknown. The old side's are only listed if the new side has none.
+fn without_namespace(configurations: Both<&Configuration>) -> Vec<NotCompared> {
+    let mut warnings = configurations.new.missing_namespaces();
+    if warnings.is_empty() {
+        warnings = configurations.old.missing_namespaces();
+    }
+    let item = |warning: Diagnostic| NotCompared {
+        reason: Reason::NoNamespace,
+        position: warning.position.as_ref().map(ToString::to_string),
+        object: warning.object.as_ref().map(ToString::to_string),
+        change: Edit::Unknown,
+        fields: Vec::new(),
+        message: Some(warning.message),
+    };
+    warnings.into_iter().map(item).collect()
 }

@@ -14,7 +14,6 @@ mod tests;
 mod unrendered;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 use portcullis_api::listener::FromNamespaces;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Severity};
@@ -69,12 +68,7 @@ pub(crate) fn placeholders_for_hosts(store: &Store) -> Result<Vec<Object>, Fatal
 }
 
 impl ForCluster {
-    /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
-    pub(crate) fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        Self::of_rendered(portcullis_files::load_with_kustomize_namespaces(paths), envoy, options)
-    }
-
-    /// The same for what has nothing left to render.
+    /// Resolves what has nothing left to render, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn of_rendered(
         loaded: LoadResult,
         envoy: bool,
@@ -83,7 +77,7 @@ impl ForCluster {
         Self::new((loaded, UnknownFields::new()), envoy, options)
     }
 
-    /// The same for what has been loaded.
+    /// The same for a checkout, which may have unknown fields.
     pub(crate) fn new(
         (loaded, unknown): (LoadResult, UnknownFields),
         envoy: bool,

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use portcullis_controller_core::FatalError;
-use portcullis_files::LoadResult;
 use portcullis_files::limits::MAX_FILE_BYTES;
+use portcullis_files::{LoadResult, Loader};
 
 /// What positions call the output of a command.
 const OUTPUT_NAME: &str = "(rendered)";
@@ -50,7 +50,9 @@ impl Rendered {
         Ok(Rendered { name: name.to_owned(), bytes })
     }
 
-    pub(crate) fn load(&self) -> LoadResult {
-        portcullis_files::read(&self.name, &self.bytes)
+    /// The objects in the output.
+    #[doc(hidden)]
+    pub fn load(&self, loader: &Loader, is_for_cluster: bool) -> LoadResult {
+        loader.read_output(&self.name, &self.bytes, is_for_cluster)
     }
 }

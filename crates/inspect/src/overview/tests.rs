@@ -294,7 +294,11 @@ fn fleets_are_summarized_and_linted_too() {
     std::fs::write(file.path(), shop(HTTP, 1) + &route("twin", "{backendRefs: [{name: shop, port: 80}]}"))
         .unwrap();
     let engine = Engine::native_fleets(portcullis_model::UpstreamScope::Anywhere);
-    let offline = Offline::read_for(engine, &[file.path().to_owned()], ServingOptions::default());
+    let offline = Offline::for_engine(
+        engine,
+        portcullis_files::load(&[file.path().to_owned()]),
+        ServingOptions::default(),
+    );
     let overview = Overview::of_offline(&offline);
     assert_eq!((overview.mode, codes(&overview)), (Mode::Fleets, vec!["PC0701"]));
     assert_eq!(overview.routes.iter().map(|route| route.listeners.len()).collect::<Vec<_>>(), [1, 1]);

@@ -79,7 +79,16 @@ impl TestSuite {
     /// # Errors
     /// If it cannot be read or is not valid. Each invalid case has one diagnostic.
     pub fn read(file: &Path) -> Result<TestSuite, Vec<Diagnostic>> {
-        Self::of_documents(file, &read_documents(file)?)
+        Self::read_in_namespace(file, "default")
+    }
+
+    /// Like [`read`](Self::read), with the namespace for documents that name none.
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read).
+    #[doc(hidden)]
+    pub fn read_in_namespace(file: &Path, namespace: &str) -> Result<TestSuite, Vec<Diagnostic>> {
+        Self::of_documents(file, &read_documents(file)?, namespace)
     }
 
     /// Reads `bytes` as if they were a test file called `file`.
@@ -87,7 +96,7 @@ impl TestSuite {
     /// # Errors
     /// As for [`read`](Self::read).
     pub fn parse(file: &Path, bytes: &[u8]) -> Result<TestSuite, Vec<Diagnostic>> {
-        Self::of_documents(file, &parse_documents(file, bytes)?)
+        Self::of_documents(file, &parse_documents(file, bytes)?, "default")
     }
 
     /// Whether a case calls a Service through the mesh.
@@ -95,15 +104,20 @@ impl TestSuite {
         self.cases.iter().any(|case| case.query.client.is_some())
     }
 
-    fn of_documents(file: &Path, documents: &[YamlValue]) -> Result<TestSuite, Vec<Diagnostic>> {
+    fn of_documents(
+        file: &Path,
+        documents: &[YamlValue],
+        namespace: &str,
+    ) -> Result<TestSuite, Vec<Diagnostic>> {
         if documents.is_empty() {
             let position = Position { file: Arc::new(file.to_owned()), line: 1, column: 1 };
             let empty = Diagnostic::new(&INVALID_TEST_FILE, FieldPath::ROOT, "the file is empty");
             return Err(vec![empty.at(position)]);
         }
         let (mut cases, mut errors) = (Vec::new(), Vec::new());
-        for parsed in
-            documents.iter().flat_map(|value| document(value).unwrap_or_else(|error| vec![Err(error)]))
+        for parsed in documents
+            .iter()
+            .flat_map(|value| document(value, namespace).unwrap_or_else(|error| vec![Err(error)]))
         {
             match parsed {
                 Ok(case) => cases.push(case),
@@ -118,11 +132,11 @@ impl TestSuite {
     }
 }
 
-fn document(value: &YamlValue) -> ParseResult<Vec<ParseResult<TestCase>>> {
+fn document(value: &YamlValue, default_namespace: &str) -> ParseResult<Vec<ParseResult<TestCase>>> {
     check_version(value)?;
     let known = [TEST_FILE_KEY, "namespace", "gateway", "client", "clientAddress", "ignore", "cases"];
     let fields = Fields::of(value, &known)?;
-    let namespace = fields.optional("namespace", namespace)?.unwrap_or_else(|| "default".to_owned());
+    let namespace = fields.optional("namespace", namespace)?.unwrap_or_else(|| default_namespace.to_owned());
     let defaults = Defaults {
         entry: Entry::of(&fields, &namespace)?,
         client_address: fields.optional("clientAddress", address)?,

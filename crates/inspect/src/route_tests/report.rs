@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Position};
 use portcullis_controller_core::FatalError;
-use portcullis_files::rules::{MISSING, NOT_CHECKED, PROTECTION_NOT_CHECKED};
+use portcullis_files::rules::{MISSING, NAMESPACE_MISSING, NOT_CHECKED, PROTECTION_NOT_CHECKED};
+use portcullis_files::{LoadResult, Loader, UnknownFields};
 
 use super::coverage::{Coverage, ReachedRules};
 use super::expectation::{Difference, Expectation, names_rule};
@@ -31,7 +32,15 @@ impl Manifests {
     /// # Errors
     /// A usage error if a path does not exist, or there is no Gateway.
     pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        let offline = Offline::read(paths, envoy, options);
+        Self::of_offline(Offline::read(paths, envoy, options))
+    }
+
+    /// Like [`for_files`](Self::for_files), for what has been read.
+    ///
+    /// # Errors
+    /// As for that function.
+    #[doc(hidden)]
+    pub fn of_offline(offline: Offline) -> Result<Self, FatalError> {
         Self::new(offline.admission.clone(), offline)
     }
 
@@ -41,7 +50,20 @@ impl Manifests {
     /// # Errors
     /// As for [`for_files`](Self::for_files), or if no placeholder certificate can be generated.
     pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        Self::of_cluster(ForCluster::new(portcullis_files::load_checkout(paths), envoy, options)?)
+        Self::of_loaded_for_cluster(portcullis_files::load_checkout(paths), envoy, options)
+    }
+
+    /// Like [`for_cluster`](Self::for_cluster), for what has been loaded.
+    ///
+    /// # Errors
+    /// As for that function.
+    #[doc(hidden)]
+    pub fn of_loaded_for_cluster(
+        loaded: (LoadResult, UnknownFields),
+        envoy: bool,
+        options: ServingOptions,
+    ) -> Result<Self, FatalError> {
+        Self::of_cluster(ForCluster::new(loaded, envoy, options)?)
     }
 
     /// Like [`Self::for_cluster`] or [`Self::for_files`], for the output of a command.
@@ -54,11 +76,11 @@ impl Manifests {
         envoy: bool,
         options: ServingOptions,
     ) -> Result<Self, FatalError> {
+        let loaded = rendered.load(&Loader::default(), for_cluster);
         if for_cluster {
-            return Self::of_cluster(ForCluster::of_rendered(rendered.load(), envoy, options)?);
+            return Self::of_cluster(ForCluster::of_rendered(loaded, envoy, options)?);
         }
-        let offline = Offline::new(rendered.load(), envoy, options);
-        Self::new(offline.admission.clone(), offline)
+        Self::of_offline(Offline::new(loaded, envoy, options))
     }
 
     /// The variables, patches and encrypted files, for which a cluster may behave otherwise than the cases show.
@@ -67,6 +89,12 @@ impl Manifests {
             .admission
             .iter()
             .filter(|found| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&found.rule))
+    }
+
+    /// The warnings about rendered objects whose namespace is not known.
+    #[doc(hidden)]
+    pub fn missing_namespaces(&self) -> impl Iterator<Item = &Diagnostic> {
+        self.offline.admission.iter().filter(|found| found.rule == &NAMESPACE_MISSING)
     }
 
     fn of_cluster(cluster: ForCluster) -> Result<Self, FatalError> {

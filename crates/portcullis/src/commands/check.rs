@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 use clap::{Args, ValueEnum};
 use portcullis_api::Severity;
 use portcullis_controller::FatalError;
-use portcullis_inspect::Rendered;
+use portcullis_files::UnknownFields;
 use portcullis_inspect::check::Report;
 use portcullis_inspect::render::Paint;
+use portcullis_inspect::{Offline, Rendered};
 
 use crate::exit::Outcome;
 use crate::options::{PathOptions, ResolutionOptions, values};
@@ -87,23 +88,31 @@ impl Check {
     }
 
     fn report(&self) -> Result<Report, FatalError> {
+        let loader = self.paths.loading.loader();
+        let for_files = |loaded| {
+            let offline = Offline::new(loaded, self.envoy, self.resolution.settings());
+            match self.admin {
+                Some(admin) => Report::of_running(offline, admin),
+                None => Ok(Report::of_offline(&offline)),
+            }
+        };
+        let for_cluster =
+            |loaded| Report::of_loaded_for_cluster(loaded, self.envoy, self.resolution.settings());
+
         if let Some(command) = &self.render {
             let rendered = Rendered::by_command(command, ".".as_ref())?;
-            return Report::for_rendered(
-                &rendered,
-                self.target == Target::Cluster,
-                self.envoy,
-                self.resolution.settings(),
-            );
+            return match self.target {
+                Target::Files => for_files(rendered.load(&loader, false)),
+                Target::Cluster => for_cluster((rendered.load(&loader, true), UnknownFields::new())),
+            };
         }
         let paths = self.paths.all();
-        progress::show_load(|| match (self.target, self.admin) {
-            (_, Some(admin)) => Report::for_running(&paths, self.envoy, admin, self.resolution.settings()),
-            (Target::Files, None) => Ok(Report::for_files(&paths, self.envoy, self.resolution.settings())),
-            (Target::Cluster, None) if !self.strict => {
-                Report::for_checkout(&paths, self.envoy, self.resolution.settings())
+        progress::show_load(|| match self.target {
+            Target::Files => for_files(loader.load(&paths)),
+            Target::Cluster if self.strict => {
+                for_cluster((loader.load_with_kustomize_namespaces(&paths), UnknownFields::new()))
             }
-            (Target::Cluster, None) => Report::for_cluster(&paths, self.envoy, self.resolution.settings()),
+            Target::Cluster => for_cluster(loader.load_checkout(&paths)),
         })
     }
 }

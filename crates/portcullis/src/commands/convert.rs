@@ -65,7 +65,8 @@ impl Convert {
             tcp_services: self.tcp_services.clone(),
             udp_services: self.udp_services.clone(),
         };
-        let mut input = self.access.read_cluster_or(&paths, false, ServingOptions::default())?;
+        let mut input =
+            self.access.read_cluster_or(&paths, &self.paths.loading, false, ServingOptions::default())?;
         if paths.is_empty() {
             input.read_config_maps(&self.access.access(), options.config_maps())?;
         }

@@ -7,12 +7,12 @@ use std::thread;
 use clap::{Args, ValueEnum};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller::FatalError;
-use portcullis_inspect::diff::{self, Configuration, Group, Input};
+use portcullis_inspect::diff::{self, Configuration, Group, Input, ReadOptions};
 use portcullis_inspect::render::{Paint, diagnostics_text};
 
 use super::check::Target;
 use crate::exit::Outcome;
-use crate::options::{ControllerNames, ResolutionOptions};
+use crate::options::{ControllerNames, LoadingOptions, ResolutionOptions};
 use crate::{output, progress};
 
 /// Show what changes for requests between two configurations, lost protections first
@@ -41,6 +41,8 @@ pub(crate) struct Diff {
     /// Compare what this shell command prints in the directory of each side
     #[arg(long, value_name = "COMMAND")]
     render: Option<String>,
+    #[command(flatten)]
+    loading: LoadingOptions,
     /// Resolve files, and a cluster with --own-controller-name, for the Envoy engine (implied for files if a
     /// GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long)]
@@ -126,15 +128,21 @@ impl Diff {
                 output::print_error(&format!("note: {note}: {}\n", names.join(", ")));
             }
         }
-        Ok(if !errors.is_empty() {
-            Outcome::Errors
-        } else if diff.loses_protection() {
-            Outcome::LostProtection
-        } else if self.fail_on.iter().any(|group| group.applies_to(&diff)) {
-            Outcome::SelectedChange
-        } else {
-            Outcome::Clean
-        })
+
+        if !errors.is_empty() {
+            return Ok(Outcome::Errors);
+        }
+        if diff.loses_protection() {
+            return Ok(Outcome::LostProtection);
+        }
+        // An object in the wrong namespace has no policy on either side, which would hide the loss of one.
+        if let Some(warning) = [&new, &old].iter().find_map(|side| side.missing_namespaces().pop()) {
+            return Err(FatalError::usage(warning.rule.summary).hint(warning.rule.hint));
+        }
+        if self.fail_on.iter().any(|group| group.applies_to(&diff)) {
+            return Ok(Outcome::SelectedChange);
+        }
+        Ok(Outcome::Clean)
     }
 
     fn print(&self, diff: &diff::Diff) -> Result<(), FatalError> {
@@ -168,16 +176,13 @@ impl Diff {
         if !has_cluster {
             self.controller_names.forbid_namespaces("a side that is cluster:")?;
         }
+        if inputs.iter().all(|input| matches!(input, Input::Cluster(_))) {
+            self.loading.forbid_without_files()?;
+        }
         let for_cluster = has_cluster || self.target == Target::Cluster;
-        let read = |input| {
-            Configuration::read_rendered(
-                input,
-                self.render.as_deref(),
-                for_cluster,
-                &source,
-                self.resolution.settings(),
-            )
-        };
+        let reading =
+            ReadOptions { render: self.render.as_deref(), for_cluster, loader: self.loading.loader() };
+        let read = |input| Configuration::read_as(input, &reading, &source, self.resolution.settings());
         let [old, new] = &inputs;
         let (old, new) = thread::scope(|scope| {
             let old = scope.spawn(|| read(old));

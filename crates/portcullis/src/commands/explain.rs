@@ -11,7 +11,7 @@ use portcullis_inspect::explain::{ConnectionQuery, Query, RequestQuery};
 use portcullis_inspect::render::Paint;
 
 use crate::exit::{self, Outcome};
-use crate::options::{AccessOptions, LocalityOptions, ResolutionOptions};
+use crate::options::{AccessOptions, LoadingOptions, LocalityOptions, ResolutionOptions};
 use crate::output::{self, Output};
 use crate::progress;
 
@@ -48,6 +48,8 @@ pub(crate) struct Explain {
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable)
     #[arg(long, value_name = "PATH", conflicts_with_all = ["kubeconfig", "context"])]
     from: Vec<PathBuf>,
+    #[command(flatten)]
+    loading: LoadingOptions,
     /// Resolve files, or a cluster with --own-controller-name, for the Envoy engine (implied for files if a
     /// GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long)]
@@ -92,7 +94,7 @@ impl Explain {
             }
             _ => {}
         }
-        let mut offline = self.access.read_cluster_or(&paths, self.envoy, settings)?;
+        let mut offline = self.access.read_cluster_or(&paths, &self.loading, self.envoy, settings)?;
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
@@ -114,6 +116,7 @@ impl Explain {
 
     fn of_running(&self, admin: SocketAddr, method: Option<&str>, url: &str) -> Result<Outcome, FatalError> {
         let has_place = self.port_offset > 0 || self.locality.node.is_some() || self.locality.zone.is_some();
+        self.loading.forbid_without_files()?;
         self.resolution.forbid_without_files(self.envoy || has_place)?;
         let (headers, granted) = (self.headers.join("\n"), self.granted.join("\n"));
         let client_address = self.client_address.map(|address| address.to_string()).unwrap_or_default();

@@ -66,7 +66,12 @@ impl Status {
         if let Some(admin) = self.admin.filter(|_| paths.is_empty()) {
             return self.of_running(admin, format);
         }
-        let mut offline = self.access.read_cluster_or(&paths, self.envoy, self.resolution.settings())?;
+        let mut offline = self.access.read_cluster_or(
+            &paths,
+            &self.paths.loading,
+            self.envoy,
+            self.resolution.settings(),
+        )?;
         if let Some(admin) = self.admin {
             offline.read_acme_states(admin)?;
         }
@@ -106,6 +111,7 @@ impl Status {
     }
 
     fn of_running(&self, admin: SocketAddr, format: Format) -> Result<Outcome, FatalError> {
+        self.paths.loading.forbid_without_files()?;
         self.resolution.forbid_without_files(self.envoy)?;
         let fetch = |name| RunningView::Status.fetch(admin, &[("format", name)]);
         match format {

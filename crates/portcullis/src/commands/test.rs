@@ -6,13 +6,14 @@ use std::{fs, io};
 
 use clap::Args;
 use portcullis_controller::FatalError;
+use portcullis_files::UnknownFields;
 use portcullis_inspect::render::{Paint, diagnostics_text, tally};
 use portcullis_inspect::route_tests::{Manifests, TestReport, TestSuite};
-use portcullis_inspect::{Rendered, ServingOptions};
+use portcullis_inspect::{Offline, Rendered, ServingOptions};
 
 use super::check::Target;
 use crate::exit::Outcome;
-use crate::options::ResolutionOptions;
+use crate::options::{LoadingOptions, ResolutionOptions};
 use crate::{output, progress};
 
 /// Check a file of requests and expectations against manifests, without serving them
@@ -48,6 +49,8 @@ pub(crate) struct Test {
     /// Take the manifests from what this shell command prints
     #[arg(long, value_name = "COMMAND", conflicts_with = "from")]
     render: Option<String>,
+    #[command(flatten)]
+    loading: LoadingOptions,
     /// Also write the results to this file, as JUnit XML
     #[arg(long, value_name = "FILE", value_parser = junit_path)]
     junit: Option<PathBuf>,
@@ -82,7 +85,9 @@ impl Test {
         if suites.iter().any(TestSuite::has_client) {
             settings.mesh.get_or_insert_default();
         }
-        let manifests = self.manifests(settings)?;
+        let manifests = self.manifests(&settings)?;
+        let missing_namespaces: Vec<_> = manifests.missing_namespaces().cloned().collect();
+        output::print_error(&diagnostics_text(&missing_namespaces, Paint::stderr()));
         let report =
             progress::show("Running cases", || TestReport::run(&suites, &manifests, self.fail_on_unreached));
         output::print(&report.text(Paint::stdout()))?;
@@ -93,15 +98,22 @@ impl Test {
         Ok(if report.has_passed() { Outcome::Clean } else { Outcome::Errors })
     }
 
-    fn manifests(&self, settings: ServingOptions) -> Result<Manifests, FatalError> {
+    fn manifests(&self, settings: &ServingOptions) -> Result<Manifests, FatalError> {
+        let loader = self.loading.loader();
+        let for_files = |loaded| Manifests::of_offline(Offline::new(loaded, self.envoy, settings.clone()));
+        let for_cluster = |loaded| Manifests::of_loaded_for_cluster(loaded, self.envoy, settings.clone());
+
         if let Some(command) = &self.render {
             let rendered = Rendered::by_command(command, ".".as_ref())?;
-            return Manifests::for_rendered(&rendered, self.target == Target::Cluster, self.envoy, settings);
+            return match self.target {
+                Target::Files => for_files(rendered.load(&loader, false)),
+                Target::Cluster => for_cluster((rendered.load(&loader, true), UnknownFields::new())),
+            };
         }
         let paths = self.manifest_paths();
         let manifests = progress::show_load(|| match self.target {
-            Target::Files => Manifests::for_files(&paths, self.envoy, settings),
-            Target::Cluster => Manifests::for_cluster(&paths, self.envoy, settings),
+            Target::Files => for_files(loader.load(&paths)),
+            Target::Cluster => for_cluster(loader.load_checkout(&paths)),
         })?;
         let unchecked: Vec<_> = manifests.unchecked().cloned().collect();
         if !unchecked.is_empty() {
@@ -117,7 +129,7 @@ impl Test {
     fn suites(&self) -> Result<Vec<TestSuite>, FatalError> {
         let (mut suites, mut errors) = (Vec::new(), Vec::new());
         for file in self.test_files()? {
-            match TestSuite::read(&file) {
+            match TestSuite::read_in_namespace(&file, self.loading.namespace()) {
                 Ok(suite) => suites.push(suite),
                 Err(found) => errors.extend(found),
             }

@@ -1,7 +1,5 @@
 //! `portcullis translate`: prints the configuration that an engine would receive.
 
-use std::path::PathBuf;
-
 use clap::{Args, ValueEnum};
 use portcullis_controller::FatalError;
 use portcullis_inspect::translate::{self, Syntax};
@@ -49,11 +47,12 @@ enum Format {
 
 impl Translate {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let paths = self.paths.all();
         let (json, offline) = match self.to {
-            Form::Bootstrap => progress::show_load(|| translate::to_bootstrap(&paths))?,
-            Form::Model => progress::show_load(|| translate::to_model(&paths, self.resolution.settings()))?,
-            Form::Xds => return self.print_xds(&paths),
+            Form::Bootstrap => progress::show_load(|| translate::loaded_to_bootstrap(self.paths.load()))?,
+            Form::Model => progress::show_load(|| {
+                translate::loaded_to_model(self.paths.load(), self.resolution.settings())
+            })?,
+            Form::Xds => return self.print_xds(),
         };
         match self.output {
             Format::Yaml => output::print_yaml(&json)?,
@@ -63,9 +62,9 @@ impl Translate {
     }
 
     /// Streams the resources, which are many times larger than the manifests.
-    fn print_xds(&self, paths: &[PathBuf]) -> Result<Outcome, FatalError> {
+    fn print_xds(&self) -> Result<Outcome, FatalError> {
         let (snapshot, admission) = progress::show_load(|| {
-            translate::xds_snapshot(paths, self.port_offset, self.resolution.settings())
+            translate::loaded_to_xds_snapshot(self.paths.load(), self.port_offset, self.resolution.settings())
         });
         let syntax = match self.output {
             Format::Yaml => Syntax::Yaml,

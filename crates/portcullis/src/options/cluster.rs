@@ -11,6 +11,7 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller::{FatalError, Installation};
 use portcullis_inspect::{ClusterSource, Offline, ServingOptions};
 
+use super::LoadingOptions;
 use super::namespaces::NamespaceOptions;
 use crate::progress;
 
@@ -117,6 +118,7 @@ impl AccessOptions {
     pub(crate) fn read_cluster_or(
         &self,
         paths: &[PathBuf],
+        loading: &LoadingOptions,
         envoy: bool,
         options: ServingOptions,
     ) -> Result<Offline, FatalError> {
@@ -127,8 +129,9 @@ impl AccessOptions {
                     .hint("from files, every GatewayClass is served"));
             }
             self.controller_names.forbid_namespaces("--kubeconfig or --context")?;
-            return Ok(progress::show_load(|| Offline::read(paths, envoy, options)));
+            return Ok(progress::show_load(|| Offline::new(loading.loader().load(paths), envoy, options)));
         }
+        loading.forbid_without_files()?;
         if envoy && !has_own_name {
             return Err(FatalError::usage(
                 "--envoy cannot be used with a cluster without --own-controller-name",

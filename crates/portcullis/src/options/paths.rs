@@ -3,6 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args};
+use portcullis_files::LoadResult;
+
+use super::LoadingOptions;
 
 #[derive(Args, Debug)]
 pub(crate) struct PathOptions {
@@ -12,11 +15,17 @@ pub(crate) struct PathOptions {
     /// The same as PATH (repeatable)
     #[arg(long, value_name = "PATH")]
     from: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) loading: LoadingOptions,
 }
 
 impl PathOptions {
     pub(crate) fn all(&self) -> Vec<PathBuf> {
         [&self.paths[..], &self.from].concat()
+    }
+
+    pub(crate) fn load(&self) -> LoadResult {
+        self.loading.loader().load(&self.all())
     }
 
     /// For `mut_args` of a command that has `--render`.

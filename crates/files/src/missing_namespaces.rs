@@ -1,0 +1,103 @@
+//! Finds a tool's output in which only some objects have a namespace.
+//!
+//! `helm template -n shop` writes `shop` only where a chart asks for it, and `helm install` supplies the rest. Read into
+//! `default`, such a route would lack the policies of its real namespace.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Position};
+
+use crate::rules::NAMESPACE_MISSING;
+
+/// How the objects of one file name their namespaces.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NamespaceUse {
+    /// The first object that is in `default` because nothing names its namespace.
+    pub(crate) defaulted: Option<(ObjectKey, Position)>,
+    /// The first other namespace that an object names.
+    pub(crate) named: Option<String>,
+}
+
+/// The uses of all files, by their paths.
+#[derive(Default)]
+pub(crate) struct NamespaceUses(BTreeMap<PathBuf, NamespaceUse>);
+
+impl NamespaceUses {
+    pub(crate) fn set(&mut self, file: &Path, used: NamespaceUse) {
+        if used.defaulted.is_none() && used.named.is_none() {
+            self.0.remove(file);
+        } else {
+            self.0.insert(file.to_owned(), used);
+        }
+    }
+
+    /// One warning for each file with a defaulted object, if any file names another namespace.
+    pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
+        let Some(elsewhere) = self.0.values().find_map(|used| used.named.as_ref()) else { return Vec::new() };
+        let warning = |used: &NamespaceUse| {
+            let (key, position) = used.defaulted.clone()?;
+            let named = used.named.as_ref().unwrap_or(elsewhere);
+            let message =
+                format!("it has no namespace and is read into default, while other objects are in {named}");
+            Some(Diagnostic::new(&NAMESPACE_MISSING, FieldPath::ROOT, message).about(key).at(position))
+        };
+        self.0.values().filter_map(warning).collect()
+    }
+}
+
+/// Whether a file has the comment that `helm template` writes above each document.
+pub(crate) fn is_helm_output(bytes: &[u8]) -> bool {
+    let is_source = |line: &str| line.starts_with("# Source: ") && line.contains("/templates/");
+    crate::decode_text(bytes).is_some_and(|text| text.lines().any(is_source))
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_api::Kind;
+
+    use crate::{LoadResult, Loader};
+
+    const HELM: &str = "# Source: shop/templates/service.yaml\n";
+
+    fn service(metadata: &str) -> String {
+        format!(
+            "---\n{{apiVersion: v1, kind: Service, metadata: {{{metadata}}}, spec: {{ports: [{{port: 80}}]}}}}\n"
+        )
+    }
+
+    fn codes(loaded: &LoadResult) -> Vec<&'static str> {
+        loaded.diagnostics.iter().map(|found| found.rule.code).collect()
+    }
+
+    #[test]
+    fn only_a_tools_output_with_another_namespace_gets_the_warning() {
+        for (comment, other, is_for_cluster, expected) in [
+            ("", "name: b, namespace: shop", true, &["PC0131"][..]),
+            (HELM, "name: b, namespace: shop", false, &["PC0131"]),
+            ("", "name: b, namespace: shop", false, &[]),
+            (HELM, "name: b, namespace: default", true, &[]),
+            (HELM, "name: b", true, &[]),
+        ] {
+            let text = comment.to_owned() + &service("name: a") + &service(other);
+            let loaded = Loader::default().read_output("-".as_ref(), text.as_bytes(), is_for_cluster);
+            assert_eq!(codes(&loaded), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_loaders_namespace_is_for_objects_without_one() {
+        for (metadata, expected) in [
+            ("name: a", "shop"),
+            ("name: a, namespace: null", "shop"),
+            ("name: a, namespace: ''", "shop"),
+            ("name: a, namespace: default", "default"),
+        ] {
+            let text = service(metadata) + &service("name: b, namespace: other");
+            let loaded = Loader::in_namespace("shop").read_output("-".as_ref(), text.as_bytes(), true);
+            let mut keys = loaded.objects.iter().map(portcullis_api::Object::key);
+            let key = keys.find(|key| key.kind == Kind::Service && &*key.name == "a").unwrap();
+            assert_eq!((&*key.namespace, codes(&loaded)), (expected, vec![]), "{metadata}");
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! How a command reads manifests from files.
+
+use clap::Args;
+use portcullis_api::names::Namespace;
+use portcullis_controller::FatalError;
+use portcullis_files::Loader;
+
+#[derive(Args, Debug)]
+pub(crate) struct LoadingOptions {
+    /// The namespace of objects that have none, as for kubectl apply or helm install (default: default)
+    #[arg(short, long, value_name = "NAME", value_parser = namespace)]
+    namespace: Option<Namespace>,
+}
+
+impl LoadingOptions {
+    pub(crate) fn loader(&self) -> Loader {
+        self.namespace.as_ref().map_or_else(Loader::default, |name| Loader::in_namespace(name.as_str()))
+    }
+
+    pub(crate) fn namespace(&self) -> &str {
+        self.namespace.as_ref().map_or("default", |name| name.as_str())
+    }
+
+    /// Fails if an option was given, although no file is read.
+    pub(crate) fn forbid_without_files(&self) -> Result<(), FatalError> {
+        if self.namespace.is_some() {
+            return Err(FatalError::usage("--namespace needs files")
+                .hint("it sets the namespace of objects that have none, and selects nothing"));
+        }
+        Ok(())
+    }
+}
+
+fn namespace(text: &str) -> Result<Namespace, &'static str> {
+    Namespace::new(text).map_err(|_| "expected the name of a namespace")
+}
