@@ -108,6 +108,9 @@ rules! {
     /// A tool's output in which only some objects have a namespace.
     NAMESPACE_MISSING = "PC0131" Warning: "rendered manifests mix objects with and without a namespace",
         "pass --namespace with the namespace that they are installed in, as for helm -n; that may be default";
+    /// `.portcullis-diff.yaml` does not have its format.
+    INVALID_ACCEPTED_LIST = "PC0132" Error: "an invalid list of what diff accepts",
+        "portcullis diff --help shows the format; until it is corrected, the file accepts nothing";
 }
 
 #[cfg(test)]

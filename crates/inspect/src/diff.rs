@@ -7,9 +7,11 @@
 //! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `changes` (the samples),
 //! `treatment` (what one side does with one), `verdict` (its groups, from `weakening`, `outages` and `exposure`), `settings`
 //! (its typed values, compared with `values` and `renames`), `undecided` (what is too costly to sample), `groups`, `output`,
-//! `requests`, `history`. What no sample can show is in `absent_targets` and `not_compared`.
+//! `requests`, `history`. What no sample can show is in `absent_targets` and `not_compared`; `acceptance` is what
+//! a repository lets pass of that, and `load_errors` finds the errors that are new.
 
 mod absent_targets;
+mod acceptance;
 mod acknowledgements;
 mod changes;
 mod entries;
@@ -20,6 +22,7 @@ mod groups;
 mod history;
 mod host_owners;
 mod input;
+mod load_errors;
 mod losses;
 mod not_compared;
 mod outages;
@@ -37,16 +40,19 @@ mod values;
 mod verdict;
 mod weakening;
 
+use portcullis_api::Diagnostic;
 use portcullis_controller_core::FatalError;
 use portcullis_model::Origin;
 use serde::Serialize;
 
 use crate::samples::{Both, Matches, Side};
+pub use acceptance::Acceptance;
 use acknowledgements::NewAcknowledgement;
 use changes::Collector;
 pub use groups::Group;
 pub use input::{Configuration, Input, ReadOptions};
-use not_compared::NotCompared;
+use load_errors::{ExistingError, LoadErrors};
+use not_compared::{Accepted, NotCompared};
 use outages::Outage;
 pub(crate) use requests::ChangedRequest;
 
@@ -63,6 +69,13 @@ pub struct Diff {
     not_compared: Vec<NotCompared>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     new_acknowledgements: Vec<NewAcknowledgement>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    accepted: Vec<Accepted>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    existing_errors: Vec<ExistingError>,
+    /// The errors that only one side has.
+    #[serde(skip)]
+    own_errors: Both<Vec<Diagnostic>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -195,13 +208,46 @@ impl Diff {
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn of_inputs(old: &Configuration, new: &Configuration) -> Result<Diff, FatalError> {
+        Diff::accepting(old, new, &Acceptance::default())
+    }
+
+    /// Like [`of_inputs`](Self::of_inputs), and accepts more than the old side's `.portcullis-diff.yaml` does.
+    ///
+    /// # Errors
+    /// If no placeholder certificate can be generated.
+    #[doc(hidden)]
+    pub fn accepting(
+        old: &Configuration,
+        new: &Configuration,
+        further: &Acceptance,
+    ) -> Result<Diff, FatalError> {
         let configurations = Both { old, new };
         let mut diff = Diff::between(old, new);
         diff.changes.extend(absent_targets::changes(configurations)?);
         diff.changes.sort_by_key(|change| change.group);
-        diff.not_compared = not_compared::find(configurations);
         diff.new_acknowledgements = acknowledgements::find(configurations);
+
+        let findings = not_compared::find(configurations, further);
+        diff.not_compared = findings.not_compared;
+        diff.accepted = findings.accepted;
+
+        let errors = LoadErrors::of(configurations);
+        diff.existing_errors = errors.existing;
+        diff.existing_errors.extend(findings.list_error);
+        diff.own_errors = errors.own;
         Ok(diff)
+    }
+
+    /// The errors in loading the old side that the new side does not have.
+    #[doc(hidden)]
+    pub fn old_errors(&self) -> &[Diagnostic] {
+        &self.own_errors.old
+    }
+
+    /// The errors in loading the new side that the old side does not have.
+    #[doc(hidden)]
+    pub fn new_errors(&self) -> &[Diagnostic] {
+        &self.own_errors.new
     }
 
     /// Whether a file or object differs whose effect on requests is unknown.

@@ -70,6 +70,9 @@ impl<'c> Collector<'c> {
             may_change: self.undecided.finish(),
             not_compared: Vec::new(),
             new_acknowledgements: Vec::new(),
+            accepted: Vec::new(),
+            existing_errors: Vec::new(),
+            own_errors: Both::default(),
         }
     }
 

@@ -47,6 +47,12 @@ impl Files {
         }
     }
 
+    /// The part of a file's path that is below the side's own.
+    pub(super) fn name_of<'p>(&self, file: &'p Path) -> Option<&'p Path> {
+        let (Files::Path(root) | Files::Stream(Rendered { name: root, .. })) = self;
+        file.strip_prefix(root).ok()
+    }
+
     /// Each file's path, by the part that is below the side's own. A directory that cannot be listed counts as a file.
     pub(super) fn list(&self) -> BTreeMap<PathBuf, PathBuf> {
         let (Files::Path(root) | Files::Stream(Rendered { name: root, .. })) = self;

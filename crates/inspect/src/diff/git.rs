@@ -1,7 +1,7 @@
 //! The files of a git revision.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
 use portcullis_api::Position;
@@ -13,6 +13,8 @@ pub(super) struct Checkout {
     _folder: TempDir,
     /// It corresponds to the working directory.
     pub(super) directory: PathBuf,
+    /// The compared path, from the top of the repository.
+    pub(super) path_in_repository: PathBuf,
     revision: String,
 }
 
@@ -30,6 +32,13 @@ impl Checkout {
         let path = position.file.strip_prefix(&self.directory).unwrap_or(&position.file);
         let file = PathBuf::from(format!("{}:{}", self.revision, path.display()));
         Position { file: file.into(), ..position.clone() }
+    }
+
+    /// The name and content of any file of the revision, by its path from the top of the repository.
+    pub(super) fn read_committed(&self, path: &Path) -> Option<(PathBuf, Vec<u8>)> {
+        let name = format!("{}:{}", self.revision, path.display());
+        let output = Command::new("git").args(["cat-file", "blob", &name]).output().ok()?;
+        output.status.success().then(|| (name.into(), output.stdout))
     }
 }
 
@@ -64,7 +73,21 @@ pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<C
         git.args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"])
             .arg(selected)
     })?;
-    Ok(Checkout { _folder: folder, directory, revision: revision.to_owned() })
+    let path_in_repository = normalized(&Path::new(&prefix).join(path));
+    Ok(Checkout { _folder: folder, directory, path_in_repository, revision: revision.to_owned() })
+}
+
+/// A relative path without `.` and `..`.
+fn normalized(path: &Path) -> PathBuf {
+    let mut result = PathBuf::new();
+    for component in path.components() {
+        if component == Component::ParentDir {
+            result.pop();
+        } else if component != Component::CurDir {
+            result.push(component);
+        }
+    }
+    result
 }
 
 /// The files below a directory of the work tree that git ignores, relative to it. Outside a repository there are none.

@@ -1,7 +1,7 @@
 //! Reads one side of a comparison: files, standard input, a git revision or a cluster.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Position};
@@ -71,6 +71,8 @@ pub struct Configuration {
     is_for_cluster: bool,
     is_cluster: bool,
     checkout: Option<Arc<Checkout>>,
+    /// The file or directory that was read or rendered.
+    path: Option<PathBuf>,
     /// What it was read from, unless that is a cluster.
     pub(super) files: Option<Files>,
     /// What variables and patches set.
@@ -161,7 +163,7 @@ impl Configuration {
                     given.display()
                 )));
             }
-            None => Files::open(path)?,
+            None => Files::open(path.clone())?,
         };
 
         let (loaded, unknown) = files.load(loader, for_cluster);
@@ -173,7 +175,8 @@ impl Configuration {
         } else {
             Self::of_files(Offline::new(loaded, source.envoy, options))
         };
-        Ok(Configuration { checkout, files: Some(files), ..resolved })
+        let path = Some(path).filter(|path| path.is_dir() || path.is_file());
+        Ok(Configuration { checkout, path, files: Some(files), ..resolved })
     }
 
     fn for_cluster(cluster: ForCluster) -> Configuration {
@@ -227,6 +230,7 @@ impl Configuration {
             is_for_cluster: false,
             is_cluster: false,
             checkout: None,
+            path: None,
             files: None,
             unknown: UnknownFields::new(),
             assumed: BTreeSet::new(),
@@ -235,6 +239,15 @@ impl Configuration {
 
     pub(crate) fn offline(&self) -> &Offline {
         &self.offline
+    }
+
+    pub(super) fn checkout(&self) -> Option<&Checkout> {
+        self.checkout.as_deref()
+    }
+
+    /// `None` for a cluster or a stream.
+    pub(super) fn path(&self) -> Option<&Path> {
+        self.path.as_deref()
     }
 
     /// Changes an object without reading the others again.

@@ -1,18 +1,40 @@
 //! Accounts for the whole input: what differs is compared, cannot matter, or is listed with the reason.
 //!
 //! [`documents`] finds what differs in the files, and [`unloaded`] judges what gave no object. [`unserved`] finds the objects
-//! whose changes no sample can show, and [`unmodelled`] such fields.
+//! whose changes no sample can show, and [`unmodelled`] such fields. [`accepted`] decides which of those fail nothing.
 
-mod documents;
+mod accepted;
+mod charts;
+pub(super) mod documents;
+mod inclusions;
+mod loaded;
+mod new_files;
+mod references;
+mod routing_words;
 mod tooling;
 mod unloaded;
 mod unmodelled;
 mod unserved;
 
+use std::path::PathBuf;
+
 use portcullis_api::Diagnostic;
 use serde::Serialize;
 
+use super::acceptance::{Acceptance, AcceptanceFile};
+use super::load_errors::ExistingError;
 use super::{Both, Configuration};
+pub(super) use accepted::Accepted;
+use accepted::{Ground, Lists};
+
+/// Everything that differs and is not compared. Each list is sorted by reason and position.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) not_compared: Vec<NotCompared>,
+    pub(super) accepted: Vec<Accepted>,
+    /// The error of a list of accepted changes, if both sides have it.
+    pub(super) list_error: Option<ExistingError>,
+}
 
 /// A file or object that differs, and whose effect on requests is unknown.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -36,6 +58,7 @@ pub(super) struct NotCompared {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Reason {
+    AcceptedList,
     NotLoaded,
     NoNamespace,
     NotRead,
@@ -43,9 +66,11 @@ pub(super) enum Reason {
     NotModelled,
     OtherRoutes,
     Moved,
+    NotListed,
     NotRendered,
     UnknownContent,
     OtherKind,
+    ChartVersion,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -60,7 +85,10 @@ pub(super) enum Edit {
 impl Reason {
     pub(super) fn words(self) -> &'static str {
         match self {
+            Reason::AcceptedList => "it says what later changes may pass without a review",
             Reason::NotLoaded => "it cannot be loaded",
+            Reason::NotListed => "no kustomization that is deployed lists it",
+            Reason::ChartVersion => "another version of a chart may make other routes or policies",
             Reason::NoNamespace => "its namespace is not known, which --namespace supplies",
             Reason::NotRead => {
                 "it includes files outside the compared path, which a wider path or --render reads"
@@ -95,14 +123,67 @@ impl Edit {
     }
 }
 
-/// Sorted by reason and position.
-pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
-    let mut found = unserved::find(configurations);
-    found.extend(unloaded::find(configurations));
-    found.extend(unmodelled::find(configurations));
-    found.extend(without_namespace(configurations));
-    found.sort();
-    found
+/// `options` is what the command line accepts, besides the old side's file.
+pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -> Findings {
+    let mut findings = Findings::default();
+    findings.not_compared.extend(unserved::find(configurations));
+    findings.not_compared.extend(unmodelled::find(configurations));
+    findings.not_compared.extend(without_namespace(configurations));
+
+    let files = configurations.map_with_side(|side, own| {
+        if !own.is_for_cluster() {
+            return None;
+        }
+        AcceptanceFile::find(own, configurations.get(side.other()))
+    });
+    let mut lists = Lists(vec![(options, PathBuf::new())]);
+    // The new side's list does not count, or a change could excuse itself.
+    if let Some(AcceptanceFile { list: Ok(list), to_side, .. }) = &files.old {
+        lists.0.push((list, to_side.clone()));
+    }
+    unloaded::find(configurations, &lists, &mut findings);
+    if configurations.old.path().is_some() && configurations.new.path().is_some() {
+        findings.compare_lists(&files);
+    }
+
+    findings.not_compared.sort();
+    findings.accepted.sort();
+    findings
+}
+
+impl Findings {
+    fn add(&mut self, item: NotCompared, ground: Option<Ground>) {
+        match ground {
+            Some(ground) => self.accepted.push(Accepted { ground, item }),
+            None => self.not_compared.push(item),
+        }
+    }
+
+    /// A change of the list needs a review, or one pull request could excuse the next.
+    fn compare_lists(&mut self, files: &Both<Option<AcceptanceFile>>) {
+        let Some(file) = files.new.as_ref().or(files.old.as_ref()) else { return };
+        let error = file.list.as_ref().err();
+        let position = match error.and_then(|error| error.position.as_ref()) {
+            Some(position) => position.to_string(),
+            None => format!("{}:1:1", file.name.display()),
+        };
+        let position = Some(position);
+        let message = error.map(ToString::to_string);
+
+        if matches!(files, Both { old: Some(old), new: Some(new) } if old.is_like(new)) {
+            let code = portcullis_files::rules::INVALID_ACCEPTED_LIST.code;
+            self.list_error = message.map(|message| ExistingError { code, position, message });
+            return;
+        }
+        self.not_compared.push(NotCompared {
+            reason: Reason::AcceptedList,
+            position,
+            object: None,
+            change: Edit::of(files),
+            fields: Vec::new(),
+            message,
+        });
+    }
 }
 
 /// The first object of each output whose namespace is unknown. The old side's are only listed if the new side has none.

@@ -6,7 +6,9 @@ use std::fmt::{self, Display, Write};
 
 use portcullis_telemetry::escape;
 
-use super::{Change, Diff, Difference, Group, NotCompared, Requests, Sample, Side, Source, Statement};
+use super::{
+    Accepted, Change, Diff, Difference, Group, NotCompared, Requests, Sample, Side, Source, Statement,
+};
 use crate::render::{Paint, shell_word};
 
 /// How many changes of a group are shown, unless it is a serious one. JSON has all.
@@ -44,7 +46,7 @@ impl Diff {
             }
             text.push('\n');
         }
-        if text.is_empty() { text } else { text + &self.summary() + "\n" }
+        if self.is_empty() && text.is_empty() { text } else { text + &self.summary() + "\n" }
     }
 
     /// For a comment on a pull request. Users' text is only in code blocks, where no line of it can begin with a fence.
@@ -83,7 +85,20 @@ impl Diff {
                 self.not_compared.len()
             ));
         }
-        if sentences.is_empty() { "No request changes.".to_owned() } else { sentences.join(" ") }
+        if sentences.is_empty() {
+            let is_whole = self.accepted.is_empty() && self.existing_errors.is_empty();
+            let verdict =
+                if is_whole { "No request changes." } else { "No request changes in what is compared." };
+            sentences.push(verdict.to_owned());
+        }
+        if !self.accepted.is_empty() {
+            sentences
+                .push(format!("Accepted: {} of the files and objects that differ.", self.accepted.len()));
+        }
+        if !self.existing_errors.is_empty() {
+            sentences.push(format!("Errors that both sides have: {}.", self.existing_errors.len()));
+        }
+        sentences.join(" ")
     }
 
     fn listed_under(&self, group: Group) -> impl Iterator<Item = &Change> {
@@ -106,7 +121,20 @@ impl Diff {
         }
         sections.extend(self.undecided_section(false));
         sections.extend(self.acknowledgements_section());
+        let accepted = self.accepted.chunk_by(|one, next| one.ground.words() == next.ground.words());
+        sections.extend(accepted.filter_map(accepted_section));
+        sections.extend(self.existing_errors_section());
         sections
+    }
+
+    fn existing_errors_section(&self) -> Option<Section> {
+        self.existing_errors.first()?;
+        let errors = self.existing_errors.iter().map(|error| {
+            let position = error.position.as_deref().unwrap_or_default();
+            vec![format!("  {position}: {}: {}", error.code, error.message)]
+        });
+        let heading = "Errors that both sides have, which fail nothing".to_owned();
+        Some(Section { heading, is_serious: false, lines: limited(errors, MAX_CHANGES) })
     }
 
     fn acknowledgements_section(&self) -> Option<Section> {
@@ -157,6 +185,17 @@ fn not_compared_section(items: &[NotCompared]) -> Option<Section> {
         is_serious: true,
         lines: limited(items.iter().map(not_compared_lines), MAX_CHANGES),
     })
+}
+
+/// For items that are accepted in the same way.
+fn accepted_section(items: &[Accepted]) -> Option<Section> {
+    let heading = format!("Accepted without a comparison: {}", items.first()?.ground.words());
+    let lines_of = |accepted: &Accepted| {
+        let mut lines = not_compared_lines(&accepted.item);
+        lines.extend(accepted.ground.entry().map(|entry| format!("    by the entry {entry}")));
+        lines
+    };
+    Some(Section { heading, is_serious: false, lines: limited(items.iter().map(lines_of), MAX_CHANGES) })
 }
 
 fn not_compared_lines(item: &NotCompared) -> Vec<String> {

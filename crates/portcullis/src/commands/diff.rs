@@ -7,7 +7,7 @@ use std::thread;
 use clap::{Args, ValueEnum};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller::FatalError;
-use portcullis_inspect::diff::{self, Configuration, Group, Input, ReadOptions};
+use portcullis_inspect::diff::{self, Acceptance, Configuration, Group, Input, ReadOptions};
 use portcullis_inspect::render::{Paint, diagnostics_text};
 
 use super::check::Target;
@@ -22,13 +22,20 @@ use crate::{output, progress};
   git:REVISION[:PATH]  a path in a git revision (default: the other side's path)
   cluster:[CONTEXT]    the cluster of a kubeconfig context (default: the current one)
 
-Exit code: 0 compared, 1 NEW has objects that cannot be loaded, 2 usage error, 3 a protection is lost or weakened
+Exit code: 0 compared, 1 NEW has a new error in loading, 2 usage error, 3 a protection is lost or weakened
 (or may be), 4 a group of --fail-on has a change.
+
+With --for cluster, OLD's .portcullis-diff.yaml, in or above the compared directory, adds to the --accept options:
+  portcullisDiff: v1
+  acceptKinds: [CiliumNetworkPolicy]
+  acceptPaths: [apps/storage]
+  acceptChartVersions: true
 
 Examples:
   portcullis diff git:main gateway/
   portcullis diff --for cluster git:origin/main clusters/prod --fail-on changed-protection,outage,exposed-backend,not-compared
   portcullis diff --for cluster git:origin/main . --render 'kustomize build clusters/prod'
+  portcullis diff --for cluster git:origin/main . -n shop --render 'helm template shop chart -n shop'
   kubectl kustomize overlays/prod | portcullis diff cluster:prod -")]
 pub(crate) struct Diff {
     /// The configuration before the change
@@ -55,6 +62,16 @@ pub(crate) struct Diff {
     /// Also exit with 4 for changes in these groups
     #[arg(long, value_name = "GROUP", value_delimiter = ',')]
     fail_on: Vec<FailOn>,
+    /// Accept changes that cannot be compared in objects of these kinds, each KIND or KIND.GROUP, with * as a wildcard
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    accept_kind: Vec<String>,
+    /// Accept changes that cannot be compared in this file or directory below the compared one, with * and ** as
+    /// wildcards (repeatable)
+    #[arg(long, value_name = "PATH", conflicts_with = "render")]
+    accept_path: Vec<String>,
+    /// Accept new versions of Helm charts, which cannot be compared
+    #[arg(long)]
+    accept_chart_versions: bool,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
@@ -103,8 +120,9 @@ impl FailOn {
 
 impl Diff {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let acceptance = self.acceptance()?;
         let ([old, new], supplied) = progress::show("Reading both configurations", || self.read())?;
-        let diff = progress::show("Comparing", || diff::Diff::of_inputs(&old, &new))?;
+        let diff = progress::show("Comparing", || diff::Diff::accepting(&old, &new, &acceptance))?;
         // Otherwise a folder of routes whose Gateway is elsewhere would pass every review.
         if [&old, &new].iter().all(|it| it.is_without_listeners() && it.errors().is_empty()) {
             if diff.has_uncompared_input() {
@@ -116,8 +134,14 @@ impl Diff {
         }
         self.print(&diff)?;
 
-        let errors = new.errors();
-        output::print_error(&diagnostics_text(&[old.errors(), errors.clone()].concat(), Paint::stderr()));
+        // An error that both sides have fails nothing, unless it leaves nothing to compare.
+        let has_no_listener = old.is_without_listeners() && new.is_without_listeners();
+        let (old_errors, errors) = if has_no_listener {
+            (old.errors(), new.errors())
+        } else {
+            (diff.old_errors().to_vec(), diff.new_errors().to_vec())
+        };
+        output::print_error(&diagnostics_text(&[old_errors, errors.clone()].concat(), Paint::stderr()));
         let assumed: BTreeSet<String> = old.assumed_secrets().chain(new.assumed_secrets()).collect();
         let (unknown, read): (Vec<_>, Vec<_>) = supplied.into_iter().partition(|name| assumed.contains(name));
         for (names, note) in [
@@ -143,6 +167,17 @@ impl Diff {
             return Ok(Outcome::SelectedChange);
         }
         Ok(Outcome::Clean)
+    }
+
+    fn acceptance(&self) -> Result<Acceptance, FatalError> {
+        let acceptance =
+            Acceptance::of_options(&self.accept_kind, &self.accept_path, self.accept_chart_versions)?;
+        let has_cluster =
+            [&self.old, &self.new].iter().any(|side| matches!(Input::parse(side, ""), Input::Cluster(_)));
+        if acceptance != Acceptance::default() && self.target != Target::Cluster && !has_cluster {
+            return Err(FatalError::usage("the --accept options need --for cluster"));
+        }
+        Ok(acceptance)
     }
 
     fn print(&self, diff: &diff::Diff) -> Result<(), FatalError> {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use portcullis_api::field_path::Step;
-use portcullis_api::{FieldPath, Position};
+use portcullis_api::{FieldPath, Kind, Position};
 use portcullis_files::{YamlValue, parse_documents};
 use serde_json::Value;
 
@@ -13,10 +13,10 @@ use crate::diff::Both;
 use crate::diff::files::Files;
 
 /// A YAML document or an item of a List, or a whole file that is not YAML.
-pub(super) struct Document {
-    pub(super) position: Position,
+pub(in crate::diff) struct Document {
+    pub(in crate::diff) position: Position,
     /// Null for a whole file.
-    pub(super) content: Value,
+    pub(in crate::diff) content: Value,
 }
 
 /// What pairs the documents of two sides: the file, and the name of an object.
@@ -40,6 +40,20 @@ impl Document {
     pub(super) fn kind(&self) -> Option<(&str, &str)> {
         let group = self.text("/apiVersion")?.split_once('/').map_or("", |(group, _)| group);
         Some((group, self.text("/kind")?))
+    }
+
+    /// Whether Portcullis reads its kind, or the kind is in a group of the Gateway API.
+    pub(super) fn is_of_own_kind(&self) -> bool {
+        self.kind()
+            .is_some_and(|(group, kind)| Kind::of(group, kind).is_some() || group.starts_with("gateway."))
+    }
+
+    /// Whether it is Kustomize's Kustomization or Component, which need not name its kind.
+    pub(super) fn is_kustomization(&self) -> bool {
+        match self.kind() {
+            Some((group, _)) => group == "kustomize.config.k8s.io",
+            None => is_kustomization_file(&self.position.file),
+        }
     }
 
     /// `KIND/NAMESPACE/NAME`, as far as it is written.
@@ -91,11 +105,15 @@ pub(super) fn is_manifest(name: &Path) -> bool {
     name.as_os_str().is_empty() || has_extension(name, &["yaml", "yml", "json"])
 }
 
+pub(super) fn is_kustomization_file(path: &Path) -> bool {
+    path.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("kustomization"))
+}
+
 pub(super) fn has_extension(path: &Path, extensions: &[&str]) -> bool {
     path.extension().is_some_and(|own| extensions.iter().any(|one| own.eq_ignore_ascii_case(one)))
 }
 
-pub(super) fn parse(path: &Path, bytes: Option<&[u8]>) -> Vec<Document> {
+pub(in crate::diff) fn parse(path: &Path, bytes: Option<&[u8]>) -> Vec<Document> {
     let Some(documents) = bytes.and_then(|bytes| parse_documents(path, bytes).ok()) else {
         let position = Position { file: Arc::new(path.to_owned()), line: 1, column: 1 };
         return vec![Document { position, content: Value::Null }];

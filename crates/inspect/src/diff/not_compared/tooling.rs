@@ -1,14 +1,16 @@
 //! What a side's files tell about Kustomize, Flux and Argo CD, which will process them.
 
 use std::collections::BTreeSet;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use portcullis_api::Position;
 use portcullis_api::field_path::leaves;
 use portcullis_files::decode_text;
 use serde_json::Value;
 
-use super::documents::{Document, is_manifest, parse};
+use super::documents::{Document, is_kustomization_file, is_manifest, parse};
+use super::inclusions::Inclusions;
+use super::routing_words::has_routing_objects;
 use crate::diff::files::Files;
 
 /// The lists that name the objects from which variables and values are taken.
@@ -28,6 +30,13 @@ pub(super) struct Tooling {
     pub(super) selects_metadata: bool,
     /// The paths that are included from outside the side's directory, each with the place that names it.
     pub(super) outside_paths: Vec<(Position, String)>,
+    pub(super) inclusions: Inclusions,
+    /// The names of all YAML and JSON files.
+    manifests: Vec<PathBuf>,
+    /// The names of the sources from which HelmReleases take their charts.
+    chart_sources: BTreeSet<String>,
+    /// The names of the sources from which Flux's Kustomizations take manifests.
+    manifest_sources: BTreeSet<String>,
 }
 
 impl Tooling {
@@ -35,13 +44,19 @@ impl Tooling {
         let mut tooling = Tooling::default();
         for (name, path) in files.list().iter().filter(|(name, _)| is_manifest(name)) {
             let bytes = files.read(path).unwrap_or_default();
-            let is_kustomization =
-                name.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("kustomization"));
-            if !is_kustomization && !decode_text(&bytes).is_some_and(|text| contains_any(&text, &GROUPS)) {
+            let text = decode_text(&bytes).unwrap_or_default();
+            tooling.manifests.push(name.clone());
+            if has_routing_objects(&text) {
+                tooling.inclusions.add_routing_file(name);
+            }
+            if !is_kustomization_file(name) && !contains_any(&text, &GROUPS) {
                 continue;
             }
             for document in parse(path, Some(&bytes)) {
                 tooling.add(&document);
+                if let Some(root) = files.directory() {
+                    tooling.inclusions.add(&document, name, root);
+                }
                 let outside = files.directory().and_then(|root| outside_path(&document, name, root));
                 tooling
                     .outside_paths
@@ -51,7 +66,20 @@ impl Tooling {
         tooling
     }
 
+    /// Whether the OCIRepository of this name supplies a chart, and no manifests.
+    pub(super) fn is_only_a_chart(&self, source: &str) -> bool {
+        self.chart_sources.contains(source) && !self.manifest_sources.contains(source)
+    }
+
+    /// Whether a path is a YAML or JSON file, or a directory with one.
+    pub(super) fn has_manifests_at(&self, path: &Path) -> bool {
+        self.manifests.iter().any(|name| name.starts_with(path))
+    }
+
     fn add(&mut self, document: &Document) {
+        self.chart_sources.extend(document.text("/spec/chartRef/name").map(str::to_owned));
+        self.manifest_sources.extend(document.text("/spec/sourceRef/name").map(str::to_owned));
+
         let is_release =
             matches!(document.text("/kind"), Some("HelmRelease" | "Application" | "ApplicationSet"));
         self.installs_charts |= is_release || document.content.get("helmCharts").is_some();

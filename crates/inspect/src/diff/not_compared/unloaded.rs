@@ -1,98 +1,188 @@
 //! The documents that differ, but gave no object, or one that a cluster gets in another form.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::path::Path;
 
 use portcullis_api::field_path::Step;
-use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
-use portcullis_files::TEST_FILE_KEY;
+use portcullis_api::{FieldPath, Kind, Position};
 use serde_json::Value;
 
+use super::accepted::{Candidate, Ground, Lists, is_schedule};
 use super::documents::{self, Document, changed_fields, has_extension};
-use super::tooling::Tooling;
-use super::{Edit, NotCompared, Reason};
+use super::loaded::Loaded;
+use super::new_files::NewFiles;
+use super::{Edit, Findings, NotCompared, Reason, charts};
 use crate::diff::{Both, Configuration, Side};
 
-/// The API groups whose kinds make no route or policy. All that end in `.k8s.io` are among them too.
-const INERT_GROUPS: [&str; 8] =
-    ["", "apps", "autoscaling", "batch", "policy", "bitnami.com", "cert-manager.io", "monitoring.coreos.com"];
-/// The kinds that are, or make, a Secret or ConfigMap.
-const DATA_KINDS: [&str; 5] = ["Certificate", "ConfigMap", "ExternalSecret", "SealedSecret", "Secret"];
-/// Where they have its name.
-const DATA_NAMES: [&str; 3] = ["/spec/secretName", "/spec/target/name", "/metadata/name"];
-const DOCUMENTATION: [&str; 7] = ["adoc", "gif", "jpg", "md", "png", "rst", "svg"];
 /// The parts of an image's reference, in charts and kustomizations.
-const IMAGE_PARTS: [&str; 9] =
-    ["digest", "name", "newName", "newTag", "pullPolicy", "registry", "repository", "tag", "version"];
-
-/// What loading has made of one side's documents.
-struct Loaded<'c> {
-    configuration: &'c Configuration,
-    objects: HashMap<Position, ObjectKey>,
-    errors: BTreeSet<&'c Position>,
-    tooling: Tooling,
-}
+const IMAGE_PARTS: [&str; 10] =
+    ["digest", "name", "newName", "newTag", "pullPolicy", "registry", "repository", "sha", "tag", "version"];
 
 /// Where the objects that a file has gained are, by their `spec`.
 type AddedSpecs<'d> = HashMap<String, &'d Position>;
 
-pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
+type Pair = Both<Option<Document>>;
+
+/// What the documents that differ are judged with.
+struct Context<'c> {
+    loaded: &'c Both<Loaded<'c>>,
+    added: AddedSpecs<'c>,
+    new_files: Option<NewFiles>,
+    lists: &'c Lists<'c>,
+}
+
+pub(super) fn find(configurations: Both<&Configuration>, lists: &Lists<'_>, findings: &mut Findings) {
     let loaded = configurations.map(|configuration| Loaded::new(configuration));
     let Both { old, new } = configurations;
     let ignored = &old.ignored_files(new) | &new.ignored_files(old);
-    let pairs =
-        documents::differing(configurations.map(|configuration| configuration.files.as_ref()), &ignored);
+    let files = configurations.map(|configuration| configuration.files.as_ref());
+    let pairs = documents::differing(files, &ignored);
+
     let added = pairs.iter().filter(|pair| pair.old.is_none()).flat_map(|pair| &pair.new);
-    let added: AddedSpecs<'_> =
-        added.filter_map(|document| Some((spec(document)?, &document.position))).collect();
-    let unread = loaded.new.tooling.outside_paths.iter().map(|(position, path)| NotCompared {
-        reason: Reason::NotRead,
-        position: Some(configurations.new.as_given(position).to_string()),
-        object: None,
-        change: Edit::Unknown,
-        fields: Vec::new(),
-        message: Some(format!("it includes {path}")),
-    });
-    pairs.iter().filter_map(|pair| judge(pair, &loaded, &added)).chain(unread).collect()
+    let added = added.filter_map(|document| Some((spec(document)?, &document.position))).collect();
+    let mut new_files = NewFiles::of(files, &ignored);
+    if let Some(new_files) = &mut new_files {
+        doubt_replacing_policies(&pairs, &loaded, new_files);
+    }
+    let context = Context { loaded: &loaded, added, new_files, lists };
+    for (item, ground) in pairs.iter().filter_map(|pair| context.judge(pair)) {
+        findings.add(item, ground);
+    }
+
+    for (position, path) in &loaded.new.tooling.outside_paths {
+        let item = NotCompared {
+            reason: Reason::NotRead,
+            position: Some(new.as_given(position).to_string()),
+            object: None,
+            change: Edit::Unknown,
+            fields: Vec::new(),
+            message: Some(format!("it includes {path}")),
+        };
+        // A change must not bring in files by an inclusion that it adds to an accepted path.
+        let name = loaded.new.name_of(position);
+        let is_same =
+            |(at, included): &(Position, String)| loaded.old.name_of(at) == name && included == path;
+        let is_unchanged = loaded.old.tooling.outside_paths.iter().any(is_same);
+        findings.add(item, if is_unchanged { lists.for_path(name) } else { None });
+    }
 }
 
-fn judge(
-    pair: &Both<Option<Document>>,
-    loaded: &Both<Loaded<'_>>,
-    added: &AddedSpecs<'_>,
-) -> Option<NotCompared> {
-    let mut fields = match pair {
-        Both { old: Some(old), new: Some(new) } if !old.content.is_null() => {
-            changed_fields(&old.content, &new.content, &FieldPath::ROOT)
-        }
-        _ => vec![FieldPath::ROOT],
-    };
-    let side = if pair.new.is_some() { Side::New } else { Side::Old };
-    let document = pair.get(side).as_ref()?;
-    // The image of a Wasm module may be a protection.
-    if document.text("/kind") != Some(Kind::EnvoyExtensionPolicy.as_str()) {
-        fields.retain(|field| {
-            !is_image(field) && !is_image_parameter(field, document) && !has_other_images_only(field, pair)
-        });
+/// A new policy may make up for an edit of another object, and yet be deployed elsewhere, as by another overlay.
+fn doubt_replacing_policies(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files: &mut NewFiles) {
+    if !pairs.iter().flat_map(|pair| &pair.old).any(|old| loaded.old.routing_key(old).is_some()) {
+        return;
     }
-    fields.first()?;
+    for new in pairs.iter().flat_map(|pair| &pair.new) {
+        if loaded.new.routing_key(new).is_some_and(|key| key.kind.is_policy()) {
+            new_files.doubt(loaded.new.name_of(&new.position));
+        }
+    }
+}
 
-    let reason_on = |side| loaded.get(side).reason(pair.get(side).as_ref()?, &fields);
-    let moved = || (side == Side::Old && has_moved(document, loaded, added)).then_some(Reason::Moved);
-    let reason = reason_on(Side::New).or_else(|| reason_on(Side::Old)).or_else(moved)?;
-    Some(NotCompared {
-        reason,
-        position: Some(loaded.get(side).configuration.as_given(&document.position).to_string()),
-        object: document.name(),
-        // A cluster is not asked for other kinds.
-        change: if loaded.get(side.other()).configuration.is_cluster() {
-            Edit::Unknown
-        } else {
-            Edit::of(pair)
-        },
-        fields: fields.iter().filter(|field| !field.is_root()).map(ToString::to_string).collect(),
-        message: None,
-    })
+impl Context<'_> {
+    /// `None` if the change is compared, or cannot matter. Otherwise the item, and why it is accepted if it is.
+    fn judge(&self, pair: &Pair) -> Option<(NotCompared, Option<Ground>)> {
+        let loaded = self.loaded;
+        let side = if pair.new.is_some() { Side::New } else { Side::Old };
+        let document = pair.get(side).as_ref()?;
+        let name = loaded.get(side).name_of(&document.position);
+        let fields = self.relevant_fields(pair, document, name);
+        fields.first()?;
+
+        let (reason, message) = self.reason(pair, name, &fields)?;
+        let ground = Candidate { pair, name, fields: &fields, loaded }.ground(reason, self.lists);
+        let item = NotCompared {
+            reason,
+            position: Some(loaded.get(side).configuration.as_given(&document.position).to_string()),
+            object: document.name(),
+            // A cluster is not asked for other kinds.
+            change: if loaded.get(side.other()).configuration.is_cluster() {
+                Edit::Unknown
+            } else {
+                Edit::of(pair)
+            },
+            fields: fields.iter().filter(|field| !field.is_root()).map(ToString::to_string).collect(),
+            message,
+        };
+        Some((item, ground))
+    }
+
+    /// The fields that differ, without images and the lines of new files.
+    fn relevant_fields(&self, pair: &Pair, document: &Document, name: &Path) -> Vec<FieldPath> {
+        let mut fields = match pair {
+            Both { old: Some(old), new: Some(new) } if !old.content.is_null() => {
+                changed_fields(&old.content, &new.content, &FieldPath::ROOT)
+            }
+            _ => vec![FieldPath::ROOT],
+        };
+        // The image of a Wasm module may be a protection.
+        if document.text("/kind") != Some(Kind::EnvoyExtensionPolicy.as_str()) {
+            fields.retain(|field| {
+                !is_image(field)
+                    && !is_image_parameter(field, document)
+                    && !has_other_images_only(field, pair)
+            });
+        }
+        let inclusions = &self.loaded.new.tooling.inclusions;
+        if let Some(part) =
+            self.new_files.as_ref().and_then(|files| files.compared_part(pair, name, inclusions))
+        {
+            fields.retain(|field| !field.is_within(&part));
+        }
+        fields
+    }
+
+    /// Also returns more about the reason.
+    fn reason(&self, pair: &Pair, name: &Path, fields: &[FieldPath]) -> Option<(Reason, Option<String>)> {
+        let loaded = self.loaded;
+        let reason_on = |side| loaded.get(side).reason(pair.get(side).as_ref()?, fields);
+        if let Some(reason) = reason_on(Side::New).or_else(|| reason_on(Side::Old)) {
+            let is_for_another_tool = matches!(reason, Reason::NotRendered | Reason::OtherKind);
+            let update = if is_for_another_tool { self.chart_update(pair, fields) } else { None };
+            return Some(update.unwrap_or((reason, None)));
+        }
+
+        for (side, document) in pair.sides() {
+            if let Some(position) = document.as_ref().and_then(|it| loaded.get(side).broken_referrer(it)) {
+                let position = loaded.get(side).configuration.as_given(position);
+                return Some((
+                    Reason::NotLoaded,
+                    Some(format!("what may refer to it has an error, at {position}")),
+                ));
+            }
+        }
+        match pair {
+            Both { old: Some(old), new: None } if has_moved(old, loaded, &self.added) => {
+                Some((Reason::Moved, None))
+            }
+            Both { old: None, new: Some(new) } if self.is_unlisted(new, name) => {
+                Some((Reason::NotListed, None))
+            }
+            _ => None,
+        }
+    }
+
+    /// The reason for a change of nothing but the versions of charts.
+    fn chart_update(&self, pair: &Pair, fields: &[FieldPath]) -> Option<(Reason, Option<String>)> {
+        let old = pair.old.as_ref()?;
+        let new = pair.new.as_ref()?;
+        let versions: Vec<&FieldPath> = fields.iter().filter(|field| !is_schedule(field, new)).collect();
+        let is_version = |field: &&FieldPath| {
+            charts::is_version(field, old, &self.loaded.old.tooling)
+                && charts::is_version(field, new, &self.loaded.new.tooling)
+        };
+        if !versions.iter().all(is_version) {
+            return None;
+        }
+        Some((Reason::ChartVersion, charts::describe(versions.first()?, old, new)))
+    }
+
+    /// Whether a new file is compared as if it were deployed, although its line is missing.
+    fn is_unlisted(&self, document: &Document, name: &Path) -> bool {
+        self.new_files.as_ref().is_some_and(|files| files.contains(name))
+            && self.loaded.new.routing_key(document).is_some()
+            && self.loaded.new.tooling.inclusions.is_left_out(name)
+    }
 }
 
 /// Whether an object that has left a file of a cluster's manifests is in another, under any name.
@@ -112,121 +202,6 @@ fn has_moved(document: &Document, loaded: &Both<Loaded<'_>>, added: &AddedSpecs<
 
 fn spec(document: &Document) -> Option<String> {
     Some(document.content.get("spec")?.to_string())
-}
-
-impl<'c> Loaded<'c> {
-    fn new(configuration: &'c Configuration) -> Loaded<'c> {
-        let offline = configuration.offline();
-        let located = |key: ObjectKey| Some((offline.sources.locate(&key, &FieldPath::ROOT)?, key));
-        let errors = offline.admission.iter().filter(|found| found.is_error());
-        Loaded {
-            configuration,
-            objects: offline.store.objects().filter_map(|object| located(object.key())).collect(),
-            errors: errors.filter_map(|error| error.position.as_ref()).collect(),
-            tooling: configuration
-                .files
-                .as_ref()
-                .filter(|_| configuration.is_for_cluster())
-                .map(Tooling::of)
-                .unwrap_or_default(),
-        }
-    }
-
-    /// `None` if a change of these fields is compared, or cannot matter.
-    fn reason(&self, document: &Document, fields: &[FieldPath]) -> Option<Reason> {
-        let key = self.objects.get(&document.position);
-        let is_other_kind = document
-            .kind()
-            .is_some_and(|(group, kind)| Kind::of(group, kind).is_none() && !group.starts_with("gateway."));
-        if key.is_none() && !is_other_kind && self.has_error_from(&document.position) {
-            return Some(Reason::NotLoaded);
-        }
-        // `run` serves only what it loads.
-        if !self.configuration.is_for_cluster() {
-            return None;
-        }
-        if let Some(name) = data_name(document) {
-            let is_unknown =
-                (key.is_none() && self.is_assumed(name)) || self.tooling.value_sources.contains(name);
-            if is_unknown {
-                return Some(Reason::UnknownContent);
-            }
-            return key.filter(|key| self.is_in_another_overlay(key, document)).map(|_| Reason::NotRendered);
-        }
-        let Some(key) = key else { return reason_without_object(document, is_other_kind) };
-        let may_change_patches = self.tooling.selects_metadata
-            && fields.iter().any(|field| field.is_within(&FieldPath::of("metadata")));
-        if may_change_patches || self.is_any_unknown(key, fields) || self.is_in_another_overlay(key, document)
-        {
-            return Some(Reason::NotRendered);
-        }
-        let object = self.configuration.offline().store.get(key)?;
-        (self.tooling.installs_charts && concerns_any_route(object, fields)).then_some(Reason::OtherRoutes)
-    }
-
-    /// That definition has a note, and takes the place of this one if it is removed.
-    fn is_in_another_overlay(&self, key: &ObjectKey, document: &Document) -> bool {
-        let notes =
-            self.configuration.offline().admission.iter().filter(|note| note.object.as_ref() == Some(key));
-        notes
-            .filter_map(|note| note.position.as_ref())
-            .any(|position| position.file != document.position.file)
-    }
-
-    /// Whether the rest of the file has an error.
-    fn has_error_from(&self, position: &Position) -> bool {
-        self.errors.range::<Position, _>(position..).next().is_some_and(|at| at.file == position.file)
-    }
-
-    fn is_any_unknown(&self, key: &ObjectKey, fields: &[FieldPath]) -> bool {
-        let mut unknown = self.configuration.unknown.get(key).into_iter().flatten();
-        unknown.any(|unknown| fields.iter().any(|field| field.is_within(unknown) || unknown.is_within(field)))
-    }
-
-    /// Whether the side has a Secret or ConfigMap that such a document could stand for. A tool may set its namespace.
-    fn is_assumed(&self, name: &str) -> bool {
-        let store = &self.configuration.offline().store;
-        let mut data = store.list(Kind::Secret).chain(store.list(Kind::ConfigMap));
-        name.contains('$') || data.any(|object| *object.key().name == *name)
-    }
-}
-
-/// Whether these fields can matter to routes that the object does not name.
-fn concerns_any_route(object: &Object, fields: &[FieldPath]) -> bool {
-    let has_field_in =
-        |names: &str| fields.iter().any(|field| field.is_within(&FieldPath::ROOT.fields(names)));
-    let changes_spec = has_field_in("spec") || fields.iter().any(FieldPath::is_root);
-    match object.kind() {
-        Kind::Namespace => has_field_in("metadata.labels"),
-        Kind::Gateway | Kind::ListenerSet | Kind::ReferenceGrant => changes_spec,
-        _ => {
-            changes_spec
-                && object.policy().is_some_and(|policy| {
-                    !policy.target_selectors.is_empty()
-                        || policy.references().any(|target| !target.kind.as_str().ends_with("Route"))
-                })
-        }
-    }
-}
-
-fn reason_without_object(document: &Document, is_other_kind: bool) -> Option<Reason> {
-    if has_extension(&document.position.file, &DOCUMENTATION) || document.content.get(TEST_FILE_KEY).is_some()
-    {
-        return None;
-    }
-    match document.kind() {
-        None | Some(("kustomize.config.k8s.io", _)) => Some(Reason::NotRendered),
-        Some((_, "Pod")) => None,
-        Some(_) if !is_other_kind => Some(Reason::NotRendered),
-        Some((group, _)) if INERT_GROUPS.contains(&group) || group.ends_with(".k8s.io") => None,
-        Some(_) => Some(Reason::OtherKind),
-    }
-}
-
-/// The name of the Secret or ConfigMap that a document is or makes.
-fn data_name(document: &Document) -> Option<&str> {
-    document.kind().filter(|(_, kind)| DATA_KINDS.contains(kind))?;
-    DATA_NAMES.into_iter().find_map(|pointer| document.text(pointer))
 }
 
 /// Whether a field is a container's image, as in `image`, `initImage.tag` and `images[0].newTag`.

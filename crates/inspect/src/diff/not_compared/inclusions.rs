@@ -1,0 +1,206 @@
+//! Which files and directories a side's kustomizations, and those of Flux and Argo CD, include.
+//!
+//! All paths here are names below the side's directory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path, PathBuf};
+
+use serde_json::Value;
+
+use super::documents::Document;
+
+/// A kustomization's lists of the files and directories whose objects it takes.
+pub(super) const RESOURCE_LISTS: [&str; 3] = ["bases", "components", "resources"];
+/// A kustomization's lists of the files that change objects.
+const PATCH_LISTS: [&str; 6] =
+    ["configurations", "patches", "patchesJson6902", "patchesStrategicMerge", "replacements", "transformers"];
+
+/// A kustomization's lists that make ConfigMaps and Secrets.
+const GENERATOR_LISTS: [&str; 2] = ["configMapGenerator", "secretGenerator"];
+
+#[derive(Default)]
+pub(super) struct Inclusions {
+    /// What includes each path: the directory of a kustomization, or the file of an object of Flux or Argo CD.
+    includers: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
+    /// The directories that have a kustomization.
+    kustomizations: BTreeSet<PathBuf>,
+    /// Those among them that only add to others.
+    components: BTreeSet<PathBuf>,
+    /// The directories of the kustomizations that name each patch.
+    patch_users: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
+    /// The names of the ConfigMaps and Secrets that are generated from each file, or by each kustomization's file.
+    generated: BTreeMap<PathBuf, BTreeSet<String>>,
+    /// The files that have routes, Gateways or policies, or a chart's values for them.
+    routing_files: BTreeSet<PathBuf>,
+}
+
+impl Inclusions {
+    pub(super) fn add_routing_file(&mut self, name: &Path) {
+        self.routing_files.insert(name.to_owned());
+    }
+
+    /// Adds a document of the file `name` below `root`.
+    pub(super) fn add(&mut self, document: &Document, name: &Path, root: &Path) {
+        if !document.is_kustomization() {
+            for path in application_paths(document, root) {
+                self.includers.entry(path).or_default().insert(name.to_owned());
+            }
+            return;
+        }
+
+        let directory = directory_of(name);
+        let paths = |lists: &'static [&str]| {
+            let written = lists.iter().flat_map(|list| entries(document, list));
+            written.filter_map(|entry| resolve(directory, entry))
+        };
+        for path in paths(&RESOURCE_LISTS) {
+            self.includers.entry(path).or_default().insert(directory.to_owned());
+        }
+        for path in paths(&PATCH_LISTS) {
+            self.patch_users.entry(path).or_default().insert(directory.to_owned());
+        }
+        self.add_generators(document, name);
+        self.kustomizations.insert(directory.to_owned());
+        if document.text("/kind") == Some("Component") {
+            self.components.insert(directory.to_owned());
+        }
+    }
+
+    fn add_generators(&mut self, kustomization: &Document, name: &Path) {
+        let lists = GENERATOR_LISTS.iter().filter_map(|list| kustomization.content.get(list)?.as_array());
+        for generator in lists.flatten() {
+            let Some(object) = generator.get("name").and_then(Value::as_str) else { continue };
+            let listed =
+                ["envs", "files"].iter().filter_map(|list| generator.get(list)?.as_array()).flatten();
+            // An entry is `PATH` or `KEY=PATH`.
+            let paths =
+                listed.chain(generator.get("env")).filter_map(|entry| entry.as_str()?.rsplit('=').next());
+            let files = paths.filter_map(|path| resolve(directory_of(name), path));
+            for file in files.chain([name.to_owned()]) {
+                self.generated.entry(file).or_default().insert(object.to_owned());
+            }
+        }
+    }
+
+    /// The names of the ConfigMaps and Secrets whose content comes from a file.
+    pub(super) fn generated_from(&self, name: &Path) -> impl Iterator<Item = &String> {
+        self.generated.get(name).into_iter().flatten()
+    }
+
+    pub(super) fn has_kustomization(&self, directory: &Path) -> bool {
+        self.kustomizations.contains(directory)
+    }
+
+    /// Whether something names a path, or a directory above it that has no kustomization.
+    pub(super) fn is_included(&self, path: &Path) -> bool {
+        self.includers_of(path).is_some()
+    }
+
+    fn includers_of(&self, path: &Path) -> Option<&BTreeSet<PathBuf>> {
+        let directories = path.ancestors().skip(1).take_while(|directory| !self.has_kustomization(directory));
+        [path].into_iter().chain(directories).find_map(|path| self.includers.get(path))
+    }
+
+    /// Whether every chain of inclusions from a path ends at something that a kustomization above it does not list.
+    pub(super) fn is_left_out(&self, path: &Path) -> bool {
+        let mut visited = BTreeSet::from([path]);
+        let mut pending = vec![path];
+        let mut has_unlisted_end = false;
+        while let Some(path) = pending.pop() {
+            let Some(includers) = self.includers_of(path) else {
+                let is_below_kustomization =
+                    path.ancestors().skip(1).any(|above| self.has_kustomization(above));
+                if !is_below_kustomization && !self.components.contains(path) {
+                    return false;
+                }
+                has_unlisted_end = true;
+                continue;
+            };
+            pending
+                .extend(includers.iter().map(PathBuf::as_path).filter(|includer| visited.insert(includer)));
+        }
+        // Without any end the chain is a cycle, as when Flux deploys its own Kustomization.
+        has_unlisted_end
+    }
+
+    /// Whether routes, Gateways or policies are at or below a path, or in what it includes.
+    pub(super) fn reaches_routing(&self, path: &Path) -> bool {
+        let mut visited = BTreeSet::from([path]);
+        let mut pending = vec![path];
+        while let Some(path) = pending.pop() {
+            if self.routing_files.iter().any(|file| file.starts_with(path)) {
+                return true;
+            }
+            for (included, includers) in &self.includers {
+                if includers.iter().any(|includer| includer.starts_with(path)) && visited.insert(included) {
+                    pending.push(included);
+                }
+            }
+        }
+        false
+    }
+
+    /// Whether the patches of a directory's kustomization can apply to routes, Gateways or policies.
+    pub(super) fn may_patch_routing(&self, directory: &Path) -> bool {
+        // Those of a Component apply to the objects of its users.
+        let users = self.includers.get(directory).filter(|_| self.components.contains(directory));
+        self.reaches_routing(directory) || users.into_iter().flatten().any(|user| self.reaches_routing(user))
+    }
+
+    /// Whether a file is a patch of such a kustomization.
+    pub(super) fn is_routing_patch(&self, name: &Path) -> bool {
+        self.patch_users.get(name).into_iter().flatten().any(|directory| self.may_patch_routing(directory))
+    }
+}
+
+pub(super) fn directory_of(name: &Path) -> &Path {
+    name.parent().unwrap_or(Path::new(""))
+}
+
+/// The paths in one of a kustomization's lists, as written.
+pub(super) fn entries<'d>(kustomization: &'d Document, list: &str) -> Vec<&'d str> {
+    let items = kustomization.content.get(list).and_then(Value::as_array).into_iter().flatten();
+    items.filter_map(|item| item.get("path").unwrap_or(item).as_str()).collect()
+}
+
+/// `None` if the path leaves the side's directory.
+pub(super) fn resolve(directory: &Path, relative: &str) -> Option<PathBuf> {
+    let mut path = directory.to_owned();
+    for component in Path::new(relative).components() {
+        match component {
+            Component::Normal(name) => path.push(name),
+            Component::CurDir => {}
+            Component::ParentDir => {
+                if !path.pop() {
+                    return None;
+                }
+            }
+            Component::RootDir | Component::Prefix(_) => return None,
+        }
+    }
+    Some(path)
+}
+
+/// The directories below `root` that an object of Flux or Argo CD deploys.
+pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf> {
+    let Some(spec) = document.content.get("spec") else { return Vec::new() };
+    let further_sources = spec.get("sources").and_then(Value::as_array).into_iter().flatten();
+    let sources = [spec].into_iter().chain(spec.get("source")).chain(further_sources);
+    let mut paths: Vec<PathBuf> =
+        sources.filter_map(|source| below_root(source.get("path")?.as_str()?, root)).collect();
+
+    let components = spec.get("components").and_then(Value::as_array).into_iter().flatten();
+    let components: Vec<PathBuf> =
+        components.filter_map(|component| resolve(paths.first()?, component.as_str()?)).collect();
+    paths.extend(components);
+    paths
+}
+
+/// Such a path starts at the top of the repository, so its first names may be the last of `root`.
+fn below_root(written: &str, root: &Path) -> Option<PathBuf> {
+    let path = resolve(Path::new(""), written.trim_start_matches('/'))?;
+    let root = root.canonicalize().ok()?;
+    let starts = path.ancestors().filter(|start| root.ends_with(start));
+    let mut rests = starts.filter_map(|start| path.strip_prefix(start).ok());
+    rests.find(|rest| root.join(rest).is_dir()).map(Path::to_owned)
+}
