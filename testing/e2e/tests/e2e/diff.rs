@@ -2,6 +2,8 @@
 
 mod accounting;
 mod credentials;
+mod gate;
+mod namespaces;
 mod rendering;
 
 use std::collections::BTreeSet;
