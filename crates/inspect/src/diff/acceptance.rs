@@ -1,6 +1,6 @@
 //! What a repository accepts without a comparison, because it cannot affect its Gateways.
 //!
-//! [`file`] finds and reads the list, and [`pattern`] matches its entries. `not_compared::accepted` applies it.
+//! [`mod@file`] finds and reads the list, and [`pattern`] matches its entries. `not_compared::accepted` applies it.
 
 mod file;
 mod pattern;

@@ -43,13 +43,13 @@ impl LoadErrors {
         }
 
         let mut errors = LoadErrors::default();
-        for in_file in by_file.into_values() {
+        for in_file in by_file.values() {
             errors.add_file(in_file, configurations);
         }
         errors
     }
 
-    fn add_file(&mut self, errors: Both<FileErrors<'_>>, configurations: Both<&Configuration>) {
+    fn add_file(&mut self, errors: &Both<FileErrors<'_>>, configurations: Both<&Configuration>) {
         let contents = configurations.map_with_side(|side, configuration| {
             let path = &errors.get(side).first()?.position.as_ref()?.file;
             Some((path, configuration.files.as_ref()?.read(path)?))
