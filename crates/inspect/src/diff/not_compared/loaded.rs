@@ -188,6 +188,8 @@ fn concerns_any_route(object: &Object, fields: &[FieldPath]) -> bool {
     match object.kind() {
         Kind::Namespace => has_field_in("metadata.labels"),
         Kind::Gateway | Kind::ListenerSet | Kind::ReferenceGrant => changes_spec,
+        // These target a Service, which a chart's route may lead to.
+        Kind::BackendTlsPolicy | Kind::XBackendTrafficPolicy => changes_spec,
         _ => {
             changes_spec
                 && object.policy().is_some_and(|policy| {

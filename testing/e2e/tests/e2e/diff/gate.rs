@@ -158,6 +158,15 @@ fn an_accepted_path_hides_no_change_to_the_users_of_a_policy() {
 }
 
 #[test]
+fn a_removed_tls_policy_is_listed_if_a_chart_may_route_to_its_service() {
+    let tls = "{apiVersion: gateway.networking.k8s.io/v1, kind: BackendTLSPolicy, metadata: {name: db}, \
+               spec: {targetRefs: [{group: '', kind: Service, name: db}], \
+               validation: {wellKnownCACertificates: System, hostname: db.test}}}";
+    let folder = repositories(&[("release.yaml", RELEASE), ("tls.yaml", tls)], &[("tls.yaml", "")]);
+    assert_eq!(verdict(folder.path(), "old new --accept-path **"), "4 otherRoutes");
+}
+
+#[test]
 fn known_kinds_and_files_without_a_reference_need_no_entry() {
     let grafana = "{apiVersion: grafana.integreatly.org/v1beta1, kind: Grafana, metadata: {name: a}, \
                    spec: {version: one, httpRoute: {name: old}}}";
