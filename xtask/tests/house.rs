@@ -76,7 +76,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-telemetry",
         ],
     ),
-    ("portcullis-ads", &["portcullis-dns", "portcullis-model"]),
+    ("portcullis-ads", &["portcullis-dns", "portcullis-io", "portcullis-model"]),
     ("portcullis-wire", &["portcullis-model", "portcullis-ads"]),
     // `wire` only for the deprecated re-exports.
     (

@@ -196,7 +196,7 @@ fn causes(error: &kube::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
 pub(crate) fn error_chain(error: &kube::Error) -> String {
     let mut parts: Vec<String> = Vec::new();
     for cause in causes(error) {
-        let text = cause.to_string();
+        let text = portcullis_io::error_text(cause);
         let is_layer = ["ServiceError", "HyperError", "client error (", "Error reading events stream"]
             .iter()
             .any(|prefix| text.starts_with(prefix));

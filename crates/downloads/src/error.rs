@@ -22,7 +22,7 @@ pub enum DownloadError {
     Blocked(IpAddr),
     #[error("cannot connect: {0}")]
     Connect(io::Error),
-    #[error("the TLS handshake failed: {0}")]
+    #[error("the TLS handshake failed: {}", portcullis_io::error_text(.0))]
     Handshake(io::Error),
     #[error("the request failed: {0}")]
     Http(#[from] hyper::Error),

@@ -15,6 +15,7 @@ mod operation;
 mod retry;
 mod system_roots;
 mod threads;
+mod tls_errors;
 
 pub use errors::{is_absent, is_exhaustion};
 pub use failures::{Failure, FailureChanges, failures};
@@ -24,3 +25,4 @@ pub use operation::Operation;
 pub use retry::Retry;
 pub use system_roots::system_roots;
 pub use threads::{retry_thread_starts, start_thread};
+pub use tls_errors::error_text;

@@ -138,5 +138,5 @@ fn root_cause(error: &dyn Error) -> Option<String> {
     while let Some(deeper) = cause.source() {
         cause = deeper;
     }
-    Some(cause.to_string())
+    Some(portcullis_io::error_text(cause))
 }

@@ -121,7 +121,7 @@ async fn plaintext_is_not_tried_with_a_ca_or_after_a_bad_certificate() {
     assert_eq!(plaintext.requests(), [""; 0]);
     assert_eq!(
         outcome(&image(&secure, "a", "v1")).await,
-        "the TLS handshake failed: invalid peer certificate: UnknownIssuer"
+        "the TLS handshake failed: invalid peer certificate: no trusted CA has issued it"
     );
 }
 

@@ -74,7 +74,7 @@ pub(crate) async fn accept<R>(
         on_end(name, handshake.as_ref().map_or_else(outcome, |_| Reason::Ok.into()));
     }
     let stream = handshake.map_err(|error| {
-        tracing::debug!(listener = %listener.id, cause = %error, "TLS handshake failed");
+        tracing::debug!(listener = %listener.id, cause = %portcullis_io::error_text(&error), "TLS handshake failed");
         reason(&error)
     })?;
     let session = stream.get_ref().1;

@@ -152,7 +152,7 @@ pub(super) async fn connect(
     policy: &AddressPolicy,
 ) -> Result<UpstreamStream, ProxyError> {
     let record_error = |error: ConnectError| {
-        target.note_connect_error(error.reason, error.cause.map(|cause| cause.to_string()));
+        target.note_connect_error(error.reason, error.cause.map(|cause| portcullis_io::error_text(&cause)));
         failed(error.reason)
     };
     let requirement = request.requirement;

@@ -46,7 +46,7 @@ pub(super) enum ProbeError {
     Connect(Reason),
     #[error("timeout")]
     Timeout,
-    #[error("the connection failed: {0}")]
+    #[error("the connection failed: {}", portcullis_io::error_text(.0))]
     Io(#[from] std::io::Error),
     #[error("the HTTP/2 stream failed: {0}")]
     Http2(#[from] StreamError),

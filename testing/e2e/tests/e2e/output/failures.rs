@@ -69,7 +69,7 @@ spec:
         seven_503s(port, &resources),
         [format!(
             "the TLS handshake failed backend=Service/default/a:80 endpoint={endpoint} reason=upstream_tls \
-             cause=\"received corrupt message of type InvalidContentType\""
+             cause=\"the peer sent something other than TLS\""
         )]
     );
 }
