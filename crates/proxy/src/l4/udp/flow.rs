@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use tokio::io::Interest;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
@@ -291,9 +292,18 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
     let gro = GroDetector::new();
     loop {
         gro.end_burst();
-        if socket.readable().await.is_err() {
+        // An ICMP error does not make the socket readable, and the client may send no further datagram that would find it.
+        let Ok(ready) = socket.ready(Interest::READABLE | Interest::ERROR).await else {
             return Reason::UpstreamReset;
+        };
+        if !ready.is_readable() {
+            match pending_error(socket) {
+                Some(io::ErrorKind::ConnectionRefused) => return Reason::ConnectRefused,
+                // Others, such as a datagram above the path's MTU, do not mean that the endpoint is gone.
+                _ => continue,
+            }
         }
+
         for _ in 0..READS_PER_YIELD {
             match relay_reply(flows, peer, flow, socket, &gro) {
                 Ok(None) => {}
@@ -312,6 +322,13 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
         }
         tokio::task::yield_now().await;
     }
+}
+
+/// Takes the socket's error. Without one, the socket is no longer ready for errors.
+#[cold]
+fn pending_error(socket: &UdpSocket) -> Option<io::ErrorKind> {
+    let take = || socket.take_error()?.ok_or_else(|| io::Error::from(io::ErrorKind::WouldBlock));
+    socket.try_io(Interest::ERROR, take).ok().map(|error| error.kind())
 }
 
 /// Relays one batch of replies. If the socket would block, returns the batch and its segment size.
