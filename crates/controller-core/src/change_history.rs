@@ -44,6 +44,13 @@ struct Version {
 }
 
 impl Edit {
+    /// The object as it was before the edit. `None` if the edit added the object.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn previous(&self) -> Option<&Object> {
+        self.before.object.as_ref()
+    }
+
     /// What happened to the object, as one word.
     #[must_use]
     pub fn verb(&self) -> &'static str {

@@ -78,10 +78,10 @@ impl Report {
         let expired = lint::listeners_without_valid_certificate(&offline.resolver.resolved().model, now);
         found.extend(expired.into_iter().map(|finding| offline.sources.with_position(finding)));
         found.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
-        found.extend(backend_diagnostics(&offline, &live, &admin::endpoint_faults(admin)));
-        found.extend(
-            traffic::diagnostics(admin).into_iter().map(|finding| offline.sources.with_position(finding)),
-        );
+
+        let of_traffic = traffic::diagnostics(admin);
+        found.extend(backend_diagnostics(&offline, &live, &admin::endpoint_faults(admin), &of_traffic));
+        found.extend(of_traffic.into_iter().map(|finding| offline.sources.with_position(finding)));
         Ok(Self::new(sorted(found), &offline))
     }
 

@@ -5,6 +5,7 @@
 //! Read in this order: `summary` (the types), `configuration` (what changes only with the configuration: `gateways`, `routes`,
 //! `policies`, `certificates`, `services`), `backends` (live health), `traffic`, `problems`, `observer`.
 
+mod aborts;
 mod backends;
 mod certificates;
 mod configuration;
@@ -157,6 +158,7 @@ impl Overview {
     fn with_traffic(mut self, found: Vec<TrafficProblem>, coverage: Option<TrafficCoverage>) -> Overview {
         self.traffic_coverage = coverage;
         if !found.is_empty() {
+            problems::clear_serving_backends(&mut self, &found);
             problems::refine_hints(&mut self.problems, &found);
             let added = found.iter().map(|found| found.problem.clone());
             self.problems = problems::sorted(std::mem::take(&mut self.problems).into_iter().chain(added));

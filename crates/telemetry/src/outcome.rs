@@ -73,6 +73,12 @@ macro_rules! outcomes {
 outcomes! {
     /// The client ended the handshake with an alert about the listener's certificate.
     CertificateRejected = "certificate_rejected",
+    /// The client presented a certificate, and the listener did not accept that certificate.
+    ClientCertificateInvalid = "client_certificate_invalid",
+    /// An authorization service responded with a 4xx status that is no usual denial, such as 404.
+    AuthUnexpectedStatus = "auth_unexpected_status",
+    /// The backend responded with 400.
+    BackendBadRequest = "backend_bad_request",
     /// A PROXY header arrived on a port that expects none.
     UnexpectedProxyHeader = "unexpected_proxy_header",
     /// A request for an IP address matched no rule.
@@ -137,6 +143,17 @@ impl Outcome {
         }
     }
 
+    /// The outcome of a request that an authorization service has ended with this status.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn of_auth_denial(status: u16) -> Outcome {
+        match status {
+            401 | 403 | 407 | 429 => Outcome::Reason(Reason::AuthDenied),
+            400..500 => Outcome::AuthUnexpectedStatus,
+            _ => Outcome::Reason(Reason::AuthDenied),
+        }
+    }
+
     /// That of a call by a filter that has failed open. `None` for the kinds that never do so in the native proxy.
     #[must_use]
     pub fn of_skipped(filter: FilterKind) -> Option<Outcome> {
@@ -186,6 +203,22 @@ impl Outcome {
     #[must_use]
     pub const fn class(self) -> OutcomeClass {
         table::row(self).class
+    }
+
+    /// Whether a route or listener is out of service if its clients get only this outcome. That is not so for a challenge to
+    /// log in, a denial by an allow list or a limit for each client, nor for what scanners cause.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn can_be_outage(self) -> bool {
+        use Reason::{BodyTooLarge, ClientIpUnknown, CsrfDenied, JwtInvalid, OidcBadCallback, RateLimited};
+        match self {
+            Outcome::Reason(RateLimited | BodyTooLarge) => false,
+            Outcome::Reason(JwtInvalid | OidcBadCallback | CsrfDenied | ClientIpUnknown)
+            | Outcome::ClientCertificateInvalid
+            | Outcome::AuthUnexpectedStatus
+            | Outcome::BackendBadRequest => true,
+            _ => matches!(self.class(), OutcomeClass::Failed | OutcomeClass::Refused),
+        }
     }
 
     /// What to check if it is frequent, as the hint of a diagnostic.

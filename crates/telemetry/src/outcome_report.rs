@@ -87,12 +87,17 @@ impl OutcomeKey {
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[non_exhaustive]
 pub enum EndpointFault {
-    /// It cannot be connected to.
+    /// The last attempt to connect to it, or to get a response from it, has failed.
     Unreachable {
         /// The reason code of the last attempt.
         reason: String,
         /// The error of the system, the resolver or TLS.
         cause: Option<String>,
+    },
+    /// It fails its active health check, although it can be connected to.
+    FailedCheck {
+        /// What the last check has found, in words.
+        cause: String,
     },
     /// It is far slower than the backend's other endpoints.
     Slow {
@@ -116,7 +121,7 @@ pub enum Unobserved {
     Outcomes,
     /// The hosts and the causes of failed TLS handshakes, with clients and with backends.
     HandshakeCauses,
-    /// Failures of TCP, TLS and UDP routes.
+    /// Failures of TCP and TLS routes.
     Sessions,
     /// [`OutcomeReport::stalled`].
     StalledBodies,
@@ -141,9 +146,9 @@ impl Unobserved {
                 "failed connections, gRPC errors and requests that pass unchecked, of proxies from an earlier release"
             }
             Self::HandshakeCauses => {
-                "failed TLS handshakes, unless nearly all of a port end with an alert since a change, and their causes"
+                "failed TLS handshakes and their causes, except for invalid client certificates, or nearly all of a port since a change"
             }
-            Self::Sessions => "failures of TCP, TLS and UDP routes",
+            Self::Sessions => "failures of TCP and TLS routes",
             Self::StalledBodies => "stalled response bodies",
             Self::SlowEndpoints => "slow endpoints",
             Self::SkippedModules => "Wasm modules that fail open",

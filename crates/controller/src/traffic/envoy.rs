@@ -40,6 +40,7 @@ pub(super) const QUERY: &str = concat!(
     "%7Chttp%5C.http%5C.downstream_rq_(total%7Cactive)$",
     "%7Clistener%5C..*%5C.(no_filter_chain_match%7Cssl%5C.(handshake%7Cconnection_error%7Cfail_verify_.*))$",
     "%7Ctls_inspector%5C.%7Cproxy_proto%5C.%7C.*%5C.failure_mode_allowed$",
+    "%7Ccluster%5C.udp.*%5C.udp%5C.sess_(rx_datagrams%7Crx_errors%7Ctx_datagrams)$",
     "%7Ccluster%5C.http.*%5C.ext_authz%5C.error$",
     "%7Ccluster%5C.http.*%5C.upstream_rq_(active%7Cpending_active%7Ccompleted)$)",
 );
@@ -251,6 +252,11 @@ fn outcome(sample: &Sample<'_>, status: usize, key: &SeriesKey) -> Option<Outcom
         Some(reason.into())
     } else if is_5xx && key.backend.is_none() {
         Some(Outcome::LocalReply)
+    } else if ResponseFlags(sample.label(FLAGS_TAG)).is_from_authorizer() && status != 403 {
+        // A failed check gives 403 too, and is counted by its own statistic.
+        Some(Outcome::of_auth_denial(u16::try_from(status).ok()?))
+    } else if status == 400 && key.backend.is_some() && sample.label(FLAGS_TAG) == "-" {
+        Some(Outcome::BackendBadRequest)
     } else if status == 429 && is_pool {
         Some(Outcome::PoolOverloaded)
     } else if status == 200 && sample.label(FLAGS_TAG) == "-" {

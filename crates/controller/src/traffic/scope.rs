@@ -44,6 +44,9 @@ impl FleetScope {
                     .or_default()
                     .gateways
                     .insert(listener.id.gateway.clone());
+                for cluster in route.clusters() {
+                    scope.clusters.entry(cluster.clone()).or_default().insert(route.origin.clone());
+                }
             }
         }
         let backends = scope.routes.values().flat_map(|route| route.backends.clone()).collect();

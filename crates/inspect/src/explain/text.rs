@@ -179,7 +179,7 @@ pub(super) fn endpoint_note(endpoint: &EndpointView) -> String {
         (Some(0), _) => ", ejected after consecutive failures",
         (Some(seconds), _) => return format!(", ejected for {seconds}s after consecutive failures"),
         _ if endpoint.unhealthy => ", not passing its active health check",
-        _ if endpoint.consecutive_failures.is_some() => ", but unreachable: the last attempt failed",
+        _ if endpoint.consecutive_failures.is_some() => ", but the last attempt failed",
         _ if endpoint.used && endpoint.slow_start => ", in slow start",
         _ if endpoint.used => "",
         (None, Some(TopologyHint::Node)) => {

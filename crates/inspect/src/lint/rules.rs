@@ -55,28 +55,32 @@ rules! {
         "no action is needed if something else creates it, such as a Helm chart, cert-manager or another repository";
     OBJECT_PROBABLY_MISSING = "PC0725" Warning: "a referenced object is not in these files, probably by mistake (check --for cluster)",
         "add the object or correct the reference, unless something else creates it";
-    BACKEND_DOWN = "PC0730" Error: "no endpoint of a backend is healthy, so its requests fail",
-        "check that the application is running, and listens on the address and port of its endpoints";
+    BACKEND_DOWN = "PC0730" Error: "no endpoint of a backend is healthy",
+        "check that the application is running, listens on the address and port of its endpoints, and agrees on TLS";
     BACKEND_DEGRADED = "PC0731" Warning: "some endpoints of a backend are failing",
         "check the instances that the message names; the others take their requests";
     BACKEND_UNKNOWN = "PC0732" Warning: "a backend was failing when it last got a request, and has had none since",
         "send it a request, or give it an active health check";
-    TRAFFIC_ERRORS = "PC0750" Warning: "many requests fail",
+    TRAFFIC_ERRORS = "PC0750" Warning: "many requests fail, or none succeeds",
         "look up the reason code in the manual, and check the backend and what the route's policies call";
     TRAFFIC_REFUSED = "PC0751" Warning: "a limit of the proxy refuses many requests",
         "find the clients that cause it, or raise the limit that the reason code names";
     TRAFFIC_WAITING = "PC0752" Warning: "requests wait far longer than usual",
         "check the application and what it depends on, and that the route has a timeout";
     TRAFFIC_UNMATCHED = "PC0753" Warning: "many requests match no rule",
-        "look for a route that was removed or narrowed, or explain one of the URLs";
+        "explain one of the URLs, to see which rules come close";
     TRAFFIC_UNCHECKED = "PC0754" Warning: "requests pass unchecked, because a service fails open",
         "repair the service, or make its policy fail closed";
-    CONNECTIONS_FAIL = "PC0755" Warning: "many connections fail",
+    CONNECTIONS_FAIL = "PC0755" Warning: "many connections fail, or none succeeds",
         "look up the reason code in the manual, and check the listener and what stands before it";
-    TRAFFIC_REJECTED = "PC0756" Warning: "nearly all clients are rejected since a change",
+    TRAFFIC_REJECTED = "PC0756" Warning: "nearly all clients are rejected",
         "undo the change, unless it was meant to keep these clients out";
     ENDPOINT_SLOW = "PC0757" Warning: "an endpoint is far slower than the others of its backend",
         "check that instance and its node, or replace it";
+    IN_MAINTENANCE = "PC0911" Warning: "a route is in maintenance",
+        "when the work is done, run `portcullis site unset HOST --maintenance`, or remove the policy's faultInjection";
+    CHECK_FAILS_ALONE = "PC0912" Warning: "every endpoint of a backend fails its health check, but requests succeed",
+        "give the health check a path that responds with an expected status; until then it cannot take a broken endpoint out";
     BUFFER_ABOVE_BUDGET = "PC0740" Warning: "the limit of requestBuffer is above the native proxy's default memory for bodies",
         "lower it, and limit large uploads with the route's annotation portcullis.dev/max-body-size, unless the proxy runs with a higher --limit copied-bytes";
     ANNOTATION_WITHOUT_EFFECT = "PC0741" Warning: "an annotation is misspelt or in the wrong place, so it has no effect",

@@ -14,16 +14,19 @@ use portcullis_telemetry::{
 use super::configuration::ServedListeners;
 use super::{BackendId, BackendSummary, EndpointHealth, EndpointSummary, Health};
 use crate::Offline;
-use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, NO_MEMBERS_HINT};
+use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CHECK_FAILS_ALONE, NO_MEMBERS_HINT};
 
 /// The most endpoints that a message names.
 const MAX_LISTED: usize = 3;
 
-/// How long a failed attempt says that an endpoint is unreachable, in seconds.
+/// How long a failed attempt says that an endpoint is failing, in seconds.
 const FAILURE_LIFETIME: u64 = 60;
 
 const NO_ENDPOINTS_HINT: &str = "in a cluster, check that the Service selects pods that are ready; with files, add an \
                                  EndpointSlice with a ready address, or try run --echo";
+
+const FAILED_CHECK_HINT: &str =
+    "check that the application is running, and responds to the health check's path with an expected status";
 
 /// What a proxy reports to be wrong with endpoints, by their backends.
 pub(super) type EndpointFaults = [(SeriesKey, EndpointFault)];
@@ -152,11 +155,18 @@ pub(crate) fn diagnostics(
     offline: &Offline,
     live: &EndpointsReport,
     faults: &EndpointFaults,
+    of_traffic: &[Diagnostic],
 ) -> Vec<Diagnostic> {
     let model = &offline.resolver.resolved().model;
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let uses = uses(&listeners.map(|listener| (&listener.id, listener)).collect());
-    findings(&summaries(model, &uses, Some(live)), &uses, faults, &offline.sources)
+    let mut found = findings(&summaries(model, &uses, Some(live)), &uses, faults, &offline.sources);
+
+    // A backend whose requests succeed is not down, whatever its health check says.
+    for serving in of_traffic.iter().filter(|diagnostic| *diagnostic.rule == CHECK_FAILS_ALONE) {
+        found.retain(|diagnostic| *diagnostic.rule != BACKEND_DOWN || diagnostic.object != serving.object);
+    }
+    found
 }
 
 /// A diagnostic for each backend that should get traffic and is not healthy.
@@ -168,23 +178,65 @@ pub(super) fn findings(
 ) -> Vec<Diagnostic> {
     let is_used = |backend: &&BackendSummary| uses.get(&backend.id).is_none_or(|used| !used.is_idle);
     let unhealthy = backends.iter().filter(|backend| backend.health != Health::Healthy).filter(is_used);
-    let causes: HashMap<BackendId, _> = faults.iter().filter_map(cause).collect();
+    let causes = causes(faults);
     let diagnostics = unhealthy.map(|backend| {
         let mut diagnostic = Diagnostic { object: object_key(&backend.id.object), ..finding(backend) };
-        // A refusal is what the general hint is about.
-        let cause = causes.get(&backend.id).filter(|(outcome, _)| *outcome != Reason::ConnectRefused.into());
-        let Some((outcome, error)) = cause else { return diagnostic };
-        diagnostic.message = format!("{}; the last error was: {error}", diagnostic.message);
-        diagnostic.with_hint(outcome.advice())
+        match causes.get(&backend.id) {
+            Some(Cause { words, advice }) => {
+                diagnostic.message = format!("{}; {words}", diagnostic.message);
+                diagnostic.with_hint(*advice)
+            }
+            None if fails_only_checks(backend) => diagnostic.with_hint(FAILED_CHECK_HINT),
+            None => diagnostic,
+        }
     });
     diagnostics.map(|diagnostic| sources.with_position(diagnostic)).collect()
 }
 
-/// Why a backend's endpoint cannot be connected to, and the error in words.
-fn cause((key, fault): &(SeriesKey, EndpointFault)) -> Option<(BackendId, (Outcome, &str))> {
-    let EndpointFault::Unreachable { reason, cause } = fault else { return None };
-    let (object, port) = key.backend.clone()?;
-    Some((BackendId { object, port }, (Outcome::from_code(reason)?, cause.as_ref().unwrap_or(reason))))
+/// Whether every endpoint of a backend is out because of its active health check.
+pub(super) fn fails_only_checks(backend: &BackendSummary) -> bool {
+    let BackendSummary { endpoints, .. } = backend;
+    !endpoints.is_empty() && endpoints.iter().all(|endpoint| endpoint.state == EndpointHealth::Unhealthy)
+}
+
+/// What a proxy has last seen of an endpoint that fails.
+pub(super) struct Cause {
+    /// A clause for the end of a message.
+    pub(super) words: String,
+    advice: &'static str,
+}
+
+pub(super) fn causes(faults: &EndpointFaults) -> HashMap<BackendId, Cause> {
+    let with_backend = |(key, fault): &(SeriesKey, EndpointFault)| {
+        let (object, port) = key.backend.clone()?;
+        Some((BackendId { object, port }, cause(fault)?))
+    };
+    faults.iter().filter_map(with_backend).collect()
+}
+
+fn cause(fault: &EndpointFault) -> Option<Cause> {
+    let (reason, error) = match fault {
+        EndpointFault::Unreachable { reason, cause } => (reason, cause),
+        EndpointFault::FailedCheck { cause } => {
+            return Some(Cause {
+                words: format!("the last check found: {cause}"),
+                advice: FAILED_CHECK_HINT,
+            });
+        }
+        _ => return None,
+    };
+
+    let outcome = Outcome::from_code(reason)?;
+    let error = match outcome {
+        Outcome::Reason(Reason::ConnectRefused) => "connection refused",
+        Outcome::Reason(Reason::ConnectTimeout) => "timeout while connecting",
+        Outcome::Reason(Reason::UpstreamReset) => {
+            "it accepted the connection, and closed it without a response"
+        }
+        Outcome::Reason(Reason::UpstreamProtocol) => "it accepted the connection, but sent no valid HTTP",
+        _ => error.as_ref().unwrap_or(reason),
+    };
+    Some(Cause { words: format!("the last error was: {error}"), advice: outcome.advice() })
 }
 
 fn finding(backend: &BackendSummary) -> Diagnostic {
@@ -200,13 +252,15 @@ fn finding(backend: &BackendSummary) -> Diagnostic {
         let hint = if is_pool { NO_MEMBERS_HINT } else { NO_ENDPOINTS_HINT };
         return Diagnostic::new(&BACKEND_DOWN, FieldPath::ROOT, message).with_hint(hint);
     }
-    let listed =
-        failing(endpoints).take(MAX_LISTED).map(|one| format!("{} is {}", one.address, one.state.as_str()));
+    let listed = failing(endpoints).take(MAX_LISTED).map(|one| match one.state {
+        EndpointHealth::Unhealthy => format!("{} does not pass its health check", one.address),
+        state => format!("{} is {}", one.address, state.as_str()),
+    });
     let (listed, failing) = (listed.collect::<Vec<_>>().join(", "), failing(endpoints).count());
     let more =
         if failing > MAX_LISTED { format!(", and {} more", failing - MAX_LISTED) } else { String::new() };
     let (rule, verdict) = match health {
-        Health::Failing => (&BACKEND_DOWN, "is down".to_owned()),
+        Health::Failing => (&BACKEND_DOWN, "has no healthy endpoint".to_owned()),
         _ if backend.is_unknown() => (&BACKEND_UNKNOWN, "has had no request since it failed".to_owned()),
         Health::Degraded | Health::Healthy => {
             (&BACKEND_DEGRADED, format!("has lost {failing} of {} endpoints", endpoints.len()))

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_controller_core::Snapshot;
-use portcullis_model::{Listener, ListenerId, Port};
+use portcullis_model::{Listener, ListenerId, Origin, Port};
 use portcullis_resolve::Source;
 
+use super::aborts::{self, AbortPurpose};
 use super::backends::{self, BackendUses};
 use super::services::{self, NeededServices};
 use super::{
@@ -51,6 +52,7 @@ pub(super) struct Configuration {
     /// By their pools.
     pub(super) required_pickers: HashMap<BackendId, BackendId>,
     pub(super) needed_services: NeededServices,
+    pub(super) aborting_routes: HashMap<Origin, AbortPurpose>,
     pub(super) certificates: Vec<CertificateSummary>,
     /// While their health stays, in seconds since the Unix epoch.
     stable_period: Range<i64>,
@@ -90,6 +92,7 @@ impl Configuration {
             backend_uses: backends::uses(&listeners),
             required_pickers: backends::required_pickers(&listeners),
             needed_services: services::needed(&listeners),
+            aborting_routes: aborts::by_route(&listeners),
             certificates: certificates::summaries(&listeners, now),
             stable_period: certificates::stable_period(&listeners, now),
             problems,

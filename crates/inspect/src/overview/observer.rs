@@ -83,8 +83,9 @@ impl Observer {
             return overview;
         }
         let monitor = self.monitor();
-        let problems = monitor.problems(&overview.configuration);
-        monitor.mark_listeners(&mut overview.gateways);
+        let mut problems = monitor.problems(&overview.configuration);
+        problems.extend(monitor.misleading_checks(&overview.backends, &overview.configuration));
+        monitor.mark_listeners(&mut overview.gateways, &overview.configuration);
         overview.unobserved.clone_from(&monitor.unobserved);
         overview.undecided_requests = monitor.undecided_requests();
         overview.with_traffic(problems, Some(monitor.coverage().clone()))
@@ -97,7 +98,9 @@ impl Observer {
         // Locked first, so that readings are recorded in their order.
         let mut monitor = self.monitor();
         let report = reports.read_outcomes();
-        monitor.record(&report, Moment::now(), self.changes.read().first().map(|change| change.time));
+        let changes = self.changes.read();
+        monitor.read_changes(&changes);
+        monitor.record(&report, Moment::now(), changes.first().map(|change| change.time));
         Some(report.traffic)
     }
 

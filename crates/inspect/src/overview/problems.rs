@@ -11,7 +11,8 @@ use super::{
     RuleAction, TrafficProblem, services, traffic,
 };
 use crate::lint::{
-    BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, TRAFFIC_ERRORS, is_automatic,
+    BACKEND_DOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CHECK_FAILS_ALONE, TRAFFIC_ERRORS,
+    is_automatic,
 };
 use crate::origin::origin;
 
@@ -66,6 +67,19 @@ pub(super) fn of_certificate_users(certificate: &CertificateSummary) -> Vec<Prob
         problems.extend(users.map(|user| Problem { object: Some(user.clone()), ..problem.clone() }));
     }
     problems
+}
+
+/// A backend whose requests succeed is not down, whatever its health check says.
+pub(super) fn clear_serving_backends(overview: &mut Overview, traffic: &[TrafficProblem]) {
+    let serving = traffic.iter().filter(|found| found.problem.code == CHECK_FAILS_ALONE.code);
+    for object in serving.filter_map(|found| found.problem.object.as_ref()) {
+        overview
+            .problems
+            .retain(|problem| problem.code != BACKEND_DOWN.code || problem.object.as_ref() != Some(object));
+        for backend in overview.backends.iter_mut().filter(|backend| backend.id.object == *object) {
+            backend.health = backend.health.min(Health::Degraded);
+        }
+    }
 }
 
 /// Where a backend is down for no known cause, the reason of its failing requests tells more than the general hint.

@@ -56,7 +56,10 @@ impl Dependency {
         };
         match filter {
             Auth(auth) if auth.options.as_ref().is_some_and(|options| options.fail_open) => fails_open,
-            Auth(_) | ForwardAuth(_) => fails(&[Reason::AuthFailed]),
+            Auth(_) | ForwardAuth(_) => Dependency {
+                health: Health::Failing,
+                outcomes: vec![Reason::AuthFailed.into(), Outcome::AuthUnexpectedStatus],
+            },
             ExtProc(processor) if processor.shadow_mode => Dependency::NONE,
             ExtProc(processor) if processor.fail_open => fails_open,
             ExtProc(_) => fails(&[Reason::ExtProcFailed, Reason::ExtProcTimeout]),

@@ -219,7 +219,7 @@ pub enum EndpointHealth {
     Draining,
     /// The last attempt to reach it failed, but that was long ago.
     Unknown,
-    /// The last attempt to reach it failed. It still gets requests.
+    /// The last attempt to connect to it, or to get a response from it, failed. It still gets requests.
     Unreachable,
     /// Outlier detection has ejected it.
     Ejected,
@@ -235,7 +235,7 @@ impl EndpointHealth {
             Self::SlowStart => "slow start",
             Self::Draining => "draining",
             Self::Unknown => "unknown",
-            Self::Unreachable => "unreachable",
+            Self::Unreachable => "failing",
             Self::Ejected => "ejected",
             Self::Unhealthy => "unhealthy",
         }

@@ -83,13 +83,17 @@ fn a_backend_is_down_when_no_endpoint_is_healthy() {
     for (endpoints, health, problem) in [
         (vec![ready.clone(), json!({"slowStart": true})], Health::Healthy, None),
         (vec![], Health::Failing, Some(("PC0730", "has no ready endpoints"))),
-        (vec![refusing.clone()], Health::Failing, Some(("PC0730", "is down: 192.0.2.1:80 is unreachable"))),
+        (
+            vec![refusing.clone()],
+            Health::Failing,
+            Some(("PC0730", "has no healthy endpoint: 192.0.2.1:80 is failing")),
+        ),
         (
             vec![ejected.clone(), unhealthy, refusing.clone(), refusing],
             Health::Failing,
             Some((
                 "PC0730",
-                "is down: 192.0.2.1:80 is ejected, 192.0.2.2:80 is unhealthy, 192.0.2.3:80 is unreachable, and 1 more",
+                "has no healthy endpoint: 192.0.2.1:80 is ejected, 192.0.2.2:80 does not pass its health check, 192.0.2.3:80 is failing, and 1 more",
             )),
         ),
         (
@@ -100,7 +104,7 @@ fn a_backend_is_down_when_no_endpoint_is_healthy() {
         (
             vec![json!({"consecutiveFailures": 2, "secondsSinceFailure": 59})],
             Health::Failing,
-            Some(("PC0730", "is down: 192.0.2.1:80 is unreachable")),
+            Some(("PC0730", "has no healthy endpoint: 192.0.2.1:80 is failing")),
         ),
         (
             vec![json!({"consecutiveFailures": 2, "secondsSinceFailure": 60})],

@@ -1,12 +1,14 @@
 //! Problems that only traffic shows: one kind for each class of outcomes, and long waits.
 //!
 //! Read in this order: `thresholds`, `intervals` (what happened between two readings), `history` (the last minute of one
-//! route or backend, and its symptoms), `latency` and `rejections` (what is usual for it), `problems` and `words`, `reported`
-//! (for `status`).
+//! route or backend, and its symptoms), `outage` (nothing succeeds), `latency` and `rejections` (what is usual for it),
+//! `changed_hosts`, `problems` and `words`, `reported` (for `status`).
 
+mod changed_hosts;
 mod history;
 mod intervals;
 mod latency;
+mod outage;
 mod problems;
 mod rejections;
 mod reported;
@@ -16,13 +18,16 @@ mod thresholds;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::Instant;
 
 use jiff::Timestamp;
+use portcullis_controller_core::ConfigurationChange;
 use portcullis_model::Origin;
 use portcullis_telemetry::{EndpointFault, OutcomeReport, SeriesKey, TrafficCoverage, Unobserved};
 
 use super::BackendId;
+use changed_hosts::ChangedHosts;
 use history::{History, Symptom, SymptomKind};
 use intervals::{Interval, Readings};
 pub(crate) use problems::CODES;
@@ -89,10 +94,17 @@ pub(super) struct TrafficMonitor {
     pub(super) endpoints: Vec<(SeriesKey, EndpointFault)>,
     /// When each of their backends was first reported.
     endpoints_since: HashMap<SeriesKey, Timestamp>,
+    changed_hosts: ChangedHosts,
 }
 
 impl TrafficMonitor {
+    /// `changes` has the newest first.
+    pub(super) fn read_changes(&mut self, changes: &[Arc<ConfigurationChange>]) {
+        self.changed_hosts.read(changes);
+    }
+
     pub(super) fn record(&mut self, report: &OutcomeReport, now: Moment, last_change: Option<Timestamp>) {
+        self.changed_hosts.forget_old(now.timestamp);
         self.coverage.clone_from(&report.traffic.coverage);
         self.unobserved.clone_from(&report.unobserved);
         self.endpoints.clone_from(&report.endpoints);

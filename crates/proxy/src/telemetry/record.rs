@@ -145,7 +145,7 @@ impl Record {
         {
             let Record { status, received, sent, retries, decisions, .. } = *self;
             let outcome = RequestOutcome { status, elapsed, received, sent, retries, decisions };
-            if self.reason == Reason::Ok && self.grpc_status.is_none() && skipped.is_none() {
+            if self.reason == Reason::Ok && status != 400 && self.grpc_status.is_none() && skipped.is_none() {
                 series.count(worker.index, &outcome, None);
             } else {
                 self.count_with_faults(series, worker.index, outcome, skipped);
@@ -182,6 +182,8 @@ impl Record {
 
         let outcome = match (self.reason, self.grpc_status.and_then(Outcome::of_grpc_status)) {
             (Reason::Ok, Some(of_call)) => of_call,
+            (Reason::Ok, None) if self.status == 400 => Outcome::BackendBadRequest,
+            (Reason::AuthDenied, _) => Outcome::of_auth_denial(self.status),
             (Reason::ClientClosed | Reason::Idle, _) if self.has_stalled => Outcome::BodyStalled,
             (reason, _) => reason.into(),
         };

@@ -34,6 +34,8 @@ pub(super) fn outcome(error: &io::Error) -> Outcome {
             | UnknownCA
             | UnsupportedCertificate,
         )) => Outcome::CertificateRejected,
+        // Scanners present no certificate.
+        Some(rustls::Error::InvalidCertificate(_)) => Outcome::ClientCertificateInvalid,
         _ => reason(error).into(),
     }
 }

@@ -191,17 +191,12 @@ impl Target {
 
     /// Stores the system or TLS error of a failed connect, which has more detail than the reason code.
     pub(super) fn note_connect_error(&self, reason: Reason, cause: Option<String>) {
-        self.health.connect_error.store(Some(Arc::new((reason, cause))));
+        self.health.last_error.store(Some(Arc::new((reason, cause))));
     }
 
     /// The cause of the last failed connect, if it failed for this reason.
     pub(super) fn connect_error(&self, reason: Reason) -> Option<String> {
-        self.health
-            .connect_error
-            .load()
-            .as_ref()
-            .filter(|last| last.0 == reason)
-            .and_then(|last| last.1.clone())
+        self.health.last_error.load().as_ref().filter(|last| last.0 == reason).and_then(|last| last.1.clone())
     }
 }
 

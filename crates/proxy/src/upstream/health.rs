@@ -103,8 +103,10 @@ pub(crate) struct Health {
     pub(super) connections: Gauge,
     pub(super) load: ReportedLoad,
     pub(crate) durations: RecentDurations,
-    /// Why the last attempt failed, if that was while connecting, with the error of the system or of TLS.
-    pub(super) connect_error: ArcSwapOption<(Reason, Option<String>)>,
+    /// Why the last attempt failed, with the error of the system or of TLS if that was while connecting.
+    pub(super) last_error: ArcSwapOption<(Reason, Option<String>)>,
+    /// Why the last active health check failed, if it got as far as a connection.
+    pub(super) check_error: ArcSwapOption<String>,
     set: Weak<EndpointSet>,
 }
 
@@ -131,7 +133,8 @@ impl Health {
             connections: Gauge::default(),
             load: ReportedLoad::default(),
             durations: RecentDurations::default(),
-            connect_error: ArcSwapOption::empty(),
+            last_error: ArcSwapOption::empty(),
+            check_error: ArcSwapOption::empty(),
             set: Weak::clone(set),
         }
     }
@@ -221,8 +224,8 @@ impl Health {
     /// Records a failed request or connection, if the endpoint caused it.
     pub(crate) fn note_failure(&self, error: &ProxyError) {
         if error.is_endpoint_failure() || (error.is_local_origin() && self.detection.load().is_some()) {
-            if self.connect_error.load().as_ref().is_some_and(|last| last.0 != error.reason) {
-                self.connect_error.store(None);
+            if self.last_error.load().as_ref().is_none_or(|last| last.0 != error.reason) {
+                self.last_error.store(Some(Arc::new((error.reason, None))));
             }
             self.failed();
         }

@@ -37,6 +37,10 @@ table! {
 
     Logged(AuthDenied) => Rejected,
         "check what the authorization service is sent, and why it denies that";
+    AuthUnexpectedStatus => Rejected,
+        "the authorization service responds with a 4xx status other than 401 or 403, such as 404, so check its URL and its log";
+    BackendBadRequest => Rejected,
+        "the application responds with 400, so check whether its port expects TLS, and whether it accepts this hostname and this proxy";
     Logged(AccessDenied | ClientIpUnknown) => Rejected,
         "check the authorization rules, and whether the listener finds the client's real address";
     Logged(OidcLoginRequired | OidcBadCallback) => Rejected,
@@ -49,6 +53,8 @@ table! {
         "add the site's origin to the policy's additionalOrigins";
     Logged(ClientCertificate) => Rejected,
         "check the CAs and revocation lists for client certificates";
+    ClientCertificateInvalid => Rejected,
+        "clients present certificates that are not accepted, so check their expiry, and the listener's CAs and revocation lists";
     Logged(TlsHandshake) => Rejected,
         "check the listener's certificate chain, TLS versions and ciphers, and whether a load balancer sends PROXY headers";
     Logged(Misdirected) => Rejected,
@@ -58,14 +64,14 @@ table! {
     Logged(StreamResets | Http2Protocol | Http3Protocol) => Rejected,
         "the proxy's log names the clients, and the limit that they exceed";
     Logged(FaultAbort) => Rejected,
-        "remove faultInjection from the BackendTrafficPolicy";
+        "the faultInjection of a BackendTrafficPolicy aborts these requests on purpose, until it is removed";
     BareAddress => Rejected,
         "look for a route without hostnames that was removed or narrowed";
     GrpcDenied => Rejected,
         "the backend denies the calls, so check the credentials that it gets";
 
     Logged(NoListener | NoRule | UnknownServerName) => Unmatched,
-        "look for a route that was removed or narrowed, or explain one of the URLs";
+        "explain one of the URLs, to see which rules come close";
 
     Logged(RateLimited) => Refused,
         "find the clients that cause it, or raise the rate limit";

@@ -85,7 +85,7 @@ fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
     session.expect("tbody :is(.badge, time)", &["failing", "2021-01-01T00:00:00Z"]);
     session.open("/ui/");
     session.follow("Service default/shop");
-    session.expect("tbody td small", &["0 of 1 ready", "unreachable"]);
+    session.expect("tbody td small", &["0 of 1 ready", "failing"]);
     session.follow("default/shop");
     session.expect(".problems .tag", &["PC0730"]);
     wait_for("the chart of errors", || {
@@ -162,8 +162,7 @@ fn explain_by_keyboard(session: &mut DashboardSession, port: u16) {
     session.expect("#losers [data-label=Reason]", &[why, "path: want prefix /shop, got /cart"]);
     // A rule that leads to a dead backend is not shown as a success.
     session.open(&format!("/ui/explain?url=a.test:{port}/shop"));
-    session
-        .expect("#result h2 .failing + span, .steps div small", &["forwarded to a backend", "unreachable"]);
+    session.expect("#result h2 .failing + span, .steps div small", &["forwarded to a backend", "failing"]);
 }
 
 #[test]

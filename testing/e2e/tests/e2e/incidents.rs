@@ -88,9 +88,9 @@ fn command_line_shows_each_incident(engine: Engine) {
     assert_eq!(incidents.request_shop(engine), 503);
     let (port, https_port, dead) = (incidents.engines.port, incidents.https_port, incidents.dead_port);
     let down = format!(
-        "Service/default/shop:80 is down: 127.0.0.1:{dead} is unreachable; HTTPRoute/default/shop uses it"
+        "Service/default/shop:80 has no healthy endpoint: 127.0.0.1:{dead} is failing; HTTPRoute/default/shop uses it"
     );
-    let unreachable = format!("127.0.0.1:{dead} ready, but unreachable: the last attempt failed");
+    let failing = format!("127.0.0.1:{dead} ready, but the last attempt failed");
     let (shadowed, expired) =
         ("rule 0 of HTTPRoute/default/cart shadows this match", "expired at 2021-01-01T00:00:00Z");
     for (line, code, expected) in [
@@ -99,7 +99,7 @@ fn command_line_shows_each_incident(engine: Engine) {
         ("status -o table FILE --admin ADMIN", 0, &["\nFailing   HTTPRoute/default/shop "]),
         ("check FILE", 0, &[shadowed, expired]),
         ("status -o table FILE", 0, &[shadowed, expired]),
-        (&format!("explain http://a.test:{port}/shop --from FILE --admin ADMIN"), 0, &[&unreachable]),
+        (&format!("explain http://a.test:{port}/shop --from FILE --admin ADMIN"), 0, &[&failing]),
         (
             &format!("explain http://a.test:{port}/cart --from FILE"),
             0,
@@ -147,7 +147,7 @@ fn the_dashboard_shows_each_incident_until_it_is_over() {
     let Some(incidents) = Incidents::stage(&Engine::ALL) else { return };
     for engine in Engine::ALL {
         assert_eq!(incidents.request_shop(engine), 503);
-        incidents.wait_for_dashboard(engine, &["PC0730", "is unreachable", "PC0701", "PC0710"], &[]);
+        incidents.wait_for_dashboard(engine, &["PC0730", "is failing", "PC0701", "PC0710"], &[]);
     }
 
     let backend = TcpListener::bind(("127.0.0.1", incidents.dead_port)).unwrap();

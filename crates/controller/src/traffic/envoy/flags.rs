@@ -44,6 +44,10 @@ impl ResponseFlags<'_> {
         REASONS.iter().chain(of_5xx).find(|(flag, _)| self.has(flag)).map(|(_, reason)| *reason)
     }
 
+    pub(super) fn is_from_authorizer(self) -> bool {
+        self.has("UAEX")
+    }
+
     pub(super) fn precedes_backend(self) -> bool {
         BEFORE_BACKEND.iter().any(|flag| self.has(flag))
     }

@@ -38,12 +38,18 @@ impl OutcomeStatistics {
         if let Some(filter) = sample.name.strip_suffix("_failure_mode_allowed") {
             return self.add_skipped(filter, sample, count, clusters);
         }
-        let reason = match sample.name.split_once('_').unwrap_or_default() {
+        if let Some((cluster, statistic)) = sample.name.rsplit_once("udp_sess_") {
+            return self.add_datagrams(cluster, statistic, sample, count, clusters);
+        }
+        let outcome = match sample.name.split_once('_').unwrap_or_default() {
             ("listener", "ssl_handshake")
-            | ("proxy", "proto_found" | "proto_versions_found" | "proto_not_found_allowed") => Reason::Ok,
-            ("listener", "ssl_connection_error") => Reason::TlsHandshake,
-            ("listener", name) if name.starts_with("ssl_fail_verify_") => Reason::ClientCertificate,
-            ("proxy", "proto_not_found_disallowed") => Reason::ProxyHeader,
+            | ("proxy", "proto_found" | "proto_versions_found" | "proto_not_found_allowed") => {
+                Reason::Ok.into()
+            }
+            ("listener", "ssl_connection_error") => Reason::TlsHandshake.into(),
+            ("listener", "ssl_fail_verify_no_cert") => Reason::ClientCertificate.into(),
+            ("listener", name) if name.starts_with("ssl_fail_verify_") => Outcome::ClientCertificateInvalid,
+            ("proxy", "proto_not_found_disallowed") => Reason::ProxyHeader.into(),
             ("listener", "no_filter_chain_match") => return add_count(&mut self.without_filter_chain, count),
             ("tls", "inspector_sni_not_found" | "inspector_tls_not_found") => {
                 return add_count(&mut self.without_server_name, count);
@@ -56,7 +62,31 @@ impl OutcomeStatistics {
         let mut key = OutcomeKey::new(Stage::Connection, SeriesKey::default());
         key.port =
             sample.label("envoy_listener_address").rsplit_once('_').and_then(|(_, port)| port.parse().ok());
-        self.report.count(key, reason.into(), count);
+        self.report.count(key, outcome, count);
+    }
+
+    /// Envoy does not count how UDP flows end, so datagrams stand for them. `cluster` is the start of the statistic's name.
+    fn add_datagrams(
+        &mut self,
+        cluster: &str,
+        statistic: &str,
+        sample: &Sample<'_>,
+        count: u64,
+        clusters: &ClusterSeries,
+    ) {
+        let reason = match statistic {
+            "rx_datagrams" => Reason::Ok,
+            // The system reports an ICMP error to the next read.
+            "rx_errors" => Reason::ConnectRefused,
+            // Some protocols have no replies.
+            "tx_datagrams" => Reason::Idle,
+            _ => return,
+        };
+        let Some(rest) = cluster.strip_prefix("cluster_") else { return };
+        let series = clusters.of_filter(sample.label("envoy_cluster_name"), rest);
+        if let Some(series) = series.filter(|series| series.route.is_some()) {
+            self.report.count(OutcomeKey::new(Stage::Session, series), reason.into(), count);
+        }
     }
 
     pub(super) fn add_rejected(&mut self, series: SeriesKey, outcome: Outcome, count: u64) {

@@ -44,6 +44,24 @@ fn a_429_for_a_pool_is_a_refusal() {
 }
 
 #[test]
+fn rejections_that_can_be_an_outage_are_told_from_the_others() {
+    let listener =
+        |name: &str| format!("envoy_listener_ssl_{name}{{envoy_listener_address=\"0.0.0.0_443\"}} 3\n");
+    for (text, expected) in [
+        (requests(ROUTE, 404, "UAEX"), "auth_unexpected_status"),
+        (requests(ROUTE, 302, "UAEX"), "auth_denied"),
+        (requests(ROUTE, 400, "-"), "backend_bad_request"),
+        (listener("fail_verify_error"), "client_certificate_invalid"),
+        (listener("fail_verify_no_cert"), "client_certificate"),
+    ] {
+        let text = text + "envoy_server_uptime{} 1\n";
+        let counts = report(&text, &FleetScope::new(ports(&["shop"]))).unwrap().counts;
+        let counted = counts.values().flatten().filter(|(_, count)| **count > 0);
+        assert_eq!(Vec::from_iter(counted), [(&expected.to_owned(), &3)]);
+    }
+}
+
+#[test]
 fn requests_in_flight_to_a_shared_backend_have_no_route() {
     let text = r#"envoy_server_uptime{} 1
 envoy_cluster_upstream_rq_active{envoy_cluster_name="http1_Backend/default/app"} 1

@@ -9,6 +9,7 @@ use portcullis_telemetry::{OpenRequests, Outcome, add_by_reason};
 
 use super::intervals::{Counts, Period, Reasons, most, total};
 use super::latency::{UsualLatency, WaitEstimate};
+use super::outage::{Outage, OutageWatch};
 use super::rejections::RejectionWatch;
 use super::thresholds::{
     CONNECTION_PERCENT, ERROR_PERCENT, HALF_LIFE, LONG_POLL, MIN_AFFECTED, MIN_OVERDUE, RECOVERY,
@@ -66,6 +67,8 @@ pub(super) struct Symptom {
     pub(super) duration: Duration,
     /// The usual median.
     pub(super) usual: Option<Duration>,
+    /// Present if the requests are too few for a share, but none succeeds.
+    pub(super) outage: Option<Outage>,
 }
 
 impl Symptom {
@@ -113,6 +116,8 @@ pub(super) struct History {
     latency: UsualLatency,
     waits: WaitEstimate,
     rejections: RejectionWatch,
+    outage: OutageWatch,
+    is_succeeding: bool,
     /// The time since its first request.
     age: Duration,
     /// The overdue requests that may be its first long polls.
@@ -130,6 +135,8 @@ impl History {
         if counts.requests() > 0 || open.in_flight > 0 {
             self.last_request = Some(now.instant);
         }
+        self.outage.record(subject, period, &counts);
+        self.is_succeeding = self.outage.is_succeeding(now);
         self.add_step(period, counts);
         self.steps.retain(|step| now.instant.saturating_duration_since(step.end) < WINDOW);
 
@@ -144,6 +151,11 @@ impl History {
             hanging.take_if(|hanging| self.may_be_long_polls(hanging)).map_or(0, |polls| polls.affected);
         symptoms.extend(hanging);
         symptoms.extend(self.stalled(stalled, period));
+        if let Some(outage) = self.outage.symptom(subject, period)
+            && symptoms.iter().all(|symptom| symptom.kind != outage.kind)
+        {
+            symptoms.push(outage);
+        }
 
         for symptom in &mut symptoms {
             if let Some(lasting) = self.symptoms.iter().find(|known| known.kind == symptom.kind) {
@@ -204,6 +216,7 @@ impl History {
             reason: main_reason(&steps, kind),
             duration: steps.iter().rev().find_map(|step| step.slow_median).unwrap_or_default(),
             usual: self.latency.median(),
+            outage: None,
         })
     }
 
@@ -223,6 +236,7 @@ impl History {
             reason: None,
             duration: open.longest_wait,
             usual: self.latency.median(),
+            outage: None,
         })
     }
 
@@ -248,6 +262,7 @@ impl History {
             reason: Some(Outcome::BodyStalled.as_str().to_owned()),
             duration: OpenRequests::OVERDUE_AFTER,
             usual: None,
+            outage: None,
         })
     }
 
@@ -258,12 +273,20 @@ impl History {
         self.symptoms.iter().filter(move |symptom| !(is_hanging && is_implied(symptom.kind)))
     }
 
+    /// Whether a request has succeeded of late, and none has failed since.
+    pub(super) fn is_succeeding(&self) -> bool {
+        self.is_succeeding
+    }
+
     pub(super) fn requests_since(&self, since: Timestamp) -> u64 {
         sum(self.steps.iter().filter(|step| step.start >= since).map(|step| step.requests))
     }
 
     /// A route is remembered for its usual latency. Hosts are chosen by clients, and have none.
     pub(super) fn is_worth_keeping(&self, subject: &Subject, now: Moment) -> bool {
+        if self.outage.has_failures() {
+            return true;
+        }
         let lifetime = if matches!(subject, Subject::Unmatched { .. }) { WINDOW } else { HALF_LIFE };
         self.last_request.is_some_and(|last| now.instant.saturating_duration_since(last) < lifetime)
     }

@@ -46,6 +46,8 @@ pub(super) struct Counts {
     pub(super) unchecked: Reasons,
     /// All that are not in `finished`, since they have no status or duration.
     untimed: u64,
+    /// The connections and flows whose client left or fell silent. They are not among the requests.
+    pub(super) abandoned_connections: u64,
     /// At its end.
     pub(super) stalled: u64,
     pub(super) unmatched: u64,
@@ -71,7 +73,10 @@ impl Counts {
             // A proxy of a later release may have further codes, and unknown is not fine.
             match Outcome::from_code(code).map(Outcome::class) {
                 Some(OutcomeClass::Served) => {}
-                Some(OutcomeClass::Abandoned) => judged = judged.saturating_sub(*count),
+                Some(OutcomeClass::Abandoned) => {
+                    judged = judged.saturating_sub(*count);
+                    self.abandoned_connections = self.abandoned_connections.saturating_add(*count);
+                }
                 Some(OutcomeClass::Rejected | OutcomeClass::Unmatched) => {
                     add(&mut self.rejections, code, *count);
                 }

@@ -1,7 +1,6 @@
 //! Symptoms as problems, with the tap that shows their requests.
 
-use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
+use std::collections::{BTreeSet, HashSet};
 use std::slice;
 use std::sync::Arc;
 
@@ -10,21 +9,39 @@ use portcullis_api::{Diagnostic, FieldPath, Rule};
 use portcullis_controller_core::object_key;
 use portcullis_model::{HostPattern, Origin, Reason};
 use portcullis_resolve::Capability;
-use portcullis_telemetry::{EndpointFault, Outcome};
+use portcullis_telemetry::{EndpointFault, Outcome, SeriesKey};
 
-use super::history::{Symptom, SymptomKind};
+use super::history::{History, Symptom, SymptomKind};
 use super::thresholds::{FAILING_PERCENT, UNMATCHED_PERCENT, reaches};
 use super::{Subject, TrafficMonitor, words};
 use crate::lint::{
-    CONNECTIONS_FAIL, ENDPOINT_SLOW, TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_REJECTED, TRAFFIC_UNCHECKED,
-    TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
+    CHECK_FAILS_ALONE, CONNECTIONS_FAIL, ENDPOINT_SLOW, IN_MAINTENANCE, TRAFFIC_ERRORS, TRAFFIC_REFUSED,
+    TRAFFIC_REJECTED, TRAFFIC_UNCHECKED, TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
 };
+use crate::overview::aborts::AbortPurpose;
 use crate::overview::configuration::Configuration;
-use crate::overview::{BackendId, GatewaySummary, Health, Problem, services};
+use crate::overview::{
+    BackendId, BackendSummary, GatewaySummary, Health, ListenerSummary, Problem, RouteSummary, RuleAction,
+    backends, services,
+};
 use crate::render::shell_word;
 
 /// The codes of all traffic problems.
-pub(crate) const CODES: RangeInclusive<&str> = TRAFFIC_ERRORS.code..=ENDPOINT_SLOW.code;
+pub(crate) const CODES: [&str; 10] = [
+    TRAFFIC_ERRORS.code,
+    TRAFFIC_REFUSED.code,
+    TRAFFIC_WAITING.code,
+    TRAFFIC_UNMATCHED.code,
+    TRAFFIC_UNCHECKED.code,
+    CONNECTIONS_FAIL.code,
+    TRAFFIC_REJECTED.code,
+    ENDPOINT_SLOW.code,
+    IN_MAINTENANCE.code,
+    CHECK_FAILS_ALONE.code,
+];
+
+const CHANGED_HOST_ADVICE: &str =
+    "a route or listener was changed or removed within the last hour, so check whether that was meant";
 
 /// A problem that traffic shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,8 +68,7 @@ impl TrafficMonitor {
             }
             for symptom in symptoms {
                 let symptom = self.with_all_requests(subject, symptom, configuration);
-                let is_rare = !reaches(symptom.affected, symptom.requests, UNMATCHED_PERCENT);
-                if symptom.kind != SymptomKind::Unmatched || !is_rare {
+                if self.is_problem(subject, &symptom, configuration) {
                     problems.push(self.problem(subject, &symptom, configuration));
                 }
             }
@@ -61,23 +77,105 @@ impl TrafficMonitor {
         problems
     }
 
-    /// Marks the listeners whose connections have a problem.
-    pub(in crate::overview) fn mark_listeners(&self, gateways: &mut Arc<[GatewaySummary]>) {
-        for (subject, symptoms) in self.symptoms() {
-            let Subject::Port { gateway: Some(gateway), port: Some(port), host } = subject else { continue };
-            if symptoms.is_empty() {
-                continue;
-            }
-            let gateways = Arc::make_mut(gateways).iter_mut().filter(|known| known.object == *gateway);
-            for listener in
-                gateways.flat_map(|gateway| &mut gateway.listeners).filter(|listener| listener.port == *port)
-            {
-                let names = listener.hostname.as_deref().zip(host.as_deref());
-                if names.is_none_or(|(own, host)| HostPattern::parse(own).matches(host)) {
-                    listener.health = listener.health.max(Health::Degraded);
+    fn is_problem(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> bool {
+        match subject {
+            Subject::Unmatched { host, .. } => {
+                let host = host.as_deref();
+                // Bots ask for names that were never served.
+                if !self.changed_hosts.includes(host)
+                    && !host.is_some_and(|name| is_named(name, configuration))
+                {
+                    return false;
                 }
+                // The history of an unmatched host has none of its successes.
+                if symptom.outage.is_some() {
+                    return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
+                }
+                reaches(symptom.affected, symptom.requests, UNMATCHED_PERCENT)
+            }
+            Subject::Route(route) if symptom.outcome() == Some(Reason::FaultAbort.into()) => {
+                configuration.aborting_routes.contains_key(route)
+            }
+            // No success would end the outage of a backend that the route has given up.
+            Subject::RouteBackend(route, backend) if symptom.outage.is_some() => {
+                backends_of(route, configuration).contains(&backend.object)
+            }
+            _ => true,
+        }
+    }
+
+    /// Marks the listeners whose connections have a problem.
+    pub(in crate::overview) fn mark_listeners(
+        &self,
+        gateways: &mut Arc<[GatewaySummary]>,
+        configuration: &Configuration,
+    ) {
+        for (subject, symptoms) in self.symptoms() {
+            let healths = symptoms.iter().map(|symptom| self.health(subject, symptom, configuration));
+            let (Subject::Port { .. }, Some(health)) = (subject, healths.max()) else { continue };
+            let listeners = Arc::make_mut(gateways).iter_mut().flat_map(|gateway| &mut gateway.listeners);
+            for listener in listeners.filter(|listener| takes_connections(listener, subject, configuration)) {
+                // A listener for several hosts does not fail with one of them.
+                let is_whole_listener = match subject {
+                    Subject::Port { host: Some(host), .. } => listener.hostname.as_ref() == Some(host),
+                    _ => true,
+                };
+                let health = if is_whole_listener { health } else { Health::Degraded };
+                listener.health = listener.health.max(health);
             }
         }
+    }
+
+    /// The backends whose endpoints all fail their health check, while their requests succeed. They still get requests,
+    /// because of panic mode.
+    pub(in crate::overview) fn misleading_checks(
+        &self,
+        summaries: &[BackendSummary],
+        configuration: &Configuration,
+    ) -> Vec<TrafficProblem> {
+        let mut succeeding = HashSet::new();
+        for (subject, history) in &self.histories {
+            if let Subject::Backend(backend) = subject
+                && history.is_succeeding()
+            {
+                // A reference to a Backend may have a port, which the Backend's summary lacks.
+                succeeding.extend([(&backend.object, backend.port), (&backend.object, None)]);
+            }
+        }
+        // The application may have stopped since its last request.
+        for (key, fault) in &self.endpoints {
+            if let (Some((object, port)), EndpointFault::Unreachable { .. }) = (&key.backend, fault) {
+                succeeding.remove(&(object, *port));
+            }
+        }
+
+        let (serving, down): (Vec<_>, Vec<_>) =
+            summaries.iter().filter(|backend| backend.health == Health::Failing).partition(|backend| {
+                backends::fails_only_checks(backend)
+                    && succeeding.contains(&(&backend.id.object, backend.id.port))
+            });
+        // The problem takes the place of those that say that its object is down, so no other port of the object may be.
+        let down: HashSet<&Origin> = down.iter().map(|backend| &backend.id.object).collect();
+        let causes = backends::causes(&self.endpoints);
+
+        let mut problems = Vec::new();
+        for BackendSummary { id, .. } in
+            serving.into_iter().filter(|backend| !down.contains(&backend.id.object))
+        {
+            let cause = causes.get(id).map(|cause| format!("; {}", cause.words)).unwrap_or_default();
+            let message =
+                format!("no endpoint of {id} passes its health check, but its requests succeed{cause}");
+            let problem = positioned(&CHECK_FAILS_ALONE, Some(&id.object), message, configuration);
+            let key = SeriesKey { backend: Some((id.object.clone(), id.port)), ..SeriesKey::default() };
+            problems.push(TrafficProblem {
+                advice: problem.hint.clone(),
+                problem,
+                since: self.endpoints_since.get(&key).copied().unwrap_or_else(Timestamp::now),
+                backend: Some(id.clone()),
+                tap_filter: Vec::new(),
+            });
+        }
+        problems
     }
 
     /// Adds the matched requests to an unmatched host's: those of the routes for its name. If the host is not known, it is
@@ -94,40 +192,78 @@ impl TrafficMonitor {
             return Symptom { requests: self.requests_since(&Subject::All, since), ..symptom.clone() };
         };
         let mut requests = symptom.affected;
-        for route in configuration.routes.iter() {
-            let mut hostnames = route.hostnames.iter().chain(&route.inherited_hostnames).peekable();
-            if hostnames.peek().is_none()
-                || hostnames.any(|hostname| HostPattern::parse(hostname).matches(name))
-            {
-                let matched = self.requests_since(&Subject::Route(route.object.clone()), since);
-                requests = requests.saturating_add(matched);
-            }
+        for route in routes_for(name, configuration) {
+            let matched = self.requests_since(&Subject::Route(route.object.clone()), since);
+            requests = requests.saturating_add(matched);
         }
         Symptom { requests, ..symptom.clone() }
     }
 
     fn problem(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> TrafficProblem {
-        let since = symptom.since.strftime("%F %T UTC");
+        let object = object(subject, configuration);
+        let period = words::period(symptom);
+        if is_maintenance(subject, symptom, configuration) {
+            let message = format!("requests get the maintenance page, with the status 503, {period}");
+            let problem = positioned(&IN_MAINTENANCE, object, message, configuration);
+            let advice = problem.hint.clone();
+            return TrafficProblem {
+                problem,
+                advice,
+                since: symptom.since,
+                backend: None,
+                tap_filter: Vec::new(),
+            };
+        }
+
         let description = words::description(subject, symptom, &self.coverage);
         let cause = words::failing_services(&failing_services(subject, symptom, configuration));
-        let message = format!("{description}{cause}, since about {since}");
-        let mut problem = positioned(rule(subject, symptom.kind), object(subject), message, configuration);
-        let advice = advice(symptom).map_or_else(|| problem.hint.clone(), str::to_owned);
+        let message = format!("{description}{cause}, {period}");
+        let mut problem = positioned(rule(subject, symptom.kind), object, message, configuration);
+        problem.health = self.health(subject, symptom, configuration);
+
+        let advice = self.advice(subject, symptom).map_or_else(|| problem.hint.clone(), str::to_owned);
         let tap_filter = tap_filter(subject, symptom);
         problem.hint = if !configuration.snapshot.engine.has(Capability::Tap) || tap_filter.is_empty() {
             advice.clone()
         } else {
             format!("{advice}; `{}` shows the requests", tap_command(&tap_filter, symptom))
         };
-        // A slow response is still a response, and nobody may have meant to serve an unmatched host.
-        let can_fail = !matches!(symptom.kind, SymptomKind::Slow | SymptomKind::Unmatched);
-        if can_fail && self.is_failing(subject, symptom) {
-            problem.health = Health::Failing;
-        }
+
         let backend = backend(subject)
             .filter(|_| !matches!(symptom.kind, SymptomKind::Refusals | SymptomKind::Unchecked))
             .cloned();
         TrafficProblem { problem, advice, since: symptom.since, backend, tap_filter }
+    }
+
+    /// What is more to the point than the hint of its code.
+    fn advice(&self, subject: &Subject, symptom: &Symptom) -> Option<&'static str> {
+        if let Subject::Unmatched { host, .. } = subject
+            && self.changed_hosts.includes(host.as_deref())
+        {
+            return Some(CHANGED_HOST_ADVICE);
+        }
+        match (symptom.kind, symptom.outcome()?) {
+            (SymptomKind::Rejected, Outcome::Reason(Reason::Ok)) => None,
+            (_, outcome) => Some(outcome.advice()),
+        }
+    }
+
+    fn health(&self, subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> Health {
+        // A slow response is still a response, and nobody may have meant to serve an unmatched host.
+        if matches!(symptom.kind, SymptomKind::Slow | SymptomKind::Unmatched) {
+            return Health::Degraded;
+        }
+        let is_failing = match (symptom.outage, subject) {
+            (None, _) => self.is_failing(subject, symptom),
+            (Some(outage), _) if outage.may_be_mended => false,
+            (Some(_), Subject::RouteBackend(route, _)) => {
+                let is_route_succeeding =
+                    self.histories.get(&Subject::Route(route.clone())).is_some_and(History::is_succeeding);
+                backends_of(route, configuration).len() == 1 || !is_route_succeeding
+            }
+            (Some(_), _) => true,
+        };
+        if is_failing { Health::Failing } else { Health::Degraded }
     }
 
     /// A route does not fail with a backend that gets little of its traffic.
@@ -220,21 +356,70 @@ fn rule(subject: &Subject, kind: SymptomKind) -> &'static Rule {
     }
 }
 
-/// What is more to the point than the hint of its code.
-fn advice(symptom: &Symptom) -> Option<&'static str> {
-    match (symptom.kind, symptom.outcome()?) {
-        (SymptomKind::Rejected, Outcome::Reason(Reason::Ok)) => None,
-        (_, outcome) => Some(outcome.advice()),
-    }
+fn is_maintenance(subject: &Subject, symptom: &Symptom, configuration: &Configuration) -> bool {
+    let Subject::Route(route) = subject else { return false };
+    symptom.outcome() == Some(Reason::FaultAbort.into())
+        && configuration.aborting_routes.get(route) == Some(&AbortPurpose::Maintenance)
 }
 
-fn object(subject: &Subject) -> Option<&Origin> {
+/// The routes that may take requests for a host.
+fn routes_for<'c>(name: &'c str, configuration: &'c Configuration) -> impl Iterator<Item = &'c RouteSummary> {
+    configuration.routes.iter().filter(move |route| {
+        let mut hostnames = route.hostnames.iter().chain(&route.inherited_hostnames).peekable();
+        hostnames.peek().is_none() || hostnames.any(|hostname| HostPattern::parse(hostname).matches(name))
+    })
+}
+
+/// Whether somebody means to serve a host: a route's hostname covers it, or a listener or a certificate has exactly its name.
+fn is_named(name: &str, configuration: &Configuration) -> bool {
+    let mut of_routes = configuration.routes.iter().flat_map(|route| &route.hostnames);
+    let mut listeners = configuration.gateways.iter().flat_map(|gateway| &gateway.listeners);
+    let mut certified = configuration.certificates.iter().flat_map(|certificate| &certificate.names);
+    of_routes.any(|hostname| HostPattern::parse(hostname).matches(name))
+        || listeners.any(|listener| listener.hostname.as_deref() == Some(name))
+        || certified.any(|certified| certified == name)
+}
+
+/// The objects to which a route forwards.
+fn backends_of<'c>(route: &Origin, configuration: &'c Configuration) -> BTreeSet<&'c Origin> {
+    let index = configuration.routes.binary_search_by(|known| known.object.cmp(route)).ok();
+    let rules =
+        index.and_then(|index| configuration.routes.get(index)).into_iter().flat_map(|route| &route.rules);
+    let mut objects = BTreeSet::new();
+    for rule in rules {
+        if let RuleAction::Forward(shares) = &rule.action {
+            objects.extend(shares.iter().filter(|share| share.weight > 0).map(|share| &share.backend.object));
+        }
+    }
+    objects
+}
+
+/// Whether the connections of a port's subject can be for this listener.
+fn takes_connections(listener: &ListenerSummary, subject: &Subject, configuration: &Configuration) -> bool {
+    let Subject::Port { gateway, port: Some(port), host } = subject else { return false };
+    let names = listener.hostname.as_deref().zip(host.as_deref());
+    listener.port.checked_add(configuration.snapshot.port_offset) == Some(*port)
+        && gateway.as_ref().is_none_or(|gateway| *gateway == listener.id.gateway)
+        && names.is_none_or(|(own, host)| HostPattern::parse(own).matches(host))
+}
+
+fn object<'a>(subject: &'a Subject, configuration: &'a Configuration) -> Option<&'a Origin> {
     match subject {
         Subject::Route(object)
         | Subject::RouteBackend(object, _)
         | Subject::Listeners(object)
         | Subject::L4Route(object) => Some(object),
         Subject::Backend(backend) => Some(&backend.object),
+        // Envoy counts only by port, which tells the Gateway unless several share the port.
+        Subject::Port { gateway: None, .. } => {
+            let mut gateways = configuration.gateways.iter().filter(|gateway| {
+                gateway.listeners.iter().any(|listener| takes_connections(listener, subject, configuration))
+            });
+            match (gateways.next(), gateways.next()) {
+                (Some(only), None) => Some(&only.object),
+                _ => None,
+            }
+        }
         Subject::Unmatched { gateway, .. } | Subject::Unrouted(gateway) | Subject::Port { gateway, .. } => {
             gateway.as_ref()
         }
@@ -267,6 +452,10 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
         (SymptomKind::Errors, Some(Outcome::Reason(Reason::Ok))) => filter.push(("status", "5xx".to_owned())),
         (SymptomKind::Rejected, Some(Outcome::Reason(Reason::Ok))) => {
             filter.push(("status", "4xx".to_owned()));
+        }
+        (_, Some(Outcome::BackendBadRequest)) => filter.push(("status", "400".to_owned())),
+        (_, Some(Outcome::AuthUnexpectedStatus)) => {
+            filter.push(("reason", Reason::AuthDenied.as_str().to_owned()));
         }
         (SymptomKind::Unmatched, _) => {
             filter.push(("reason", [Reason::NoRule, Reason::NoListener].map(Reason::as_str).join(",")));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_model::Reason;
+use portcullis_model::{HostPattern, Reason};
 use portcullis_telemetry::{
     Durations, MissingFigure, OpenRequests, Outcome, OutcomeClass, OutcomeKey, SeriesKey, SeriesReport,
     Stage, TrafficTotals, UnmatchedRequests,
@@ -14,6 +14,8 @@ use crate::Offline;
 use crate::offline::ServingOptions;
 use crate::overview::configuration::Configuration;
 use crate::overview::{Health, Problem};
+
+mod outages;
 
 const MANIFESTS: &str = "
 apiVersion: gateway.networking.k8s.io/v1
@@ -93,7 +95,12 @@ struct Process {
 
 impl Process {
     fn new() -> Process {
-        let loaded = portcullis_files::read("-".as_ref(), MANIFESTS.as_bytes());
+        Process::with("")
+    }
+
+    /// A process with further manifests.
+    fn with(manifests: &str) -> Process {
+        let loaded = portcullis_files::read("-".as_ref(), [MANIFESTS, manifests].concat().as_bytes());
         let engine = |_: &_| portcullis_resolve::Engine::native_from_files();
         let offline = Offline::from_loaded(loaded, ServingOptions::default(), engine);
         let now = Moment { timestamp: Timestamp::UNIX_EPOCH, ..Moment::now() };
@@ -147,6 +154,12 @@ impl Process {
         self
     }
 
+    /// Records a change of a route that had this hostname.
+    fn change_host(&mut self, host: &str) -> &mut Process {
+        self.monitor.changed_hosts.add(vec![HostPattern::parse(host)], self.now.timestamp);
+        self
+    }
+
     fn codes(&self) -> Vec<&'static str> {
         self.monitor.problems(&self.configuration).iter().map(|found| found.problem.code).collect()
     }
@@ -166,7 +179,7 @@ impl Process {
 #[test]
 fn errors_and_refusals_are_a_problem_from_ten_requests_and_their_share_on() {
     let cases: [(&[(&str, SeriesReport)], &str); 11] = [
-        (&[("app", errors(9))], ""),
+        (&[("app", errors(9)), ("app", ok(1))], ""),
         (&[("app", errors(10)), ("app", ok(191))], ""),
         (
             &[("app", errors(10)), ("app", ok(190))],
@@ -210,7 +223,7 @@ fn a_refusal_with_a_5xx_status_is_no_error_too() {
 }
 
 #[test]
-fn a_problem_keeps_its_start_and_ends_when_requests_go_well_or_stop() {
+fn a_problem_keeps_its_start_and_ends_when_requests_go_well_or_have_long_stopped() {
     let failing = || {
         let mut process = Process::new();
         process.serve(12, &[("app", ok(1_000))]).serve(24, &[("app", errors(10))]);
@@ -221,7 +234,7 @@ fn a_problem_keeps_its_start_and_ends_when_requests_go_well_or_stop() {
     assert_eq!(failing().problems(), [expected]);
     let counts = |intervals, traffic: &[_]| failing().serve(intervals, traffic).problems().len();
     assert_eq!([counts(1, &[("app", ok(10))]), counts(2, &[("app", ok(10))])], [1, 0]);
-    assert_eq!([counts(11, &[]), counts(12, &[])], [1, 0]);
+    assert_eq!([counts(179, &[]), counts(180, &[])], [1, 0]);
 }
 
 #[test]
@@ -272,18 +285,21 @@ fn unmatched_requests_are_a_share_of_their_hosts_and_those_for_addresses_are_ign
         ("shop.test", 500, "33% of the requests for shop.test (500 of 1,500)"),
         ("shop.test", 50, ""),
         ("gone.test", 10, "100% of the requests for gone.test (10 of 10)"),
-        ("gone.test", 9, ""),
+        ("gone.test", 2, ""),
+        ("made-up.test", 500, ""),
         ("[::1]", 50, ""),
         ("192.0.2.1", 500, ""),
     ];
     for (host, requests, expected) in cases {
-        let problems = Process::new().unmatched(host, requests).serve(1, &[("app", ok(1_000))]).problems();
+        let mut process = Process::new();
+        process.change_host("gone.test").unmatched(host, requests);
+        let problems = process.serve(1, &[("app", ok(1_000))]).problems();
         let rest = " match no listener or rule, mostly with the reason no_rule, since 00:00:00 UTC";
         let problems = problems.join("\n").replace(rest, "").replace("PC0753 Degraded: ", "");
         assert_eq!(problems, expected);
     }
     let mut process = Process::new();
-    assert_eq!(process.unmatched("gone.test", 100).serve(2, &[]).problems().len(), 1);
+    assert_eq!(process.unmatched("shop.test", 100).serve(2, &[]).problems().len(), 1);
     assert_eq!(process.serve(1, &[]).problems(), [""; 0]);
 }
 
@@ -318,6 +334,7 @@ fn every_outcome_raises_the_problem_of_its_class_with_its_own_advice() {
                 (Refused, Stage::Request) => Some("PC0751"),
                 (Failed | Refused, _) => Some("PC0755"),
                 (Unchecked, _) => Some("PC0754"),
+                (Rejected, Stage::Connection) if outcome.can_be_outage() => Some("PC0756"),
                 (Rejected | Unmatched, _) if is_changed => Some("PC0756"),
                 _ => None,
             };
@@ -388,7 +405,7 @@ fn requests_for_addresses_are_taken_out_of_those_whose_hosts_are_not_known() {
     for (for_addresses, expected) in [(500, &[][..]), (100, &["PC0753"])] {
         let mut process = Process::new();
         process.report.traffic.unmatched.push(UnmatchedRequests { gateway: None, host: None, requests: 500 });
-        process.count(Stage::Request, Outcome::BareAddress, for_addresses);
+        process.change_host("gone.test").count(Stage::Request, Outcome::BareAddress, for_addresses);
         assert_eq!(process.serve(1, &[("app", ok(100))]).codes(), expected);
     }
 }

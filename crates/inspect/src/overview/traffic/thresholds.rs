@@ -11,7 +11,16 @@ pub(super) const WINDOW: Duration = Duration::from_secs(60);
 /// A problem ends early once [`MIN_AFFECTED`] requests have gone well over this long, and none badly.
 pub(super) const RECOVERY: Duration = Duration::from_secs(10);
 
-/// The fewest affected requests in the window. Fewer are chance, even on a quiet route.
+/// The fewest failures without a success between them that are an outage. A restart of an application causes one or two.
+pub(super) const MIN_OUTAGE: u64 = 3;
+/// How long an outage lasts without a further request, unless its requests have been further apart.
+pub(super) const OUTAGE_LIFETIME: Duration = Duration::from_mins(15);
+/// Failures that are further apart than this do not add up to an outage.
+pub(super) const OUTAGE_MEMORY: Duration = Duration::from_hours(25);
+/// How long requests for a host that a change has removed are a problem. Bots ask for old names for years.
+pub(super) const CHANGED_HOST_MEMORY: Duration = Duration::from_hours(1);
+
+/// The fewest affected requests in the window. Fewer are chance, as long as others succeed.
 pub(super) const MIN_AFFECTED: u64 = 10;
 /// The percentage of requests that fail.
 pub(super) const ERROR_PERCENT: u64 = 5;

@@ -23,6 +23,17 @@ pub(super) fn description(subject: &Subject, symptom: &Symptom, coverage: &Traff
     let reason = reason(symptom, coverage);
     let seconds = symptom.duration.as_secs();
 
+    if symptom.outage.is_some() {
+        let ending = match symptom.kind {
+            SymptomKind::Refusals => "have been refused by a limit",
+            SymptomKind::Abandoned => "have got no response before their clients left",
+            SymptomKind::Unmatched => "have matched no listener or rule",
+            SymptomKind::Rejected => "have been rejected",
+            _ => "have failed",
+        };
+        return format!("nothing succeeds: {affected} {noun}{scope} {ending}{reason}");
+    }
+
     match symptom.kind {
         SymptomKind::Errors => format!("{share} fail{reason}"),
         SymptomKind::Refusals => format!("{share} are refused by a limit{reason}"),
@@ -40,6 +51,15 @@ pub(super) fn description(subject: &Subject, symptom: &Symptom, coverage: &Traff
             let usual = duration(symptom.usual.unwrap_or_default());
             format!("the requests{scope} take {}, and usually {usual}", duration(symptom.duration))
         }
+    }
+}
+
+/// When a symptom began. An outage outlasts its requests, so it also says when the last one came.
+pub(super) fn period(symptom: &Symptom) -> String {
+    let since = format!("since about {}", symptom.since.strftime("%F %T UTC"));
+    match symptom.outage {
+        Some(outage) => format!("{since}, and last at about {}", outage.last_failure.strftime("%F %T UTC")),
+        None => since,
     }
 }
 

@@ -138,14 +138,14 @@ impl EndpointSets {
         backends.collect()
     }
 
-    /// For each backend, why an endpoint cannot be connected to, and which is far slower than the others.
+    /// For each backend, why an endpoint fails, and which is far slower than the others.
     pub(crate) fn faults(&self) -> Vec<(EndpointsKey, EndpointFault)> {
         let sets: Vec<Arc<EndpointSet>> = self.sets().values().cloned().collect();
         let mut unreachable = BTreeMap::new();
         let mut slow = BTreeMap::new();
         for set in sets {
             let members = set.members();
-            unreachable.extend(members.iter().find_map(connect_fault).map(|fault| (set.key.clone(), fault)));
+            unreachable.extend(members.iter().find_map(failure).map(|fault| (set.key.clone(), fault)));
             slow.extend(slow_member(&members).map(|fault| (set.key.clone(), fault)));
         }
         unreachable.into_iter().chain(slow).collect()
@@ -173,11 +173,17 @@ impl EndpointSets {
     }
 }
 
-fn connect_fault(Member { health, .. }: &Member) -> Option<EndpointFault> {
+fn failure(Member { health, .. }: &Member) -> Option<EndpointFault> {
     if !health.is_failing() && !health.is_unhealthy() {
         return None;
     }
-    let (reason, cause) = &*health.connect_error.load_full()?;
+    if !health.is_failing()
+        && let Some(cause) = health.check_error.load_full()
+    {
+        return Some(EndpointFault::FailedCheck { cause: String::clone(&cause) });
+    }
+
+    let (reason, cause) = &*health.last_error.load_full()?;
     Some(EndpointFault::Unreachable { reason: reason.as_str().to_owned(), cause: cause.clone() })
 }
 

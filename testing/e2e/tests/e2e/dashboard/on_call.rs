@@ -178,8 +178,9 @@ fn envoys_statistics_show_errors_refusals_waits_and_unmatched_requests() {
     // In a reading with responses, new requests in flight could be their streams.
     await_readings(&engines, 2, &[]);
     let _waiting = hang(&engines, Engine::Envoy);
+    engines.replace_in_manifests("/cart", "/basket");
     wait_for("the problems", || {
-        for path in ["/failing", "/limited", "/nothing"] {
+        for path in ["/failing", "/limited", "/cart"] {
             send(&engines, Engine::Envoy, path);
         }
         let (_, notes) = status(&engines, Engine::Envoy, &["-o", "json"]);
@@ -222,23 +223,27 @@ fn a_failing_authorization_service_is_a_problem_although_clients_get_403() {
             || assert_eq!(http::get(engines.address(engine), "a.test", "/cart").unwrap().status, 403);
         let problems = wait_for_problems(&engines, engine, request);
         let [problem] = &problems[..] else { panic!("{engine:?}: {problems:?}") };
-        assert!(problem.contains(" fail, mostly with the reason auth_failed"), "{engine:?}: {problem}");
+        assert!(
+            problem.starts_with("warning[PC0750]") && problem.contains("mostly with the reason auth_failed"),
+            "{engine:?}: {problem}"
+        );
     }
 }
 
 #[test]
-fn handshakes_for_a_name_without_a_listener_are_unmatched_requests() {
+fn handshakes_for_a_name_that_has_lost_its_listener_are_unmatched_requests() {
     let ca = TestCa::default();
     let secret = ca.issue(&["a.test"]).secret("cert");
     let yaml = |_, port| {
         let listener =
-            "name: https, protocol: HTTPS, hostname: a.test, tls: {certificateRefs: [{name: cert}]}";
+            "name: https, protocol: HTTPS, hostname: gone.test, tls: {certificateRefs: [{name: cert}]}";
         manifests::gateway(&format!("{{{listener}, port: {port}}}")) + "---\n" + &secret
     };
     let Some(engines) = Engines::start_each(&[Engine::Native, Engine::Envoy], |_| Vec::new(), yaml) else {
         return;
     };
-    for (engine, requests) in [(Engine::Native, "requests for gone.test ("), (Engine::Envoy, "requests (")] {
+    engines.replace_in_manifests("gone.test", "a.test");
+    for (engine, requests) in [(Engine::Native, "requests for gone.test"), (Engine::Envoy, "requests (")] {
         let handshake = || {
             let mut client = ClientConnection::new(ca.client(&[]), "gone.test".try_into().unwrap()).unwrap();
             assert!(client.complete_io(&mut TcpStream::connect(engines.address(engine)).unwrap()).is_err());
@@ -246,7 +251,7 @@ fn handshakes_for_a_name_without_a_listener_are_unmatched_requests() {
         let problems = wait_for_problems(&engines, engine, handshake);
         let [problem] = &problems[..] else { panic!("{engine:?}: {problems:?}") };
         assert!(
-            problem.starts_with(&format!("warning[PC0753]: 100% of the {requests}")),
+            problem.starts_with("warning[PC0753]") && problem.contains(requests),
             "{engine:?}: {problem}"
         );
     }

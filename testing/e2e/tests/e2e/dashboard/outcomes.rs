@@ -1,7 +1,7 @@
 //! Faults that no HTTP status shows, and oddities that are no faults.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use portcullis_e2e::http::Connection;
 use portcullis_e2e::manifests::{
     gateway, http_gateway, policy, prefix, route, secured_route, service, tls_service,
 };
-use portcullis_e2e::{Engine, Engines, TestCa, echo, http, ports};
+use portcullis_e2e::{Engine, Engines, TestCa, echo, http, ports, program};
 use portcullis_testkit::{CertificateBuilder, wait_for};
 use rustls::{ClientConnection, ServerConfig, ServerConnection};
 
@@ -44,7 +44,11 @@ fn expect(engines: &Engines, engine: Engine, expected: &[(&str, &str)], cause: i
     wait_for(&format!("{expected:?} on {engine:?}"), || {
         (0..12).for_each(|_| cause());
         let (_, notes) = status(engines, engine, &["-o", "json"]);
-        let lines = Vec::from_iter(notes.lines().filter(|line| line.starts_with("warning[PC075")));
+        let lines = Vec::from_iter(
+            notes
+                .lines()
+                .filter(|line| line.starts_with("warning[PC075") || line.starts_with("warning[PC091")),
+        );
         let is_there =
             |(code, part): &(&str, &str)| lines.iter().any(|line| line.contains(code) && line.contains(part));
         if lines.len() == expected.len() && expected.iter().all(is_there) { Ok(()) } else { Err(notes) }
@@ -315,7 +319,12 @@ fn a_backend_that_closes_each_connection_is_not_taken_for_stopped() {
         assert_eq!(get(&engines, Engine::Native, "/shop"), 502);
     });
     let page = admin_page(&engines, Engine::Native, "/ui/");
-    assert!(page.contains("PC0730") && !page.contains("application is running"), "{page}");
+    assert!(
+        page.contains("closed it without a response")
+            && page.contains("PC0730")
+            && !page.contains("application is running"),
+        "{page}"
+    );
 }
 
 #[test]
@@ -329,5 +338,72 @@ fn an_invalid_authorizer_that_fails_open_is_not_said_to_block() {
         let page = admin_page(&engines, engine, "/ui/");
         let says = ["with failOpen, requests pass unchecked", "stay blocked"].map(|text| page.contains(text));
         assert_eq!(says, [true, false], "{page}");
+    }
+}
+
+#[test]
+fn three_failures_and_an_authorizer_that_responds_with_404_are_outages_but_its_challenges_are_not() {
+    let guarded = |name: &str, status| {
+        let policy = format!("extAuth: {{http: {{backendRefs: [{{name: {name}, port: 80}}]}}}}");
+        service(name, echo::spawn(move |_| echo::response(status, "", ""))) + &secured_route(name, &policy)
+    };
+    let quiet = prefix("quiet", "/quiet", echo::spawn(|_| echo::response(500, "", "")));
+    let rest = echo::service("app") + &guarded("wrong", 404) + &guarded("login", 401) + &quiet;
+    for engine in Engine::ALL {
+        let Some(engines) = start(&[engine], &rest) else { return };
+        let of_authorizer = ("PC0756", "auth_unexpected_status, from calls to Service/default/wrong:80");
+        let requests =
+            || assert_eq!(["/wrong", "/login"].map(|path| get(&engines, engine, path)), [404, 401]);
+        expect(&engines, engine, &[of_authorizer], requests);
+
+        assert_eq!(["/quiet"; 3].map(|path| get(&engines, engine, path)), [500; 3]);
+        expect(&engines, engine, &[of_authorizer, ("PC0750", "nothing succeeds: 3 requests")], || {});
+    }
+}
+
+#[test]
+fn a_closed_udp_port_is_a_problem_although_each_client_sends_one_datagram() {
+    let route = "---\n{apiVersion: gateway.networking.k8s.io/v1alpha2, kind: UDPRoute, metadata: {name: dns}, \
+                 spec: {parentRefs: [{name: web}], rules: [{backendRefs: [{name: dns, kind: Backend, \
+                 group: gateway.envoyproxy.io}]}]}}\n";
+    let backend = format!(
+        "---\n{{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: Backend, metadata: {{name: dns}}, \
+         spec: {{endpoints: [{{ip: {{address: 127.0.0.1, port: {}}}}}]}}}}\n",
+        ports::free()
+    );
+    let yaml = |_, port| gateway(&format!("{{name: dns, protocol: UDP, port: {port}}}")) + route + &backend;
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), yaml) else { return };
+    for engine in Engine::ALL {
+        expect(&engines, engine, &[("PC0755", "connect_refused")], || {
+            UdpSocket::bind("127.0.0.1:0").unwrap().send_to(b"query", engines.address(engine)).unwrap();
+        });
+    }
+}
+
+#[test]
+fn a_health_check_that_meets_a_redirect_is_not_said_to_fail_requests() {
+    let app =
+        echo::spawn(|request| echo::response(if request.target == "/health" { 302 } else { 200 }, "", ""));
+    let check = "healthCheck: {active: {type: HTTP, http: {path: /health}}}";
+    let rest = prefix("shop", "/shop", app) + &policy("BackendTrafficPolicy", "HTTPRoute", "shop", check);
+    let Some(engines) = start(&Engine::ALL, &rest) else { return };
+    for (engine, seen) in [(Engine::Native, "unexpected status 302"), (Engine::Envoy, "its requests succeed")]
+    {
+        expect(&engines, engine, &[("PC0912", seen)], || assert_eq!(get(&engines, engine, "/shop"), 200));
+
+        let file = engines.file(engine);
+        let admin = engines.process(engine).admin.to_string();
+        for command in [
+            &["status", "-o", "table"][..],
+            &["status", "-o", "table", file.to_str().unwrap()],
+            &["check", file.to_str().unwrap()],
+        ] {
+            let output = program::output([command, &["--admin", &admin]].concat());
+            let text = String::from_utf8(output.stdout).unwrap();
+            assert!(
+                text.contains("PC0912") && !text.contains("PC0730") && !text.contains("Failing"),
+                "{text}"
+            );
+        }
     }
 }

@@ -1,0 +1,47 @@
+//! The routes whose requests are aborted on purpose, and whether that is a site's maintenance mode.
+
+use std::collections::HashMap;
+
+use portcullis_model::{AbortStatus, FaultAbort, Filter, Origin, ResponseSource, Rule, SamplingFraction};
+
+use super::configuration::ServedListeners;
+
+const STATUS: u16 = 503;
+
+/// Why a route aborts requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum AbortPurpose {
+    /// Every request gets 503 and a page, as after `site set --maintenance`.
+    Maintenance,
+    FaultInjection,
+}
+
+pub(super) fn by_route(listeners: &ServedListeners<'_>) -> HashMap<Origin, AbortPurpose> {
+    let routes = listeners.values().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
+    let rules = routes.flat_map(|route| &route.rules);
+    rules.filter_map(|rule| Some((rule.id.route.clone(), purpose(rule)?))).collect()
+}
+
+fn purpose(rule: &Rule) -> Option<AbortPurpose> {
+    let FaultAbort { status, share } = rule.filters.iter().find_map(|filter| match filter {
+        Filter::Fault(fault) => fault.abort,
+        _ => None,
+    })?;
+    let aborts_all = share.percent() >= SamplingFraction::ALL.percent();
+    if aborts_all && status == AbortStatus::Http(STATUS) && has_page(rule) {
+        Some(AbortPurpose::Maintenance)
+    } else {
+        Some(AbortPurpose::FaultInjection)
+    }
+}
+
+/// A site's ordinary error pages are only for the proxy's own responses.
+fn has_page(rule: &Rule) -> bool {
+    rule.filters.iter().any(|filter| {
+        let Filter::ResponseOverride(overrides) = filter else { return false };
+        overrides
+            .rules
+            .iter()
+            .any(|page| page.source == ResponseSource::All && page.statuses == [STATUS..=STATUS])
+    })
+}

@@ -1,0 +1,90 @@
+//! The hostnames whose routes or listeners have changed of late. They tell a site that was removed from a name that a bot
+//! has made up.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use portcullis_api::Object;
+use portcullis_controller_core::ConfigurationChange;
+use portcullis_model::HostPattern;
+use serde_json::Value;
+
+use super::thresholds::CHANGED_HOST_MEMORY;
+use crate::offline::references;
+
+#[derive(Default)]
+pub(super) struct ChangedHosts {
+    /// The hostnames that the objects had before their change, each with the time of its latest change.
+    hosts: HashMap<HostPattern, Timestamp>,
+    /// When a route or a listener last changed, with or without a hostname.
+    last_change: Option<Timestamp>,
+    latest_read: Option<Arc<ConfigurationChange>>,
+}
+
+impl ChangedHosts {
+    /// `changes` has the newest first.
+    pub(super) fn read(&mut self, changes: &[Arc<ConfigurationChange>]) {
+        // Further edits may have joined the change that was read last, which makes it another allocation.
+        let latest_read = std::mem::replace(&mut self.latest_read, changes.first().cloned());
+        let is_unread = |change: &&Arc<ConfigurationChange>| {
+            latest_read.as_ref().is_none_or(|read| change.number >= read.number && !Arc::ptr_eq(change, read))
+        };
+        for change in changes.iter().take_while(is_unread) {
+            for hosts in change.edits.values().filter_map(|edit| hostnames(edit.previous()?)) {
+                self.add(hosts, change.time);
+            }
+        }
+    }
+
+    pub(super) fn add(&mut self, hosts: Vec<HostPattern>, time: Timestamp) {
+        self.last_change = self.last_change.max(Some(time));
+        for host in hosts {
+            let latest = self.hosts.entry(host).or_insert(time);
+            *latest = time.max(*latest);
+        }
+    }
+
+    pub(super) fn forget_old(&mut self, now: Timestamp) {
+        let oldest = now.checked_sub(CHANGED_HOST_MEMORY).unwrap_or(Timestamp::MIN);
+        self.hosts.retain(|_, time| *time > oldest);
+        self.last_change.take_if(|time| *time <= oldest);
+    }
+
+    /// Whether a change may have affected this host. For an unknown host, any change of a route or listener may have.
+    pub(super) fn includes(&self, host: Option<&str>) -> bool {
+        match host {
+            Some(host) => self.hosts.keys().any(|pattern| pattern.matches(host)),
+            None => self.last_change.is_some(),
+        }
+    }
+}
+
+/// `None` for the kinds that do not decide which hosts are served.
+fn hostnames(object: &Object) -> Option<Vec<HostPattern>> {
+    let spec_items = |field: &str| -> Option<Vec<Value>> {
+        let json = references::json(object)?;
+        Some(json.get("spec")?.get(field).and_then(Value::as_array).cloned().unwrap_or_default())
+    };
+    let pattern = |name: &Value| name.as_str().map(HostPattern::parse);
+
+    match object {
+        Object::Gateway(_) | Object::ListenerSet(_) => {
+            let listeners = spec_items("listeners")?;
+            Some(listeners.iter().filter_map(|listener| pattern(listener.get("hostname")?)).collect())
+        }
+        Object::HttpRoute(_) | Object::GrpcRoute(_) | Object::TlsRoute(_) => {
+            let names: Vec<HostPattern> = spec_items("hostnames")?.iter().filter_map(pattern).collect();
+            Some(if names.is_empty() { vec![HostPattern::Any] } else { names })
+        }
+        Object::Ingress(ingress) => {
+            let hosts = ingress.rules.iter().map(|rule| &*rule.host);
+            Some(
+                hosts
+                    .map(|host| if host.is_empty() { HostPattern::Any } else { HostPattern::parse(host) })
+                    .collect(),
+            )
+        }
+        _ => None,
+    }
+}
