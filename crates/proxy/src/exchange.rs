@@ -35,6 +35,7 @@ mod response;
 mod retry_triggers;
 mod revocation;
 mod route;
+mod self_redirect;
 mod session;
 mod stream_options;
 mod streaming_call;

@@ -79,6 +79,10 @@ outcomes! {
     AuthUnexpectedStatus = "auth_unexpected_status",
     /// The backend responded with 400.
     BackendBadRequest = "backend_bad_request",
+    /// The backend responded with 404.
+    BackendNotFound = "backend_not_found",
+    /// The backend redirected a GET to its own URL, without setting a cookie.
+    RedirectLoop = "redirect_loop",
     /// A PROXY header arrived on a port that expects none.
     UnexpectedProxyHeader = "unexpected_proxy_header",
     /// A request for an IP address matched no rule.
@@ -140,6 +144,17 @@ impl Outcome {
             14 => Some(Outcome::GrpcUnavailable),
             15 => Some(Outcome::GrpcDataLoss),
             _ => None,
+        }
+    }
+
+    /// The outcome of a request to which the backend has responded with this status.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn of_backend_status(status: u16) -> Outcome {
+        match status {
+            400 => Outcome::BackendBadRequest,
+            404 => Outcome::BackendNotFound,
+            _ => Outcome::Reason(Reason::Ok),
         }
     }
 

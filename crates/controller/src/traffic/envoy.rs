@@ -255,8 +255,8 @@ fn outcome(sample: &Sample<'_>, status: usize, key: &SeriesKey) -> Option<Outcom
     } else if ResponseFlags(sample.label(FLAGS_TAG)).is_from_authorizer() && status != 403 {
         // A failed check gives 403 too, and is counted by its own statistic.
         Some(Outcome::of_auth_denial(u16::try_from(status).ok()?))
-    } else if status == 400 && key.backend.is_some() && sample.label(FLAGS_TAG) == "-" {
-        Some(Outcome::BackendBadRequest)
+    } else if matches!(status, 400 | 404) && key.backend.is_some() && sample.label(FLAGS_TAG) == "-" {
+        Some(Outcome::of_backend_status(u16::try_from(status).ok()?))
     } else if status == 429 && is_pool {
         Some(Outcome::PoolOverloaded)
     } else if status == 200 && sample.label(FLAGS_TAG) == "-" {

@@ -74,7 +74,7 @@ rules! {
     CONNECTIONS_FAIL = "PC0755" Warning: "many connections fail, or none succeeds",
         "look up the reason code in the manual, and check the listener and what stands before it";
     TRAFFIC_REJECTED = "PC0756" Warning: "nearly all clients are rejected",
-        "undo the change, unless it was meant to keep these clients out";
+        "this began within a minute of a change to the configuration, so check whether that change or the application is the cause";
     ENDPOINT_SLOW = "PC0757" Warning: "an endpoint is far slower than the others of its backend",
         "check that instance and its node, or replace it";
     IN_MAINTENANCE = "PC0911" Warning: "a route is in maintenance",

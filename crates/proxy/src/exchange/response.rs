@@ -14,6 +14,7 @@ use portcullis_routing::is_grpc;
 
 use super::endpoint::BodySink;
 use super::operators::{RequestFormatter, mutate_response};
+use super::self_redirect::is_self_redirect;
 use super::{Client, ConnectionContext, Downstream, Exchange, browser_page, has_body};
 use crate::budget::Reservation;
 use crate::buffers::READ_BUFFER_BYTES;
@@ -82,6 +83,10 @@ impl<D: Downstream> Exchange<'_, D> {
             mutate_response(&listener.headers.late_response, ctx.client, scratch, record);
         }
         record.set_response(&scratch.response);
+        if matches!(record.status, 301..=303 | 307 | 308) && !options.is_local {
+            record.is_self_redirect =
+                is_self_redirect(ctx.client.scheme, &scratch.request, &scratch.response);
+        }
         Poll::Ready(down.send_head(&scratch.response, options.framing, options.request_ended))
     }
 

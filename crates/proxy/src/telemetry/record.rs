@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_filters::{SkippedFilters, grpc};
 use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
-use portcullis_model::{Action, BindAddress, Listener, SecretParameters};
+use portcullis_model::{Action, BindAddress, FilterKind, Listener, SecretParameters};
 use portcullis_routing::{Entry, Scheme};
 use portcullis_telemetry::{
     ConfiguredLogs, Decisions, Fault, NginxRequest, Outcome, RequestCapture, RequestEntry, RequestOutcome,
@@ -65,6 +65,8 @@ pub(crate) struct Record {
     pub(crate) is_server_error: bool,
     /// It was given up while the backend owed the rest of the response.
     pub(crate) has_stalled: bool,
+    /// The backend has redirected to the URL that it was sent.
+    pub(crate) is_self_redirect: bool,
     /// From the response's head or trailers.
     pub(crate) grpc_status: Option<u8>,
     /// Request body bytes.
@@ -91,6 +93,15 @@ pub(crate) struct LogContext {
     pub(crate) connection: Option<Rc<ConnectionLog>>,
 }
 
+/// Whether the backend may be sent another URL than the client has requested.
+fn rewrites_url(entry: &Entry<CompiledRule>) -> bool {
+    entry
+        .rule()
+        .filter_kinds()
+        .iter()
+        .any(|kind| matches!(kind, FilterKind::Rewrite | FilterKind::DynamicRewrite))
+}
+
 impl Record {
     pub(crate) fn new(client: SocketAddr, version: Version) -> Record {
         Record {
@@ -114,6 +125,7 @@ impl Record {
             reason: Reason::Ok,
             is_server_error: false,
             has_stalled: false,
+            is_self_redirect: false,
             grpc_status: None,
             received: 0,
             sent: 0,
@@ -145,10 +157,10 @@ impl Record {
         {
             let Record { status, received, sent, retries, decisions, .. } = *self;
             let outcome = RequestOutcome { status, elapsed, received, sent, retries, decisions };
-            if self.reason == Reason::Ok && status != 400 && self.grpc_status.is_none() && skipped.is_none() {
+            if self.reason == Reason::Ok && status < 300 && self.grpc_status.is_none() && skipped.is_none() {
                 series.count(worker.index, &outcome, None);
             } else {
-                self.count_with_faults(series, worker.index, outcome, skipped);
+                self.count_with_faults(series, entry, worker.index, outcome, skipped);
             }
         }
         // After a retry, the time is not that of one endpoint.
@@ -164,6 +176,7 @@ impl Record {
     fn count_with_faults(
         &self,
         series: &TrafficSeries,
+        entry: &Entry<CompiledRule>,
         worker: usize,
         mut request: RequestOutcome,
         skipped: Option<&SkippedFilters>,
@@ -182,7 +195,8 @@ impl Record {
 
         let outcome = match (self.reason, self.grpc_status.and_then(Outcome::of_grpc_status)) {
             (Reason::Ok, Some(of_call)) => of_call,
-            (Reason::Ok, None) if self.status == 400 => Outcome::BackendBadRequest,
+            (Reason::Ok, None) if self.is_self_redirect && !rewrites_url(entry) => Outcome::RedirectLoop,
+            (Reason::Ok, None) => Outcome::of_backend_status(self.status),
             (Reason::AuthDenied, _) => Outcome::of_auth_denial(self.status),
             (Reason::ClientClosed | Reason::Idle, _) if self.has_stalled => Outcome::BodyStalled,
             (reason, _) => reason.into(),

@@ -41,6 +41,8 @@ table! {
         "the authorization service responds with a 4xx status other than 401 or 403, such as 404, so check its URL and its log";
     BackendBadRequest => Rejected,
         "the application responds with 400, so check whether its port expects TLS, and whether it accepts this hostname and this proxy";
+    BackendNotFound => Rejected,
+        "the application responds with 404, so check what was last deployed, and the path and hostname that it is sent";
     Logged(AccessDenied | ClientIpUnknown) => Rejected,
         "check the authorization rules, and whether the listener finds the client's real address";
     Logged(OidcLoginRequired | OidcBadCallback) => Rejected,
@@ -120,6 +122,8 @@ table! {
         "check whether the application crashes, and whether its port expects TLS or another HTTP version";
     Logged(UpstreamProtocol | AnswerTooLarge) => Failed,
         "check the port's appProtocol and TLS, and the size of the response headers";
+    RedirectLoop => Failed,
+        "the application redirects to the URL that was requested, so check that it trusts this proxy's X-Forwarded-Proto";
     Logged(AccelRedirect) => Failed,
         "make the application send the file itself, without X-Accel-Redirect";
     Logged(SendTimeout | RequestTimeout | BackendTimeout | DeadlineExceeded) | GrpcDeadlineExceeded => Failed,

@@ -51,6 +51,7 @@ fn rejections_that_can_be_an_outage_are_told_from_the_others() {
         (requests(ROUTE, 404, "UAEX"), "auth_unexpected_status"),
         (requests(ROUTE, 302, "UAEX"), "auth_denied"),
         (requests(ROUTE, 400, "-"), "backend_bad_request"),
+        (requests(ROUTE, 404, "-"), "backend_not_found"),
         (listener("fail_verify_error"), "client_certificate_invalid"),
         (listener("fail_verify_no_cert"), "client_certificate"),
     ] {

@@ -31,7 +31,7 @@ pub(super) enum SymptomKind {
     Unmatched,
     /// They passed a filter that failed open.
     Unchecked,
-    /// Nearly all are rejected since a change.
+    /// Nearly all are rejected.
     Rejected,
     /// Their responses have stopped, and they are waiting now.
     Stalled,
@@ -84,7 +84,7 @@ struct Step {
     requests: u64,
     errors: Reasons,
     refusals: Reasons,
-    /// Only if they began with a change.
+    /// Only if they have taken the place of successes.
     rejections: Reasons,
     unchecked: Reasons,
     abandoned: u64,

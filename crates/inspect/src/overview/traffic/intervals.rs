@@ -102,6 +102,10 @@ impl Counts {
         own.max(total(&self.errors)).max(most(&self.unchecked)).saturating_add(self.unmatched)
     }
 
+    pub(super) fn rejected_with(&self, outcome: Outcome) -> u64 {
+        self.rejections.get(outcome.as_str()).copied().unwrap_or_default()
+    }
+
     /// Those that failed, or that got no response.
     pub(super) fn unsuccessful(&self) -> u64 {
         let [abandoned, ..] = self.finished.responses;
@@ -193,10 +197,7 @@ impl Interval {
             let for_addresses = match host {
                 Some(host) if is_address(host) => *requests,
                 Some(_) => 0,
-                None => {
-                    let rejections = &self.of(Subject::Unrouted(gateway.clone())).rejections;
-                    rejections.get(Outcome::BareAddress.as_str()).copied().unwrap_or_default()
-                }
+                None => self.of(Subject::Unrouted(gateway.clone())).rejected_with(Outcome::BareAddress),
             };
             for subject in [Subject::All, Subject::Unmatched { gateway: gateway.clone(), host: host.clone() }]
             {

@@ -200,10 +200,12 @@ fn inconclusive(subject: &Subject, counts: &Counts) -> u64 {
     }
 }
 
-/// The 4xx responses that no reason code accounts for.
+/// The application's 4xx responses, other than the 400s of a route.
 fn other_client_errors(subject: &Subject, counts: &Counts) -> u64 {
     if matches!(subject, Subject::Route(_)) {
-        return counts.rejections.get(Reason::Ok.as_str()).copied().unwrap_or_default();
+        return counts
+            .rejected_with(Reason::Ok.into())
+            .saturating_add(counts.rejected_with(Outcome::BackendNotFound));
     }
     let [.., client_errors, _] = counts.finished.responses;
     client_errors.saturating_sub(total(&counts.refusals))

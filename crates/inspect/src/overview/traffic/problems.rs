@@ -89,7 +89,7 @@ impl TrafficMonitor {
                 }
                 // The history of an unmatched host has none of its successes.
                 if symptom.outage.is_some() {
-                    return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
+                    return host.is_some_and(|name| !has_route(name, configuration));
                 }
                 reaches(symptom.affected, symptom.requests, UNMATCHED_PERCENT)
             }
@@ -370,12 +370,18 @@ fn routes_for<'c>(name: &'c str, configuration: &'c Configuration) -> impl Itera
     })
 }
 
+/// Whether a hostname of a route covers a host.
+fn has_route(name: &str, configuration: &Configuration) -> bool {
+    let routes = configuration.routes.iter();
+    let mut hostnames = routes.flat_map(|route| route.hostnames.iter().chain(&route.inherited_hostnames));
+    hostnames.any(|hostname| HostPattern::parse(hostname).matches(name))
+}
+
 /// Whether somebody means to serve a host: a route's hostname covers it, or a listener or a certificate has exactly its name.
 fn is_named(name: &str, configuration: &Configuration) -> bool {
-    let mut of_routes = configuration.routes.iter().flat_map(|route| &route.hostnames);
     let mut listeners = configuration.gateways.iter().flat_map(|gateway| &gateway.listeners);
     let mut certified = configuration.certificates.iter().flat_map(|certificate| &certificate.names);
-    of_routes.any(|hostname| HostPattern::parse(hostname).matches(name))
+    has_route(name, configuration)
         || listeners.any(|listener| listener.hostname.as_deref() == Some(name))
         || certified.any(|certified| certified == name)
 }
@@ -454,6 +460,8 @@ fn tap_filter(subject: &Subject, symptom: &Symptom) -> Vec<(&'static str, String
             filter.push(("status", "4xx".to_owned()));
         }
         (_, Some(Outcome::BackendBadRequest)) => filter.push(("status", "400".to_owned())),
+        (_, Some(Outcome::BackendNotFound)) => filter.push(("status", "404".to_owned())),
+        (_, Some(Outcome::RedirectLoop)) => filter.push(("status", "3xx".to_owned())),
         (_, Some(Outcome::AuthUnexpectedStatus)) => {
             filter.push(("reason", Reason::AuthDenied.as_str().to_owned()));
         }

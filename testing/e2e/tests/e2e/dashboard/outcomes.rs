@@ -407,3 +407,18 @@ fn a_health_check_that_meets_a_redirect_is_not_said_to_fail_requests() {
         }
     }
 }
+
+#[test]
+fn a_redirect_to_the_requested_url_is_a_failure_unless_it_sets_a_cookie() {
+    let redirecting = |name: &str, headers: &'static str| {
+        prefix(name, &format!("/{name}"), echo::spawn(move |_| echo::response(302, headers, "")))
+    };
+    let rest = redirecting("loop", "location: http://a.test/loop\r\n")
+        + &redirecting("cookie", "location: http://a.test/cookie\r\nset-cookie: a=b\r\n")
+        + &redirecting("secure", "location: https://a.test/secure\r\n");
+    let engines = start(&[Engine::Native], &rest).unwrap();
+    expect(&engines, Engine::Native, &[("PC0750", "redirect_loop")], || {
+        assert_eq!(["/loop", "/cookie", "/secure"].map(|path| get(&engines, Engine::Native, path)), [302; 3]);
+    });
+    assert_metric(&engines, "portcullis_http_failures_total", "redirect_loop");
+}

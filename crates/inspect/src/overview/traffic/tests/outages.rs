@@ -143,6 +143,20 @@ fn an_outage_is_only_a_warning_if_another_backend_serves_or_a_change_is_untried(
 }
 
 #[test]
+fn an_applications_404s_are_a_problem_only_if_they_have_taken_the_place_of_steady_successes() {
+    for (served, pause, expected) in
+        [(MINUTE, 0, &["PC0756"][..]), (MINUTE, 1, &NONE), (2, 0, &NONE), (0, 0, &NONE)]
+    {
+        let mut process = Process::new();
+        process.serve(served, &[("app", ok(1))]).serve(pause, &[]);
+        for _ in 0..2 * MINUTE {
+            process.reject(Outcome::BackendNotFound).serve(1, &[("app", finished(4, 1, 1))]);
+        }
+        assert_eq!(process.codes(), expected, "{served} {pause}");
+    }
+}
+
+#[test]
 fn a_new_stream_ends_an_outage() {
     assert_eq!(
         Process::new().serve(3, &[("app", errors(1))]).serve(1, &[("app", in_flight(1))]).codes(),
@@ -153,7 +167,13 @@ fn a_new_stream_ends_an_outage() {
 #[test]
 fn a_removed_host_is_a_problem_for_an_hour() {
     let after = |minutes: usize| {
-        let mut process = Process::new();
+        // A route without hostnames, on another port, does not serve the host.
+        let mut process = Process::with(
+            "---\n{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: db}, \
+             spec: {gatewayClassName: portcullis, listeners: [{name: tcp, protocol: TCP, port: 5432}]}}\n\
+             ---\n{apiVersion: gateway.networking.k8s.io/v1alpha2, kind: TCPRoute, metadata: {name: db}, \
+             spec: {parentRefs: [{name: db}], rules: [{backendRefs: [{name: app, port: 80}]}]}}",
+        );
         process.change_host("gone.test").serve(minutes * MINUTE, &[]);
         process.unmatched("gone.test", 3).serve(1, &[]).codes()
     };
