@@ -25,6 +25,8 @@ pub(super) struct OutageWatch {
     last_success: Option<Instant>,
     /// The responses that were streaming at the last reading.
     streams: u64,
+    /// The latest median. Envoy reports durations up to a reading after their requests.
+    duration: Duration,
 }
 
 /// The failures since the last success.
@@ -40,7 +42,8 @@ struct FailureRun {
 impl OutageWatch {
     pub(super) fn record(&mut self, subject: &Subject, period: Period, counts: &Counts) {
         let now = period.end;
-        let failures = failures(counts);
+        self.duration = counts.finished.durations.quantile(0.5).unwrap_or(self.duration);
+        let failures = failures(counts, self.duration);
         let failed = failures.iter().map(|(_, reasons)| total(reasons)).fold(0, u64::saturating_add);
 
         // A stream is counted only at its end, which may be hours away.
@@ -159,7 +162,7 @@ fn memory(subject: &Subject) -> Duration {
 }
 
 /// The requests or connections that count towards an outage, without empty kinds.
-fn failures(counts: &Counts) -> Vec<(SymptomKind, Reasons)> {
+fn failures(counts: &Counts, duration: Duration) -> Vec<(SymptomKind, Reasons)> {
     let of_outage = |reasons: &Reasons| {
         let mut kept = reasons.clone();
         kept.retain(|code, _| Outcome::from_code(code).is_some_and(Outcome::can_be_outage));
@@ -174,7 +177,7 @@ fn failures(counts: &Counts) -> Vec<(SymptomKind, Reasons)> {
         (SymptomKind::Unmatched, with_reason(Reason::NoRule, counts.unmatched)),
     ];
     // A client that leaves at once has not waited for a response.
-    if counts.finished.durations.quantile(0.5).is_none_or(|median| median >= MIN_SLOW) {
+    if duration >= MIN_SLOW {
         let [abandoned, ..] = counts.finished.responses;
         failures.push((SymptomKind::Abandoned, with_reason(Reason::ClientClosed, abandoned)));
     }

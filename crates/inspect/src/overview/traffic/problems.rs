@@ -5,7 +5,7 @@ use std::slice;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use portcullis_api::{Diagnostic, FieldPath, Rule};
+use portcullis_api::{Diagnostic, FieldPath, Kind, Rule};
 use portcullis_controller_core::object_key;
 use portcullis_model::{HostPattern, Origin, Reason};
 use portcullis_resolve::Capability;
@@ -89,7 +89,7 @@ impl TrafficMonitor {
                 }
                 // The history of an unmatched host has none of its successes.
                 if symptom.outage.is_some() {
-                    return host.is_some_and(|name| !has_route(name, configuration));
+                    return host.is_some_and(|name| routes_for(name, configuration).next().is_none());
                 }
                 reaches(symptom.affected, symptom.requests, UNMATCHED_PERCENT)
             }
@@ -364,7 +364,10 @@ fn is_maintenance(subject: &Subject, symptom: &Symptom, configuration: &Configur
 
 /// The routes that may take requests for a host.
 fn routes_for<'c>(name: &'c str, configuration: &'c Configuration) -> impl Iterator<Item = &'c RouteSummary> {
-    configuration.routes.iter().filter(move |route| {
+    let without_hosts = [Kind::TcpRoute, Kind::UdpRoute].map(Kind::as_str);
+    let routes =
+        configuration.routes.iter().filter(move |route| !without_hosts.contains(&&*route.object.kind));
+    routes.filter(move |route| {
         let mut hostnames = route.hostnames.iter().chain(&route.inherited_hostnames).peekable();
         hostnames.peek().is_none() || hostnames.any(|hostname| HostPattern::parse(hostname).matches(name))
     })

@@ -94,6 +94,10 @@ fn scanners_limits_and_impatient_clients_are_no_outage() {
     for traffic in [&scan[..], &[("", rate_limited(1))], &[("app", finished(0, 1, 5))]] {
         assert_eq!(Process::new().serve(5, traffic).codes(), NONE);
     }
+    let mut untimed = finished(0, 1, 5);
+    untimed.totals.durations = Durations::default();
+    assert_eq!(Process::new().serve(5, &[("app", untimed)]).codes(), NONE, "Envoy's durations come later");
+
     let page_and_icon = [("app", errors(1)), ("app", finished(4, 1, 1))];
     assert_eq!(Process::new().serve(3, &page_and_icon).codes(), ["PC0750"]);
 }
