@@ -31,14 +31,15 @@ use portcullis_store::Store;
 pub(crate) use certificates::{lint as lint_certificates, listeners_without_valid_certificate};
 pub(crate) use client_ip::peer_address_on_envoy;
 pub(crate) use fleets::lint as lint_fleets;
+pub(crate) use host_certificates::lint as lint_host_certificates;
 pub(crate) use namespace_budgets::unlimited_on_envoy;
 pub(crate) use open_listeners::lint as lint_open_listeners;
 pub(crate) use portcullis_controller_core::expiry::is_automatic;
 pub(crate) use rules::{
     BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON,
-    CHECK_FAILS_ALONE, CONNECTIONS_FAIL, ENDPOINT_SLOW, EXTERNAL_OBJECT, IN_MAINTENANCE, NO_ENDPOINTS,
-    NO_OBJECTS, OBJECT_PROBABLY_MISSING, RULES, TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_REJECTED,
-    TRAFFIC_UNCHECKED, TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
+    CERTIFICATE_HOSTNAME_MISMATCH, CHECK_FAILS_ALONE, CONNECTIONS_FAIL, ENDPOINT_SLOW, EXTERNAL_OBJECT,
+    HOST_WITHOUT_CERTIFICATE, IN_MAINTENANCE, NO_ENDPOINTS, NO_OBJECTS, OBJECT_PROBABLY_MISSING, RULES,
+    TRAFFIC_ERRORS, TRAFFIC_REFUSED, TRAFFIC_REJECTED, TRAFFIC_UNCHECKED, TRAFFIC_UNMATCHED, TRAFFIC_WAITING,
 };
 pub(crate) use unused::NO_MEMBERS_HINT;
 

@@ -3,13 +3,15 @@
 //! An [`Overview`] is plain data without secrets. An [`Observer`] takes it from a running process, on request.
 //!
 //! Read in this order: `summary` (the types), `configuration` (what changes only with the configuration: `gateways`, `routes`,
-//! `policies`, `certificates`, `services`), `backends` (live health), `traffic`, `problems`, `observer`.
+//! `policies`, `certificates`, `services`), `backends` (live health), `traffic`, `problems`, `hosts`, `observer`.
 
 mod aborts;
 mod backends;
 mod certificates;
 mod configuration;
 mod gateways;
+#[doc(hidden)]
+pub mod hosts;
 mod observer;
 mod policies;
 mod problems;
@@ -84,6 +86,7 @@ pub struct Overview {
     traffic_coverage: Option<TrafficCoverage>,
     unobserved: BTreeSet<Unobserved>,
     undecided_requests: u64,
+    troubled_ports: Vec<traffic::TroubledPort>,
     /// The backends that traffic shows not to be healthy.
     backends_by_traffic: HashMap<BackendId, Health>,
 }
@@ -149,6 +152,7 @@ impl Overview {
             traffic_coverage: None,
             unobserved: BTreeSet::new(),
             undecided_requests: 0,
+            troubled_ports: Vec::new(),
             backends_by_traffic: HashMap::new(),
         };
         overview.unhealthy = problems::unhealthy_objects(&overview);

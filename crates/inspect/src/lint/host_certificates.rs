@@ -18,7 +18,7 @@ use crate::ingresses::is_passed_through;
 const INGRESS_CERTIFICATE_UNUSABLE: &str = "PC0906";
 
 /// One diagnostic for each listener and host.
-pub(super) fn lint(ports: &[&Arc<Port>], store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
+pub(crate) fn lint(ports: &[&Arc<Port>], store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     let listeners = ports.iter().flat_map(|port| &port.listeners);
     let plaintext = listeners.filter(|listener| matches!(listener.protocol, ListenerProtocol::Http));
     let plaintext: BTreeSet<_> = plaintext.flat_map(|it| &it.routes).map(|route| route.key()).collect();

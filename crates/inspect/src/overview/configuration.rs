@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 use portcullis_controller_core::Snapshot;
@@ -11,6 +11,7 @@ use portcullis_resolve::Source;
 
 use super::aborts::{self, AbortPurpose};
 use super::backends::{self, BackendUses};
+use super::hosts::HostIndex;
 use super::services::{self, NeededServices};
 use super::{
     BackendId, CertificateSummary, GatewaySummary, PolicyUse, Problem, RouteSummary, certificates, gateways,
@@ -60,6 +61,8 @@ pub(super) struct Configuration {
     pub(super) problems: Vec<Problem>,
     pub(super) acknowledged: Vec<AcknowledgedWarning>,
     pub(super) explainer: Explainer,
+    /// Made on first use, since only the dashboard's first page needs it.
+    pub(super) hosts: OnceLock<HostIndex>,
 }
 
 impl Configuration {
@@ -73,6 +76,7 @@ impl Configuration {
         let mut found = offline::diagnostics(store, sources, admission, resolved, engine);
         let distinct_ports = lint::distinct_ports(model);
         let mut warnings = lint::lint_ports(&distinct_ports, store, now.as_second(), &mut found);
+        warnings.extend(lint::lint_host_certificates(&distinct_ports, store, resolved));
         warnings.extend(lint::lint_tenants(&distinct_ports, model, store));
         warnings.extend(lint::path_aliases::lint(model, &engine.source));
         found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
@@ -98,6 +102,7 @@ impl Configuration {
             problems,
             acknowledged: acknowledged.iter().map(AcknowledgedWarning::new).collect(),
             explainer: Explainer::new(model).for_engine(engine),
+            hosts: OnceLock::new(),
             snapshot,
         }
     }

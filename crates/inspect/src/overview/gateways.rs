@@ -98,7 +98,7 @@ impl ListenerContext<'_> {
 }
 
 /// A listener fails if it is not programmed.
-fn health(conditions: &[Condition]) -> Health {
+pub(super) fn health(conditions: &[Condition]) -> Health {
     let unhealthy = conditions.iter().filter(|one| is_problem(&one.condition_type, one.status.as_str()));
     let health = unhealthy.map(|condition| match &*condition.condition_type {
         "Accepted" | "Programmed" => Health::Failing,

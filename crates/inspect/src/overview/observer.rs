@@ -88,6 +88,7 @@ impl Observer {
         monitor.mark_listeners(&mut overview.gateways, &overview.configuration);
         overview.unobserved.clone_from(&monitor.unobserved);
         overview.undecided_requests = monitor.undecided_requests();
+        overview.troubled_ports = monitor.troubled_ports();
         overview.with_traffic(problems, Some(monitor.coverage().clone()))
     }
 

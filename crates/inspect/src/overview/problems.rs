@@ -208,7 +208,7 @@ fn picker_health(backend: &BackendId, overview: &Overview) -> Health {
 }
 
 /// A rule fails if all of its traffic does.
-fn action_health(action: &RuleAction, overview: &Overview) -> Health {
+pub(super) fn action_health(action: &RuleAction, overview: &Overview) -> Health {
     let shares = match action {
         RuleAction::Forward(shares) => shares,
         RuleAction::Redirect { .. } | RuleAction::Respond { .. } => return Health::Healthy,

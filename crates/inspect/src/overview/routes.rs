@@ -136,14 +136,18 @@ fn http_rule(rule: &Rule) -> RuleSummary {
         name: rule.id.name.as_deref().map(str::to_owned),
         matches: matches.map(|matched| matched.to_string()).collect(),
         filters: rule.filter_kinds().iter().map(|kind| kind.name().to_owned()).collect(),
-        action: match &rule.action {
-            Action::Forward(forward) => forward_to(&forward.backends),
-            Action::Redirect(redirect) => RuleAction::Redirect { status: redirect.status },
-            Action::Respond(response) => RuleAction::Respond { status: response.status.unwrap_or(200) },
-            Action::Fail(failure) => {
-                RuleAction::Fail { status: failure.status, message: failure.message.to_string() }
-            }
-        },
+        action: action(rule),
+    }
+}
+
+pub(super) fn action(rule: &Rule) -> RuleAction {
+    match &rule.action {
+        Action::Forward(forward) => forward_to(&forward.backends),
+        Action::Redirect(redirect) => RuleAction::Redirect { status: redirect.status },
+        Action::Respond(response) => RuleAction::Respond { status: response.status.unwrap_or(200) },
+        Action::Fail(failure) => {
+            RuleAction::Fail { status: failure.status, message: failure.message.to_string() }
+        }
     }
 }
 
@@ -158,7 +162,7 @@ fn l4_rule(backends: &[WeightedBackend]) -> RuleSummary {
     }
 }
 
-fn forward_to(backends: &[WeightedBackend]) -> RuleAction {
+pub(super) fn forward_to(backends: &[WeightedBackend]) -> RuleAction {
     let share = |backend: &WeightedBackend| {
         let (id, error) = match &backend.target {
             Target::Cluster(key) => (BackendId::from(&key.endpoints), None),

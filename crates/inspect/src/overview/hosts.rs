@@ -1,0 +1,216 @@
+//! The gateway by hostname: what serves each host, what protects it, and how healthy it is.
+//!
+//! A host has the listeners on which a route or the listener itself names it. On each of them the host has its own rules, and
+//! those of broader hostnames that its remaining requests fall through to.
+//!
+//! Read in this order: `index` (which hosts there are), `rules`, `protections` and `certificate` (what each has), `health`.
+
+mod certificate;
+mod health;
+mod index;
+mod protections;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_model::{HostPattern, ListenerId, Origin, Transport};
+
+use super::{BackendId, BackendShare, Health, Overview};
+pub use certificate::HostCertificate;
+pub use health::HostFault;
+pub(super) use index::HostIndex;
+pub use protections::{HostProtection, ProtectionExtent};
+pub use rules::LocalResponse;
+use rules::RuleGroup;
+
+/// What clients ask for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HostName {
+    /// A hostname, or a wildcard such as `*.example.com`.
+    Name(String),
+    /// The hosts that nothing names, on this Gateway.
+    Any(Origin),
+    /// A TCP or UDP port, which has no hostnames.
+    Port {
+        /// The Gateway.
+        gateway: Origin,
+        /// TCP or UDP.
+        transport: Transport,
+        /// The port, without the port offset.
+        port: u16,
+    },
+}
+
+/// A listener of a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostListener {
+    /// The listener as its owner declares it.
+    pub id: ListenerId,
+    /// The protocol, as written.
+    pub protocol: String,
+    /// The port, without the port offset.
+    pub port: u16,
+    /// Whether the listener can take requests.
+    pub is_served: bool,
+    /// The index in the owner's `spec.listeners`.
+    index: usize,
+    /// By its conditions.
+    health: Health,
+}
+
+/// What a host has until the configuration changes.
+#[derive(Debug, Default)]
+struct Host {
+    listeners: Vec<HostListener>,
+    /// By their positions in [`HostIndex::groups`].
+    groups: BTreeMap<usize, GroupRole>,
+    /// The routes that name the host, and that no listener serves.
+    unserved_routes: Vec<Origin>,
+    certificate: HostCertificate,
+}
+
+/// Which requests of a host a group of rules gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum GroupRole {
+    First,
+    /// Those that no rule of a more specific hostname matches.
+    Fallback,
+}
+
+/// A host at one moment.
+#[non_exhaustive]
+pub struct HostSummary<'o> {
+    /// Which host it is.
+    pub name: &'o HostName,
+    /// The worst thing that is wrong with the host. `None` for a healthy one.
+    pub fault: Option<HostFault<'o>>,
+    host: &'o Host,
+    index: &'o HostIndex,
+}
+
+/// The other hosts whose traffic is counted together with a host's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SharedWith<'o> {
+    /// The traffic is the host's own.
+    Nobody,
+    /// This host.
+    One(&'o HostName),
+    /// More than one host.
+    Several,
+}
+
+impl<'o> SharedWith<'o> {
+    /// The hosts of both.
+    #[must_use]
+    pub fn union(self, other: SharedWith<'o>) -> SharedWith<'o> {
+        match (self, other) {
+            (SharedWith::Nobody, hosts) | (hosts, SharedWith::Nobody) => hosts,
+            _ if self == other => self,
+            _ => SharedWith::Several,
+        }
+    }
+}
+
+impl Overview {
+    /// The hosts of all Gateways: the least healthy first, then by name.
+    #[doc(hidden)]
+    pub fn hosts(&self) -> Vec<HostSummary<'_>> {
+        let index = self.configuration.hosts.get_or_init(|| HostIndex::new(self));
+        let faults = health::FaultFinder::new(self, index);
+
+        let mut hosts = Vec::new();
+        for (name, host) in &index.hosts {
+            hosts.push(HostSummary { name, fault: faults.worst(name, host), host, index });
+        }
+        hosts.sort_by_key(|host| Reverse(host.health()));
+        hosts
+    }
+}
+
+impl HostName {
+    fn new(pattern: &HostPattern, gateway: &Origin) -> HostName {
+        match pattern {
+            HostPattern::Any => HostName::Any(gateway.clone()),
+            named => HostName::Name(named.to_string()),
+        }
+    }
+
+    fn is(&self, hostname: &str) -> bool {
+        matches!(self, HostName::Name(name) if name == hostname)
+    }
+
+    fn pattern(&self) -> HostPattern {
+        match self {
+            HostName::Name(name) => HostPattern::parse(name),
+            HostName::Any(_) | HostName::Port { .. } => HostPattern::Any,
+        }
+    }
+}
+
+impl<'o> HostSummary<'o> {
+    /// The health of the host's worst part.
+    pub fn health(&self) -> Health {
+        self.fault.as_ref().map_or(Health::Healthy, |fault| fault.health)
+    }
+
+    /// The host's listeners. Empty if its routes are attached to none.
+    pub fn listeners(&self) -> &'o [HostListener] {
+        &self.host.listeners
+    }
+
+    /// The certificate that clients get. Of several, the worst.
+    pub fn certificate(&self) -> &'o HostCertificate {
+        &self.host.certificate
+    }
+
+    /// The routes that can get the host's traffic.
+    pub fn routes(&self) -> BTreeSet<&'o Origin> {
+        self.groups().flat_map(|group| &group.routes).collect()
+    }
+
+    /// The routes that name the host, and that no listener serves.
+    pub fn unserved_routes(&self) -> &'o [Origin] {
+        &self.host.unserved_routes
+    }
+
+    /// Whose the requests are that were counted for one of the host's routes and a backend. `None` if none is this host's.
+    pub fn shared_with(&self, route: &Origin, backend: Option<&BackendId>) -> Option<SharedWith<'o>> {
+        let source = self.index.source(route, backend);
+        if !self.groups().any(|group| group.sources.contains(&source)) {
+            return None;
+        }
+        let others = self.index.hosts_by_source.get(&source)?.iter().filter(|name| *name != self.name);
+        Some(others.map(SharedWith::One).fold(SharedWith::Nobody, SharedWith::union))
+    }
+
+    /// One reference to each backend that gets the host's traffic.
+    pub fn backends(&self) -> Vec<&'o BackendShare> {
+        let shares = self.groups().flat_map(RuleGroup::backends);
+        shares.map(|share| (&share.backend, share)).collect::<BTreeMap<_, _>>().into_values().collect()
+    }
+
+    /// From files, the address of a backend that has only one, as it is written.
+    pub fn address(&self, backend: &BackendId) -> Option<&'o str> {
+        self.index.addresses.get(backend).map(String::as_str)
+    }
+
+    /// What the proxy itself responds with, in place of a backend.
+    pub fn local_responses(&self) -> BTreeSet<&'o LocalResponse> {
+        self.groups().flat_map(|group| &group.local_responses).collect()
+    }
+
+    /// What protects the host. `None` if no request gets any content, so that there is nothing to protect.
+    pub fn protections(&self) -> Option<Vec<HostProtection>> {
+        let rules: Vec<_> = self.groups().flat_map(|group| &group.protections).collect();
+        protections::combined(&rules)
+    }
+
+    fn groups(&self) -> impl Iterator<Item = &'o RuleGroup> + use<'o> {
+        let index = self.index;
+        self.host.groups.keys().filter_map(move |position| index.groups.get(*position))
+    }
+}

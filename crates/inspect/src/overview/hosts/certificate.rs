@@ -1,0 +1,86 @@
+//! The certificate that a host's clients get.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use portcullis_model::{Certificate, HostPattern, Listener, ListenerProtocol, Origin, TlsServer};
+
+use crate::overview::{Health, certificates};
+
+/// How a host's connections are encrypted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum HostCertificate {
+    /// No served listener of the host has TLS.
+    #[default]
+    Plaintext,
+    /// The backend terminates TLS, so its certificate is not known.
+    Passthrough,
+    /// A listener terminates TLS, and has no usable certificate.
+    Missing,
+    /// The listener presents this certificate, which lacks the host's name.
+    OtherName(Origin),
+    /// The listener presents this certificate.
+    Served {
+        /// Where the certificate comes from.
+        object: Origin,
+        /// The earliest expiry in its chain.
+        not_after: Timestamp,
+        /// Failing once it has expired, degraded shortly before.
+        health: Health,
+    },
+}
+
+impl HostCertificate {
+    pub(super) fn new(listener: &Listener, host: &HostPattern, now: Timestamp) -> HostCertificate {
+        let tls = match &listener.protocol {
+            ListenerProtocol::Http | ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => {
+                return HostCertificate::Plaintext;
+            }
+            ListenerProtocol::TlsPassthrough(_) => return HostCertificate::Passthrough,
+            ListenerProtocol::Https(tls)
+            | ListenerProtocol::Http3(tls)
+            | ListenerProtocol::TlsTerminate(tls, _) => tls,
+        };
+        let Some(certificate) = tls.as_deref().and_then(|tls| presented(tls, host)) else {
+            return HostCertificate::Missing;
+        };
+
+        let object = certificate.origin().clone();
+        if let HostPattern::Exact(name) = host
+            && certificate.rank_for(name.as_str()).is_none()
+        {
+            return HostCertificate::OtherName(object);
+        }
+        HostCertificate::Served {
+            object,
+            not_after: Timestamp::from_second(certificate.not_after()).unwrap_or(Timestamp::MAX),
+            health: certificates::health(certificate, now),
+        }
+    }
+
+    /// Of the certificates on a host's listeners, the one with the greatest urgency is shown.
+    pub(super) fn urgency(&self) -> impl Ord + use<> {
+        match self {
+            HostCertificate::Plaintext => (0, None),
+            HostCertificate::Passthrough => (1, None),
+            HostCertificate::Served { not_after, health: Health::Failing, .. } => {
+                (4, Some(Reverse(*not_after)))
+            }
+            HostCertificate::Served { not_after, .. } => (2, Some(Reverse(*not_after))),
+            HostCertificate::OtherName(_) => (3, None),
+            HostCertificate::Missing => (5, None),
+        }
+    }
+}
+
+/// The hosts of a wildcard may get different certificates. Without one for the wildcard itself, the first is the default.
+fn presented<'t>(tls: &'t TlsServer, host: &HostPattern) -> Option<&'t Arc<Certificate>> {
+    let rank = |certificate: &Certificate| match host {
+        HostPattern::Exact(name) => certificate.rank_for(name.as_str()),
+        wildcard if certificate.names().contains(wildcard) => Some(wildcard.rank()),
+        _ => None,
+    };
+    let closest = || tls.certificates.iter().min_by_key(|certificate| Reverse(rank(certificate)));
+    tls.host_certificate(host).or_else(closest)
+}

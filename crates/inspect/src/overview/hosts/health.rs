@@ -1,0 +1,358 @@
+//! The health of hosts, from the problems of the objects that serve them.
+//!
+//! One object may serve many hosts. So a problem counts only for the hosts of the listener, certificate, backend or Ingress rule
+//! that it is about, and where those are not known it makes none of them fail.
+
+use std::collections::{BTreeSet, HashMap};
+
+use portcullis_api::{Kind, Object};
+use portcullis_controller_core::object_key;
+use portcullis_model::{HostPattern, Origin};
+
+use super::rules::RuleGroup;
+use super::{GroupRole, Host, HostCertificate, HostIndex, HostListener, HostName, LocalResponse};
+use crate::lint::{
+    BACKEND_DEGRADED, BACKEND_DOWN, BACKEND_UNKNOWN, CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON,
+    CERTIFICATE_HOSTNAME_MISMATCH, CONNECTIONS_FAIL, HOST_WITHOUT_CERTIFICATE, TRAFFIC_REJECTED,
+    TRAFFIC_UNMATCHED,
+};
+use crate::overview::problems::action_health;
+use crate::overview::{Health, Overview, Problem, RuleAction, TrafficProblem, services};
+
+const LISTENERS_FIELD: &str = "spec.listeners";
+const RULES_FIELD: &str = "spec.rules";
+const INGRESS_TLS_FIELD: &str = "spec.tls";
+
+/// Something that is wrong with a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostFault<'o> {
+    /// What the fault makes of the host. A problem that concerns only a part of the host may be worse.
+    pub health: Health,
+    /// The fault in a few words.
+    pub summary: &'o str,
+    /// The problem that has the details, if one does.
+    pub problem: Option<&'o Problem>,
+}
+
+/// The worst of the faults that were added. Among equals, the first that has a problem.
+#[derive(Default)]
+struct WorstFault<'o>(Option<HostFault<'o>>);
+
+impl<'o> WorstFault<'o> {
+    fn add(&mut self, fault: HostFault<'o>) {
+        let rank = |fault: &HostFault<'_>| (fault.health, fault.problem.is_some());
+        if fault.health != Health::Healthy && self.0.as_ref().is_none_or(|worst| rank(&fault) > rank(worst)) {
+            self.0 = Some(fault);
+        }
+    }
+
+    fn add_problem(&mut self, problem: &'o Problem, at_worst: Health) {
+        self.add(HostFault {
+            health: problem.health.min(at_worst),
+            summary: problem.summary,
+            problem: Some(problem),
+        });
+    }
+
+    fn add_state(&mut self, health: Health, summary: &'o str) {
+        self.add(HostFault { health, summary, problem: None });
+    }
+}
+
+/// The problems of an overview, arranged so that a host's cost does not grow with their number.
+pub(super) struct FaultFinder<'o> {
+    overview: &'o Overview,
+    index: &'o HostIndex,
+    /// The problems that traffic does not show, and that are about no single listener.
+    by_object: HashMap<&'o Origin, Vec<&'o Problem>>,
+    /// By the listener's owner and its index there.
+    by_listener: HashMap<(&'o Origin, usize), Vec<&'o Problem>>,
+    /// The key is `None` for a port that Gateways share.
+    of_traffic: HashMap<Option<&'o Origin>, Vec<&'o TrafficProblem>>,
+    /// The policies that have problems, by the routes and backends on which they are in effect.
+    policies: HashMap<&'o Origin, Vec<&'o Origin>>,
+    /// In the order of [`HostIndex::groups`].
+    of_groups: Vec<Option<HostFault<'o>>>,
+    hosts_per_gateway: HashMap<&'o Origin, usize>,
+}
+
+impl<'o> FaultFinder<'o> {
+    pub(super) fn new(overview: &'o Overview, index: &'o HostIndex) -> FaultFinder<'o> {
+        let mut finder = FaultFinder {
+            overview,
+            index,
+            by_object: HashMap::new(),
+            by_listener: HashMap::new(),
+            of_traffic: HashMap::new(),
+            policies: HashMap::new(),
+            of_groups: Vec::new(),
+            hosts_per_gateway: HashMap::new(),
+        };
+        for found in overview.traffic_problems() {
+            finder.of_traffic.entry(found.problem.object.as_ref()).or_default().push(found);
+        }
+        for problem in &overview.problems {
+            let Some(object) = &problem.object else { continue };
+            if finder.traffic_problems(Some(object)).any(|found| found.problem == *problem) {
+                continue;
+            }
+            match field_index(problem, LISTENERS_FIELD) {
+                Some(listener) => finder.by_listener.entry((object, listener)).or_default().push(problem),
+                None => finder.by_object.entry(object).or_default().push(problem),
+            }
+        }
+
+        for policy in
+            overview.policies().iter().filter(|policy| finder.by_object.contains_key(&policy.object))
+        {
+            for target in &policy.applies_to {
+                finder.policies.entry(target).or_default().push(&policy.object);
+            }
+        }
+        for gateway in index.hosts.values().flat_map(gateways) {
+            *finder.hosts_per_gateway.entry(gateway).or_default() += 1;
+        }
+        finder.of_groups = index.groups.iter().map(|group| finder.worst_of_group(group)).collect();
+        finder
+    }
+
+    pub(super) fn worst(&self, name: &HostName, host: &'o Host) -> Option<HostFault<'o>> {
+        let mut worst = WorstFault::default();
+        self.add_certificate(host, &mut worst);
+        for listener in &host.listeners {
+            self.add_listener(listener, &mut worst);
+            self.add_connections(name, listener, &mut worst);
+        }
+        for (position, role) in &host.groups {
+            let Some(Some(fault)) = self.of_groups.get(*position) else { continue };
+            let at_worst = if *role == GroupRole::First { Health::Failing } else { Health::Degraded };
+            worst.add(HostFault { health: fault.health.min(at_worst), ..fault.clone() });
+        }
+        for gateway in gateways(host).into_iter().map(Some).chain([None]) {
+            self.add_unrouted_requests(name, gateway, &mut worst);
+        }
+
+        // Anyone can write a route that names a host, which does not harm the routes that serve it.
+        let health = if host.groups.is_empty() { Health::Failing } else { Health::Degraded };
+        for problem in host.unserved_routes.iter().flat_map(|route| self.problems(route)) {
+            worst.add(HostFault { health, summary: problem.summary, problem: Some(problem) });
+        }
+        worst.0
+    }
+
+    fn problems(&self, object: &'o Origin) -> impl Iterator<Item = &'o Problem> {
+        self.by_object.get(object).into_iter().flatten().copied()
+    }
+
+    fn traffic_problems(&self, object: Option<&'o Origin>) -> impl Iterator<Item = &'o TrafficProblem> {
+        self.of_traffic.get(&object).into_iter().flatten().copied()
+    }
+
+    fn policy_problems(&self, target: &'o Origin) -> impl Iterator<Item = &'o Problem> {
+        self.policies.get(target).into_iter().flatten().flat_map(|policy| self.problems(policy))
+    }
+
+    fn add_certificate(&self, host: &'o Host, worst: &mut WorstFault<'o>) {
+        let is_mismatch = |problem: &&Problem| problem.code == CERTIFICATE_HOSTNAME_MISMATCH.code;
+        match &host.certificate {
+            HostCertificate::Plaintext | HostCertificate::Passthrough => return,
+            HostCertificate::Served { object, health, .. } => {
+                for problem in self.problems(object).filter(|problem| !is_mismatch(problem)) {
+                    worst.add_problem(problem, Health::Failing);
+                }
+                // An automatic certificate has no object that a problem could name.
+                let rule =
+                    if *health == Health::Failing { &CERTIFICATE_EXPIRED } else { &CERTIFICATE_EXPIRES_SOON };
+                worst.add_state(*health, rule.summary);
+                return;
+            }
+            HostCertificate::OtherName(object) => {
+                for problem in self.problems(object).filter(is_mismatch) {
+                    worst.add_problem(problem, Health::Failing);
+                }
+            }
+            HostCertificate::Missing => worst.add_state(Health::Degraded, "no usable certificate"),
+        }
+
+        let groups = host.groups.keys().filter_map(|position| self.index.groups.get(*position));
+        let problems = groups.flat_map(|group| &group.routes).flat_map(|route| self.problems(route));
+        for problem in problems.filter(|problem| is_about_host_certificate(problem)) {
+            worst.add_problem(problem, Health::Failing);
+        }
+    }
+
+    fn add_listener(&self, listener: &'o HostListener, worst: &mut WorstFault<'o>) {
+        let at_worst = listener.health.max(Health::Degraded);
+        for problem in self.by_listener.get(&(&listener.id.owner, listener.index)).into_iter().flatten() {
+            worst.add_problem(problem, at_worst);
+        }
+        for problem in self.problems(&listener.id.owner).chain(self.problems(&listener.id.gateway)) {
+            // Such a problem is about some listener, as the expiry of an automatic certificate is.
+            if problem.field.as_deref() != Some(LISTENERS_FIELD) {
+                worst.add_problem(problem, Health::Failing);
+            }
+        }
+        if !listener.is_served || listener.health == Health::Failing {
+            worst.add_state(at_worst, "a listener is not served");
+        }
+    }
+
+    /// Adds the problems of the requests that end before they have a route.
+    fn add_unrouted_requests(
+        &self,
+        name: &HostName,
+        gateway: Option<&'o Origin>,
+        worst: &mut WorstFault<'o>,
+    ) {
+        for found in self.traffic_problems(gateway).filter(|found| !is_about_connections(found)) {
+            if found.problem.code == TRAFFIC_UNMATCHED.code {
+                if found.tap_filter.iter().any(|(parameter, value)| *parameter == "host" && name.is(value)) {
+                    worst.add_problem(&found.problem, Health::Failing);
+                }
+            } else if gateway.is_some() {
+                worst.add_problem(&found.problem, self.worst_if_unnamed(gateway));
+            }
+        }
+    }
+
+    fn add_connections(&self, name: &HostName, listener: &'o HostListener, worst: &mut WorstFault<'o>) {
+        let own_gateway = &listener.id.gateway;
+        for port in &self.overview.troubled_ports {
+            if self.overview.client_port(listener.port) != Some(port.port)
+                || port.gateway.as_ref().is_some_and(|gateway| gateway != own_gateway)
+            {
+                continue;
+            }
+            let at_worst = match &port.host {
+                Some(asked) if name.is(asked) => Health::Failing,
+                Some(asked) if !self.is_named(asked) && name.pattern().matches(asked) => Health::Degraded,
+                Some(_) => continue,
+                None => self.worst_if_unnamed(port.gateway.as_ref()),
+            };
+
+            let mut found =
+                self.traffic_problems(Some(own_gateway)).find(|found| is_about_connections(found));
+            if found.is_none() && port.gateway.is_none() {
+                found = self.overview.traffic_problems().iter().find(|found| is_about_connections(found));
+            }
+            if let Some(found) = found {
+                worst.add_problem(&found.problem, at_worst);
+            }
+        }
+    }
+
+    /// The worst that a Gateway's problem can make of a host that it does not name.
+    fn worst_if_unnamed(&self, gateway: Option<&Origin>) -> Health {
+        let is_only_host = gateway.is_some_and(|gateway| self.hosts_per_gateway.get(gateway) == Some(&1));
+        if is_only_host { Health::Failing } else { Health::Degraded }
+    }
+
+    fn is_named(&self, host: &str) -> bool {
+        self.index.hosts.contains_key(&HostName::Name(host.to_owned()))
+    }
+
+    fn worst_of_group(&self, group: &'o RuleGroup) -> Option<HostFault<'o>> {
+        let mut worst = WorstFault::default();
+        let mut by_rules = Health::Healthy;
+        for action in &group.actions {
+            let health = action_health(action, self.overview);
+            by_rules = by_rules.max(health);
+            match action {
+                RuleAction::Fail { message, .. } => worst.add_state(health, message),
+                _ => worst.add_state(health, "a backend cannot take traffic"),
+            }
+        }
+
+        if group.local_responses.iter().any(|response| matches!(response, LocalResponse::Abort(_))) {
+            worst.add_state(Health::Degraded, "requests are aborted on purpose");
+        }
+
+        for share in group.backends() {
+            let object = &share.backend.object;
+            // A problem names a Service without its port.
+            let is_up = self.overview.backend(&share.backend).is_some_and(|it| it.health == Health::Healthy);
+            for problem in self.problems(object).chain(self.policy_problems(object)) {
+                if !is_up
+                    || ![BACKEND_DOWN.code, BACKEND_DEGRADED.code, BACKEND_UNKNOWN.code]
+                        .contains(&problem.code)
+                {
+                    worst.add_problem(problem, by_rules.max(Health::Degraded));
+                }
+            }
+            for found in self.traffic_problems(Some(object)) {
+                if found.backend.as_ref() == Some(&share.backend) {
+                    worst.add_problem(&found.problem, Health::Degraded);
+                }
+            }
+        }
+
+        for route in &group.routes {
+            self.add_route(route, group, &mut worst);
+        }
+        worst.0
+    }
+
+    fn add_route(&self, route: &'o Origin, group: &RuleGroup, worst: &mut WorstFault<'o>) {
+        if let Some((health, service)) = services::worst(route, self.overview) {
+            let problem = self.problems(&service.object).next();
+            worst.add(HostFault {
+                health,
+                summary: "a service that its filters call is not healthy",
+                problem,
+            });
+        }
+        for problem in self.problems(route).chain(self.policy_problems(route)) {
+            let is_of_other_host = self.ingress_host(problem).is_some_and(|host| host != group.hostname);
+            if !is_of_other_host && !is_about_host_certificate(problem) {
+                worst.add_problem(problem, Health::Failing);
+            }
+        }
+
+        for TrafficProblem { problem, backend, .. } in self.traffic_problems(Some(route)) {
+            match backend {
+                Some(backend) if !group.sources.contains(&self.index.source(route, Some(backend))) => {}
+                None if self.has_rules_by_host(route) => worst.add_problem(problem, Health::Degraded),
+                _ => worst.add_problem(problem, Health::Failing),
+            }
+        }
+    }
+
+    /// Whether a route is an Ingress with several hosts. The hosts of any other route have the same rules, and fail together.
+    fn has_rules_by_host(&self, route: &Origin) -> bool {
+        *route.kind == *Kind::Ingress.as_str()
+            && self.overview.route(route).is_some_and(|route| route.hostnames.len() > 1)
+    }
+
+    /// The host of the rule that a problem of an Ingress is about.
+    fn ingress_host(&self, problem: &Problem) -> Option<HostPattern> {
+        let rule = field_index(problem, RULES_FIELD)?;
+        let key = object_key(problem.object.as_ref()?)?;
+        let Object::Ingress(ingress) = self.overview.snapshot().store.get(&key)? else { return None };
+        Some(HostPattern::parse(&ingress.rules.get(rule)?.host))
+    }
+}
+
+fn gateways(host: &Host) -> BTreeSet<&Origin> {
+    host.listeners.iter().map(|listener| &listener.id.gateway).collect()
+}
+
+/// Whether a problem is about the connections of a port, as opposed to requests or to the connections of an L4 route.
+fn is_about_connections(found: &TrafficProblem) -> bool {
+    let Problem { code, object, .. } = &found.problem;
+    // The tap shows rejected requests, but no rejected connections.
+    let is_of_connections =
+        *code == CONNECTIONS_FAIL.code || (*code == TRAFFIC_REJECTED.code && found.tap_filter.is_empty());
+    is_of_connections && object.as_ref().is_none_or(|object| *object.kind == *Kind::Gateway.as_str())
+}
+
+/// Whether a problem of a route concerns only those of its hosts that lack a certificate.
+fn is_about_host_certificate(problem: &Problem) -> bool {
+    problem.code == HOST_WITHOUT_CERTIFICATE.code || field_index(problem, INGRESS_TLS_FIELD).is_some()
+}
+
+/// The item of a list that a problem's field is in.
+fn field_index(problem: &Problem, list: &str) -> Option<usize> {
+    let rest = problem.field.as_deref()?.strip_prefix(list)?.strip_prefix('[')?;
+    rest.split_once(']')?.0.parse().ok()
+}

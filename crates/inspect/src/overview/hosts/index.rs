@@ -1,0 +1,321 @@
+//! Which hosts a configuration has, and which listeners and rules each of them gets.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use portcullis_api::Kind;
+use portcullis_controller_core::object_key;
+use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Origin, Port, Transport};
+use portcullis_resolve::Status;
+
+use super::rules::{self, RuleGroup, RuleTable};
+use super::{GroupRole, Host, HostCertificate, HostListener, HostName};
+use crate::overview::{BackendId, Health, ListenerSummary, Mode, Overview, gateways};
+
+/// Resolution's note about a route that is attached to a listener which is not served.
+const SOME_LISTENERS_UNSERVED: &str = "PC0406";
+/// Enough hosts of a source to tell whether it has no other host, one, or several.
+const HOSTS_PER_SOURCE: usize = 3;
+
+/// The hosts of one configuration.
+#[derive(Debug, Default)]
+pub(in crate::overview) struct HostIndex {
+    pub(super) hosts: BTreeMap<HostName, Host>,
+    /// Many hosts may fall through to one group, so they refer to it by its position.
+    pub(super) groups: Vec<RuleGroup>,
+    /// At most [`HOSTS_PER_SOURCE`] for each source.
+    pub(super) hosts_by_source: HashMap<TrafficSource, BTreeSet<HostName>>,
+    pub(super) addresses: HashMap<BackendId, String>,
+}
+
+/// What the proxies count requests by. The backend tells the hosts of an Ingress apart, unless they share it too.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct TrafficSource {
+    pub(super) route: Origin,
+    /// `None` for the requests that have not got as far as a backend.
+    pub(super) backend: Option<BackendId>,
+}
+
+/// The listeners that Gateways and ListenerSets declare, each with its index in its owner.
+type DeclaredListeners<'o> = BTreeMap<&'o ListenerId, (usize, &'o ListenerSummary)>;
+
+impl HostIndex {
+    pub(super) fn new(overview: &Overview) -> HostIndex {
+        let model = &overview.resolved().model;
+        let declared = declared_listeners(overview);
+        let mut index = HostIndex::default();
+
+        // A listener is on one port for each of its addresses and transports.
+        let mut seen = BTreeSet::new();
+        let mut served = BTreeSet::new();
+        for port in model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values())) {
+            let hostnames = listener_hostnames(port);
+            for listener in &port.listeners {
+                let Some((position, summary)) = declared.get(&listener.id.declared()) else { continue };
+                if is_served(listener) {
+                    served.insert(&summary.id);
+                }
+                if seen.insert(&listener.id) {
+                    let entry = HostListener::new(*position, summary, is_served(listener), overview);
+                    index.add_listener(listener, &entry, &hostnames, overview);
+                }
+            }
+        }
+
+        for (position, summary) in declared.values().filter(|(_, summary)| !served.contains(&summary.id)) {
+            index.add_unserved_listener(*position, summary, overview);
+        }
+        index.add_unserved_routes(overview);
+        index.find_hosts_of_sources();
+        if overview.mode == Mode::Files {
+            index.addresses = single_addresses(overview);
+        }
+        index
+    }
+
+    /// A backend that the route no longer has may have been that of any of its hosts.
+    pub(super) fn source(&self, route: &Origin, backend: Option<&BackendId>) -> TrafficSource {
+        let source = TrafficSource { route: route.clone(), backend: backend.cloned() };
+        if self.hosts_by_source.contains_key(&source) {
+            source
+        } else {
+            TrafficSource { backend: None, ..source }
+        }
+    }
+
+    fn add_listener(
+        &mut self,
+        listener: &Arc<Listener>,
+        entry: &HostListener,
+        hostnames_of_port: &BTreeSet<(ListenerClass, HostPattern)>,
+        overview: &Overview,
+    ) {
+        let mut positions = BTreeMap::new();
+        for (key, group) in rules::groups(listener, overview) {
+            positions.insert(key, self.groups.len());
+            self.groups.push(group);
+        }
+
+        let of_routes = positions.keys().filter_map(|(_, hostname)| hostname.meet(&listener.hostname));
+        let mut patterns: BTreeSet<&HostPattern> = of_routes.collect();
+        // A wildcard without a route is only a place for routes to attach to.
+        let class = ListenerClass::new(&listener.protocol);
+        let is_exact = matches!(listener.hostname, HostPattern::Exact(_));
+        if class == ListenerClass::WithoutHosts || (is_exact && listener.id.listed_host().is_none()) {
+            patterns.insert(&listener.hostname);
+        }
+
+        for pattern in patterns {
+            // GatewayHTTPListenerIsolation: a more specific listener takes all of the host's requests.
+            let mut more_specific = pattern.covering().take_while(|hostname| *hostname != listener.hostname);
+            if more_specific.any(|hostname| hostnames_of_port.contains(&(class, hostname))) {
+                continue;
+            }
+
+            let host = self.hosts.entry(entry.host_name(pattern)).or_default();
+            host.add_listener(entry);
+            host.add_certificate(HostCertificate::new(listener, pattern, overview.taken_at));
+            host.add_groups(pattern, &positions, &self.groups);
+        }
+    }
+
+    /// The model has no routes for such a listener, so its hosts are those that other listeners of its Gateway serve.
+    fn add_unserved_listener(&mut self, position: usize, summary: &ListenerSummary, overview: &Overview) {
+        let entry = HostListener::new(position, summary, false, overview);
+        let hostname = HostPattern::parse(summary.hostname.as_deref().unwrap_or_default());
+        let own_name = entry.host_name(&hostname);
+        let has_one_host =
+            matches!(hostname, HostPattern::Exact(_)) || matches!(own_name, HostName::Port { .. });
+
+        let mut has_host = false;
+        if !has_one_host {
+            for (name, host) in &mut self.hosts {
+                let is_in_gateway = host.listeners.iter().any(|other| other.id.gateway == entry.id.gateway);
+                let groups = host.groups.keys().filter_map(|position| self.groups.get(*position));
+                let mut routes = groups.flat_map(|group| &group.routes);
+                if is_in_gateway
+                    && name.pattern().covering().any(|covering| covering == hostname)
+                    && routes.any(|route| may_lack_listener(route, &entry, overview))
+                {
+                    host.add_listener(&entry);
+                    has_host = true;
+                }
+            }
+        }
+        if !has_host {
+            self.hosts.entry(own_name).or_default().add_listener(&entry);
+        }
+    }
+
+    /// A route without a listener and without a problem belongs to the mesh.
+    fn add_unserved_routes(&mut self, overview: &Overview) {
+        let problems = overview.configuration.problems.iter();
+        let with_problems: BTreeSet<&Origin> =
+            problems.filter_map(|problem| problem.object.as_ref()).collect();
+        for route in overview.routes.iter() {
+            if !route.listeners.is_empty() || !with_problems.contains(&route.object) {
+                continue;
+            }
+            for hostname in &route.hostnames {
+                if HostPattern::Any.to_string() != *hostname {
+                    let host = self.hosts.entry(HostName::Name(hostname.clone())).or_default();
+                    host.unserved_routes.push(route.object.clone());
+                }
+            }
+        }
+    }
+
+    fn find_hosts_of_sources(&mut self) {
+        let mut hosts_by_group: BTreeMap<usize, Vec<&HostName>> = BTreeMap::new();
+        for (name, host) in &self.hosts {
+            for position in host.groups.keys() {
+                hosts_by_group.entry(*position).or_default().push(name);
+            }
+        }
+
+        for (position, names) in hosts_by_group {
+            for source in self.groups.get(position).into_iter().flat_map(|group| &group.sources) {
+                let hosts = self.hosts_by_source.entry(source.clone()).or_default();
+                for name in names.iter().take(HOSTS_PER_SOURCE) {
+                    if hosts.len() < HOSTS_PER_SOURCE {
+                        hosts.insert((*name).clone());
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Host {
+    fn add_listener(&mut self, listener: &HostListener) {
+        if !self.listeners.iter().any(|known| known.id == listener.id) {
+            self.listeners.push(listener.clone());
+        }
+    }
+
+    fn add_certificate(&mut self, certificate: HostCertificate) {
+        if certificate.urgency() > self.certificate.urgency() {
+            self.certificate = certificate;
+        }
+    }
+
+    /// Adds a listener's groups from the most specific hostname on, until one matches every request.
+    fn add_groups(
+        &mut self,
+        pattern: &HostPattern,
+        positions: &BTreeMap<(RuleTable, HostPattern), usize>,
+        groups: &[RuleGroup],
+    ) {
+        for table in [RuleTable::Calls, RuleTable::Main] {
+            let mut role = GroupRole::First;
+            for hostname in pattern.covering() {
+                let Some(position) = positions.get(&(table, hostname)) else { continue };
+                self.groups.insert(*position, role);
+                role = GroupRole::Fallback;
+                if groups.get(*position).is_some_and(|group| group.matches_everything) {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+impl HostListener {
+    fn new(index: usize, summary: &ListenerSummary, is_served: bool, overview: &Overview) -> HostListener {
+        HostListener {
+            id: summary.id.clone(),
+            protocol: summary.protocol.clone(),
+            port: summary.port,
+            is_served,
+            index,
+            health: health_by_conditions(&summary.id, overview),
+        }
+    }
+
+    fn host_name(&self, pattern: &HostPattern) -> HostName {
+        let transport = match self.protocol.as_str() {
+            "TCP" => Transport::Tcp,
+            "UDP" => Transport::Udp,
+            _ => return HostName::new(pattern, &self.id.gateway),
+        };
+        HostName::Port { gateway: self.id.gateway.clone(), transport, port: self.port }
+    }
+}
+
+/// The listeners of a port that compete for a host.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ListenerClass {
+    Http,
+    Https,
+    Tls,
+    WithoutHosts,
+}
+
+impl ListenerClass {
+    fn new(protocol: &ListenerProtocol) -> ListenerClass {
+        match protocol {
+            ListenerProtocol::Http => ListenerClass::Http,
+            ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => ListenerClass::Https,
+            ListenerProtocol::TlsTerminate(..) | ListenerProtocol::TlsPassthrough(_) => ListenerClass::Tls,
+            ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => ListenerClass::WithoutHosts,
+        }
+    }
+}
+
+fn listener_hostnames(port: &Port) -> BTreeSet<(ListenerClass, HostPattern)> {
+    let listeners = port.listeners.iter();
+    listeners.map(|listener| (ListenerClass::new(&listener.protocol), listener.hostname.clone())).collect()
+}
+
+/// A listener without a usable certificate is in the model only to keep its hosts from broader listeners.
+fn is_served(listener: &Listener) -> bool {
+    !matches!(
+        listener.protocol,
+        ListenerProtocol::Https(None)
+            | ListenerProtocol::Http3(None)
+            | ListenerProtocol::TlsTerminate(None, _)
+    )
+}
+
+/// A listener's summary has the health of all its certificates too, of which a host gets only one.
+fn health_by_conditions(id: &ListenerId, overview: &Overview) -> Health {
+    let status = object_key(&id.owner).and_then(|key| overview.resolved().statuses.get(&key));
+    let listeners = match status.map(|status| &**status) {
+        Some(Status::Gateway(status)) => &status.listeners,
+        Some(Status::ListenerSet(status)) => &status.listeners,
+        _ => return Health::Failing,
+    };
+    let status = listeners.iter().find(|status| status.name.as_str() == &*id.name);
+    status.map_or(Health::Failing, |status| gateways::health(&status.conditions))
+}
+
+fn declared_listeners(overview: &Overview) -> DeclaredListeners<'_> {
+    let mut declared = DeclaredListeners::new();
+    for gateway in overview.configuration.gateways.iter() {
+        for of_owner in gateway.listeners.chunk_by(|one, next| one.id.owner == next.id.owner) {
+            for (index, listener) in of_owner.iter().enumerate() {
+                declared.insert(&listener.id, (index, listener));
+            }
+        }
+    }
+    declared
+}
+
+/// Whether a route may be attached to an unserved listener. An Ingress is attached to all HTTP and HTTPS listeners.
+fn may_lack_listener(route: &Origin, listener: &HostListener, overview: &Overview) -> bool {
+    if *route.kind == *Kind::Ingress.as_str() {
+        return matches!(listener.protocol.as_str(), "HTTP" | "HTTPS");
+    }
+    let found = object_key(route).and_then(|key| overview.resolved().diagnostics.get(&key));
+    found.is_some_and(|found| found.iter().any(|diagnostic| diagnostic.rule.code == SOME_LISTENERS_UNSERVED))
+}
+
+fn single_addresses(overview: &Overview) -> HashMap<BackendId, String> {
+    let mut addresses = HashMap::new();
+    for endpoints in overview.resolved().model.endpoints.values() {
+        if let [only] = &endpoints.endpoints[..] {
+            addresses.insert(BackendId::from(&endpoints.key), only.address.to_string());
+        }
+    }
+    addresses
+}

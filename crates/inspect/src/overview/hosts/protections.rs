@@ -1,0 +1,174 @@
+//! What protects a host, and how much of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_model::{
+    L4Route, Listener, ListenerGuards, Match, PathMatch, Protection, ProtectionCategory, Protections, Rule,
+};
+
+use super::rules::has_further_conditions;
+
+/// The most paths that an extent names.
+const MAX_NAMED_PATHS: usize = 2;
+
+/// A category of protection that some or all of a host's traffic must pass.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostProtection {
+    /// The category.
+    pub category: ProtectionCategory,
+    /// Which traffic must pass it.
+    pub extent: ProtectionExtent,
+}
+
+/// The traffic that a protection covers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ProtectionExtent {
+    /// All that leads to content.
+    Whole,
+    /// All but that of these paths.
+    Except(Vec<String>),
+    /// None but that of these paths.
+    Only(Vec<String>),
+    /// A part that no short list of paths describes.
+    Part,
+}
+
+/// The protections of one rule on one listener.
+#[derive(Debug)]
+pub(super) struct RuleProtections {
+    categories: BTreeMap<ProtectionCategory, Strength>,
+    /// The path of each match. `None` for a match that is not simply a path below the root.
+    paths: Vec<Option<String>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Strength {
+    Unconditional,
+    /// Some of the rule's requests pass without the check.
+    Conditional,
+}
+
+impl RuleProtections {
+    pub(super) fn for_requests(listener: &Listener, rule: &Rule, matches: &[&Match]) -> RuleProtections {
+        let clients = listener.protocol.tls().and_then(|tls| tls.clients.as_deref());
+        let guaranteed = rule.guaranteed_categories(&ListenerGuards::new(&listener.filters, clients));
+        let categories = Protections::of_request(listener, rule).categories().into_iter();
+        RuleProtections {
+            categories: categories
+                .map(|category| (category, strength(category, &guaranteed, rule)))
+                .collect(),
+            paths: matches.iter().map(|matched| plain_path(matched)).collect(),
+        }
+    }
+
+    pub(super) fn for_connections(listener: &Listener, route: &L4Route) -> RuleProtections {
+        let categories = Protections::of_connection(listener, route).categories().into_iter();
+        RuleProtections {
+            categories: categories.map(|category| (category, Strength::Unconditional)).collect(),
+            paths: vec![None],
+        }
+    }
+}
+
+fn strength(
+    category: ProtectionCategory,
+    guaranteed: &BTreeSet<ProtectionCategory>,
+    rule: &Rule,
+) -> Strength {
+    let is_guaranteed = guaranteed.contains(&category);
+    let is_conditional = match category {
+        ProtectionCategory::Authentication => !is_guaranteed || rule.authentication_skip().is_some(),
+        ProtectionCategory::ClientCertificate => !is_guaranteed,
+        ProtectionCategory::Authorization if guaranteed.contains(&ProtectionCategory::DenialByDefault) => {
+            false
+        }
+        ProtectionCategory::Authorization => !is_guaranteed || authorizes_by_path_or_method(rule),
+        ProtectionCategory::RateLimit => limits_some_paths(rule),
+        _ => false,
+    };
+    if is_conditional { Strength::Conditional } else { Strength::Unconditional }
+}
+
+fn authorizes_by_path_or_method(rule: &Rule) -> bool {
+    let mut rules = rule.authorization().into_iter().flat_map(|authorization| &authorization.rules);
+    rules.any(|rule| rule.path.is_some() || !rule.methods.is_empty())
+}
+
+fn limits_some_paths(rule: &Rule) -> bool {
+    let mut has_limit_for_paths = false;
+    for protection in rule.protections() {
+        match protection {
+            Protection::RateLimit { paths: None, .. } => return false,
+            Protection::RateLimit { paths: Some(_), .. } => has_limit_for_paths = true,
+            _ => {}
+        }
+    }
+    has_limit_for_paths
+}
+
+fn plain_path(matched: &Match) -> Option<String> {
+    if has_further_conditions(matched) {
+        return None;
+    }
+    let path = match &matched.path {
+        PathMatch::Exact(path) | PathMatch::Prefix(path) => path,
+        PathMatch::Regex(pattern) => literal_prefix(pattern.as_str())?,
+        PathMatch::Call(_) => return None,
+    };
+    if path.is_empty() || path == "/" { None } else { Some(path.to_owned()) }
+}
+
+/// The path of an expression that only stands for a prefix, as those of `portcullis site` and of Ingresses do.
+fn literal_prefix(pattern: &str) -> Option<&str> {
+    let pattern = pattern.trim_start_matches("(?i)").trim_start_matches("(?-i)");
+    let path = pattern.strip_suffix("(/.*)?").or_else(|| pattern.strip_suffix(".*"))?;
+    let is_literal = path.chars().all(|letter| letter.is_ascii_alphanumeric() || "/-_".contains(letter));
+    if is_literal { Some(path) } else { None }
+}
+
+/// The protections of a host with these rules. `None` without any rule.
+pub(super) fn combined(rules: &[&RuleProtections]) -> Option<Vec<HostProtection>> {
+    if rules.is_empty() {
+        return None;
+    }
+    let mut categories: BTreeSet<_> = rules.iter().flat_map(|rule| rule.categories.keys().copied()).collect();
+    // It only says what kind of authorization there is.
+    categories.remove(&ProtectionCategory::DenialByDefault);
+    let protection = |category| HostProtection { category, extent: extent(category, rules) };
+    Some(categories.into_iter().map(protection).collect())
+}
+
+fn extent(category: ProtectionCategory, rules: &[&RuleProtections]) -> ProtectionExtent {
+    let mut covered = BTreeSet::new();
+    let mut open = BTreeSet::new();
+    for rule in rules {
+        let paths = rule.paths.iter().map(Option::as_deref);
+        match rule.categories.get(&category) {
+            Some(Strength::Unconditional) => covered.extend(paths),
+            Some(Strength::Conditional) => return ProtectionExtent::Part,
+            None => open.extend(paths),
+        }
+    }
+
+    if open.is_empty() {
+        return ProtectionExtent::Whole;
+    }
+    // A path may be protected on one listener, and open on another.
+    if covered.intersection(&open).any(Option::is_some) {
+        return ProtectionExtent::Part;
+    }
+    match (named_paths(&covered), named_paths(&open)) {
+        (Some(paths), _) => ProtectionExtent::Only(paths),
+        (None, Some(paths)) => ProtectionExtent::Except(paths),
+        (None, None) => ProtectionExtent::Part,
+    }
+}
+
+/// `None` unless there are few paths, and each can be named.
+fn named_paths(paths: &BTreeSet<Option<&str>>) -> Option<Vec<String>> {
+    if paths.len() > MAX_NAMED_PATHS {
+        return None;
+    }
+    paths.iter().map(|path| path.map(str::to_owned)).collect()
+}

@@ -1,0 +1,199 @@
+//! The rules that a listener has for one hostname, and what they do.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_model::{
+    AbortStatus, Action, CallMatch, FailureReason, Filter, HostPattern, L4Route, Listener, Match, Origin,
+    PathMatch, PathSource, Rule, RuleId,
+};
+
+use super::index::TrafficSource;
+use super::protections::RuleProtections;
+use crate::ingresses::is_passed_through;
+use crate::overview::{BackendShare, Overview, RuleAction, routes};
+
+/// A response that needs no backend.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LocalResponse {
+    /// Fault injection aborts every request of a rule with this status, as for maintenance.
+    Abort(u16),
+    /// A redirect to this host.
+    RedirectToHost(String),
+    /// A direct response or an error, with this status.
+    Status(u16),
+    /// A redirect to another path or port of the same host.
+    Redirect,
+    /// A redirect to the same URL with HTTPS.
+    RedirectToHttps,
+}
+
+/// A listener matches gRPC calls against its GRPCRoutes first, and then against its other routes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RuleTable {
+    Calls,
+    Main,
+}
+
+/// The rules of all routes that have one hostname on one listener.
+#[derive(Debug)]
+pub(super) struct RuleGroup {
+    /// As the routes have it, which may be broader than the listener's.
+    pub(super) hostname: HostPattern,
+    pub(super) routes: BTreeSet<Origin>,
+    /// Each of the routes alone, and with each of its backends.
+    pub(super) sources: BTreeSet<TrafficSource>,
+    pub(super) actions: Vec<RuleAction>,
+    pub(super) local_responses: BTreeSet<LocalResponse>,
+    /// One for each rule that leads to content.
+    pub(super) protections: Vec<RuleProtections>,
+    /// Whether no request falls through to a broader hostname.
+    pub(super) matches_everything: bool,
+}
+
+pub(super) fn groups(
+    listener: &Arc<Listener>,
+    overview: &Overview,
+) -> BTreeMap<(RuleTable, HostPattern), RuleGroup> {
+    let mut groups = BTreeMap::new();
+    let shadowed = portcullis_routing::shadowed(listener);
+    let shadowed: BTreeSet<(&RuleId, usize)> =
+        shadowed.iter().map(|one| (&one.rule.id, one.match_index)).collect();
+
+    for (table, routes) in [(RuleTable::Calls, &listener.grpc_routes), (RuleTable::Main, &listener.routes)] {
+        // The proxy adds routes of its own, as for ACME challenges.
+        for route in routes.iter().filter(|route| overview.route(&route.origin).is_some()) {
+            for hostname in route.hostnames.iter().filter(|hostname| hostname.intersects(&listener.hostname))
+            {
+                for rule in route.rules.iter().filter(|rule| !is_passed_through(rule)) {
+                    let group = groups.entry((table, hostname.clone()));
+                    group.or_insert_with(|| RuleGroup::new(hostname)).add_rule(listener, rule, &shadowed);
+                }
+            }
+        }
+    }
+
+    // Of the L4 routes for one hostname, only the oldest is used.
+    let mut l4_routes: Vec<&Arc<L4Route>> = listener.protocol.l4_routes().iter().collect();
+    l4_routes.sort_by(|one, other| one.seniority(other));
+    for route in l4_routes {
+        for hostname in route.hostnames.iter().filter(|hostname| hostname.intersects(&listener.hostname)) {
+            let group = groups.entry((RuleTable::Main, hostname.clone()));
+            group.or_insert_with(|| RuleGroup::with_l4_route(hostname, listener, route));
+        }
+    }
+    groups
+}
+
+impl RuleGroup {
+    fn new(hostname: &HostPattern) -> RuleGroup {
+        RuleGroup {
+            hostname: hostname.clone(),
+            routes: BTreeSet::new(),
+            sources: BTreeSet::new(),
+            actions: Vec::new(),
+            local_responses: BTreeSet::new(),
+            protections: Vec::new(),
+            matches_everything: false,
+        }
+    }
+
+    fn with_l4_route(hostname: &HostPattern, listener: &Listener, route: &L4Route) -> RuleGroup {
+        let mut group = RuleGroup::new(hostname);
+        group.add_route(&route.origin);
+        group.add_action(&route.origin, routes::forward_to(&route.backends));
+        group.protections.push(RuleProtections::for_connections(listener, route));
+        group.matches_everything = true;
+        group
+    }
+
+    fn add_route(&mut self, route: &Origin) {
+        self.routes.insert(route.clone());
+        self.sources.insert(TrafficSource { route: route.clone(), backend: None });
+    }
+
+    fn add_action(&mut self, route: &Origin, action: RuleAction) {
+        if let RuleAction::Forward(shares) = &action {
+            for share in shares {
+                self.sources
+                    .insert(TrafficSource { route: route.clone(), backend: Some(share.backend.clone()) });
+            }
+        }
+        self.actions.push(action);
+    }
+
+    fn add_rule(&mut self, listener: &Listener, rule: &Rule, shadowed: &BTreeSet<(&RuleId, usize)>) {
+        self.add_route(&rule.id.route);
+        let is_not_found =
+            matches!(&rule.action, Action::Fail(failure) if failure.reason == FailureReason::NoRule);
+        self.matches_everything |= is_not_found || rule.matches.iter().any(matches_everything);
+        if is_not_found || rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied) {
+            return;
+        }
+
+        // The rules of an Ingress for several hosts may share an ID, so a finding about one says nothing about another.
+        let is_reached = |index: usize| rule.proxying().is_some() || !shadowed.contains(&(&rule.id, index));
+        let reached = rule.matches.iter().enumerate().filter(|(index, _)| is_reached(*index));
+        let reached: Vec<&Match> = reached.map(|(_, matched)| matched).collect();
+        if reached.is_empty() {
+            return;
+        }
+
+        self.add_action(&rule.id.route, routes::action(rule));
+        self.local_responses.extend(local_response(rule));
+        if matches!(rule.action, Action::Forward(_) | Action::Respond(_)) && !rule.denies_every_request() {
+            self.protections.push(RuleProtections::for_requests(listener, rule, &reached));
+        }
+    }
+
+    /// The references that have a weight.
+    pub(super) fn backends(&self) -> impl Iterator<Item = &BackendShare> {
+        let shares = self.actions.iter().flat_map(|action| match action {
+            RuleAction::Forward(shares) => shares.as_slice(),
+            RuleAction::Redirect { .. } | RuleAction::Respond { .. } | RuleAction::Fail { .. } => &[],
+        });
+        shares.filter(|share| share.weight > 0)
+    }
+}
+
+fn matches_everything(matched: &Match) -> bool {
+    let has_any_path = match &matched.path {
+        PathMatch::Prefix(prefix) => prefix.is_empty(),
+        PathMatch::Call(call) => *call == CallMatch::default(),
+        PathMatch::Exact(_) | PathMatch::Regex(_) => false,
+    };
+    has_any_path && !has_further_conditions(matched)
+}
+
+pub(super) fn has_further_conditions(matched: &Match) -> bool {
+    matched.method.is_some()
+        || !matched.headers.is_empty()
+        || !matched.query.is_empty()
+        || !matched.cookies.is_empty()
+}
+
+fn local_response(rule: &Rule) -> Option<LocalResponse> {
+    let response = match &rule.action {
+        Action::Forward(_) => LocalResponse::Abort(rule.filters.iter().find_map(certain_abort)?),
+        Action::Respond(response) => LocalResponse::Status(response.status.unwrap_or(200)),
+        Action::Fail(failure) => LocalResponse::Status(failure.status),
+        Action::Redirect(redirect) => match &redirect.hostname {
+            Some(hostname) => LocalResponse::RedirectToHost(hostname.as_str().to_owned()),
+            None if redirect.path.is_none() && redirect.scheme.as_deref() == Some("https") => {
+                LocalResponse::RedirectToHttps
+            }
+            None => LocalResponse::Redirect,
+        },
+    };
+    Some(response)
+}
+
+/// The HTTP status with which a filter aborts every request.
+fn certain_abort(filter: &Filter) -> Option<u16> {
+    let Filter::Fault(fault) = filter else { return None };
+    let abort = fault.abort?;
+    match abort.status {
+        AbortStatus::Http(status) if abort.share.percent() >= 100.0 => Some(status),
+        AbortStatus::Http(_) | AbortStatus::Grpc(_) => None,
+    }
+}
