@@ -5,8 +5,6 @@ const REFRESH_INTERVAL_MS = 5000;
 const CHART_INTERVAL_MS = 1000;
 /** The least time that a chart's width stands for. It grows with the samples. */
 const MIN_CHART_SECONDS = 10;
-/** How long a latency stays the current one. */
-const LATENCY_SECONDS = 6;
 const MAX_TAP_ROWS = 200;
 /** The tap draws at most this often, however many requests arrive. */
 const TAP_DRAW_INTERVAL_MS = 200;
@@ -17,6 +15,7 @@ const MIN_WAIT_MS = 1000;
 
 /** @typedef {"rate" | "rejections" | "errors" | "latency"} Series */
 /** @typedef {{time: number} & Record<Series | "p50" | "p99", number | null>} Sample `latency` is the 95th percentile. */
+/** @typedef {{samples: Sample[], period: Sample | null}} Chart `period` is all samples together, and its `time` their length. */
 /**
  * @typedef {object} TappedRequest
  * @property {"request"} type
@@ -152,30 +151,30 @@ const line = (runs) => runs.map((points) => `M${points.join("L")}h0`).join("");
 
 /**
  * Draws a series from 0 to its peak. Latency also has the percentiles below and above it.
+ * The headline figure is that of the whole period, since the last second may happen to have no failure.
  * @param {HTMLElement} figure
  * @param {Sample[]} samples
+ * @param {Sample} period
  * @param {number} seconds The time that the width stands for.
  */
-function drawChart(figure, samples, seconds) {
+function drawChart(figure, samples, period, seconds) {
   const series = /** @type {Series} */ (figure.dataset.series);
   const latest = samples[samples.length - 1];
-  // Envoy updates its durations only every five seconds.
-  const timed = samples.filter(({ time, latency }) => latency !== null && latest.time - time <= LATENCY_SECONDS);
-  const last = series === "latency" ? (timed.at(-1) ?? latest) : latest;
   const peak = Math.max(...samples.map((sample) => sample[series === "latency" ? "p99" : series] ?? 0));
   const runs = plot(samples, series, seconds, peak);
   /** @param {number | null} value */
   const text = (value) => (value === null ? "–" : UNITS[series](value));
   find(".line", figure).setAttribute("d", line(runs));
   find(".area", figure).setAttribute("d", runs.map((points) => `M${points[0][0]},100L${points.join("L")}V100z`).join(""));
-  find(".value", figure).textContent = text(last[series]);
+  find(".value", figure).textContent = text(period[series]);
   if (series !== "latency") {
+    find(".now", figure).textContent = peak > 0 ? `now ${text(latest[series])}` : "";
     find(".peak", figure).textContent = peak > 0 ? `peak ${text(peak)}` : "";
     return;
   }
   for (const other of /** @type {const} */ (["p50", "p99"])) {
     find(`path.${other}`, figure).setAttribute("d", line(plot(samples, other, seconds, peak)));
-    find(`span.${other}`, figure).textContent = `${other} ${text(last[other])}`;
+    find(`span.${other}`, figure).textContent = `${other} ${text(period[other])}`;
   }
 }
 
@@ -184,15 +183,15 @@ const get = (url) => fetch(url, { signal: AbortSignal.timeout(2 * REFRESH_INTERV
 
 /** @param {HTMLElement} charts */
 async function updateCharts(charts) {
-  /** @type {Sample[]} */
-  const samples = await (await get(charts.dataset.source ?? "")).json();
+  /** @type {Chart} */
+  const { samples, period } = await (await get(charts.dataset.source ?? "")).json();
   /** @type {number[]} */
   const changeAges = await (await get("/ui/changes.json")).json();
-  if (samples.length === 0) return;
+  if (!period) return;
   const seconds = Math.max(MIN_CHART_SECONDS, samples[samples.length - 1].time - samples[0].time);
-  const isIdle = samples.every((sample) => sample.rate === 0);
-  find("#chart-span").textContent = `${isIdle ? "no requests in the " : ""}last ${Math.round(seconds)} s`;
-  charts.querySelectorAll("figure").forEach((figure) => drawChart(figure, samples, seconds));
+  const isIdle = period.rate === 0;
+  find("#chart-span").textContent = `${isIdle ? "no requests in the " : ""}last ${Math.ceil(period.time)} s`;
+  charts.querySelectorAll("figure").forEach((figure) => drawChart(figure, samples, period, seconds));
   const marks = changeAges.filter((age) => age <= seconds).map((age) => `M${100 - (100 * age) / seconds},0V100`);
   charts.querySelectorAll("path.changes").forEach((path) => path.setAttribute("d", marks.join("")));
 }

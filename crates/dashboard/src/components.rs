@@ -257,7 +257,7 @@ impl TrafficCharts {
         let has_overflow =
             route.is_some() && context.traffic.as_ref().is_some_and(|traffic| traffic.has_overflow);
         TrafficCharts {
-            source: link("/ui/traffic.json", [("id", id.as_str())]),
+            source: link("/ui/chart.json", [("id", id.as_str())]),
             unavailable,
             has_overflow,
             last_change: last_change

@@ -55,6 +55,16 @@ pub(crate) fn longest_wait(open: OpenRequests) -> Option<u64> {
     Some(open.longest_wait.as_secs()).filter(|seconds| *seconds > 0)
 }
 
+/// A part of some requests that is not empty. Only all of them read as 100%, and a few never as 0%.
+pub(crate) fn percentage(part: u64, requests: u64) -> String {
+    let percent = 100.0 * part as f64 / requests.max(part) as f64;
+    match percent {
+        ..0.1 => "< 0.1%".to_owned(),
+        _ if part < requests => format!("{}%", rounded(percent, 2).min(99.0)),
+        _ => "100%".to_owned(),
+    }
+}
+
 /// To this many significant digits, but to no more decimals than the number 1 would get.
 fn rounded(value: f64, digits: i32) -> f64 {
     let scale = 10_f64.powi((digits - 1 - value.max(1.0).log10() as i32).max(0));
@@ -106,6 +116,12 @@ pub(crate) fn protection_kinds(ProtectionSummary { kinds, rules, .. }: &Protecti
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_percentage_is_rounded_to_neither_none_nor_all() {
+        let shown = [1, 250, 33_333, 99_999, 100_000].map(|part| percentage(part, 100_000));
+        assert_eq!(shown, ["< 0.1%", "0.3%", "33%", "99%", "100%"]);
+    }
 
     #[test]
     fn a_percentile_shows_no_more_than_is_known() {

@@ -37,7 +37,7 @@ use pages::changes::Comparisons;
 use parameters::Parameters;
 use recent::{RecentTraffic, Subject};
 use response::Response;
-use traffic::{CurrentTraffic, TrafficHistory};
+use traffic::{Chart, CurrentTraffic, TrafficHistory};
 
 const STYLE_SHEET: &str = include_str!("../assets/dashboard.css");
 const SCRIPT: &str = include_str!("../assets/dashboard.js");
@@ -100,7 +100,8 @@ impl Dashboard {
             "/ui/dashboard.css" => response::text(StatusCode::OK, response::CSS, STYLE_SHEET),
             "/ui/dashboard.js" => response::text(StatusCode::OK, response::JAVASCRIPT, SCRIPT),
             "/ui/icon.svg" => response::text(StatusCode::OK, response::SVG, ICON),
-            "/ui/traffic.json" => self.chart_data(&parameters),
+            "/ui/traffic.json" => self.with_chart(&parameters, |chart| response::json(&chart.samples)),
+            "/ui/chart.json" => self.with_chart(&parameters, response::json),
             "/ui/changes.json" => response::json(&self.change_ages()),
             AcmeReport::PATH => self.with_overview(|overview| response::json(&overview.acme_report())),
             PortsReport::PATH => self.with_overview(|overview| response::json(&overview.ports_report())),
@@ -131,10 +132,12 @@ impl Dashboard {
         let report = self.source.read_traffic();
         let Some(overview) = observer.overview() else { return pages::message::loading() };
         let latest = self.source.recent().latest();
+        let period = self.source.recent().period();
         let context = PageContext {
             overview: &overview,
             traffic: report.as_ref().map(CurrentTraffic::new),
             latest,
+            period,
             has_tap: observer.has_tap(),
             changes: &observer.changes(),
             comparisons: &self.comparisons,
@@ -143,8 +146,8 @@ impl Dashboard {
         pages::render(path, &context)
     }
 
-    /// Samples the traffic of the route `id`, or of all routes, and returns its recent samples.
-    fn chart_data(&self, parameters: &Parameters) -> Response {
+    /// Samples the traffic of the route `id`, or of all routes, and responds with its chart.
+    fn with_chart(&self, parameters: &Parameters, respond: impl FnOnce(&Chart) -> Response) -> Response {
         let Some(report) = self.source.read_traffic() else {
             return response::text(
                 StatusCode::NOT_FOUND,
@@ -155,9 +158,9 @@ impl Dashboard {
         let route = parameters.object("id");
         let subject = route.clone().map_or(Subject::All, Subject::Route);
         let now = Instant::now();
-        let earlier = || self.source.recent().samples(&subject, now);
+        let earlier = |report: &TrafficReport| self.source.recent().steps(&subject, report, now);
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
-        response::json(&history.sample(route, report, now, earlier))
+        respond(&history.sample(route, report, now, earlier))
     }
 
     /// How long ago each change within a chart's window was, in seconds.

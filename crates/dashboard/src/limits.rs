@@ -4,6 +4,8 @@ use std::time::Duration;
 
 /// The rows of a paged list.
 pub(crate) const PAGE_ROWS: usize = 50;
+/// The hosts on the first page. They are few, so that the problems and the charts below them stay near.
+pub(crate) const PAGE_HOSTS: usize = 15;
 /// The names in a table cell, such as the routes of a backend. The rest are counted.
 pub(crate) const CELL_ITEMS: usize = 3;
 /// The endpoints that are listed for one backend, the least healthy first.

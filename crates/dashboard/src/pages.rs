@@ -5,6 +5,7 @@ mod certificates;
 pub(crate) mod changes;
 pub(crate) mod explain;
 mod gateway;
+mod hosts;
 mod map;
 pub(crate) mod message;
 mod overview;
@@ -25,15 +26,16 @@ use crate::components::HealthBadge;
 use crate::figures::TrafficCells;
 use crate::format::count;
 use crate::parameters::Parameters;
-use crate::recent::{Interval, Subject};
+use crate::recent::{Interval, Period, Subject};
 use crate::response::Response;
 use crate::traffic::{CurrentTraffic, RequestCounts};
 
 /// The navigation: each section's name and path.
-const SECTIONS: [(&str, &str); 9] = [
+const SECTIONS: [(&str, &str); 10] = [
     ("Overview", "/ui/"),
     ("Problems", "/ui/problems"),
     ("Changes", "/ui/changes"),
+    ("Map", "/ui/map"),
     ("Routes", "/ui/routes"),
     ("Backends", "/ui/backends"),
     ("Policies", "/ui/policies"),
@@ -48,6 +50,7 @@ pub(crate) struct PageContext<'a> {
     /// `None` if this process has no traffic figures.
     pub(crate) traffic: Option<CurrentTraffic>,
     pub(crate) latest: Arc<Interval>,
+    pub(crate) period: Period,
     pub(crate) has_tap: bool,
     /// The newest first.
     pub(crate) changes: &'a [Arc<ConfigurationChange>],
@@ -60,6 +63,7 @@ pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
         "/ui/" => overview::render(context),
         "/ui/problems" => problems::render(context),
         "/ui/changes" => changes::render(context),
+        "/ui/map" => map::render(context),
         "/ui/gateway" => gateway::render(context),
         "/ui/routes" => routes::render(context),
         "/ui/route" => route::render(context),

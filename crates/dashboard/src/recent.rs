@@ -1,7 +1,7 @@
 //! The traffic of the last minutes, by route and backend: the current figures of table rows, and the start of a chart.
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use portcullis_model::Origin;
 use portcullis_telemetry::{SeriesKey, TrafficReport};
 
 use crate::limits::{CHART_WINDOW, MIN_ROW_INTERVAL, REMEMBERED_SUBJECTS};
-use crate::traffic::{Finished, Sample};
+use crate::traffic::{ChartStep, Finished, Sample};
 
 /// What traffic is summed for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -28,6 +28,43 @@ impl Subject {
     }
 }
 
+/// The finished requests of a route to one backend.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RouteCounts {
+    pub(crate) requests: u64,
+    /// Those with a 4xx status.
+    pub(crate) rejections: u64,
+    pub(crate) errors: u64,
+}
+
+impl RouteCounts {
+    pub(crate) fn add(&mut self, other: RouteCounts) {
+        self.requests = self.requests.saturating_add(other.requests);
+        self.rejections = self.rejections.saturating_add(other.rejections);
+        self.errors = self.errors.saturating_add(other.errors);
+    }
+}
+
+/// The key `None` has the requests that did not get as far as a backend.
+type CountsByBackend = BTreeMap<Option<BackendId>, RouteCounts>;
+
+/// The intervals that a chart covers.
+pub(crate) struct Period(Vec<Arc<Interval>>);
+
+impl Period {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn route(&self, route: &Origin) -> CountsByBackend {
+        let mut sums = CountsByBackend::new();
+        for (backend, counts) in self.0.iter().filter_map(|interval| interval.routes.get(route)).flatten() {
+            sums.entry(backend.clone()).or_default().add(*counts);
+        }
+        sums
+    }
+}
+
 /// The traffic between two readings, for the subjects that had any.
 #[derive(Default)]
 pub(crate) struct Interval {
@@ -35,13 +72,19 @@ pub(crate) struct Interval {
     added: HashMap<Subject, Finished>,
     /// Whether all but the busiest subjects have been dropped.
     is_truncated: bool,
+    /// Never truncated, since it has no histograms.
+    routes: Arc<HashMap<Origin, CountsByBackend>>,
 }
 
 impl Interval {
     /// `None` if that is not known.
     pub(crate) fn sample(&self, subject: &Subject, time: f64) -> Option<Sample> {
+        Some(Sample::new(time, &self.finished(subject)?, self.length))
+    }
+
+    fn finished(&self, subject: &Subject) -> Option<Finished> {
         let idle = (!self.is_truncated && !self.length.is_zero()).then(Finished::default);
-        self.added.get(subject).or(idle.as_ref()).map(|added| Sample::new(time, added, self.length))
+        self.added.get(subject).cloned().or(idle)
     }
 
     fn truncated(&self) -> Interval {
@@ -51,7 +94,12 @@ impl Interval {
             .into_iter()
             .take(REMEMBERED_SUBJECTS)
             .map(|(subject, totals)| (subject.clone(), totals.clone()));
-        Interval { length: self.length, added: added.collect(), is_truncated: true }
+        Interval {
+            length: self.length,
+            added: added.collect(),
+            is_truncated: true,
+            routes: Arc::clone(&self.routes),
+        }
     }
 }
 
@@ -69,8 +117,10 @@ impl RecentTraffic {
             return;
         }
         if let Some((time, earlier)) = &self.last_reading {
-            let added = by_subject(&report.since(earlier));
-            let interval = Interval { length: now.duration_since(*time), added, is_truncated: false };
+            let difference = report.since(earlier);
+            let added = by_subject(&difference);
+            let routes = Arc::new(by_route(&difference));
+            let interval = Interval { length: now.duration_since(*time), added, routes, is_truncated: false };
             if let Some((_, previous)) =
                 self.intervals.back_mut().filter(|(_, it)| it.added.len() > REMEMBERED_SUBJECTS)
             {
@@ -86,13 +136,51 @@ impl RecentTraffic {
         self.intervals.back().map(|(_, interval)| Arc::clone(interval)).unwrap_or_default()
     }
 
-    /// The samples of a subject, with times relative to `now`.
-    pub(crate) fn samples(&self, subject: &Subject, now: Instant) -> VecDeque<Sample> {
-        self.intervals
-            .iter()
-            .filter_map(|(end, interval)| interval.sample(subject, -now.duration_since(*end).as_secs_f64()))
-            .collect()
+    pub(crate) fn period(&self) -> Period {
+        Period(self.intervals.iter().map(|(_, interval)| Arc::clone(interval)).collect())
     }
+
+    /// The steps of a subject up to `reading`, which was taken `now` and has only the subject's series. Times are relative to `now`.
+    pub(crate) fn steps(
+        &self,
+        subject: &Subject,
+        reading: &TrafficReport,
+        now: Instant,
+    ) -> VecDeque<ChartStep> {
+        let mut steps = VecDeque::new();
+        for (end, interval) in &self.intervals {
+            if let Some(finished) = interval.finished(subject) {
+                let time = -now.duration_since(*end).as_secs_f64();
+                steps.push_back(ChartStep { time, length: interval.length, finished });
+            }
+        }
+
+        // The time since the last interval may be too short to have a meaningful rate, so it extends that interval.
+        let Some((read_at, earlier)) = &self.last_reading else { return steps };
+        let mut last = steps.pop_back().unwrap_or_default();
+        last.time = 0.0;
+        last.length += now.duration_since(*read_at);
+        last.finished.merge(&Finished::of(&reading.since(earlier)));
+        if !last.length.is_zero() {
+            steps.push_back(last);
+        }
+        steps
+    }
+}
+
+fn by_route(added: &TrafficReport) -> HashMap<Origin, CountsByBackend> {
+    let mut routes: HashMap<Origin, CountsByBackend> = HashMap::new();
+    for series in added.series.iter().filter(|series| series.totals.requests() > 0) {
+        let Some(route) = series.key.route.clone() else { continue };
+        let backend = series.key.backend.clone().map(|(object, port)| BackendId { object, port });
+        let counts = RouteCounts {
+            requests: series.totals.requests(),
+            rejections: series.totals.responses[4],
+            errors: series.failed_requests(),
+        };
+        routes.entry(route).or_default().entry(backend).or_default().add(counts);
+    }
+    routes
 }
 
 fn by_subject(added: &TrafficReport) -> HashMap<Subject, Finished> {
@@ -138,11 +226,25 @@ mod tests {
             recent.record(&entries(count, factor), at(seconds));
         }
         let rates = |name| -> Vec<_> {
-            recent.samples(&Subject::Route(route(name)), at(20)).iter().map(|it| (it.time, it.rate)).collect()
+            let steps = recent.steps(&Subject::Route(route(name)), &entries(count, 30), at(20));
+            steps.iter().map(|it| (it.time, Sample::new(it.time, &it.finished, it.length).rate)).collect()
         };
         assert_eq!(rates(300), [(-10.0, 300.0), (0.0, 600.0)]);
         assert_eq!((rates(1), rates(0)), (vec![(0.0, 2.0)], vec![(0.0, 0.0)]));
+        assert_eq!(recent.period().route(&route(1))[&None].requests, 30);
         recent.record(&entries(count, 30), at(140));
         assert_eq!(recent.intervals.len(), 2);
+    }
+
+    #[test]
+    fn a_new_chart_has_the_requests_since_the_last_interval() {
+        let (mut recent, start) = (RecentTraffic::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        recent.record(&entries(2, 0), at(0));
+        recent.record(&entries(2, 5), at(5));
+        let steps = recent.steps(&Subject::All, &entries(2, 17), at(7));
+        let steps: Vec<_> =
+            steps.iter().map(|it| (it.time, it.length.as_secs(), it.finished.totals.requests())).collect();
+        assert_eq!(steps, [(0.0, 7, 17)]);
     }
 }

@@ -71,6 +71,44 @@ impl Finished {
         self.totals.add(&series.totals);
         self.failed = self.failed.saturating_add(series.failed_requests());
     }
+
+    pub(crate) fn merge(&mut self, other: &Finished) {
+        self.totals.add(&other.totals);
+        self.failed = self.failed.saturating_add(other.failed);
+    }
+}
+
+/// What a sample is made from. Percentiles cannot be summed, so a chart keeps these for its whole period.
+#[derive(Clone, Default)]
+pub(crate) struct ChartStep {
+    /// As in [`Sample`].
+    pub(crate) time: f64,
+    pub(crate) length: Duration,
+    pub(crate) finished: Finished,
+}
+
+/// What the script draws.
+#[derive(Debug, Serialize)]
+pub(crate) struct Chart {
+    /// Oldest first.
+    pub(crate) samples: Vec<Sample>,
+    /// The traffic of all samples together. Its `time` is the length of the period. `None` without samples.
+    period: Option<Sample>,
+}
+
+impl Chart {
+    fn new(steps: &VecDeque<ChartStep>) -> Chart {
+        let mut all = Finished::default();
+        let mut length = Duration::ZERO;
+        for step in steps {
+            all.merge(&step.finished);
+            length += step.length;
+        }
+        Chart {
+            samples: steps.iter().map(|step| Sample::new(step.time, &step.finished, step.length)).collect(),
+            period: (!length.is_zero()).then(|| Sample::new(length.as_secs_f64(), &all, length)),
+        }
+    }
 }
 
 /// The traffic between two readings. An interval without requests has no error share and no latency.
@@ -122,26 +160,23 @@ struct SampleSeries {
     started_at: Instant,
     read_at: Instant,
     reading: TrafficReport,
-    samples: VecDeque<Sample>,
+    steps: VecDeque<ChartStep>,
 }
 
 impl TrafficHistory {
-    /// Records a reading, and returns the samples so far, oldest first. A new chart starts with the `earlier` ones.
+    /// Records a reading, and returns the chart so far. A new chart starts with the steps that came `earlier` than the reading.
     pub(crate) fn sample(
         &mut self,
         route: Option<Origin>,
-        mut reading: TrafficReport,
+        reading: TrafficReport,
         now: Instant,
-        earlier: impl FnOnce() -> VecDeque<Sample>,
-    ) -> Vec<Sample> {
-        if route.is_some() {
-            let series = reading.series.extract_if(.., |series| series.key.route == route).collect();
-            reading = TrafficReport { series, ..TrafficReport::default() };
-        }
+        earlier: impl FnOnce(&TrafficReport) -> VecDeque<ChartStep>,
+    ) -> Chart {
+        let reading = narrowed(reading, route.as_ref());
         self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
         if let Some(series) = self.0.get_mut(&route) {
             series.record(reading, now);
-            return series.samples.iter().copied().collect();
+            return Chart::new(&series.steps);
         }
         if self.0.len() >= MAX_CHARTED_ROUTES
             && let Some((stalest, _)) = self.0.iter().min_by_key(|(_, series)| series.read_at)
@@ -149,11 +184,20 @@ impl TrafficHistory {
             let stalest = stalest.clone();
             self.0.remove(&stalest);
         }
-        let samples = earlier();
-        self.0
-            .insert(route, SampleSeries { started_at: now, read_at: now, reading, samples: samples.clone() });
-        samples.into()
+        let steps = earlier(&reading);
+        let chart = Chart::new(&steps);
+        self.0.insert(route, SampleSeries { started_at: now, read_at: now, reading, steps });
+        chart
     }
+}
+
+/// Only the series of a route, if there is one.
+fn narrowed(mut reading: TrafficReport, route: Option<&Origin>) -> TrafficReport {
+    if route.is_none() {
+        return reading;
+    }
+    let series = reading.series.extract_if(.., |series| series.key.route.as_ref() == route).collect();
+    TrafficReport { series, ..TrafficReport::default() }
 }
 
 impl SampleSeries {
@@ -163,8 +207,9 @@ impl SampleSeries {
             return;
         }
         let time = now.duration_since(self.started_at).as_secs_f64();
-        self.samples.push_back(Sample::new(time, &Finished::of(&reading.since(&self.reading)), interval));
-        self.samples.retain(|sample| time - sample.time <= CHART_WINDOW.as_secs_f64());
+        let finished = Finished::of(&reading.since(&self.reading));
+        self.steps.push_back(ChartStep { time, length: interval, finished });
+        self.steps.retain(|step| time - step.time <= CHART_WINDOW.as_secs_f64());
         self.reading = reading;
         self.read_at = now;
     }
@@ -202,7 +247,7 @@ mod tests {
     fn a_sample_is_the_difference_between_readings_and_a_gap_starts_again() {
         let (mut history, start) = (TrafficHistory::default(), Instant::now());
         let mut read = |millis, totals| {
-            history.sample(None, totals, start + Duration::from_millis(millis), VecDeque::new)
+            history.sample(None, totals, start + Duration::from_millis(millis), |_| VecDeque::new()).samples
         };
         let (p50, p95, p99) = (None, None, None);
         let busy = Sample { time: 2.0, rate: 20.0, rejections: Some(0.0), errors: Some(25.0), p50, p95, p99 };
@@ -212,6 +257,20 @@ mod tests {
         assert_eq!(read(2_100, totals(130, 10)), [busy], "a second browser adds no sample");
         assert_eq!(read(3_000, totals(130, 10)), [busy, idle]);
         assert_eq!(read(60_000, totals(900, 10)), []);
+    }
+
+    #[test]
+    fn the_period_weighs_each_sample_by_its_requests() {
+        let (mut history, start) = (TrafficHistory::default(), Instant::now());
+        let mut read = |seconds, totals| {
+            let chart =
+                history.sample(None, totals, start + Duration::from_secs(seconds), |_| VecDeque::new());
+            chart.period.map(|period| (period.time, period.rate, period.errors))
+        };
+        assert_eq!(read(0, totals(0, 0)), None);
+        assert_eq!(read(1, totals(0, 10)), Some((1.0, 10.0, Some(100.0))));
+        assert_eq!(read(4, totals(30, 10)), Some((4.0, 10.0, Some(25.0))));
+        assert_eq!(read(10, totals(30, 10)), Some((10.0, 4.0, Some(25.0))));
     }
 
     #[test]
@@ -227,14 +286,15 @@ mod tests {
     fn the_history_is_bounded() {
         let (mut history, start) = (TrafficHistory::default(), Instant::now());
         for second in 0..200 {
-            let samples =
-                history.sample(None, totals(0, 0), start + Duration::from_secs(second), VecDeque::new);
+            let samples = history
+                .sample(None, totals(0, 0), start + Duration::from_secs(second), |_| VecDeque::new())
+                .samples;
             assert_eq!(samples.len() as u64, second.min(121));
         }
         for index in 0..100 {
             let route =
                 Origin { kind: "HTTPRoute".into(), namespace: "a".into(), name: index.to_string().into() };
-            history.sample(Some(route), totals(0, 0), start + Duration::from_secs(200), VecDeque::new);
+            history.sample(Some(route), totals(0, 0), start + Duration::from_secs(200), |_| VecDeque::new());
         }
         assert_eq!(history.0.len(), MAX_CHARTED_ROUTES);
     }

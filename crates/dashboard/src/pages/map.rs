@@ -7,24 +7,34 @@ use std::collections::HashMap;
 
 use askama::Template;
 use askama::filters::HtmlSafe;
+use http::StatusCode;
 use portcullis_inspect::overview::{
     BackendShare, GatewaySummary, Health, ListenerSummary, Overview, RouteSummary, RuleAction,
 };
 use portcullis_model::ListenerId;
 
-use super::PageContext;
 use super::gateway::protocol_and_port;
 use super::route::{action_text, backend_health, backend_shares};
+use super::{Layout, PageContext};
 use crate::components::{HealthBadge, NameLink, readiness};
 use crate::figures::{longest_wait, protection_kinds};
-use crate::format::{count, counter};
+use crate::format::{count, counter, plural};
 use crate::limits::{CELL_ITEMS, MAP_GATEWAYS, MAP_LISTENERS, MAP_ROUTES};
 use crate::paging::{Pager, paginate};
+use crate::response::{self, Response};
 use crate::traffic::RequestCounts;
 
 #[derive(Template)]
+#[template(path = "map.html")]
+struct MapPage {
+    layout: Layout,
+    total: String,
+    map: GatewayMap,
+}
+
+#[derive(Template)]
 #[template(path = "components/map.html")]
-pub(super) struct GatewayMap {
+struct GatewayMap {
     gateways: Vec<MapNode>,
     pager: Pager,
 }
@@ -44,8 +54,17 @@ impl HtmlSafe for MapNode {}
 
 type RoutesByListener<'a> = HashMap<&'a ListenerId, Vec<&'a RouteSummary>>;
 
+pub(super) fn render(context: &PageContext<'_>) -> Response {
+    let page = MapPage {
+        layout: context.layout("Map"),
+        total: plural(context.overview.gateways.len(), "Gateway"),
+        map: GatewayMap::new(context),
+    };
+    response::html(StatusCode::OK, &page)
+}
+
 impl GatewayMap {
-    pub(super) fn new(context: &PageContext<'_>) -> GatewayMap {
+    fn new(context: &PageContext<'_>) -> GatewayMap {
         let overview = context.overview;
         let mut routes = RoutesByListener::new();
         for route in overview.routes.iter() {

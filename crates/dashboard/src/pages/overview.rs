@@ -1,13 +1,15 @@
-//! The first page: what is wrong, the traffic, and the map.
+//! The first page: the hosts, what is wrong, and the traffic.
 
 use askama::Template;
 use http::StatusCode;
 use portcullis_inspect::overview::Health;
+use portcullis_inspect::overview::hosts::HostSummary;
 
-use super::map::GatewayMap;
+use super::hosts::HostTable;
 use super::{Layout, PageContext};
 use crate::components::{HealthBadge, ProblemList, TrafficCharts};
 use crate::format::{count, plural};
+use crate::limits::PAGE_HOSTS;
 use crate::response::{self, Response};
 
 #[derive(Template)]
@@ -17,10 +19,12 @@ struct OverviewPage<'a> {
     badge: HealthBadge,
     headline: String,
     has_live_health: bool,
-    tallies: [HealthTally; 4],
+    tallies: [HealthTally; 5],
+    search: &'a str,
+    has_search: bool,
+    hosts: HostTable<'a>,
     problems: ProblemList<'a>,
     charts: TrafficCharts,
-    map: GatewayMap,
 }
 
 /// How many objects of a kind there are, and how many of them are not healthy.
@@ -45,6 +49,9 @@ impl HealthTally {
 pub(super) fn render(context: &PageContext<'_>) -> Response {
     let overview = context.overview;
     let has_unread_proxies = overview.traffic_coverage().is_some_and(|coverage| !coverage.unread.is_empty());
+    let hosts = overview.hosts();
+    let search = context.parameters.get("q");
+
     let page = OverviewPage {
         layout: context.layout("Overview"),
         badge: HealthBadge::icon(overview.problems.first().map_or(Health::Healthy, |worst| worst.health)),
@@ -55,9 +62,10 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         },
         has_live_health: overview.has_live_health,
         tallies: [
+            HealthTally::new("host", "/ui/", hosts.iter().map(HostSummary::health)),
             HealthTally::new(
                 "Gateway",
-                "#map",
+                "/ui/map",
                 overview.gateways.iter().map(|one| overview.health(&one.object)),
             ),
             HealthTally::new(
@@ -76,9 +84,11 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
                 overview.certificates.iter().map(|one| one.health),
             ),
         ],
+        search,
+        has_search: hosts.len() > PAGE_HOSTS || !search.is_empty(),
+        hosts: HostTable::new(context, hosts),
         problems: ProblemList::grouped(context, overview.problems.iter().collect()),
         charts: TrafficCharts::new(context, None),
-        map: GatewayMap::new(context),
     };
     response::html(StatusCode::OK, &page)
 }

@@ -1,11 +1,14 @@
 //! The table of routes.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use askama::Template;
 use http::StatusCode;
-use portcullis_inspect::overview::RouteSummary;
+use portcullis_inspect::overview::{Overview, RouteSummary};
+use portcullis_model::Origin;
 
+use super::hosts::host_id;
 use super::route::{backend_health, backend_shares};
 use super::{Layout, PageContext};
 use crate::components::{HealthBadge, NameLink, is_http_route};
@@ -26,6 +29,7 @@ struct RoutesPage<'a> {
     layout: Layout,
     search: &'a str,
     listener: &'a str,
+    host: &'a str,
     /// The value, the label, and whether it is selected.
     orders: Vec<(&'static str, &'static str, bool)>,
     has_traffic: bool,
@@ -51,10 +55,13 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
     let is_attached = |route: &RouteSummary| {
         listener.is_empty() || route.listeners.iter().any(|id| id.to_string() == listener)
     };
+    let host = parameters.get("host");
+    let of_host = (!host.is_empty()).then(|| routes_of_host(context.overview, host));
     let mut routes: Vec<_> = context
         .overview
         .routes
         .iter()
+        .filter(|route| of_host.as_ref().is_none_or(|routes| routes.contains(&route.object)))
         .filter(|route| is_attached(route) && search.matches(|| texts(route)))
         .collect();
     match order {
@@ -71,6 +78,7 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         layout: context.layout("Routes"),
         search: parameters.get("q"),
         listener,
+        host,
         orders: orders.map(|(value, label)| (value, label, value == order)).collect(),
         has_traffic,
         total,
@@ -78,6 +86,12 @@ pub(super) fn render(context: &PageContext<'_>) -> Response {
         pager,
     };
     response::html(StatusCode::OK, &page)
+}
+
+fn routes_of_host<'o>(overview: &'o Overview, id: &str) -> BTreeSet<&'o Origin> {
+    let hosts = overview.hosts();
+    let Some(host) = hosts.iter().find(|host| host_id(host.name) == id) else { return BTreeSet::new() };
+    host.routes().into_iter().chain(host.unserved_routes()).collect()
 }
 
 fn texts(route: &RouteSummary) -> Vec<String> {

@@ -6,12 +6,12 @@
 
 use std::net::TcpStream;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, thread};
 
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::{Browser, Portcullis, TestCa, echo, manifests, ports, program};
-use portcullis_testkit::wait_within;
+use portcullis_testkit::{CertificateBuilder, wait_within};
 use rustls::{ClientConnection, StreamOwned};
 
 /// Relative to the repository, because the picture shows it.
@@ -20,12 +20,18 @@ const PICTURE: &str = "docs/dashboard.png";
 /// Whether the charts have 30 samples.
 const CHARTS_ARE_FULL: &str = "document.querySelector('.line').getAttribute('d').split('L').length >= 30";
 
+/// The picture shows the certificate's expiry, which is thousands of years away by default.
+fn next_year() -> i32 {
+    const SECONDS_PER_YEAR: u64 = 31_556_952;
+    i32::try_from(1971 + UNIX_EPOCH.elapsed().unwrap().as_secs() / SECONDS_PER_YEAR).unwrap()
+}
+
 fn main() {
     let ca = TestCa::default();
-    let certificate = ca.issue(&["*.example.com"]);
+    let certificate = CertificateBuilder::new(&["*.example.com"]).not_after(next_year(), 3, 1).signed_by(&ca);
     let manifests = [
         include_str!("shop.yaml").to_owned(),
-        ["storefront", "storefront-next", "orders"].map(echo::service).concat(),
+        ["storefront", "storefront-next", "orders", "blog"].map(echo::service).concat(),
         manifests::service("payments", ports::free()),
         format!("---\n{}", certificate.secret("example-com")),
     ];
@@ -36,7 +42,7 @@ fn main() {
     let gateway = Portcullis::run(Path::new(MANIFESTS), ["--port-offset", &offset.to_string()]);
 
     let mut browser = Browser::start("MAP localhost 127.0.0.1", &certificate, &["--hide-scrollbars"]);
-    browser.emulate(1200, 925, "light");
+    browser.emulate(1200, 978, "light");
     browser.navigate(&format!("http://localhost:{}/ui/", gateway.admin.port()));
     let tls =
         ClientConnection::new(ca.client(&[b"http/1.1"]), "shop.example.com".try_into().unwrap()).unwrap();
@@ -44,7 +50,11 @@ fn main() {
         Connection::over(StreamOwned::new(tls, TcpStream::connect(("127.0.0.1", 443 + offset)).unwrap()));
     wait_within(Duration::from_secs(120), "the charts to fill", || {
         for _ in 0..fastrand::u8(5..40) {
-            let host = if fastrand::u8(..20) == 0 { "pay.example.com" } else { "shop.example.com" };
+            let host = match fastrand::u8(..20) {
+                0 => "pay.example.com",
+                1..4 => "blog.example.com",
+                _ => "shop.example.com",
+            };
             client.get(host, "/").unwrap();
         }
         thread::sleep(Duration::from_millis(100)); // Paces the load.

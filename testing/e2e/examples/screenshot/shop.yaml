@@ -48,3 +48,27 @@ spec:
   hostnames: [pay.example.com]
   rules:
     - backendRefs: [{name: payments, port: 80}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {name: shop}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: shop}]
+  rateLimit: {local: {rules: [{limit: {requests: 10000, unit: Second}}]}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: blog}
+spec:
+  parentRefs: [{name: web, sectionName: https}]
+  hostnames: [blog.example.com]
+  rules:
+    - {name: admin, matches: [{path: {value: /admin}}], backendRefs: [{name: blog, port: 80}]}
+    - backendRefs: [{name: blog, port: 80}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {name: office}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: blog, sectionName: admin}]
+  authorization: {defaultAction: Deny, rules: [{action: Allow, principal: {clientCIDRs: [10.0.0.0/8]}}]}

@@ -119,7 +119,8 @@ fn a_url_that_clients_use_is_explained_by_the_command_and_the_dashboard() {
         "the option wins"
     );
     for (path, text) in [
-        ("/ui/".to_owned(), format!("HTTP :{port} · any host")),
+        ("/ui/".to_owned(), format!("<small>HTTP :{port}</small>")),
+        ("/ui/map".to_owned(), format!("HTTP :{port} · any host")),
         (
             format!("/ui/gateway?id=Gateway/default/web&q={port}"),
             format!("HTTP :{port} <small>80 + {offset}<"),

@@ -1,5 +1,6 @@
 //! The dashboard, driven in Chromium. Every page that a test opens must be free of CSP violations and script errors.
 
+mod hosts;
 mod on_call;
 mod outcomes;
 
@@ -62,6 +63,7 @@ fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
         session.evaluate("document.querySelector('.problems').getBoundingClientRect().bottom < innerHeight"),
         true
     );
+    session.follow("Map");
     // Health is not told by colour alone.
     let of_http = ".map > ul > li > ul > li:last-child .node";
     let labels =
@@ -81,6 +83,7 @@ fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
         json!(["healthy", "failing", "failing", "degraded", "healthy", "healthy", "healthy"])
     );
 
+    session.open("/ui/");
     session.follow("Secret default/old");
     session.expect("tbody :is(.badge, time)", &["failing", "2021-01-01T00:00:00Z"]);
     session.open("/ui/");
@@ -185,6 +188,9 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
     let encoded: String = form_urlencoded::byte_serialize(HOSTILE.as_bytes()).collect();
     let pages = [
         "/ui/".to_owned(),
+        format!("/ui/?q={encoded}"),
+        "/ui/map".to_owned(),
+        format!("/ui/routes?host={encoded}"),
         format!("/ui/problems?q={encoded}"),
         format!("/ui/routes?q={encoded}"),
         format!("/ui/routes?listener={encoded}"),

@@ -18,6 +18,7 @@ fn five_thousand_routes_are_paged_and_found_by_keyboard() {
     let Some(mut session) = DashboardSession::start(&engines, Engine::Native) else { return };
     session.open("/ui/");
     session.expect(".problems .tag", &["PC0501"]);
+    session.open("/ui/map");
     session.expect(".is-note", &["4,995 more all healthy"]);
     session.browser.press("Tab");
     session.expect(":focus", &["Skip to content"]);
@@ -28,9 +29,13 @@ fn five_thousand_routes_are_paged_and_found_by_keyboard() {
     session.browser.press("/");
     session.submit("/R4321", "/ui/routes?q=");
     session.expect("tbody th a", &["default/r4321"]);
-    for path in
-        ["/ui/", "/ui/routes", "/ui/backends", &format!("/ui/explain?url=a.test:{}/r4321", engines.port)]
-    {
+    for path in [
+        "/ui/",
+        "/ui/map",
+        "/ui/routes",
+        "/ui/backends",
+        &format!("/ui/explain?url=a.test:{}/r4321", engines.port),
+    ] {
         let response = http::get(engines.process(Engine::Native).admin, "localhost", path).unwrap();
         assert_eq!((response.status, response.body.len() < 50_000), (200, true), "{path}");
     }

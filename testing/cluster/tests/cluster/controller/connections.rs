@@ -135,7 +135,8 @@ async fn the_dashboard_shows_the_cluster_to_allowed_peers_only() {
     let open = start(&mut fixture, CONTROLLER, 9975, "", &allow);
     fixture.serve_site().await;
     let closed = start(&mut fixture, "standby", 9976, "", &[]);
-    wait_for_async("the route is shown", async || admin_get(open, "/ui/").await.contains("bystander")).await;
+    wait_for_async("the route is shown", async || admin_get(open, "/ui/map").await.contains("bystander"))
+        .await;
     wait_for_async("the standby has started", async || waits_for_ports(closed).await).await;
     assert!(admin_get(closed, "/ui/").await.starts_with("HTTP/1.1 403"));
 }

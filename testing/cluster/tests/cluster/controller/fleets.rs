@@ -177,6 +177,7 @@ async fn check_dashboard(fixture: &Fixture) {
     for (path, text) in [
         ("/ui/".to_owned(), "Envoy engine · controller of fleets"),
         ("/ui/".to_owned(), "The figures are the sums of 0 proxy pods."),
+        ("/ui/".to_owned(), BYSTANDER),
         ("/ui/routes".to_owned(), BYSTANDER),
         (format!("/ui/gateway?id=Gateway/{SITE}/web"), "HTTP :80"),
         (format!("/ui/explain?url={BYSTANDER}"), &*format!("{SITE}/bystander</a>, rule 0")),

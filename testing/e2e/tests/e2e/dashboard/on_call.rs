@@ -137,7 +137,7 @@ fn an_edit_that_leaves_requests_unmatched_is_marked_and_explained() {
         send(&engines, Engine::Native, "/cart");
         let has_mark = session.evaluate("Boolean(document.querySelector('path.changes').getAttribute('d'))");
         has_mark == true
-            && session.texts(".problems .tag, [data-series=rejections] .value") == ["PC0753", "100%"]
+            && session.texts(".problems .tag, [data-series=rejections] .now") == ["PC0753", "now 100%"]
     });
     session.follow("What changed just before");
     session.expect(".change li", &["changed HTTPRoute default/cart"]);

@@ -397,7 +397,8 @@ const INSPECTED_ROUTES: [&str; 9] =
 
 /// The target and body of the dashboard's pages.
 fn dashboard_pages(engines: &Engines, engine: Engine) -> Vec<(String, String)> {
-    let lists = ["", "problems", "routes", "backends", "certificates", "gateway?id=Gateway/default/web"];
+    let lists =
+        ["", "map", "problems", "routes", "backends", "certificates", "gateway?id=Gateway/default/web"];
     let of_route = |route| {
         [
             format!("route?id=HTTPRoute/default/{route}"),

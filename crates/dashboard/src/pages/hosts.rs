@@ -1,0 +1,295 @@
+//! The table of hosts on the first page.
+
+use std::cmp::Reverse;
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+use portcullis_inspect::overview::hosts::{
+    HostCertificate, HostFault, HostName, HostProtection, HostSummary, LocalResponse, ProtectionExtent,
+    SharedWith,
+};
+use portcullis_inspect::overview::{BackendShare, Health, Overview};
+use portcullis_model::Origin;
+
+use super::PageContext;
+use super::route::backend_health;
+use crate::components::{HealthBadge, NameLink, is_http_route, readiness};
+use crate::figures::percentage;
+use crate::format::{counter, relative_time};
+use crate::limits::{CELL_ITEMS, PAGE_HOSTS};
+use crate::paging::{Excerpt, Pager, paginate};
+use crate::parameters::link;
+use crate::recent::RouteCounts;
+
+#[derive(Template)]
+#[template(path = "components/hosts.html")]
+pub(super) struct HostTable<'a> {
+    search: &'a str,
+    has_traffic: bool,
+    rows: Vec<HostRow<'a>>,
+    pager: Pager,
+}
+
+impl HtmlSafe for HostTable<'_> {}
+
+struct HostRow<'a> {
+    name: NameLink,
+    /// The protocols and ports.
+    listeners: Excerpt<String>,
+    /// Only for a host without a name.
+    gateway: Option<NameLink>,
+    badge: HealthBadge,
+    fault: Option<NameLink>,
+    traffic: HostTraffic,
+    /// Each category, and the part of the host that it covers unless that is all. `None` if there is nothing to protect.
+    protections: Option<Vec<(&'a str, Option<String>)>>,
+    certificate: CertificateCell,
+    /// What happens to requests in place of forwarding.
+    responses: Excerpt<String>,
+    backends: Excerpt<BackendLine>,
+}
+
+enum HostTraffic {
+    /// Why there are no figures.
+    Note(&'static str),
+    Lines(Vec<TrafficLine>),
+}
+
+struct TrafficLine {
+    requests: String,
+    rejections: Option<String>,
+    errors: Option<String>,
+    shared_with: Option<String>,
+}
+
+struct CertificateCell {
+    text: NameLink,
+    /// The CSS class.
+    class: &'static str,
+}
+
+struct BackendLine {
+    badge: HealthBadge,
+    name: NameLink,
+    detail: Option<String>,
+}
+
+impl<'a> HostTable<'a> {
+    pub(super) fn new(context: &PageContext<'a>, mut hosts: Vec<HostSummary<'a>>) -> HostTable<'a> {
+        let search = context.parameters.search();
+        hosts.retain(|host| search.matches(|| texts(context.overview, host)));
+        let (hosts, pager) = paginate(hosts, PAGE_HOSTS, context.parameters);
+        HostTable {
+            search: context.parameters.get("q"),
+            has_traffic: context.traffic.is_some(),
+            rows: hosts.iter().map(|host| row(context, host)).collect(),
+            pager,
+        }
+    }
+}
+
+/// Names a host in a URL.
+pub(super) fn host_id(name: &HostName) -> String {
+    match name {
+        HostName::Name(name) => name.clone(),
+        HostName::Any(gateway) => format!("* of {gateway}"),
+        HostName::Port { gateway, transport, port } => format!("{transport} port {port} of {gateway}"),
+    }
+}
+
+fn host_text(overview: &Overview, name: &HostName) -> String {
+    match name {
+        HostName::Name(name) => name.clone(),
+        HostName::Any(_) => "any host".to_owned(),
+        HostName::Port { transport, port, .. } => {
+            let port = overview.client_port(*port).unwrap_or(*port);
+            format!("{} port {port}", transport.to_string().to_uppercase())
+        }
+    }
+}
+
+fn texts(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
+    let mut texts = vec![host_text(overview, host.name), HealthBadge::icon(host.health()).name.to_owned()];
+    for share in host.backends() {
+        texts.push(share.backend.to_string());
+        texts.extend(host.address(&share.backend).map(str::to_owned));
+    }
+    let protections = host.protections().unwrap_or_default();
+    texts.extend(protections.iter().map(|protection| protection.category.to_string()));
+    texts
+}
+
+fn row<'a>(context: &PageContext<'a>, host: &HostSummary<'a>) -> HostRow<'a> {
+    let overview = context.overview;
+    let href = link("/ui/routes", [("host", host_id(host.name).as_str())]);
+    let gateway = match host.name {
+        HostName::Name(_) => None,
+        HostName::Any(gateway) | HostName::Port { gateway, .. } => Some(NameLink::gateway(gateway)),
+    };
+
+    let mut backends = host.backends();
+    backends.sort_by_key(|share| Reverse(backend_health(overview, share)));
+    let responses = responses(host, !backends.is_empty());
+
+    HostRow {
+        name: NameLink { text: host_text(overview, host.name), href: Some(href) },
+        listeners: Excerpt::new(listeners(overview, host).into_iter(), CELL_ITEMS),
+        gateway,
+        badge: HealthBadge::labelled(host.health()),
+        fault: host.fault.as_ref().map(fault_link),
+        traffic: traffic(context, host),
+        protections: host.protections().map(|protections| protections.iter().map(protection).collect()),
+        certificate: certificate(overview, host),
+        responses: Excerpt::new(responses.into_iter(), CELL_ITEMS),
+        backends: Excerpt::new(backends.into_iter().map(|share| backend(overview, host, share)), CELL_ITEMS),
+    }
+}
+
+fn listeners(overview: &Overview, host: &HostSummary<'_>) -> Vec<String> {
+    if matches!(host.name, HostName::Port { .. }) {
+        return Vec::new();
+    }
+    let mut ports: Vec<(u16, &str)> =
+        host.listeners().iter().map(|one| (one.port, one.protocol.as_str())).collect();
+    ports.sort_unstable();
+    ports.dedup();
+
+    let text = |(port, protocol): (u16, &str)| {
+        // The name of HTTP/3's protocol has a domain before it.
+        let protocol = protocol.rsplit('/').next().unwrap_or(protocol).to_uppercase();
+        format!("{protocol} :{}", overview.client_port(port).unwrap_or(port))
+    };
+    ports.into_iter().map(text).collect()
+}
+
+fn fault_link(fault: &HostFault<'_>) -> NameLink {
+    let href = fault.problem.map(|problem| {
+        let object = problem.object.as_ref().map(ToString::to_string).unwrap_or_default();
+        link("/ui/problems", [("q", format!("{} {object}", problem.code).trim_end())])
+    });
+    NameLink { text: fault.summary.to_owned(), href }
+}
+
+/// The proxies count by route and backend. So the requests that may be those of other hosts too are shown apart, and as shared.
+fn traffic(context: &PageContext<'_>, host: &HostSummary<'_>) -> HostTraffic {
+    let all_routes = host.routes();
+    let routes: Vec<&Origin> = all_routes.iter().copied().filter(|route| is_http_route(route)).collect();
+    if all_routes.is_empty() || context.period.is_empty() {
+        return HostTraffic::Note("–");
+    }
+    if routes.is_empty() || !context.has_route_traffic() {
+        return HostTraffic::Note("not counted");
+    }
+
+    let mut own = RouteCounts::default();
+    let mut shared = RouteCounts::default();
+    let mut others = SharedWith::Nobody;
+    for route in routes {
+        for (backend, counts) in context.period.route(route) {
+            match host.shared_with(route, backend.as_ref()) {
+                None => {}
+                Some(SharedWith::Nobody) => own.add(counts),
+                Some(hosts) => {
+                    shared.add(counts);
+                    others = others.union(hosts);
+                }
+            }
+        }
+    }
+
+    let others = match others {
+        SharedWith::One(name @ HostName::Name(_)) => host_text(context.overview, name),
+        SharedWith::Nobody | SharedWith::One(_) | SharedWith::Several => "other hosts".to_owned(),
+    };
+    let lines = [(own, None), (shared, Some(others))].into_iter().filter(|(counts, _)| counts.requests > 0);
+    let lines: Vec<TrafficLine> = lines.map(|(counts, others)| TrafficLine::new(counts, others)).collect();
+    if !lines.is_empty() {
+        return HostTraffic::Lines(lines);
+    }
+
+    let has_overflow = context.traffic.as_ref().is_some_and(|traffic| traffic.has_overflow);
+    let has_unread_proxies = context.overview.traffic_coverage().is_some_and(|it| !it.unread.is_empty());
+    HostTraffic::Note(if has_overflow || has_unread_proxies { "none counted" } else { "no requests" })
+}
+
+impl TrafficLine {
+    fn new(
+        RouteCounts { requests, rejections, errors }: RouteCounts,
+        shared_with: Option<String>,
+    ) -> TrafficLine {
+        TrafficLine {
+            requests: format!("{} request{}", counter(requests), if requests == 1 { "" } else { "s" }),
+            rejections: (rejections > 0).then(|| percentage(rejections, requests)),
+            errors: (errors > 0).then(|| percentage(errors, requests)),
+            shared_with,
+        }
+    }
+}
+
+fn protection(protection: &HostProtection) -> (&'static str, Option<String>) {
+    let extent = match &protection.extent {
+        ProtectionExtent::Whole => None,
+        ProtectionExtent::Except(paths) => Some(format!("except {}", paths.join(", "))),
+        ProtectionExtent::Only(paths) => Some(format!("only {}", paths.join(", "))),
+        ProtectionExtent::Part => Some("in part".to_owned()),
+    };
+    (protection.category.as_str(), extent)
+}
+
+fn certificate(overview: &Overview, host: &HostSummary<'_>) -> CertificateCell {
+    let cell = |text: &str, object: Option<&Origin>, class| {
+        let href = object.map(|object| link("/ui/certificates", [("q", object.to_string().as_str())]));
+        CertificateCell { text: NameLink { text: text.to_owned(), href }, class }
+    };
+    let is_served =
+        !host.listeners().is_empty() && host.listeners().iter().all(|listener| listener.is_served);
+
+    match host.certificate() {
+        HostCertificate::Plaintext if !is_served || matches!(host.name, HostName::Port { .. }) => {
+            cell("–", None, "muted")
+        }
+        HostCertificate::Plaintext => cell("no TLS", None, "muted"),
+        HostCertificate::Passthrough => cell("TLS passthrough", None, "muted"),
+        HostCertificate::Missing => cell("missing", None, "failing"),
+        HostCertificate::OtherName(object) => cell("for another name", Some(object), "degraded"),
+        HostCertificate::Served { object, not_after, health } => {
+            let remaining = not_after.as_second().saturating_sub(overview.taken_at.as_second());
+            let verb = if remaining > 0 { "expires" } else { "expired" };
+            let class = if *health == Health::Healthy { "" } else { HealthBadge::icon(*health).name };
+            cell(&format!("{verb} {}", relative_time(remaining)), Some(object), class)
+        }
+    }
+}
+
+/// Beside a backend only an abort is worth a line, since the backend then gets nothing. Nor is the redirect to HTTPS beside
+/// any other response.
+fn responses(host: &HostSummary<'_>, has_backends: bool) -> Vec<String> {
+    let mut responses = host.local_responses();
+    if has_backends {
+        responses.retain(|response| matches!(response, LocalResponse::Abort(_)));
+    } else if responses.len() > 1 {
+        responses.remove(&LocalResponse::RedirectToHttps);
+    } else if responses.is_empty() {
+        let is_served = host.listeners().iter().any(|listener| listener.is_served);
+        return vec![if is_served { "no routes" } else { "not served" }.to_owned()];
+    }
+
+    let text = |response: &LocalResponse| match response {
+        LocalResponse::Abort(status) | LocalResponse::Status(status) => format!("responds with {status}"),
+        LocalResponse::RedirectToHost(host) => format!("redirects to {host}"),
+        LocalResponse::Redirect => "redirects".to_owned(),
+        LocalResponse::RedirectToHttps => "redirects to HTTPS".to_owned(),
+    };
+    responses.into_iter().map(text).collect()
+}
+
+fn backend(overview: &Overview, host: &HostSummary<'_>, share: &BackendShare) -> BackendLine {
+    let mut name = NameLink::backend(overview, &share.backend);
+    let mut detail = None;
+    if let Some(address) = host.address(&share.backend) {
+        address.clone_into(&mut name.text);
+    } else {
+        detail = overview.backend(&share.backend).map(readiness);
+    }
+    BackendLine { badge: HealthBadge::icon(backend_health(overview, share)), name, detail }
+}
