@@ -15,8 +15,14 @@ pub const ANNOTATION: &str = "portcullis.dev/acknowledge";
 pub const INVALID_CODE: &str = "PC0780";
 
 /// The warnings about something that has happened to a running gateway, which nobody has chosen.
-const INCIDENTS: [RangeInclusive<&str>; 5] =
-    ["PC0370"..="PC0372", "PC0625"..="PC0625", "PC0710"..="PC0711", "PC0731"..="PC0732", "PC0750"..="PC0759"];
+const INCIDENTS: [RangeInclusive<&str>; 6] = [
+    "PC0370"..="PC0372",
+    "PC0625"..="PC0625",
+    "PC0710"..="PC0711",
+    "PC0731"..="PC0732",
+    "PC0750"..="PC0759",
+    "PC0911"..="PC0912",
+];
 
 /// The warnings on the object that harms another namespace. Other such warnings are on the object that is harmed.
 const HARMING_OTHERS: [&str; 2] = ["PC0743", "PC0802"];

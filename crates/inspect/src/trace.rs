@@ -40,7 +40,7 @@ use portcullis_routing::{ListenerTable, Scheme};
 use crate::effective_policies::PolicyView;
 pub(crate) use access_control::{l4_protected_by, protected_by, request_check_policies};
 pub(crate) use action::{duration, filter_view, retry as retry_view};
-pub(crate) use authentication_skip::describe_skip;
+pub(crate) use authentication_skip::{SkipView, describe_skip};
 pub use candidates::{Candidate, CandidateVerdict, MatchView, Shadow, ValueView};
 use evaluation::Arrival;
 pub use explainer::Explainer;

@@ -9,7 +9,7 @@ use crate::render::{Paint, StyledText};
 use crate::trace::words::{filter, listener_text, match_text, object, outcome, retry, rule_text, timeouts};
 use crate::trace::{
     BackendView, Candidate, CandidateVerdict, Cause, EndpointView, Explanation, ListenerView, LosingListener,
-    Object, Outcome, Tls, TopologyHint, Unjudged,
+    Object, Outcome, SkipView, Tls, TopologyHint, Unjudged,
 };
 
 /// Width of the column of labels.
@@ -61,7 +61,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
         page.row("route", &object(route));
     }
     page.list("filters", explanation.filters.iter().map(filter));
-    page.list("skips", explanation.skip_authentication.iter().map(|skip| skip.text()));
+    page.list("skips", explanation.skip_authentication.iter().map(SkipView::text));
     page.list("timeouts", timeouts(explanation));
     page.list("retries", explanation.retry.iter().map(retry));
     page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));

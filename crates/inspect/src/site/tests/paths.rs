@@ -239,7 +239,7 @@ fn expected_logins(settings: &BTreeSet<PathSetting>, path: &str, client: &str) -
         match *setting {
             PathSetting::AllowList(own) if is_within(&lowercase, own) && client != INSIDE => return "403",
             PathSetting::Password(own) if is_within(&lowercase, own) => {
-                longest = longest.max((own.len(), "BasicAuth"))
+                longest = longest.max((own.len(), "BasicAuth"));
             }
             PathSetting::NoLogin(own) if is_within(path, own) => longest = longest.max((own.len(), "")),
             _ => {}
