@@ -73,7 +73,7 @@ pub(super) fn warning(found: &[Diagnostic]) -> Option<Diagnostic> {
 
         let message =
             format!("this looks like a configuration of {}, but Portcullis reads manifests", proxy.name);
-        let hint = format!("see {}/blob/main/{}", env!("CARGO_PKG_REPOSITORY"), proxy.page);
+        let hint = format!("see the page {} of the manual", proxy.page);
         let position = Position { file: file.into(), line: 1, column: 1 };
         return Some(Diagnostic::new(&NO_OBJECTS, FieldPath::ROOT, message).with_hint(hint).at(position));
     }

@@ -222,10 +222,15 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
     let lines = "Math.max(...[...document.querySelectorAll('[data-label=Backends] a')].map((link) => link.getClientRects().length))";
     assert_eq!(session.evaluate(lines), json!(1), "the long name squeezes the backends' column");
 
+    check_that_a_tapped_path_stays_text(&mut session, &engines);
+    check_that_errors_are_noticed(&mut session, &engines);
+}
+
+fn check_that_a_tapped_path_stays_text(session: &mut DashboardSession, engines: &Engines) {
     session.open("/ui/tap?status=2xx");
     wait_for("the tap to start", || session.texts("#tap-state")[0].starts_with("Live"));
     let path = "/cart/\"'><svg/id=injected>";
-    assert_eq!((send(&engines, "/shop"), send(&engines, path)), (503, 200));
+    assert_eq!((send(engines, "/shop"), send(engines, path)), (503, 200));
     session.expect(
         "#requests tbody :is(th, [data-label=Client], [data-label=Status], td a)",
         &[&format!("GET a.test{path}"), "127.0.0.1", "200", "default/cart"],
@@ -233,8 +238,6 @@ fn hostile_text_stays_text_on_every_page_at_any_width() {
     assert_eq!(session.texts("#injected"), [""; 0]);
     session.evaluate("document.querySelector('#tap-toggle').click()");
     session.expect("#tap-state, #tap-toggle", &["Resume", "Paused."]);
-
-    check_that_errors_are_noticed(&mut session, &engines);
 }
 
 /// The policy is enforced, and a violation is noticed. So is a resource that does not load, with the browser's reason.
