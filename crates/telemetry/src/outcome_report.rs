@@ -95,6 +95,7 @@ pub enum EndpointFault {
         cause: Option<String>,
     },
     /// It fails its active health check, although it can be connected to.
+    #[doc(hidden)]
     FailedCheck {
         /// What the last check has found, in words.
         cause: String,
