@@ -69,6 +69,12 @@ impl Loader {
         Loader { namespace: Some(namespace.into()) }
     }
 
+    /// The namespace that takes the place of `default`.
+    #[doc(hidden)]
+    pub fn namespace(&self) -> Option<&str> {
+        self.namespace.as_deref()
+    }
+
     /// See [`load`].
     pub fn load(&self, paths: &[PathBuf]) -> LoadResult {
         LoadResult::from_reader(&mut Reader::start(self, paths, &mut |_| {}))

@@ -78,27 +78,47 @@ fn absent_targets(configurations: Both<&Configuration>) -> BTreeMap<Target, Sect
     for object in
         configurations.old.offline().store.objects().chain(configurations.new.offline().store.objects())
     {
-        let Some(policy) = object.policy() else { continue };
-        let mut add = |kind: &str, selection, section: Option<Arc<str>>| {
-            let known = [Kind::Gateway, Kind::HttpRoute, Kind::GrpcRoute]
-                .into_iter()
-                .find(|known| known.as_str() == kind);
-            if let Some(kind) = known {
-                targets
-                    .entry(Target { kind, namespace: Arc::clone(&object.key().namespace), selection })
-                    .or_default()
-                    .extend(section);
-            }
-        };
-        for reference in policy.references() {
-            let section = reference.section_name.as_ref().map(|name| name.as_str().into());
-            add(reference.kind.as_str(), Selection::Name(reference.name.as_str().into()), section);
-        }
-        for selector in &policy.target_selectors {
-            add(selector.kind.as_str(), Selection::Labels(selected_labels(selector)), None);
+        for (target, section) in targets_of(object) {
+            targets.entry(target).or_default().extend(section);
         }
     }
     targets.retain(|target, _| !target.is_in(configurations.old) && !target.is_in(configurations.new));
+    targets
+}
+
+/// Each policy that lacks a target, with an object that would be that target if it were in the policy's namespace.
+pub(super) fn in_other_namespaces(configuration: &Configuration) -> BTreeSet<(ObjectKey, ObjectKey)> {
+    let store = &configuration.offline().store;
+    let mut pairs = BTreeSet::new();
+    for policy in store.objects() {
+        for (target, _) in targets_of(policy).into_iter().filter(|(target, _)| !target.is_in(configuration)) {
+            let selected = store.list(target.kind).filter(|object| target.selection.selects(object));
+            pairs.extend(selected.map(|object| (policy.key(), object.key())));
+        }
+    }
+    pairs
+}
+
+/// The Gateways and routes that a policy targets, each with the section that it names.
+fn targets_of(object: &Object) -> Vec<(Target, Option<Arc<str>>)> {
+    let Some(policy) = object.policy() else { return Vec::new() };
+    let mut targets = Vec::new();
+    let mut add = |kind: &str, selection, section: Option<Arc<str>>| {
+        let known = [Kind::Gateway, Kind::HttpRoute, Kind::GrpcRoute]
+            .into_iter()
+            .find(|known| known.as_str() == kind);
+        if let Some(kind) = known {
+            targets
+                .push((Target { kind, namespace: Arc::clone(&object.key().namespace), selection }, section));
+        }
+    };
+    for reference in policy.references() {
+        let section = reference.section_name.as_ref().map(|name| name.as_str().into());
+        add(reference.kind.as_str(), Selection::Name(reference.name.as_str().into()), section);
+    }
+    for selector in &policy.target_selectors {
+        add(selector.kind.as_str(), Selection::Labels(selected_labels(selector)), None);
+    }
     targets
 }
 
@@ -112,6 +132,15 @@ fn selected_labels(selector: &TargetSelector) -> BTreeMap<Arc<str>, Arc<str>> {
         }
     }
     labels
+}
+
+impl Selection {
+    fn selects(&self, object: &Object) -> bool {
+        match self {
+            Selection::Name(name) => *object.key().name == **name,
+            Selection::Labels(labels) => has_labels(object, labels),
+        }
+    }
 }
 
 impl Target {

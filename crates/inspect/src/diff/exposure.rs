@@ -5,6 +5,7 @@
 
 mod old_access;
 pub(super) mod repeated_slash;
+mod service_names;
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;

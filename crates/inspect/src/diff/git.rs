@@ -77,6 +77,12 @@ pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<C
     Ok(Checkout { _folder: folder, directory, path_in_repository, revision: revision.to_owned() })
 }
 
+/// The top of the work tree that has a path.
+pub(super) fn repository_top(path: &Path) -> Option<PathBuf> {
+    let path = path.canonicalize().ok()?;
+    path.ancestors().find(|directory| directory.join(".git").exists()).map(Path::to_owned)
+}
+
 /// A relative path without `.` and `..`.
 fn normalized(path: &Path) -> PathBuf {
     let mut result = PathBuf::new();

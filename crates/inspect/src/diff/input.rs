@@ -73,6 +73,8 @@ pub struct Configuration {
     checkout: Option<Arc<Checkout>>,
     /// The file or directory that was read or rendered.
     path: Option<PathBuf>,
+    /// What `--namespace` names.
+    supplied_namespace: Option<String>,
     /// What it was read from, unless that is a cluster.
     pub(super) files: Option<Files>,
     /// What variables and patches set.
@@ -176,7 +178,8 @@ impl Configuration {
             Self::of_files(Offline::new(loaded, source.envoy, options))
         };
         let path = Some(path).filter(|path| path.is_dir() || path.is_file());
-        Ok(Configuration { checkout, path, files: Some(files), ..resolved })
+        let supplied_namespace = loader.namespace().map(str::to_owned);
+        Ok(Configuration { checkout, path, supplied_namespace, files: Some(files), ..resolved })
     }
 
     fn for_cluster(cluster: ForCluster) -> Configuration {
@@ -231,6 +234,7 @@ impl Configuration {
             is_cluster: false,
             checkout: None,
             path: None,
+            supplied_namespace: None,
             files: None,
             unknown: UnknownFields::new(),
             assumed: BTreeSet::new(),
@@ -248,6 +252,10 @@ impl Configuration {
     /// `None` for a cluster or a stream.
     pub(super) fn path(&self) -> Option<&Path> {
         self.path.as_deref()
+    }
+
+    pub(super) fn supplied_namespace(&self) -> Option<&str> {
+        self.supplied_namespace.as_deref()
     }
 
     /// Changes an object without reading the others again.

@@ -1,9 +1,11 @@
 //! Tells the errors that a change brings from those that both sides have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use portcullis_api::Diagnostic;
+use portcullis_files::parse_documents;
+use portcullis_files::rules::NOT_CHECKED;
 use serde::Serialize;
 
 use super::not_compared::documents::{Document, parse};
@@ -46,6 +48,7 @@ impl LoadErrors {
         for in_file in by_file.values() {
             errors.add_file(in_file, configurations);
         }
+        errors.existing.extend(in_other_manifests(configurations));
         errors
     }
 
@@ -87,6 +90,37 @@ impl LoadErrors {
         }
         self.own.old.extend(unmatched.iter().map(|error| configurations.old.diagnostic_as_given(error)));
     }
+}
+
+/// The YAML errors in unchanged manifests of other kinds, such as a Deployment. Loading a checkout makes notes of those.
+fn in_other_manifests(configurations: Both<&Configuration>) -> Vec<ExistingError> {
+    let Some(files) = configurations.map(|configuration| configuration.files.as_ref()).both() else {
+        return Vec::new();
+    };
+    let notes = configurations.new.offline().admission.iter();
+    let notes: Vec<&Diagnostic> =
+        notes.filter(|note| note.rule == &NOT_CHECKED && note.object.is_none()).collect();
+    let paths: BTreeSet<&Path> =
+        notes.iter().filter_map(|note| Some(note.position.as_ref()?.file.as_path())).collect();
+    // A template is no YAML either, but its note gives another cause.
+    let has_note = |error: &Diagnostic| {
+        notes.iter().any(|note| note.position == error.position && note.message.ends_with(&error.message))
+    };
+
+    let errors_in = |path: &Path| {
+        let old = files.old.read(&files.old.directory()?.join(files.new.name_of(path)?))?;
+        let new = files.new.read(path)?;
+        if old != new || !String::from_utf8_lossy(&new).contains("apiVersion") {
+            return None;
+        }
+        parse_documents(path, &new).err()
+    };
+    let existing = |error: Diagnostic| ExistingError {
+        code: error.rule.code,
+        position: error.position.map(|position| configurations.new.as_given(&position).to_string()),
+        message: error.message,
+    };
+    paths.into_iter().filter_map(errors_in).flatten().filter(has_note).map(existing).collect()
 }
 
 /// The object that an error is about. `None` if the error concerns the whole file, or stands for further ones.

@@ -4,13 +4,17 @@
 //! whose changes no sample can show, and [`unmodelled`] such fields. [`accepted`] decides which of those fail nothing.
 
 mod accepted;
+mod chart_routes;
 mod charts;
+mod directives;
 pub(super) mod documents;
 mod inclusions;
 mod loaded;
+mod namespaces;
 mod new_files;
 mod references;
 mod routing_words;
+mod source_ignores;
 mod tooling;
 mod unloaded;
 mod unmodelled;
@@ -18,7 +22,6 @@ mod unserved;
 
 use std::path::PathBuf;
 
-use portcullis_api::Diagnostic;
 use serde::Serialize;
 
 use super::acceptance::{Acceptance, AcceptanceFile};
@@ -65,8 +68,10 @@ pub(super) enum Reason {
     NotServed,
     NotModelled,
     OtherRoutes,
+    ChartRoute,
     Moved,
     NotListed,
+    NotApplied,
     NotRendered,
     UnknownContent,
     OtherKind,
@@ -88,12 +93,14 @@ impl Reason {
             Reason::AcceptedList => "it says what later changes may pass without a review",
             Reason::NotLoaded => "it cannot be loaded",
             Reason::NotListed => "no kustomization that is deployed lists it",
+            Reason::NotApplied => "a deployment tool may not apply the manifests as they are written",
             Reason::ChartVersion => "another version of a chart may make other routes or policies",
             Reason::NoNamespace => "its namespace is not known, which --namespace supplies",
             Reason::NotRead => {
                 "it includes files outside the compared path, which a wider path or --render reads"
             }
             Reason::OtherRoutes => "it may also apply to routes that a chart makes",
+            Reason::ChartRoute => "it shares a host or backend with a route that a chart makes",
             Reason::Moved => "it has moved to another file, which may not be deployed",
             Reason::NotServed => "it is not in effect in these manifests",
             Reason::NotModelled => "the field has an effect that no sample request shows",
@@ -128,7 +135,8 @@ pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -
     let mut findings = Findings::default();
     findings.not_compared.extend(unserved::find(configurations));
     findings.not_compared.extend(unmodelled::find(configurations));
-    findings.not_compared.extend(without_namespace(configurations));
+    findings.not_compared.extend(namespaces::find(configurations));
+    findings.not_compared.extend(source_ignores::find(configurations));
 
     let files = configurations.map_with_side(|side, own| {
         if !own.is_for_cluster() {
@@ -184,21 +192,4 @@ impl Findings {
             message,
         });
     }
-}
-
-/// The first object of each output whose namespace is unknown. The old side's are only listed if the new side has none.
-fn without_namespace(configurations: Both<&Configuration>) -> Vec<NotCompared> {
-    let mut warnings = configurations.new.missing_namespaces();
-    if warnings.is_empty() {
-        warnings = configurations.old.missing_namespaces();
-    }
-    let item = |warning: Diagnostic| NotCompared {
-        reason: Reason::NoNamespace,
-        position: warning.position.as_ref().map(ToString::to_string),
-        object: warning.object.as_ref().map(ToString::to_string),
-        change: Edit::Unknown,
-        fields: Vec::new(),
-        message: Some(warning.message),
-    };
-    warnings.into_iter().map(item).collect()
 }

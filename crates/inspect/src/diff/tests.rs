@@ -1,5 +1,6 @@
 mod beyond_samples;
 mod every_field;
+mod gate;
 mod groups;
 mod pools;
 mod protections;

@@ -8,6 +8,7 @@ use portcullis_files::{YamlValue, describe_io_error, parse_documents};
 
 use super::{Acceptance, InvalidEntry};
 use crate::diff::Configuration;
+use crate::diff::git::repository_top;
 use crate::offline::Rendered;
 
 /// The name is hidden, so that the file is never read as a manifest.
@@ -71,11 +72,6 @@ impl AcceptanceFile {
             _ => false,
         }
     }
-}
-
-fn repository_top(path: &Path) -> Option<PathBuf> {
-    let path = path.canonicalize().ok()?;
-    path.ancestors().find(|directory| directory.join(".git").exists()).map(Path::to_owned)
 }
 
 fn invalid(value: &YamlValue, message: impl Into<String>) -> InvalidFile {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_model::{Access, Listener, Match, ProtectionCategory, Protections, Rule, WeightedBackend};
 
+use super::service_names::{ServicePort, services_of};
 use crate::backend_access::{ApplicationAddress, PathMapping, VirtualHost};
 use crate::diff::Configuration;
 use crate::diff::renames::{Destination, Reference};
@@ -27,6 +28,8 @@ pub(super) struct OldAccess<'c> {
     backends: Vec<Backend<'c>>,
     /// Indexes of `backends`.
     by_name: BTreeMap<Reference<'c>, usize>,
+    /// A Backend with the DNS name of a Service is another way to it.
+    by_service: BTreeMap<ServicePort, Vec<usize>>,
     /// A second Service for the same addresses is another way to them.
     by_address: BTreeMap<ApplicationAddress<'c>, Vec<usize>>,
     /// So is a Service or pool for the same pods. By their namespace, and by each label that they select.
@@ -81,6 +84,7 @@ impl<'c> OldAccess<'c> {
             explainer: Explainer::new(configuration.model()),
             backends: Vec::new(),
             by_name: BTreeMap::new(),
+            by_service: BTreeMap::new(),
             by_address: BTreeMap::new(),
             by_label: BTreeMap::new(),
             by_selector: BTreeMap::new(),
@@ -90,6 +94,9 @@ impl<'c> OldAccess<'c> {
             port.listeners.iter().for_each(|listener| access.add_listener(listener, address.port));
         }
         for (reference, index) in &access.by_name {
+            for service in services_of(*reference, configuration) {
+                access.by_service.entry(service).or_default().push(*index);
+            }
             match reference.destination(configuration) {
                 Some(Destination::Endpoints(endpoints)) => {
                     for address in endpoints.iter().filter_map(|(address, _)| ApplicationAddress::of(address))
@@ -154,6 +161,19 @@ impl<'c> OldAccess<'c> {
 
     /// The old backends that a backend of the new configuration is.
     fn same_as(&self, backend: Reference<'_>, new: &Configuration) -> Vec<&Backend<'c>> {
+        let mut indexes = self.with_same_destination(backend, new);
+        for service in services_of(backend, new) {
+            indexes.extend(self.by_service.get(&service).into_iter().flatten());
+            let named = Reference { object: &service.0, port: Some(service.1) };
+            if named != backend {
+                indexes.extend(self.with_same_destination(named, new));
+            }
+        }
+        indexes.into_iter().filter_map(|index| self.backends.get(index)).collect()
+    }
+
+    /// The old backends with the same name, addresses or pods.
+    fn with_same_destination(&self, backend: Reference<'_>, new: &Configuration) -> BTreeSet<usize> {
         let mut indexes: BTreeSet<usize> = self.by_name.get(&backend).copied().into_iter().collect();
         match backend.destination(new) {
             Some(Destination::Endpoints(endpoints)) => {
@@ -170,7 +190,7 @@ impl<'c> OldAccess<'c> {
             }
             None => {}
         }
-        indexes.into_iter().filter_map(|index| self.backends.get(index)).collect()
+        indexes
     }
 
     /// The backends that select a part of these labels, or may select all and more.

@@ -8,10 +8,11 @@ use portcullis_api::{FieldPath, Kind, Position};
 use serde_json::Value;
 
 use super::accepted::{Candidate, Ground, Lists, is_schedule};
+use super::chart_routes::ChartRoutes;
 use super::documents::{self, Document, changed_fields, has_extension};
 use super::loaded::Loaded;
 use super::new_files::NewFiles;
-use super::{Edit, Findings, NotCompared, Reason, charts};
+use super::{Edit, Findings, NotCompared, Reason, charts, directives};
 use crate::diff::{Both, Configuration, Side};
 
 /// The parts of an image's reference, in charts and kustomizations.
@@ -28,6 +29,7 @@ struct Context<'c> {
     loaded: &'c Both<Loaded<'c>>,
     added: AddedSpecs<'c>,
     new_files: Option<NewFiles>,
+    chart_routes: ChartRoutes<'c>,
     lists: &'c Lists<'c>,
 }
 
@@ -44,7 +46,8 @@ pub(super) fn find(configurations: Both<&Configuration>, lists: &Lists<'_>, find
     if let Some(new_files) = &mut new_files {
         doubt_replacing_policies(&pairs, &loaded, new_files);
     }
-    let context = Context { loaded: &loaded, added, new_files, lists };
+    let context =
+        Context { loaded: &loaded, added, new_files, chart_routes: ChartRoutes::new(&loaded), lists };
     for (item, ground) in pairs.iter().filter_map(|pair| context.judge(pair)) {
         findings.add(item, ground);
     }
@@ -151,6 +154,9 @@ impl Context<'_> {
                 ));
             }
         }
+        if let Some(message) = directives::find(pair, loaded) {
+            return Some((Reason::NotApplied, Some(message)));
+        }
         match pair {
             Both { old: Some(old), new: None } if has_moved(old, loaded, &self.added) => {
                 Some((Reason::Moved, None))
@@ -158,7 +164,7 @@ impl Context<'_> {
             Both { old: None, new: Some(new) } if self.is_unlisted(new, name) => {
                 Some((Reason::NotListed, None))
             }
-            _ => None,
+            _ => Some((Reason::ChartRoute, Some(self.chart_routes.shared_with(pair, fields)?))),
         }
     }
 

@@ -1,0 +1,56 @@
+//! The Services that a backend leads to, also by their names in a cluster's DNS.
+
+use portcullis_api::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_model::{EndpointAddress, Origin};
+
+use crate::diff::Configuration;
+use crate::diff::renames::Reference;
+use crate::origin::origin;
+
+/// A Service, and one of its ports.
+pub(super) type ServicePort = (Origin, u16);
+
+/// The backend itself if it is a Service, or else the Services that its endpoints name.
+pub(super) fn services_of(backend: Reference<'_>, configuration: &Configuration) -> Vec<ServicePort> {
+    if *backend.object.kind == *Kind::Service.as_str() {
+        return backend.port.map(|port| (backend.object.clone(), port)).into_iter().collect();
+    }
+
+    let mut services = Vec::new();
+    for endpoint in configuration.compared_endpoints(backend.object, backend.port).unwrap_or_default() {
+        let (EndpointAddress::Name { hostname, port } | EndpointAddress::AbsoluteName { hostname, port }) =
+            &endpoint.address
+        else {
+            continue;
+        };
+        let Some(service) = service_named(hostname.as_str()) else { continue };
+        let ports = ports_with_target(&service, *port, configuration).into_iter().chain([*port]);
+        services.extend(ports.map(|port| (service.clone(), port)));
+    }
+    services
+}
+
+/// The cluster's domain can be any. A pod of a headless Service has a further label in front.
+fn service_named(hostname: &str) -> Option<Origin> {
+    let labels: Vec<&str> = hostname.split('.').collect();
+    let ([name, namespace] | [name, namespace, "svc", ..] | [_, name, namespace, "svc", ..]) = labels[..]
+    else {
+        return None;
+    };
+    Some(origin(&ObjectKey::new(Kind::Service, namespace, name)))
+}
+
+/// The name of a headless Service resolves to its pods, so a client uses their port.
+fn ports_with_target(service: &Origin, target: u16, configuration: &Configuration) -> Vec<u16> {
+    let Some(Object::Service(service)) = configuration.defined(service) else { return Vec::new() };
+    let headless = service.spec.iter().filter(|spec| spec.cluster_ip.as_deref() == Some("None"));
+    let ports = headless.flat_map(|spec| spec.ports.iter().flatten());
+    let leading_there = ports.filter(|port| match &port.target_port {
+        Some(IntOrString::Int(number)) => *number == i32::from(target),
+        // Only the pods know the number of a name.
+        Some(IntOrString::String(_)) => true,
+        None => false,
+    });
+    leading_there.filter_map(|port| u16::try_from(port.port).ok()).collect()
+}

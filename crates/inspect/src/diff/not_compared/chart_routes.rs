@@ -1,0 +1,201 @@
+//! The routes that share a host or a backend with a route that a chart makes.
+//!
+//! The chart's route is on neither side. So no sample shows that another route takes its requests, or leaves requests to it.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use portcullis_api::field_path::Step;
+use portcullis_api::policy::PolicySpec;
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
+use portcullis_store::each_target;
+use serde_json::Value;
+
+use super::documents::{Document, is_manifest, parse};
+use super::loaded::Loaded;
+use super::routing_words::has_word;
+use crate::diff::files::Files;
+use crate::diff::{Both, Configuration};
+use crate::origin::origin;
+
+/// A file that installs a chart contains one of these.
+const RELEASE_MARKS: [&str; 3] = ["HelmRelease", "argoproj.io", "helmCharts"];
+/// The fields in which a release has its values.
+const VALUES: [&str; 3] = ["values", "valuesInline", "valuesObject"];
+/// The fields that decide which requests a route or Ingress gets, apart from the number of its rules and paths.
+const MATCHING_FIELDS: [&str; 7] =
+    ["host", "hostnames", "ingressClassName", "matches", "parentRefs", "path", "pathType"];
+
+pub(super) struct ChartRoutes<'c> {
+    loaded: &'c Both<Loaded<'c>>,
+    /// Each with the release or values file that names it. Only a changed route needs them.
+    hosts: OnceCell<Vec<(String, Position)>>,
+}
+
+/// Where a value is in a release.
+#[derive(Clone, Copy)]
+struct Place {
+    is_in_values: bool,
+    is_about_routing: bool,
+    is_about_hosts: bool,
+}
+
+impl<'c> ChartRoutes<'c> {
+    pub(super) fn new(loaded: &'c Both<Loaded<'c>>) -> ChartRoutes<'c> {
+        ChartRoutes { loaded, hosts: OnceCell::new() }
+    }
+
+    /// Says what a changed route shares with a chart's.
+    pub(super) fn shared_with(&self, pair: &Both<Option<Document>>, fields: &[FieldPath]) -> Option<String> {
+        let keys = pair.map_with_side(|side, document| {
+            let key = self.loaded.get(side).objects.get(&document.as_ref()?.position)?;
+            (key.kind.is_route() || key.kind == Kind::Ingress).then_some(key)
+        });
+        keys.new.or(keys.old).filter(|_| self.loaded.new.tooling.installs_charts)?;
+
+        let shared_host = if fields.iter().any(decides_matching) { self.shared_host(pair) } else { None };
+        shared_host.or_else(|| self.shared_backend(keys.new?))
+    }
+
+    fn shared_host(&self, pair: &Both<Option<Document>>) -> Option<String> {
+        let of_charts = self.hosts.get_or_init(|| hosts_of_charts(&self.loaded.new));
+        pair.old.iter().chain(&pair.new).flat_map(hosts_of_route).find_map(|host| {
+            let (_, position) = of_charts.iter().find(|(of_chart, _)| may_be_same(host, of_chart))?;
+            let position = self.loaded.new.configuration.as_given(position);
+            Some(format!("the values at {position} also route {host}"))
+        })
+    }
+
+    /// Charts usually give a route and its Service the same name.
+    fn shared_backend(&self, route: &ObjectKey) -> Option<String> {
+        let services = self.loaded.map(|loaded| services_of(route, loaded.configuration));
+        let new = self.loaded.new.configuration;
+        let mut gained = services.new.difference(&services.old);
+        let service = gained.find(|service| is_named_like_a_protected_route(service, new))?;
+        Some(format!("{service} may be the backend of a chart's protected route with that name"))
+    }
+}
+
+fn decides_matching(field: &FieldPath) -> bool {
+    let names = field.steps().iter().filter_map(|step| match step {
+        Step::Field(name) | Step::Key(name) => Some(&**name),
+        Step::Index(_) => None,
+    });
+    let names: Vec<&str> = names.collect();
+    match names.as_slice() {
+        [] | ["spec"] | ["spec", .., "rules" | "http" | "paths"] => true,
+        ["spec", rest @ ..] => {
+            !rest.contains(&"filters") && rest.iter().any(|name| MATCHING_FIELDS.contains(name))
+        }
+        _ => false,
+    }
+}
+
+/// As they are written, with their variables.
+fn hosts_of_route(route: &Document) -> impl Iterator<Item = &str> {
+    let items =
+        |pointer: &str| route.content.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
+    let of_ingress = items("/spec/rules").filter_map(|rule| rule.get("host"));
+    items("/spec/hostnames").chain(of_ingress).filter_map(Value::as_str)
+}
+
+/// A variable after the first label may stand for any domain.
+fn may_be_same(one: &str, other: &str) -> bool {
+    let has_variable = |text: &str| text.contains(['$', '{']);
+    if one.eq_ignore_ascii_case(other) {
+        return true;
+    }
+    let Some(((label, _), (other_label, _))) = one.split_once('.').zip(other.split_once('.')) else {
+        return false;
+    };
+    label == other_label && !has_variable(label) && (has_variable(one) || has_variable(other))
+}
+
+fn hosts_of_charts(loaded: &Loaded<'_>) -> Vec<(String, Position)> {
+    let mut found = Vec::new();
+    let files = loaded.configuration.files.iter().flat_map(Files::list);
+    for (name, path) in files.filter(|(name, _)| is_manifest(name)) {
+        let text = loaded.text_of(&path);
+        let is_values_file = name.to_string_lossy().contains("values");
+        if !is_values_file && !RELEASE_MARKS.iter().any(|mark| text.contains(mark)) {
+            continue;
+        }
+        for document in parse(&path, Some(text.as_bytes())) {
+            let is_in_values = is_values_file && document.kind().is_none();
+            let place = Place { is_in_values, is_about_routing: false, is_about_hosts: false };
+            let mut hosts = Vec::new();
+            place.collect_hosts(&document.content, &mut hosts);
+            found.extend(
+                hosts.iter().map(|host| (with_release_name(host, &document), document.position.clone())),
+            );
+        }
+    }
+    found
+}
+
+fn with_release_name(host: &str, release: &Document) -> String {
+    let Some(name) = release.text("/spec/releaseName").or_else(|| release.text("/metadata/name")) else {
+        return host.to_owned();
+    };
+    host.replace(' ', "").replace("{{.Release.Name}}", name)
+}
+
+impl Place {
+    fn collect_hosts(self, value: &Value, hosts: &mut Vec<String>) {
+        match value {
+            Value::String(host) if self.is_about_routing && self.is_about_hosts => hosts.push(host.clone()),
+            Value::Array(items) => items.iter().for_each(|item| self.collect_hosts(item, hosts)),
+            Value::Object(fields) if fields.get("enabled") != Some(&Value::Bool(false)) => {
+                for (name, child) in fields {
+                    self.collect_from_field(name, child, hosts);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn collect_from_field(self, name: &str, value: &Value, hosts: &mut Vec<String>) {
+        if self.is_in_values {
+            let is_about_routing = self.is_about_routing || has_word(name);
+            let lower = name.to_ascii_lowercase();
+            let is_about_hosts = lower.contains("host") || lower.contains("domain");
+            return Place { is_about_routing, is_about_hosts, ..self }.collect_hosts(value, hosts);
+        }
+
+        let place = Place { is_in_values: VALUES.contains(&name), ..self };
+        match value.as_str().filter(|_| place.is_in_values) {
+            // Argo CD has the values as text.
+            Some(text) => {
+                for values in parse(name.as_ref(), Some(text.as_bytes())) {
+                    place.collect_hosts(&values.content, hosts);
+                }
+            }
+            None => place.collect_hosts(value, hosts),
+        }
+    }
+}
+
+fn services_of(route: &ObjectKey, configuration: &Configuration) -> BTreeSet<ObjectKey> {
+    let mut services = BTreeSet::new();
+    if let Some(route) = configuration.offline().store.get(route) {
+        each_target(route, &mut |target| {
+            if target.kind == Kind::Service {
+                services.insert(target);
+            }
+        });
+    }
+    services
+}
+
+/// Whether a SecurityPolicy targets a route that has the name of a Service, and is not in the manifests.
+fn is_named_like_a_protected_route(service: &ObjectKey, configuration: &Configuration) -> bool {
+    let policies = configuration.offline().store.list(Kind::SecurityPolicy);
+    let neighbours = policies.filter(|policy| policy.key().namespace == service.namespace);
+    neighbours.filter_map(Object::policy).flat_map(PolicySpec::references).any(|target| {
+        let is_absent = |kind: Kind| {
+            let route = ObjectKey::new(kind, &service.namespace, &*service.name);
+            target.kind.as_str() == kind.as_str() && configuration.defined(&origin(&route)).is_none()
+        };
+        target.name.as_str() == &*service.name && (is_absent(Kind::HttpRoute) || is_absent(Kind::GrpcRoute))
+    })
+}

@@ -1,0 +1,87 @@
+//! The annotations and labels by which an object tells a deployment tool not to apply it, or not to delete it.
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_store::each_target;
+
+use super::documents::Document;
+use super::loaded::Loaded;
+use crate::diff::Both;
+
+/// The keys that can keep an object, or an edit of it, from a cluster. Each has the values that do not.
+const NOT_APPLIED: [(&str, &[&str]); 13] = [
+    ("argocd.argoproj.io/hook", &[]),
+    ("argocd.argoproj.io/hook-delete-policy", &[]),
+    ("client.lifecycle.config.k8s.io/mutation", &[]),
+    ("config.k8s.io/local-config", &["false"]),
+    ("config.kubernetes.io/local-config", &["false"]),
+    ("configmanagement.gke.io/managed", &["enabled"]),
+    ("helm.sh/hook", &[]),
+    ("helm.sh/hook-delete-policy", &[]),
+    ("kapp.k14s.io/noop", &[]),
+    ("kustomize.toolkit.fluxcd.io/reconcile", &["enabled"]),
+    ("kustomize.toolkit.fluxcd.io/ssa", &["merge", "override"]),
+    ("kustomize.toolkit.fluxcd.io/substitute", &["enabled"]),
+    ("werf.io/deploy-on", &[]),
+];
+/// The keys that leave a removed object in the cluster, each with the part of its value that does so.
+const NOT_DELETED: [(&str, &str); 3] = [
+    ("argocd.argoproj.io/sync-options", "prune=false"),
+    ("helm.sh/resource-policy", "keep"),
+    ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
+];
+
+/// A key, and its value in lower case.
+type Directive = (&'static str, String);
+
+/// Names the key because of which a cluster may not get this change as it is compared.
+pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> Option<String> {
+    if !loaded.new.configuration.is_for_cluster() {
+        return None;
+    }
+    let directives = pair.map(|document| document.as_ref().map(against_applying).unwrap_or_default());
+    let (side, document) = match pair {
+        Both { new: Some(new), .. } => (&loaded.new, new),
+        Both { old, .. } => (&loaded.old, old.as_ref()?),
+    };
+    let key = side.objects.get(&document.position)?;
+
+    // A route that outlives its policy is open.
+    let is_removed_route = pair.new.is_none() && (key.kind.is_route() || key.kind == Kind::Ingress);
+    let kept_by = if is_removed_route { against_deleting(document) } else { None };
+    let name = directives.new.iter().chain(&directives.old).map(|(name, _)| *name).next().or(kept_by)?;
+
+    let matters =
+        side.routing_key(document).is_some() || (directives.old != directives.new && is_used(key, side));
+    matters.then(|| format!("see {name}"))
+}
+
+fn against_applying(document: &Document) -> Vec<Directive> {
+    let mut found = Vec::new();
+    for (name, harmless) in NOT_APPLIED {
+        let effective = values(document, name).filter(|value| !harmless.contains(&value.as_str()));
+        found.extend(effective.map(|value| (name, value)));
+    }
+    found
+}
+
+fn against_deleting(document: &Document) -> Option<&'static str> {
+    let is_set = |(name, part): &(&str, &str)| values(document, name).any(|value| value.contains(part));
+    NOT_DELETED.into_iter().find(is_set).map(|(name, _)| name)
+}
+
+/// Flux reads labels as well as annotations.
+fn values<'d>(document: &'d Document, name: &'d str) -> impl Iterator<Item = String> + 'd {
+    ["/metadata/annotations", "/metadata/labels"].into_iter().filter_map(move |pointer| {
+        let value = document.content.pointer(pointer)?.get(name)?;
+        Some(value.as_str().map_or_else(|| value.to_string(), str::to_ascii_lowercase))
+    })
+}
+
+/// Whether a route, Gateway or policy refers to an object, such as a Service or Secret.
+fn is_used(key: &ObjectKey, loaded: &Loaded<'_>) -> bool {
+    let mut is_used = false;
+    for object in loaded.configuration.offline().store.objects() {
+        each_target(object, &mut |target| is_used |= target == *key);
+    }
+    is_used
+}
