@@ -8,7 +8,7 @@
 //! `xtask/tests/layers.rs`):
 //!
 //! 1. Values and clients
-//!    - Objects and their policies: `credentials`, `effective_policies`, `ingresses`, `origin`
+//!    - Objects and their policies: `acknowledged`, `credentials`, `effective_policies`, `ingresses`, `origin`
 //!    - Output formats: [`render`]
 //!    - The admin endpoint of a running process: `admin`, `running`
 //! 2. What happens to requests: `trace` follows one, `samples` chooses those that stand for all, and `backend_access` compares two

@@ -269,8 +269,8 @@ fn with_envoy_the_pages_say_what_they_lack() {
     session.open("/ui/route?id=HTTPRoute/default/cart");
     session.expect(".controls a", &["Explain a request"]);
     let missing = "Not available here: some reason codes; the age of waiting requests, which is estimated; the hosts of \
-                   unmatched requests; failed TLS handshakes, unless nearly all of a port end with an alert since a change, and their causes; \
-                   failures of TCP, TLS and UDP routes; stalled response bodies; slow endpoints; Wasm modules that fail open; \
+                   unmatched requests; failed TLS handshakes and their causes, except for invalid client certificates, \
+                   or nearly all of a port since a change; failures of TCP and TLS routes; stalled response bodies; slow endpoints; Wasm modules that fail open; \
                    connections that send no valid HTTP, as with an unexpected PROXY header.";
     session.expect("#coverage p", &[missing]);
     assert_eq!(http::get(engines.process(Engine::Envoy).admin, "localhost", "/").unwrap().status, 302);

@@ -1,6 +1,6 @@
 //! What only a terminal gets: the table of `status`, and progress. util-linux's `script` provides the terminal.
 
-use std::fs::{self, File};
+use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -107,9 +107,9 @@ fn slow_commands_show_progress_on_a_terminal_only() {
     files.wait_for("Reading file 1 of 1 (2s)");
     cluster.wait_for("Reading the cluster (");
 
-    let summary = "0 objects: nothing to report\n";
+    let summary = "1 object: nothing to report\n";
     for name in ["a", "b"] {
-        drop(File::create(folder.join(name)).unwrap());
+        fs::write(folder.join(name), "{apiVersion: v1, kind: Namespace, metadata: {name: a}}").unwrap();
     }
     let erased = files.finish();
     assert!(erased.ends_with(&format!("{ERASE_LINE}{summary}")), "{erased:?}");

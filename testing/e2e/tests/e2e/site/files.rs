@@ -1,5 +1,7 @@
 //! What `site` reads and writes, without a gateway.
 
+use std::collections::BTreeSet;
+
 use portcullis_e2e::Engine;
 use portcullis_e2e::sites::Sites;
 
@@ -36,14 +38,15 @@ fn an_unverified_application_is_acknowledged_for_as_long_as_it_is_unverified() {
         )
     };
     sites.ok("site set a.example.com --to https://nas.internal");
-    let verified = sites.manifests();
+    let lines = || BTreeSet::from_iter(sites.read("gateway/app.yaml").lines().map(str::to_owned));
+    let verified = lines();
 
     let output = sites.ok("site set a.example.com --to https://nas.internal --backend-insecure");
     assert!(output.contains("warning[PC0519]"), "{output}");
     assert!(summary().ends_with(": nothing to report; 1 acknowledged warning\n"));
 
     sites.ok("site set a.example.com --to https://nas.internal");
-    assert_eq!(sites.manifests(), verified);
+    assert_eq!(lines(), verified);
 
     sites.ok("site add b.example.com --to https://other.internal --backend-insecure");
     assert!(summary().ends_with(": nothing to report; 1 acknowledged warning\n"));
@@ -243,8 +246,8 @@ fn no_order_of_commands_lets_a_stripped_prefix_bypass_a_password() {
 #[test]
 fn a_site_that_bypasses_the_password_of_another_is_reported_in_either_order() {
     let password = "echo pw | site set a.example.com --password /admin --user ann";
-    for (options, path, is_linted) in
-        [("--to 4000 --path /v1=3000 --strip-prefix", "/v1/admin", true), ("--to 3000", "/admin", false)]
+    for (options, path) in
+        [("--to 4000 --path /v1=3000 --strip-prefix", "/v1/admin"), ("--to 3000", "/admin")]
     {
         let add = &*format!("site add b.example.com {options}");
         let warning = format!("{path} bypasses the password or other protection of https://a.example.com");
@@ -252,7 +255,7 @@ fn a_site_that_bypasses_the_password_of_another_is_reported_in_either_order() {
             let Some(sites) = initialized("") else { return };
             let warnings = |command: &str| sites.ok(command).matches(&warning).count();
             let counts = [first, second, "site list", "portcullis check gateway"].map(warnings);
-            assert_eq!(counts, [0, 1, 1, usize::from(is_linted)], "{first}; {second}");
+            assert_eq!(counts, [0, 1, 1, 1], "{first}; {second}");
 
             sites.ok(&format!("echo other | site set b.example.com --password {path} --user bob"));
             assert_eq!(warnings("site list; portcullis check gateway"), 0);
