@@ -16,7 +16,7 @@ mod sets;
 mod state;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -105,8 +105,8 @@ pub(crate) struct Health {
     pub(crate) durations: RecentDurations,
     /// Why the last attempt failed, with the error of the system or of TLS if that was while connecting.
     pub(super) last_error: ArcSwapOption<(Reason, Option<String>)>,
-    /// Why the last active health check failed, if it got as far as a connection.
-    pub(super) check_error: ArcSwapOption<String>,
+    /// No request reads this, and a mutex is cheaper to drop than an `ArcSwap`.
+    check_error: Mutex<Option<String>>,
     set: Weak<EndpointSet>,
 }
 
@@ -134,7 +134,7 @@ impl Health {
             load: ReportedLoad::default(),
             durations: RecentDurations::default(),
             last_error: ArcSwapOption::empty(),
-            check_error: ArcSwapOption::empty(),
+            check_error: Mutex::default(),
             set: Weak::clone(set),
         }
     }
@@ -219,6 +219,11 @@ impl Health {
         if let Some(detection) = &*self.detection.load() {
             self.record_response(detection, 200);
         }
+    }
+
+    /// Why the last active health check failed, if it got as far as a connection.
+    pub(super) fn check_error(&self) -> MutexGuard<'_, Option<String>> {
+        self.check_error.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a failed request or connection, if the endpoint caused it.

@@ -178,9 +178,9 @@ fn failure(Member { health, .. }: &Member) -> Option<EndpointFault> {
         return None;
     }
     if !health.is_failing()
-        && let Some(cause) = health.check_error.load_full()
+        && let Some(cause) = health.check_error().clone()
     {
-        return Some(EndpointFault::FailedCheck { cause: String::clone(&cause) });
+        return Some(EndpointFault::FailedCheck { cause });
     }
 
     let (reason, cause) = &*health.last_error.load_full()?;

@@ -44,7 +44,7 @@ impl EndpointCheck {
             let failure = result.as_ref().err();
             // A failed connect has recorded its own error.
             let after_connect = failure.filter(|failure| !matches!(failure, ProbeError::Connect(_)));
-            target.health.check_error.store(after_connect.map(|failure| Arc::new(failure.to_string())));
+            *target.health.check_error() = after_connect.map(ToString::to_string);
 
             let outcome = target.health.record_check(&config, failure.map(ProbeError::as_failure));
             if let Some((log, outcome)) = log.as_ref().zip(outcome) {
