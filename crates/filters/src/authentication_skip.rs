@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Filter, HeaderName, OidcAuthentication, Rule, SkippingClients};
+use portcullis_model::{Filter, HeaderName, OidcAuthentication, Rule, RuleExtras, SkippingClients};
 
 use crate::host::Host;
 use crate::oidc;
@@ -27,8 +27,12 @@ struct SkippableFilter {
 
 impl SkippableFilters {
     /// `configs` has the configuration of each filter of the chain that is borrowed from `rule`.
-    pub(crate) fn new(rule: &Rule, configs: &[Option<&Filter>]) -> Option<Box<SkippableFilters>> {
-        let clients = rule.authentication_skip()?.clients;
+    pub(crate) fn new(
+        rule: &Rule,
+        extras: &RuleExtras,
+        configs: &[Option<&Filter>],
+    ) -> Option<Box<SkippableFilters>> {
+        let clients = extras.authentication_skip.as_ref()?.clients().clone();
         let skippable =
             |config: &Option<&Filter>| config.filter(|it| rule.may_skip(it)).map(SkippableFilter::new);
         Some(Box::new(SkippableFilters {

@@ -48,7 +48,7 @@ impl HttpFilter for BasicAuthFilter {
     type State = Infallible;
 
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        let realm = config.realm(context.scope.rule.map(Arc::as_ref));
+        let realm = config.challenge_realm(context.extras);
         Ok(BasicAuthFilter {
             config: Arc::clone(config),
             passwords: Passwords::new(config, context.scope.registry),

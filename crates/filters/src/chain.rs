@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portcullis_http1::RequestHead;
-use portcullis_model::{ClusterKey, Filter, FilterKind, FilterOrder, Listener, PathError, Retry};
+use portcullis_model::{ClusterKey, Filter, FilterKind, FilterOrder, Listener, PathError, Retry, RuleExtras};
 
 use crate::active::{ActiveFilters, FilterStates};
 use crate::authentication_skip::SkippableFilters;
@@ -69,16 +69,17 @@ pub enum CompileError {
 
 impl Chain {
     /// Compiles the filters of a listener or a rule, which are in the order of a
-    /// [`FilterChain`](portcullis_model::FilterChain).
+    /// [`FilterChain`](portcullis_model::FilterChain). `extras` are the rule's, or the defaults for a listener.
     ///
     /// # Errors
     /// When any filter cannot run.
-    pub fn compile<'m>(
+    pub fn new<'m>(
         filters: impl IntoIterator<Item = &'m Filter>,
         scope: ChainScope<'_>,
+        extras: &RuleExtras,
     ) -> Result<Chain, CompileError> {
         let (mut compiled, mut configs, mut router) = (Vec::new(), Vec::new(), RouterStep::default());
-        let mut context = CompileContext { scope, services: Services::default() };
+        let mut context = CompileContext { scope, extras, services: Services::default() };
         for filter in filters {
             match CompiledFilter::compile(filter, &mut context)? {
                 Some(hooks) => {
@@ -95,9 +96,9 @@ impl Chain {
         let recomputes_route = configs.iter().flatten().any(|filter| filter.recomputes_route());
         Ok(Chain {
             filters: compiled.into(),
-            skippable: scope.rule.and_then(|rule| SkippableFilters::new(rule, &configs)),
+            skippable: scope.rule.and_then(|rule| SkippableFilters::new(rule, extras, &configs)),
             configs: configs.into_iter().map(|filter| RuleFilter::new(scope.rule?, filter?)).collect(),
-            client_detection: scope.rule.and_then(|rule| RuleClientDetection::of_rule(rule)).map(Box::new),
+            client_detection: RuleClientDetection::new(extras).map(Box::new),
             router,
             services: context.services,
             redirects_internally,

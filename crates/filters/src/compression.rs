@@ -54,7 +54,10 @@ impl HttpFilter for CompressionFilter {
             codings,
             media_types,
             namespace: context.scope.namespace(),
-            forwards_accept_encoding: context.scope.rule.is_some_and(|rule| rule.forwards_accept_encoding()),
+            forwards_accept_encoding: context
+                .scope
+                .rule
+                .is_some_and(|rule| rule.keeps_accept_encoding(context.extras)),
         })
     }
 

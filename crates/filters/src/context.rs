@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, Retry, Rule, RuleId};
+use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, Retry, Rule, RuleExtras, RuleId};
 
 use crate::background::BackgroundFetch;
 use crate::host::ServiceId;
@@ -55,6 +55,8 @@ impl<'c> ChainScope<'c> {
 /// The context of [`HttpFilter::compile`](crate::filter::HttpFilter::compile).
 pub(crate) struct CompileContext<'c> {
     pub(crate) scope: ChainScope<'c>,
+    /// The extras of the chain's rule. A listener's chain has the defaults.
+    pub(crate) extras: &'c RuleExtras,
     pub(crate) services: Services,
 }
 

@@ -88,7 +88,7 @@ impl HttpFilter for ExternalAuthFilter {
             *path_prefix = canonical_path(path_prefix)?.into();
         }
         let retry = config.options.as_ref().and_then(|options| options.retry.as_ref());
-        let is_forward_auth = context.scope.rule.is_some_and(|rule| rule.checks_as_forward_auth(config));
+        let is_forward_auth = context.extras.is_forward_auth(config);
         Ok(ExternalAuthFilter {
             convention: if is_forward_auth { Convention::ForwardAuth } else { Convention::ExtAuthz },
             service: context.services.add_with_retry(&config.cluster, retry),

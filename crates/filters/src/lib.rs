@@ -31,6 +31,7 @@ mod cors;
 mod credential;
 mod csrf;
 mod custom_response;
+mod deprecated;
 mod directives;
 mod error_pages;
 mod ext_proc;

@@ -45,7 +45,8 @@ fn csrf() -> Filter {
 fn compile(filters: &[Filter]) -> Chain {
     let listener = ListenerBuilder::new(origin("Gateway", "web"), "http").build();
     let scope = ChainScope { registry: &StateRegistry::default(), listener: &listener, rule: None };
-    Chain::compile(filters, scope).unwrap()
+    let extras = scope.rule.map(|rule| rule.parse_extras().unwrap()).unwrap_or_default();
+    Chain::new(filters, scope, &extras).unwrap()
 }
 
 fn post(framing: &str) -> RequestHead {

@@ -1,8 +1,10 @@
-//! The names of the first release, for code that still uses them.
+//! The names of earlier releases, for code that still uses them.
+
+use std::sync::Arc;
 
 use crate::{
-    CaSet, CallMatch, Endpoint, ExternalAuth, HeaderName, ListenerOptions, Locality, MirrorShare, Port,
-    SamplingFraction, Selection, ValueMatch,
+    BasicAuthentication, CaSet, CallMatch, Endpoint, ExternalAuth, HeaderName, Listener, ListenerOptions,
+    Locality, MirrorShare, Port, Rule, RuleExtras, RuleOptions, SamplingFraction, Selection, ValueMatch,
 };
 
 #[doc(hidden)]
@@ -108,4 +110,43 @@ impl crate::FilterKind {
         Some(released) => *released,
         None => unreachable!(),
     };
+}
+
+impl RuleOptions {
+    #[doc(hidden)]
+    #[deprecated(note = "use `parse_extras`: this gives the defaults for extras that cannot be parsed")]
+    pub fn extras(&self) -> RuleExtras {
+        self.parse_extras().unwrap_or_default()
+    }
+}
+
+impl Rule {
+    #[doc(hidden)]
+    #[deprecated(note = "use `parse_extras`: this gives the defaults for extras that cannot be parsed")]
+    pub fn extras(&self) -> RuleExtras {
+        self.parse_extras().unwrap_or_default()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `keeps_accept_encoding`, with the result of `parse_extras`")]
+    pub fn forwards_accept_encoding(&self) -> bool {
+        self.keeps_accept_encoding(&self.parse_extras().unwrap_or_default())
+    }
+}
+
+impl BasicAuthentication {
+    #[doc(hidden)]
+    #[deprecated(note = "use `challenge_realm`, with the result of `Rule::parse_extras`")]
+    pub fn realm(&self, rule: Option<&Rule>) -> Arc<str> {
+        let extras = rule.and_then(|rule| rule.parse_extras().ok());
+        self.challenge_realm(&extras.unwrap_or_default())
+    }
+}
+
+impl Listener {
+    #[doc(hidden)]
+    #[deprecated(note = "use `parse_alpn_protocols`: this ignores a list that cannot be parsed")]
+    pub fn alpn_protocols(&self) -> Vec<Arc<str>> {
+        self.parse_alpn_protocols().unwrap_or_else(|_| self.http_alpn_protocols())
+    }
 }

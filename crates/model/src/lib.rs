@@ -88,7 +88,7 @@ pub use connection_options::{Http2Keepalive, Http2Options, TcpKeepalive};
 pub use cpu_limit::CpuLimit;
 pub use deprecated::*;
 pub use effective_policy::{EffectiveField, EffectivePolicy};
-pub use extras::{RuleExtras, is_alpn_protocol};
+pub use extras::{ExtrasError, RuleExtras, is_alpn_protocol};
 pub use filters::*;
 pub use forwarding::{ForwardedHost, Forwarding, SchemeDetection, SchemePorts};
 pub use header::{HeaderName, HeaderValue};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClientRateLimit, Directive, Origin, Rule, Template, TemplatePart};
+use crate::{Directive, Origin, Template, TemplatePart};
 
 /// Gives a [`ClientRateLimit`] a bucket for each value of a text, instead of one for each client address.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -44,13 +44,4 @@ impl LimitKey {
 
 fn is_always_present(part: &TemplatePart) -> bool {
     matches!(part, TemplatePart::Text(_) | TemplatePart::ClientIp | TemplatePart::Host)
-}
-
-impl Rule {
-    /// The key of one of its limits. `None` if the limit counts by the client's address alone.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn limit_key(&self, limit: &ClientRateLimit) -> Option<LimitKey> {
-        self.extras().limit_keys.into_iter().find(|key| key.zone == limit.owner)
-    }
 }

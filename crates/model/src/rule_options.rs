@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::extras::encoding;
 use crate::serial::is_default;
 use crate::{
     EffectivePolicy, Forwarding, NginxMetricLabels, RedirectHost, Rule, SamplingFraction, SpanNames, Tag,
@@ -65,7 +66,7 @@ pub struct RuleOptions {
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
     /// The same for its SecurityPolicy and its EnvoyExtensionPolicy, each of which only adds filters. It also holds the
-    /// [`extras`](Self::extras).
+    /// [extras](Self::parse_extras).
     #[serde(skip_serializing_if = "is_default")]
     pub filter_policies: Vec<Arc<EffectivePolicy>>,
 }
@@ -78,9 +79,7 @@ impl RuleOptions {
 
     /// Those of them that only add filters.
     pub fn policies_of_filters(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
-        self.filter_policies
-            .iter()
-            .filter(|policy| !policy.holds_extras() && !policy.holds_authentication_skip())
+        self.filter_policies.iter().filter(|policy| !encoding::encodes_extras(policy))
     }
 }
 

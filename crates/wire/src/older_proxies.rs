@@ -64,6 +64,14 @@ fn would_misread_auth(auth: &ExternalAuth, proxy: ProxySupport) -> bool {
     would_copy_all_headers(auth, proxy) || would_shorten_path_prefix(auth, proxy)
 }
 
+/// Whether a proxy that ignores the rule's extras could enforce other protections than the rule has.
+fn extras_may_change_protections(rule: &Rule) -> bool {
+    match rule.parse_extras() {
+        Ok(extras) => extras.changes_protections(),
+        Err(_) => true,
+    }
+}
+
 /// Whether some proxy may need another version of the rule.
 pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
     !rule.filter_kinds().is_empty()
@@ -95,7 +103,7 @@ fn downgrade_filters(rule: &Rule, proxy: ProxySupport) -> Option<Rule> {
         rule.filter_kinds().iter().filter(|kind| !proxy.filters.contains(*kind)).collect();
     let lacks_feature = lacks_settings(rule, proxy)
         || rule.auths().any(|auth| would_misread_auth(auth, proxy))
-        || (!proxy.enforces_rule_extras() && rule.extras().changes_protections())
+        || (!proxy.enforces_rule_extras() && extras_may_change_protections(rule))
         || (!proxy.has(Ingresses) && rule.path_rank().is_some())
         || (!proxy.has(TrafficPolicies) && uses_route_filter_features(rule));
     let lacks_labels = !proxy.has(OriginLabels) && rule.filters.iter().any(has_origin_labels);

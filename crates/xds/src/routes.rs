@@ -8,6 +8,7 @@ mod cache;
 mod cookie;
 pub(crate) mod destination;
 mod expression;
+mod extras;
 mod hosts;
 mod index;
 mod layout;
@@ -42,6 +43,7 @@ use portcullis_model::{
     UpstreamProtocol, UpstreamScope, WeightedBackend,
 };
 
+use self::extras::ExtrasCache;
 use crate::backends::Backends;
 use crate::clusters::extension::ClusterExtension;
 use crate::clusters::load_balancing::hashes_source_address;
@@ -377,6 +379,7 @@ pub(crate) struct RuleContext<'m> {
     pub(crate) upstreams: &'m UpstreamRecorder<'m>,
     /// The addresses that backends may have.
     pub(crate) upstream_scope: &'m UpstreamScope,
+    pub(crate) extras: &'m ExtrasCache,
 }
 
 impl RuleContext<'_> {

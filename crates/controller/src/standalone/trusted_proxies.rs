@@ -64,5 +64,6 @@ fn has_networks(filter: &Filter) -> bool {
 }
 
 fn skips_login_by_address(rule: &Rule) -> bool {
-    rule.authentication_skip().is_some_and(|skip| skip.clients != SkippingClients::All)
+    let Ok(extras) = rule.parse_extras() else { return false };
+    extras.authentication_skip.is_some_and(|skip| *skip.clients() != SkippingClients::All)
 }

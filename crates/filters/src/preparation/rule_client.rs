@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use portcullis_http1::RequestHead;
-use portcullis_model::{ClientIpSource, HeaderName, Rule};
+use portcullis_model::{ClientIpSource, HeaderName, RuleExtras};
 
 use super::client_options::joined_values;
 
@@ -18,9 +18,9 @@ pub struct RuleClientDetection {
 impl RuleClientDetection {
     /// `None` if the rule leaves the client as the listener has found it.
     #[must_use]
-    pub fn of_rule(rule: &Rule) -> Option<RuleClientDetection> {
-        let header = rule.extras().client_header?;
-        Some(RuleClientDetection { detection: header.detection(), header: header.name })
+    pub fn new(extras: &RuleExtras) -> Option<RuleClientDetection> {
+        let header = extras.client_header.as_ref()?;
+        Some(RuleClientDetection { detection: header.detection(), header: header.name.clone() })
     }
 
     /// The client that the header names, or else the peer. `None` if a trusted proxy has named one whose address cannot be read.

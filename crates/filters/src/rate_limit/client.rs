@@ -49,7 +49,7 @@ impl HttpFilter for ClientRateLimitFilter {
         let buckets =
             registry.get_or_insert(key, || TokenBuckets::new(tokens, refill, Instant::now(), count));
 
-        let key = context.scope.rule.and_then(|rule| rule.limit_key(config));
+        let key = context.extras.limit_key(config).cloned();
         Ok(ClientRateLimitFilter { config: Arc::clone(config), key, buckets })
     }
 

@@ -50,7 +50,7 @@ impl RuleConverter<'_, '_> {
             Filter::ClientRateLimit(limit) => self.rate_limit(limit, rule)?,
             Filter::AddressFilter(rules) => self.authorization(rules),
             Filter::BasicAuth(users) => {
-                if rule.extras().realm.is_some() {
+                if rule.parse_extras().is_ok_and(|extras| extras.realm.is_some()) {
                     self.differs("auth-realm is left out, so browsers ask for the password again");
                 }
                 self.basic_auth(&users.secret)?;

@@ -12,7 +12,9 @@ const UNITS_PER_LONGER_UNIT: u32 = 60;
 impl RuleConverter<'_, '_> {
     pub(super) fn rate_limit(&mut self, limit: &ClientRateLimit, rule: &Rule) -> Result<(), Inexpressible> {
         // A policy counts for each rule, which stands for the host in a key.
-        if let Some(key) = rule.limit_key(limit) {
+        if let Ok(extras) = rule.parse_extras()
+            && let Some(key) = extras.limit_key(limit)
+        {
             if !key.is_basic() || !key.has_client() {
                 let zone = &key.zone.name;
                 return self.inexpressible(format_args!("no policy has the key of limit_req_zone {zone}"));

@@ -93,7 +93,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         let rule = ordered.rule;
         let mut converter =
             RuleConverter { host, ingress: &rule.id.route, scheme, parts: RuleParts::default() };
-        if rule.extras().client_header.is_some() {
+        if rule.parse_extras().is_ok_and(|extras| extras.client_header.is_some()) {
             return converter.inexpressible("a route cannot have a real_ip_header of its own");
         }
         for filter in &rule.filters {

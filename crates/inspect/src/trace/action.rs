@@ -243,7 +243,9 @@ impl Url<'_> {
     /// The key of a rate limit is a setting of its rule.
     fn view_in_rule(&self, filter: &Filter, rule: Option<&Rule>, query: &RequestQuery) -> FilterView {
         if let (Filter::ClientRateLimit(limit), Some(rule)) = (filter, rule) {
-            return ingress_filters::rate_limit(limit, rule.limit_key(limit).as_ref());
+            let extras = rule.parse_extras().ok();
+            let key = extras.as_ref().and_then(|extras| extras.limit_key(limit));
+            return ingress_filters::rate_limit(limit, key);
         }
         self.view(filter, query)
     }

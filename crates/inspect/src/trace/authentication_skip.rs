@@ -19,10 +19,10 @@ pub(crate) struct SkipView {
 
 impl SkipView {
     pub(super) fn new(rule: &Rule, client: Client) -> Option<SkipView> {
-        let skip = rule.authentication_skip()?;
+        let skip = authentication_skip(rule)?;
         Some(SkipView {
             fields: fields(&skip),
-            clients: skip.clients.to_string(),
+            clients: skip.clients().to_string(),
             applies: applies(&skip, client),
         })
     }
@@ -35,23 +35,28 @@ impl SkipView {
 
 /// A skip in words, such as `skips basicAuth for 10.0.0.0/8`.
 pub(crate) fn describe_skip(skip: &AuthenticationSkip) -> String {
-    format!("skips {} for {}", fields(skip).join(", "), skip.clients)
+    format!("skips {} for {}", fields(skip).join(", "), skip.clients())
 }
 
 /// Whether a client skips `filter`, which is borrowed from `rule`.
 pub(super) fn is_skipped(rule: &Rule, filter: &Filter, client: Client) -> bool {
-    rule.may_skip(filter) && rule.authentication_skip().is_some_and(|skip| applies(&skip, client))
+    rule.may_skip(filter) && authentication_skip(rule).is_some_and(|skip| applies(&skip, client))
+}
+
+/// The rule's skip. A rule whose extras cannot be parsed responds 500, so nobody skips anything there.
+fn authentication_skip(rule: &Rule) -> Option<AuthenticationSkip> {
+    rule.parse_extras().ok()?.authentication_skip
 }
 
 fn applies(skip: &AuthenticationSkip, client: Client) -> bool {
     match client {
         // A query without an address stands for a client from the internet.
-        Client::Unspecified => skip.clients.is_public(),
-        Client::At(address) => skip.clients.contains(Some(address)),
-        Client::Behind(_) => skip.clients.contains(None),
+        Client::Unspecified => skip.clients().is_public(),
+        Client::At(address) => skip.clients().contains(Some(address)),
+        Client::Behind(_) => skip.clients().contains(None),
     }
 }
 
 fn fields(skip: &AuthenticationSkip) -> Vec<&'static str> {
-    skip.kinds.iter().map(|kind| if kind == FilterKind::Auth { "extAuth" } else { kind.name() }).collect()
+    skip.kinds().iter().map(|kind| if kind == FilterKind::Auth { "extAuth" } else { kind.name() }).collect()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{HeaderName, Origin, Rule, SecretText};
+use crate::{HeaderName, Origin, RuleExtras, SecretText};
 
 /// Requires a user name and password (RFC 7617).
 ///
@@ -24,9 +24,9 @@ impl BasicAuthentication {
     /// The realm of its challenges on a rule. A browser keeps one password for each realm of a site (RFC 9110 §11.5), so the
     /// default differs from Secret to Secret, without naming it.
     #[must_use]
-    pub fn realm(&self, rule: Option<&Rule>) -> Arc<str> {
-        if let Some(configured) = rule.and_then(|rule| rule.extras().realm) {
-            return configured;
+    pub fn challenge_realm(&self, extras: &RuleExtras) -> Arc<str> {
+        if let Some(configured) = &extras.realm {
+            return Arc::clone(configured);
         }
         let digest =
             aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, self.secret.to_string().as_bytes());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
-use crate::{Filter, Rule};
+use crate::{Filter, Rule, RuleExtras};
 
 /// The types that compress well and that Envoy's default lacks. Streams of events are not among them, nor are calendars
 /// and contacts, whose clients need a strong `ETag` to update them.
@@ -81,8 +81,8 @@ impl Rule {
     /// Whether its [`Compression`], if it has any, leaves `Accept-Encoding` in the request, as nginx does. Clients may have
     /// signed that header. Envoy Gateway removes it, and so do rules whose filters need an uncompressed response.
     #[must_use]
-    pub fn forwards_accept_encoding(&self) -> bool {
-        let is_wanted = self.proxying().is_some() || self.extras().keeps_accept_encoding;
+    pub fn keeps_accept_encoding(&self, extras: &RuleExtras) -> bool {
+        let is_wanted = self.proxying().is_some() || extras.keeps_accept_encoding;
         let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);
         is_wanted && !self.filters.iter().chain(of_backends).any(may_read_response_body)
     }

@@ -1,7 +1,7 @@
 //! The clients that skip the authentication of a rule's SecurityPolicy.
 //!
-//! The skipped filters stay in the rule, and the skip is stored beside them like the rule's [`extras`](Rule::extras). So a
-//! proxy that does not know it authenticates every request.
+//! The skipped filters stay in the rule, and the skip is one of the rule's [extras](crate::RuleExtras). So a proxy that
+//! does not know the skip authenticates every request.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,15 +10,8 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use super::identity_headers;
-use crate::{
-    ClientNetworks, EffectiveField, EffectivePolicy, Filter, FilterKind, FilterKinds, HeaderName, Origin,
-    Rule,
-};
-
-/// The name of the record's origin. The path of each of its fields is this prefix and the name of a filter kind.
-const PREFIX: &str = "skip.";
-/// [`SkippingClients::All`] in the record, as JSON. Networks are a list.
-const ALL: &str = "\"all\"";
+use crate::extras::encoding::{EncodedClients, EncodedSkip};
+use crate::{ClientNetworks, Filter, FilterKind, FilterKinds, HeaderName, Rule};
 
 /// Which clients skip which authentication filters of a rule.
 ///
@@ -26,10 +19,9 @@ const ALL: &str = "\"all\"";
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct AuthenticationSkip {
-    /// The clients.
-    pub clients: SkippingClients,
-    /// The kinds of the filters. Of each kind, only the SecurityPolicy's filter is skipped.
-    pub kinds: FilterKinds,
+    pub(crate) clients: SkippingClients,
+    pub(crate) kinds: FilterKinds,
+    pub(crate) encoded: EncodedSkip,
 }
 
 /// The clients that skip authentication.
@@ -43,7 +35,7 @@ pub enum SkippingClients {
 }
 
 impl SkippingClients {
-    /// Whether a client is among them. `address` is `None` if the client's address cannot be read.
+    /// Whether a client skips authentication. `address` is `None` if the client's address cannot be read.
     #[must_use]
     pub fn contains(&self, address: Option<IpAddr>) -> bool {
         match self {
@@ -52,7 +44,7 @@ impl SkippingClients {
         }
     }
 
-    /// Whether they include every address of IPv4 or of IPv6, so that the authentication protects nothing.
+    /// Whether these clients include every address of IPv4 or of IPv6, so that the authentication protects nothing.
     #[must_use]
     pub fn is_public(&self) -> bool {
         match self {
@@ -78,54 +70,36 @@ impl fmt::Display for SkippingClients {
 }
 
 impl AuthenticationSkip {
-    /// The entry of [`RuleOptions::filter_policies`](crate::RuleOptions::filter_policies) that gives a rule this skip.
+    /// Lets `clients` skip the filters of these kinds.
     #[must_use]
-    pub fn record(&self) -> EffectivePolicy {
-        let value: Arc<str> = match &self.clients {
-            SkippingClients::All => ALL.into(),
-            SkippingClients::Networks(networks) => serde_json::to_string(networks).unwrap_or_default().into(),
-        };
-        let field = |kind: FilterKind| EffectiveField {
-            path: format!("{PREFIX}{kind}").into(),
-            value: Arc::clone(&value),
-            origin: Origin { kind: "Rule".into(), namespace: "".into(), name: PREFIX.into() },
-            overrides: Vec::new(),
-        };
-        let mut fields: Vec<EffectiveField> = self.kinds.iter().map(field).collect();
-        fields.sort_by(|one, other| one.path.cmp(&other.path));
-        EffectivePolicy { policies: Vec::new(), fields, overridden: Vec::new() }
+    pub fn new(clients: SkippingClients, kinds: FilterKinds) -> AuthenticationSkip {
+        let encoded = EncodedSkip::new(&clients, kinds);
+        AuthenticationSkip { clients, kinds, encoded }
     }
-}
 
-impl EffectivePolicy {
-    pub(crate) fn holds_authentication_skip(&self) -> bool {
-        self.policies.is_empty() && self.fields.first().is_some_and(|field| field.path.starts_with(PREFIX))
+    /// The clients that skip the filters.
+    #[must_use]
+    pub fn clients(&self) -> &SkippingClients {
+        &self.clients
+    }
+
+    /// The kinds of the skipped filters. Of each kind, only the SecurityPolicy's filter is skipped.
+    #[must_use]
+    pub fn kinds(&self) -> FilterKinds {
+        self.kinds
     }
 }
 
 impl Rule {
-    /// Which clients skip which of its filters. This parses JSON, so engines call it when the configuration changes.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn authentication_skip(&self) -> Option<AuthenticationSkip> {
-        let fields = self.skip_fields();
-        let clients = match &*fields.first()?.value {
-            ALL => SkippingClients::All,
-            networks => SkippingClients::Networks(serde_json::from_str(networks).ok()?),
-        };
-        let kinds = fields.iter().filter_map(|field| FilterKind::from_name(field.path.strip_prefix(PREFIX)?));
-        Some(AuthenticationSkip { clients, kinds: kinds.collect() })
-    }
-
-    /// Whether its [`authentication_skip`](Self::authentication_skip) covers `filter`, which must be borrowed from this rule.
+    /// Whether some clients skip `filter`, which must be borrowed from this rule.
     #[must_use]
     #[doc(hidden)]
     pub fn may_skip(&self, filter: &Filter) -> bool {
-        self.skip_condition(filter).is_some()
+        self.clients_skipping(filter).is_some()
     }
 
-    /// The paths for which no request skips anything: those to which a skippable OIDC filter responds itself. The client may be
-    /// logging in or out for another rule, whose login it does not skip.
+    /// The paths on which no client skips anything: the callback and logout paths of a skippable OIDC filter. The client may
+    /// be logging in or out for another rule, whose login it does not skip.
     #[must_use]
     #[doc(hidden)]
     pub fn unskippable_paths(&self) -> Vec<Arc<str>> {
@@ -140,32 +114,28 @@ impl Rule {
         paths
     }
 
-    /// The clients that skip `filter`, as text that is equal for equal clients.
+    /// The clients that skip `filter`, as text that is equal for equal clients. `None` if no client skips it.
     pub(super) fn skip_condition(&self, filter: &Filter) -> Option<&str> {
-        let field = self.skip_field(filter.kind())?;
-
-        // A route's ExternalAuth filter and the password of an Ingress precede the policy's filter of the same kind.
-        let last = self.filters.iter().rfind(|other| other.kind() == filter.kind())?;
-        let is_of_policy = std::ptr::eq(last, filter) && filter.policy_field().is_some();
-        is_of_policy.then_some(&*field.value)
+        self.clients_skipping(filter).map(EncodedClients::key)
     }
 
     pub(super) fn is_skipped_by_all(&self, filter: &Filter) -> bool {
-        self.skip_condition(filter) == Some(ALL)
+        self.clients_skipping(filter).is_some_and(EncodedClients::is_all)
     }
 
     /// Whether every client skips the policy's filter of this kind, even if the rule fails and so lacks that filter.
     pub(super) fn always_skips(&self, kind: FilterKind) -> bool {
-        self.skip_field(kind).is_some_and(|field| &*field.value == ALL)
+        EncodedClients::skipping(self, kind).is_some_and(EncodedClients::is_all)
     }
 
-    fn skip_field(&self, kind: FilterKind) -> Option<&EffectiveField> {
-        self.skip_fields().iter().find(|field| field.path.strip_prefix(PREFIX) == Some(kind.name()))
-    }
+    fn clients_skipping(&self, filter: &Filter) -> Option<EncodedClients<'_>> {
+        let clients = EncodedClients::skipping(self, filter.kind())?;
 
-    fn skip_fields(&self) -> &[EffectiveField] {
-        let mut records = self.options.iter().flat_map(|options| &options.filter_policies);
-        records.find(|record| record.holds_authentication_skip()).map_or(&[], |record| &record.fields)
+        // Only the policy's filter is skipped. A route's ExternalAuth filter and the password of an Ingress have the same
+        // kinds, but precede it.
+        let last_of_kind = self.filters.iter().rfind(|other| other.kind() == filter.kind())?;
+        let is_from_policy = std::ptr::eq(last_of_kind, filter) && filter.policy_field().is_some();
+        is_from_policy.then_some(clients)
     }
 }
 

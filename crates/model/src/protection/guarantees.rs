@@ -33,7 +33,11 @@ impl Rule {
     #[must_use]
     pub fn guaranteed_categories(&self, listener: &ListenerGuards) -> BTreeSet<ProtectionCategory> {
         let mut categories = listener.0.clone();
-        let is_public = self.authentication_skip().is_some_and(|skip| skip.clients.is_public());
+        let is_public = match self.parse_extras() {
+            Ok(extras) => extras.authentication_skip.is_some_and(|skip| skip.clients.is_public()),
+            // The rule responds 500, so nobody skips anything.
+            Err(_) => false,
+        };
         for filter in self.filters.iter().chain(common_filters(self.backends())) {
             match filter {
                 Filter::Authorization(rules) | Filter::AddressFilter(rules) => {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use super::ProtectionCategory;
 use super::backend_tls::{BackendConnections, ClientStream};
 use crate::{
-    Action, AuthorizationRules, ClientHeader, ClientMode, ClientNetworks, ClientOptions, ClientValidation,
-    Filter, FilterKinds, HostPattern, L4Route, LimitKey, Listener, ListenerFilters, ListenerProtocol, Model,
-    Rule, SkippingClients, WeightedBackend,
+    Action, AuthenticationSkip, AuthorizationRules, ClientHeader, ClientMode, ClientNetworks, ClientOptions,
+    ClientValidation, Filter, FilterKinds, HostPattern, L4Route, LimitKey, Listener, ListenerFilters,
+    ListenerProtocol, Model, Rule, RuleExtras, SkippingClients, WeightedBackend,
 };
 
 /// The protections that a request or a connection must pass. The default is that of a request which no rule takes.
@@ -81,16 +81,18 @@ impl Protections {
     /// Those of the requests that `rule` takes on `listener`, without [backend TLS](Self::with_backend_tls).
     #[must_use]
     pub fn of_request(listener: &Listener, rule: &Rule) -> Protections {
-        match rule.authentication_skip().map(|skip| skip.clients) {
-            Some(clients) if clients.is_public() => {
-                Protections::of_filters(listener, rule, |it| rule.may_skip(it))
-            }
+        let Ok(extras) = rule.parse_extras() else { return Protections::for_unparsable_rule(listener, rule) };
+        let without_skip = || Protections::of_filters(listener, rule, &extras, |_| false);
+        let with_skip = || Protections::of_filters(listener, rule, &extras, |filter| rule.may_skip(filter));
+
+        match extras.authentication_skip.as_ref().map(AuthenticationSkip::clients) {
+            Some(clients) if clients.is_public() => with_skip(),
             Some(SkippingClients::Networks(networks)) => {
-                let remaining = Protections::of_filters(listener, rule, |it| rule.may_skip(it)).filters;
-                let skipping = Some(SkippingNetworks { networks, remaining });
-                Protections { skipping, ..Protections::of_filters(listener, rule, |_| false) }
+                let skipping =
+                    SkippingNetworks { networks: networks.clone(), remaining: with_skip().filters };
+                Protections { skipping: Some(skipping), ..without_skip() }
             }
-            Some(SkippingClients::All) | None => Protections::of_filters(listener, rule, |_| false),
+            Some(SkippingClients::All) | None => without_skip(),
         }
     }
 
@@ -98,11 +100,23 @@ impl Protections {
     #[must_use]
     #[doc(hidden)]
     pub fn of_client(listener: &Listener, rule: &Rule, address: Option<IpAddr>) -> Protections {
-        let skips = rule.authentication_skip().is_some_and(|skip| skip.clients.contains(address));
-        Protections::of_filters(listener, rule, |filter| skips && rule.may_skip(filter))
+        let Ok(extras) = rule.parse_extras() else { return Protections::for_unparsable_rule(listener, rule) };
+        let skips = extras.authentication_skip.as_ref().is_some_and(|skip| skip.clients.contains(address));
+        Protections::of_filters(listener, rule, &extras, |filter| skips && rule.may_skip(filter))
     }
 
-    fn of_filters(listener: &Listener, rule: &Rule, is_skipped: impl Fn(&Filter) -> bool) -> Protections {
+    /// The protections of a rule whose extras cannot be parsed. Both engines respond 500 to all its requests.
+    fn for_unparsable_rule(listener: &Listener, rule: &Rule) -> Protections {
+        let protections = Protections::of_filters(listener, rule, &RuleExtras::default(), |_| false);
+        Protections { is_closed: true, forwards: false, reach: Reach::Nothing, ..protections }
+    }
+
+    fn of_filters(
+        listener: &Listener,
+        rule: &Rule,
+        extras: &RuleExtras,
+        is_skipped: impl Fn(&Filter) -> bool,
+    ) -> Protections {
         let mut protections = Protections::of_listener(listener);
         match &listener.filters {
             ListenerFilters::Ask(auths) => {
@@ -118,9 +132,8 @@ impl Protections {
             }
         }
 
-        let extras = rule.extras();
-        protections.client_header = extras.client_header;
-        protections.limit_keys = extras.limit_keys;
+        protections.client_header.clone_from(&extras.client_header);
+        protections.limit_keys.clone_from(&extras.limit_keys);
 
         protections.is_closed |= rule.denies_every_request();
         protections.is_denial |= rule.is_denial();

@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use portcullis_filters::{Chain, ChainScope, CompileError, RouterStep, ServiceId, StateRegistry};
-use portcullis_model::{AuthProtocol, Filter, Listener, ListenerChange, ListenerFilters};
+use portcullis_model::{AuthProtocol, Filter, Listener, ListenerChange, ListenerFilters, RuleExtras};
 use portcullis_routing::ByListener;
 
 use super::clusters::Clusters;
@@ -31,12 +31,12 @@ impl Filters {
     pub(super) fn compile<'m>(
         filters: impl IntoIterator<Item = &'m Filter>,
         scope: ChainScope<'_>,
+        extras: &RuleExtras,
         clusters: &Clusters,
         gateway: &GatewayTls,
     ) -> Result<Filters, CompileError> {
         let mut filters = filters.into_iter().peekable();
-        let detects_client = || scope.rule.is_some_and(|rule| rule.extras().client_header.is_some());
-        if filters.peek().is_none() && !detects_client() {
+        if filters.peek().is_none() && extras.client_header.is_none() {
             return Ok(Filters(None));
         }
         let filters = filters.inspect(|filter| {
@@ -44,7 +44,7 @@ impl Filters {
                 clusters.require_local_addresses();
             }
         });
-        let mut bound = BoundChain::new(Chain::compile(filters, scope)?, clusters, gateway);
+        let mut bound = BoundChain::new(Chain::new(filters, scope, extras)?, clusters, gateway);
         bound.fetchers = fetchers(&bound, scope.registry);
         Ok(Filters(Some(Box::new(bound))))
     }
@@ -158,6 +158,7 @@ fn compile_listener(
     Filters::compile(
         &filters,
         ChainScope { registry, listener, rule: None },
+        &RuleExtras::default(),
         clusters,
         &GatewayTls::for_listener(listener),
     )

@@ -121,6 +121,11 @@ impl CompiledRule {
         port_offset: u16,
         round_robin: RoundRobinOptions,
     ) -> CompiledRule {
+        let extras = match rule.parse_extras() {
+            Ok(extras) => extras,
+            Err(error) => return CompiledRule::invalid(rule, &error, statistics),
+        };
+
         let gateway = GatewayTls::for_listener(listener);
         let scope = ChainScope { registry, listener, rule: Some(rule) };
         let mut chain = listener.filter_chain(rule, None).rule;
@@ -133,7 +138,7 @@ impl CompiledRule {
         // A rule that fails every request calls no service, but its other filters still apply to the error response.
         let without_services = || {
             let local = chain.iter().copied().filter(|filter| filter.clusters().is_empty());
-            Filters::compile(local, scope, clusters, &gateway).unwrap_or_default()
+            Filters::compile(local, scope, &extras, clusters, &gateway).unwrap_or_default()
         };
         let action = match &rule.action {
             Action::Forward(forward) => CompiledAction::Forward(WeightedBackends::compile(
@@ -161,7 +166,7 @@ impl CompiledRule {
         };
         let (filters, action) = match action {
             CompiledAction::Fail(_) => (without_services(), action),
-            _ => match Filters::compile(chain.iter().copied(), scope, clusters, &gateway) {
+            _ => match Filters::compile(chain.iter().copied(), scope, &extras, clusters, &gateway) {
                 Ok(filters) => (filters, action),
                 Err(error) => (without_services(), CompiledAction::invalid(rule, &error)),
             },
@@ -174,6 +179,16 @@ impl CompiledRule {
         };
         let telemetry = RuleTelemetry::compile(rule, statistics);
         CompiledRule { policy, action, telemetry, series: RuleSeries::default() }
+    }
+
+    /// A rule that responds 500 to every request, and runs no filter.
+    fn invalid(rule: &Arc<Rule>, error: &dyn std::error::Error, statistics: &StateRegistry) -> CompiledRule {
+        CompiledRule {
+            policy: RoutePolicy::default(),
+            action: CompiledAction::invalid(rule, error),
+            telemetry: RuleTelemetry::compile(rule, statistics),
+            series: RuleSeries::default(),
+        }
     }
 }
 

@@ -117,7 +117,14 @@ impl TlsPort {
                 continue;
             };
             let (kinds, alt_svc) = (listener.client.tls.resumption, alt_svc(listener, port_offset));
-            let alpn = listener.alpn_protocols();
+            let alpn = match listener.parse_alpn_protocols() {
+                Ok(alpn) => alpn,
+                Err(error) => {
+                    tracing::warn!(listener = %id, %error, "invalid listener: its handshakes fail");
+                    next.set(id, Some(ListenerTlsState::failing_handshakes()));
+                    continue;
+                }
+            };
             let old = self.listeners.get(id).filter(|old| old.kinds == kinds && old.alpn == alpn);
             let same =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
@@ -143,6 +150,21 @@ impl TlsPort {
             );
         }
         TlsPort { listeners: next }
+    }
+}
+
+impl ListenerTlsState {
+    /// The state of a listener that cannot terminate TLS, like one without a certificate.
+    fn failing_handshakes() -> ListenerTlsState {
+        ListenerTlsState {
+            server: None,
+            tls: None,
+            kinds: None,
+            resumption: None,
+            alpn: Vec::new(),
+            alt_svc: None,
+            is_http3_withdrawn: AtomicBool::new(false),
+        }
     }
 }
 

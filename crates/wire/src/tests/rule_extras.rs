@@ -25,7 +25,7 @@ fn statuses(edit: impl FnOnce(&mut RuleExtras)) -> [u16; 3] {
         if let Action::Fail(failure) = &served.action {
             return failure.status;
         }
-        assert_eq!(served.extras(), extras);
+        assert_eq!(served.parse_extras().unwrap(), extras);
         200
     })
 }

@@ -13,7 +13,7 @@ use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation, HeaderMutationPerRoute,
 };
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
-use portcullis_model::{Action, Filter, PathMatch, Rule, SkippingClients};
+use portcullis_model::{Action, Filter, PathMatch, Rule, RuleExtras, SkippingClients};
 
 use super::authentication::{remove_trusted_header, request_mutations};
 use super::authorization::predicate::{always, both, either, header_equals, header_starts_with, negated_if};
@@ -44,8 +44,9 @@ pub(crate) struct SkipCondition {
 
 impl SkippableFilters {
     /// What happens on the ordinary routes of a rule.
-    pub(super) fn on_ordinary_routes(rule: &Rule) -> SkippableFilters {
-        if rule.authentication_skip().is_some() && SkipCondition::new(rule).is_none() {
+    pub(super) fn on_ordinary_routes(rule: &Rule, context: &RuleContext<'_>) -> SkippableFilters {
+        let extras = context.extras.get(rule);
+        if extras.authentication_skip.is_some() && SkipCondition::new(rule, &extras).is_none() {
             SkippableFilters::Skipped
         } else {
             SkippableFilters::Run
@@ -55,8 +56,8 @@ impl SkippableFilters {
 
 impl SkipCondition {
     /// `None` if the rule needs no skipping routes, because all of its requests are treated alike.
-    pub(crate) fn new(rule: &Rule) -> Option<SkipCondition> {
-        let clients = rule.authentication_skip()?.clients;
+    pub(crate) fn new(rule: &Rule, extras: &RuleExtras) -> Option<SkipCondition> {
+        let clients = extras.authentication_skip.as_ref()?.clients().clone();
         let paths = rule.unskippable_paths();
         let unskippable_paths: Vec<String> =
             paths.iter().filter(|path| may_match(rule, path)).map(ToString::to_string).collect();

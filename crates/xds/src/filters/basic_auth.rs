@@ -42,7 +42,7 @@ impl Translate for &BasicAuthentication {
             forward_username_header: forward_username_header.to_owned(),
             ..BasicAuth::default()
         };
-        let realm = self.realm(Some(rule)).to_string();
+        let realm = self.challenge_realm(&context.extras.get(rule)).to_string();
         let authentication = Authentication {
             // A rule has two if both its Ingress and a policy ask for a password.
             kind: if index == 0 { "basic_auth" } else { "basic_auth_2" },

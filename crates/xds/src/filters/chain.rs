@@ -160,8 +160,12 @@ pub(crate) fn for_virtual_host<'r>(
     }
     let mut rule_filters = BTreeMap::new();
     for rule in rules {
-        rule_filters.extend(filters_in_order(rule, SkippableFilters::on_ordinary_routes(rule), context));
-        if SkipCondition::new(rule).is_some() {
+        rule_filters.extend(filters_in_order(
+            rule,
+            SkippableFilters::on_ordinary_routes(rule, context),
+            context,
+        ));
+        if SkipCondition::new(rule, &context.extras.get(rule)).is_some() {
             rule_filters.extend(filters_in_order(rule, SkippableFilters::Skipped, context));
         }
     }
@@ -182,7 +186,7 @@ pub(crate) fn for_virtual_host<'r>(
 
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
 pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
-    for_rule_with(rule, SkippableFilters::on_ordinary_routes(rule), context)
+    for_rule_with(rule, SkippableFilters::on_ordinary_routes(rule, context), context)
 }
 
 /// Like [`for_rule`], for the rule's skipping routes.
@@ -207,7 +211,7 @@ pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilte
     if rule.filters.iter().all(|filter| order.position(filter.kind()) >= cors) {
         return configs;
     }
-    let filters = filters_in_order(rule, SkippableFilters::on_ordinary_routes(rule), context);
+    let filters = filters_in_order(rule, SkippableFilters::on_ordinary_routes(rule, context), context);
     let earlier = filters.into_iter().take_while(|((position, _), _)| *position < cors);
     configs.extend(for_route(earlier.map(|(_, filter)| filter).collect(), context));
     configs
@@ -308,7 +312,7 @@ fn routing_filters(
     context: &RuleContext<'_>,
 ) -> impl Iterator<Item = ((usize, String), EnvoyFilter)> + use<> {
     let mut filters = recompute::routing_filters(rule, context);
-    if let Some(condition) = SkipCondition::new(rule) {
+    if let Some(condition) = SkipCondition::new(rule, &context.extras.get(rule)) {
         filters.extend(condition.routing_filters(context).map(|filter| (usize::MAX, filter)));
     }
     filters.into_iter().map(|(position, filter)| filter.at(position))

@@ -23,10 +23,13 @@ use crate::routes::RuleContext;
 use crate::values::{any, exact, number};
 
 impl Translate for &Compression {
-    fn http_filters(&self, _index: usize, rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         // Each filter reads `Accept-Encoding`, so only the last may remove it.
-        let removing_rank =
-            self.compressors.len().checked_sub(1).filter(|_| !rule.forwards_accept_encoding());
+        let removing_rank = self
+            .compressors
+            .len()
+            .checked_sub(1)
+            .filter(|_| !rule.keeps_accept_encoding(&context.extras.get(rule)));
         let digest = names::digest(&(self, removing_rank));
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {

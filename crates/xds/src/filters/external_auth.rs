@@ -48,7 +48,8 @@ const FORWARD_AUTH_CLUSTERS: CheckClusters =
 
 impl Translate for &ExternalAuth {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let clusters = if rule.checks_as_forward_auth(self) { FORWARD_AUTH_CLUSTERS } else { PLAIN_CLUSTERS };
+        let is_forward_auth = context.extras.get(rule).is_forward_auth(self);
+        let clusters = if is_forward_auth { FORWARD_AUTH_CLUSTERS } else { PLAIN_CLUSTERS };
         filters(self, index, Owner::Rule, clusters, context)
     }
 }

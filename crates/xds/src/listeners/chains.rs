@@ -242,7 +242,15 @@ fn with_tls_and(
     server: &TlsServer,
     upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
-    let alpn = listener.alpn_protocols().iter().map(ToString::to_string).collect();
+    let alpn = match listener.parse_alpn_protocols() {
+        Ok(protocols) => protocols.iter().map(ToString::to_string).collect(),
+        Err(error) => {
+            tracing::warn!(listener = %listener.id, %error, "invalid listener: its handshakes fail");
+            // Envoy closes the connections of a chain without filters.
+            return FilterChain { filters: Vec::new(), ..chain };
+        }
+    };
+
     let context = tls::downstream(server, resumption, alpn, upstreams);
     FilterChain {
         transport_socket: Some(transport_socket(TLS_SOCKET, &context)),

@@ -37,7 +37,8 @@ const LOAD_REPORT_HEADERS: [&str; 3] =
 /// The routes of a match, to be tried in this order.
 pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
     let ordinary = routes_with(chain::for_rule(ranked.rule, context), ranked, context);
-    let Some(condition) = SkipCondition::new(ranked.rule) else { return ordinary };
+    let extras = context.extras.get(ranked.rule);
+    let Some(condition) = SkipCondition::new(ranked.rule, &extras) else { return ordinary };
 
     // A match tree relies on each skipping route being right before its ordinary one.
     let skipping = routes_with(chain::for_skipping_routes(ranked.rule, context), ranked, context);
@@ -66,6 +67,10 @@ fn routes_with(
         stat_prefix: stat_name.unwrap_or_default().to_owned(),
         ..Route::default()
     };
+    if !context.extras.is_valid(rule) {
+        return vec![direct_response(base, 500)];
+    }
+
     let routes = match &rule.action {
         portcullis_model::Action::Fail(failure) => vec![direct_response(base, failure.status)],
         portcullis_model::Action::Respond(response) => {

@@ -8,6 +8,7 @@ use portcullis_model::{HostPattern, Listener, Origin, UpstreamScope};
 use prost::Message;
 use prost::bytes::Bytes;
 
+use super::extras::ExtrasCache;
 use super::hosts::{Hostnames, with_trailing_dot};
 use super::index::Index;
 use super::layout::{HostGroup, Layout};
@@ -101,10 +102,11 @@ impl Table<'_> {
             Some(update.host(pattern, group, upstreams, |upstreams| {
                 let Scheme { tls, port_offset } = self.scheme;
                 let upstream_scope = self.upstream_scope;
+                let extras = ExtrasCache::default();
                 let routes = group.routes.iter().flat_map(|host| host.routes());
-                let recomputes_routes = routes
-                    .flat_map(|route| &route.rules)
-                    .any(|rule| recompute::is_requested(rule) || SkipCondition::new(rule).is_some());
+                let recomputes_routes = routes.flat_map(|route| &route.rules).any(|rule| {
+                    recompute::is_requested(rule) || SkipCondition::new(rule, &extras.get(rule)).is_some()
+                });
                 let context = RuleContext {
                     hostname: pattern,
                     port_offset,
@@ -114,6 +116,7 @@ impl Table<'_> {
                     responds_to_probes,
                     upstreams,
                     upstream_scope,
+                    extras: &extras,
                 };
                 encoded(&virtual_host::build(group, &context, self.widened))
             }))

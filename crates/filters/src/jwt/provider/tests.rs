@@ -40,7 +40,11 @@ impl Provider {
         change(&mut config);
         let listener = ListenerBuilder::new(origin("Gateway", "web"), "http").build();
         let scope = ChainScope { registry, listener: &listener, rule: None };
-        let context = &mut CompileContext { scope, services: Services::default() };
+        let context = &mut CompileContext {
+            scope,
+            extras: &portcullis_model::RuleExtras::default(),
+            services: Services::default(),
+        };
         Provider { compiled: CompiledProvider::new(&config, &"shop".into(), context).unwrap(), config }
     }
 

@@ -48,7 +48,7 @@ impl Comparison<'_, '_> {
         if let Some(options) = handshakes.map(|handshake| handshake.options).both() {
             self.fields("TLS option", "", &options);
             // Those have only the protocols of HTTP.
-            let alpn = listeners.map(|listener| Some(listener.alpn_protocols()));
+            let alpn = listeners.map(|listener| listener.parse_alpn_protocols().ok());
             if options.old.alpn == options.new.alpn {
                 self.worded("TLS option", &alpn, |_, names| format!("alpn: {names:?}"));
             }

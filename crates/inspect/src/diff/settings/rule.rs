@@ -91,18 +91,24 @@ impl Comparison<'_, '_> {
         let checking = with(FilterKind::Auth).both();
         if let Some(rules) = checking {
             let convention = rules.map(|rule| {
-                let is_forward_auth = rule.auths().any(|auth| rule.checks_as_forward_auth(auth));
+                let extras = rule.parse_extras().ok()?;
+                let is_forward_auth = rule.auths().any(|auth| extras.is_forward_auth(auth));
                 is_forward_auth.then_some("checks with GET, and allows on any 2xx")
             });
             self.worded("external authorization", &convention, |_, words| (*words).to_owned());
         }
         if let Some(rules) = compressing {
-            let removal =
-                rules.map(|rule| (!rule.forwards_accept_encoding()).then_some("removes Accept-Encoding"));
+            let removal = rules.map(|rule| {
+                let extras = rule.parse_extras().ok()?;
+                let is_removed = !rule.keeps_accept_encoding(&extras);
+                is_removed.then_some("removes Accept-Encoding")
+            });
             self.worded("compression", &removal, |_, words| (*words).to_owned());
         }
         if let Some(rules) = authenticating {
-            self.worded("realm", &rules.map(|rule| rule.extras().realm), |_, realm| format!("{realm:?}"));
+            self.worded("realm", &rules.map(|rule| rule.parse_extras().ok()?.realm), |_, realm| {
+                format!("{realm:?}")
+            });
         }
     }
 
@@ -111,8 +117,9 @@ impl Comparison<'_, '_> {
         let has_limit = |rule: &&Rule| rule.filter_kinds().contains(FilterKind::ClientRateLimit);
         let Some(rules) = self.treatments.map(|it| it.rule.filter(has_limit)).both() else { return };
         let keys = rules.map(|rule| {
+            let Ok(extras) = rule.parse_extras() else { return Vec::new() };
             let key_of = |filter: &Filter| match filter {
-                Filter::ClientRateLimit(limit) => Some(match rule.limit_key(limit) {
+                Filter::ClientRateLimit(limit) => Some(match extras.limit_key(limit).cloned() {
                     Some(key) => (key.value, key.directives),
                     None => (Template(vec![TemplatePart::ClientIp]), Vec::new()),
                 }),
@@ -129,7 +136,7 @@ impl Comparison<'_, '_> {
     }
 
     fn client_header(&mut self) {
-        let headers = self.treatments.map(|it| it.rule.and_then(|rule| rule.extras().client_header));
+        let headers = self.treatments.map(|it| it.rule?.parse_extras().ok()?.client_header);
         let category = self.has_address_conditions().then_some(ProtectionCategory::Authorization);
         self.of_protection(category, |this| {
             this.worded("client address", &headers, |_, header| {
@@ -140,7 +147,7 @@ impl Comparison<'_, '_> {
     }
 
     fn authentication_skip(&mut self) {
-        let skips = self.treatments.map(|it| it.rule.and_then(Rule::authentication_skip));
+        let skips = self.treatments.map(|it| it.rule?.parse_extras().ok()?.authentication_skip);
         self.of_protection(Some(ProtectionCategory::Authentication), |this| {
             this.worded("authentication", &skips, |_, skip| describe_skip(skip));
         });

@@ -78,7 +78,9 @@ fn strength(
 ) -> Strength {
     let is_guaranteed = guaranteed.contains(&category);
     let is_conditional = match category {
-        ProtectionCategory::Authentication => !is_guaranteed || rule.authentication_skip().is_some(),
+        ProtectionCategory::Authentication => {
+            !is_guaranteed || rule.parse_extras().is_ok_and(|extras| extras.authentication_skip.is_some())
+        }
         ProtectionCategory::ClientCertificate => !is_guaranteed,
         ProtectionCategory::Authorization if guaranteed.contains(&ProtectionCategory::DenialByDefault) => {
             false

@@ -7,8 +7,8 @@ use std::task::{Context, Poll, Waker};
 use portcullis_filters::{Chain, Host, Stop};
 use portcullis_model::{
     AuthProtocol, AuthorizationRules, CsrfProtection, ExternalAuth, ExternalProcessor, FaultInjection,
-    Filter, HeaderName, ListenerFilters, OidcAuthentication, RateLimitRule, Reason, SamplingFraction,
-    SessionCarrier, SessionPersistence,
+    Filter, HeaderName, ListenerFilters, OidcAuthentication, RateLimitRule, Reason, RuleExtras,
+    SamplingFraction, SessionCarrier, SessionPersistence,
 };
 use portcullis_routing::{Scheme, cookie};
 
@@ -85,7 +85,7 @@ impl Evaluation<'_> {
 
     /// Runs the proxy's request hooks of a filter that does no I/O, and so never waits.
     fn run(&mut self, filter: &Filter) -> Result<(), Stop> {
-        let chain = Chain::compile([filter], self.scope())
+        let chain = Chain::new([filter], self.scope(), &RuleExtras::default())
             .map_err(|_| Stop::Error { status: 500, reason: Reason::RuleInvalid })?;
         let hooks = pin!(chain.on_request(&mut self.host, &mut self.active));
         match hooks.poll(&mut Context::from_waker(Waker::noop())) {

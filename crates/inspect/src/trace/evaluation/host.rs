@@ -67,7 +67,8 @@ impl<'t> SimulatedHost<'t> {
         let source = self.arrival.source;
         self.client = source.client;
         if source.client != Client::Unspecified
-            && let Some(detection) = RuleClientDetection::of_rule(self.rule.rule())
+            && let Ok(extras) = self.rule.rule().parse_extras()
+            && let Some(detection) = RuleClientDetection::new(&extras)
         {
             let peer = source.peer();
             self.client = detection.client(peer, &self.head).map_or(Client::Behind(peer), Client::At);

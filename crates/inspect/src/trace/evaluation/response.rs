@@ -6,7 +6,7 @@ use portcullis_filters::{Chain, CompiledResponse, Host, LocalReply, ResponseCont
 use portcullis_http1::{Fields, Framing, Known, ResponseHead, Version};
 use portcullis_model::{
     Action, CustomResponse, ErrorPage, Filter, FilterKind, HostSource, OverrideRule, Reason, ResponseSource,
-    WeightedBackend,
+    RuleExtras, WeightedBackend,
 };
 
 use super::Evaluation;
@@ -50,7 +50,8 @@ impl Evaluation<'_> {
         let is_modifier = |filter: &&Filter| {
             matches!(filter.kind(), RequestHeaders | ResponseHeaders | Rewrite | DynamicRewrite)
         };
-        Chain::compile(self.host.rule.rule().filters.iter().filter(is_modifier), self.scope()).ok()
+        let modifiers = self.host.rule.rule().filters.iter().filter(is_modifier);
+        Chain::new(modifiers, self.scope(), &RuleExtras::default()).ok()
     }
 
     fn record_action(&mut self, router: Option<&RouterStep>, explanation: &mut Explanation) {

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    Action, Cluster, ClusterKey, L4Route, Route, Rule, RuleOptions, Target, WeightedBackend,
+    Action, Cluster, ClusterKey, ExtrasError, Failure, FailureReason, L4Route, Route, Rule, RuleOptions,
+    Target, WeightedBackend,
 };
 
 use super::enforcement::Enforcer;
@@ -182,6 +183,17 @@ impl Query for RoutePolicyKinds {
     }
 }
 
+/// Gives `options`, which come from policies, the extras that the route or Ingress sets itself.
+fn merge_extras(route_options: &RuleOptions, options: &mut RuleOptions) -> Result<(), ExtrasError> {
+    let policy_extras = options.parse_extras()?;
+    let mut extras = route_options.parse_extras()?;
+
+    extras.checks_as_forward_auth = policy_extras.checks_as_forward_auth;
+    extras.authentication_skip = policy_extras.authentication_skip;
+    options.set_extras(&extras);
+    Ok(())
+}
+
 /// The rules under the same policies share their options.
 fn intern_options(options: Arc<RuleOptions>) -> Arc<RuleOptions> {
     thread_local! {
@@ -279,9 +291,11 @@ impl RoutePlace<'_> {
             options.forwarding = own.forwarding;
             options.catch_all = own.catch_all;
             options.proxying = own.proxying;
-            let mut extras = own.extras();
-            extras.checks_as_forward_auth = options.extras().checks_as_forward_auth;
-            options.set_extras(&extras);
+            if let Err(error) = merge_extras(own, options) {
+                let message = error.to_string().into();
+                rule.action =
+                    Action::Fail(Failure { status: 500, reason: FailureReason::RuleInvalid, message });
+            }
             options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
         }
         rule.options = rule.options.map(intern_options);

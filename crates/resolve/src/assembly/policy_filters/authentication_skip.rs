@@ -1,12 +1,11 @@
 //! The annotation `portcullis.dev/skip-authentication` of a SecurityPolicy. A mistake in it skips nothing.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use ipnet::IpNet;
 use portcullis_api::security_policy::{SKIP_AUTHENTICATION_ANNOTATION, SecurityPolicySpec};
 use portcullis_api::{FieldPath, Object, ObjectKey};
-use portcullis_model::{AuthenticationSkip, EffectivePolicy, FilterKind, FilterKinds, SkippingClients};
+use portcullis_model::{AuthenticationSkip, FilterKind, FilterKinds, SkippingClients};
 
 use super::MergedSpec;
 use crate::attachment::policy_attachment::{PolicyStack, skip_annotation};
@@ -26,8 +25,7 @@ pub(super) struct AuthenticationSkipOf {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ResolvedSkip {
-    /// The rules share this [record](AuthenticationSkip::record).
-    pub(super) record: Option<Arc<EffectivePolicy>>,
+    pub(super) skip: Option<AuthenticationSkip>,
     /// The warning for the most specific policy.
     pub(super) warning: Option<Finding>,
 }
@@ -52,8 +50,8 @@ impl Query for AuthenticationSkipOf {
 
     fn compute(&self, view: &View<'_>) -> ResolvedSkip {
         match self.skip(view) {
-            Ok(skip) => ResolvedSkip { record: skip.map(|skip| Arc::new(skip.record())), warning: None },
-            Err(error) => ResolvedSkip { record: None, warning: Some(error.finding()) },
+            Ok(skip) => ResolvedSkip { skip, warning: None },
+            Err(error) => ResolvedSkip { skip: None, warning: Some(error.finding()) },
         }
     }
 }
@@ -85,7 +83,7 @@ impl AuthenticationSkipOf {
         if recomputes_route(&merged) {
             return Err(SkipError::RecomputesRoute);
         }
-        Ok(Some(AuthenticationSkip { clients, kinds }))
+        Ok(Some(AuthenticationSkip::new(clients, kinds)))
     }
 }
 

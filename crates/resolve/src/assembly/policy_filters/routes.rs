@@ -39,10 +39,10 @@ impl FilterApplier<'_> {
         }
         security_policy::describe_route(self.place.view, self.place.route, rule);
         let provenance = |applied| self.place.view.get(&Provenance { applied });
-        let mut filter_policies: Vec<_> = policies.iter().cloned().map(provenance).collect();
+        let filter_policies: Vec<_> = policies.iter().cloned().map(provenance).collect();
         if let Some(applied) = policies.iter().find(|applied| applied.policy.kind == Kind::SecurityPolicy) {
             let skip = self.place.view.get(&AuthenticationSkipOf { stack: PolicyStack::of(applied) });
-            filter_policies.extend(skip.record.clone());
+            extras.authentication_skip.clone_from(&skip.skip);
         }
         let mut options = RuleOptions { filter_policies, ..RuleOptions::default() };
         options.set_extras(&extras);

@@ -270,9 +270,11 @@ fn without_forwarding(mut rule: Rule, action: Action) -> Rule {
     if let Some(options) = &mut rule.options {
         let options = Arc::make_mut(options);
         options.forwarding = None;
-        let mut extras = options.extras();
-        extras.limit_keys.clear();
-        options.set_extras(&extras);
+        // Extras that cannot be parsed stay as they are, and so the engines fail the rule.
+        if let Ok(mut extras) = options.parse_extras() {
+            extras.limit_keys.clear();
+            options.set_extras(&extras);
+        }
     }
     Rule { filters: Vec::new(), action, retry: None, ..rule }
 }

@@ -7,7 +7,7 @@ use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descri
 use envoy_types::pb::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit as RateLimitFilter;
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
 use envoy_types::pb::envoy::r#type::v3::{HttpStatus, TokenBucket};
-use portcullis_model::{ClientRateLimit, Rule};
+use portcullis_model::{ClientRateLimit, LimitKey, Rule};
 
 use super::{local, selector};
 use crate::filters::Translate;
@@ -26,7 +26,7 @@ impl Translate for &ClientRateLimit {
         };
         // `resolve` gives Envoy no key that reads more than the client and the host.
         let (actions, entries): (Vec<_>, Vec<Entry>) =
-            if rule.limit_key(self).is_none_or(|key| key.has_client()) {
+            if context.extras.get(rule).limit_key(self).is_none_or(LimitKey::has_client) {
                 selector::each_client_except(exempt).unzip()
             } else {
                 [selector::all_requests()].into_iter().unzip()
