@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::{
     HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Origin, Route, RouteOrder,
-    SharedList,
+    RuleExtras, RuleOptions, SharedList,
 };
 
 /// An object in the namespace `default`.
@@ -69,4 +69,15 @@ impl ListenerBuilder {
     pub fn build(self) -> Arc<Listener> {
         Arc::new(self.0)
     }
+}
+
+/// Options of a rule whose extras have a value of the wrong type.
+pub fn with_malformed_extras() -> RuleOptions {
+    let mut extras = RuleExtras::default();
+    extras.keeps_accept_encoding = true;
+    let mut options = RuleOptions::default();
+    options.set_extras(&extras);
+
+    Arc::make_mut(&mut options.filter_policies[0]).fields[0].value = r#"{"limitKeys": 1}"#.into();
+    options
 }

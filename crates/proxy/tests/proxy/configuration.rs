@@ -4,6 +4,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use portcullis_proxy::{BindFailure, Drain};
+use portcullis_testkit::model::with_malformed_extras;
 
 use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, admin, eventually};
 
@@ -25,6 +26,17 @@ fn a_route_change_applies_to_open_connections() {
             assert_eq!(client.get("a", "/").body, name);
         }
     }
+}
+
+/// Extras may hold a part of a protection, so the defaults are no substitute.
+#[test]
+fn a_rule_whose_extras_cannot_be_parsed_responds_500() {
+    let backend = Backend::named("web");
+    let rules = Rules::new().to("/valid", "web").to("/malformed", "web").options(with_malformed_extras());
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+
+    assert_eq!(running.client().get("a", "/valid").status, 200);
+    assert_eq!(running.client().get("a", "/malformed").status, 500);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use portcullis_model::{
     Retry, RetryOptions, RetryTrigger, Route, RuleOptions, RuleTracing, SamplingFraction, SpanNames, Tag,
     TlsOptions, TlsServer, Tracer, Tracing, TrafficPolicy, Upgrade,
 };
-use portcullis_testkit::model::origin;
+use portcullis_testkit::model::{origin, with_malformed_extras};
 use portcullis_testkit::{ListenerBuilder, TestCa, backend};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -26,6 +26,18 @@ fn with_options(prefix: &str, options: RuleOptions) -> Arc<Route> {
 
 fn allowing(prefix: &str, upgrade: Upgrade) -> Arc<Route> {
     with_options(prefix, RuleOptions { upgrades: Some(vec![upgrade]), ..RuleOptions::default() })
+}
+
+/// Extras may hold a part of a protection, so the defaults are no substitute.
+#[tokio::test]
+#[ignore = "needs Envoy"]
+async fn a_rule_whose_extras_cannot_be_parsed_responds_500() {
+    let Some(mut gateway) = Gateway::start().await else { return };
+    let valid = with_options("/valid", RuleOptions::default());
+    gateway.serve(vec![valid, with_options("/malformed", with_malformed_extras())]).await;
+
+    assert_eq!(gateway.get("/valid", &[]).await.status(), 200);
+    assert_eq!(gateway.get("/malformed", &[]).await.status(), 500);
 }
 
 /// The maximum backoff also lowers the base interval, which here is an hour.

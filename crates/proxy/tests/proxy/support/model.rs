@@ -8,9 +8,9 @@ use std::time::Duration;
 use portcullis_model::{
     Action, Age, BindAddress, CaSet, CallMatch, Certificate, ClientOptions, Cluster, ClusterKey, Endpoint,
     EndpointAddress, Endpoints, EndpointsKey, Filter, Forward, HostPattern, Hostname, L4Route, Listener,
-    ListenerFilters, ListenerProtocol, Match, Model, PathMatch, Port, Retry, Route, Rule, RuleId, Target,
-    Timeouts, TlsOptions, Transport, Trust, UpstreamName, UpstreamProtocol, UpstreamTls, ValueMatch,
-    WeightedBackend,
+    ListenerFilters, ListenerProtocol, Match, Model, PathMatch, Port, Retry, Route, Rule, RuleId,
+    RuleOptions, Target, Timeouts, TlsOptions, Transport, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
+    ValueMatch, WeightedBackend,
 };
 use portcullis_testkit::ListenerBuilder;
 pub(crate) use portcullis_testkit::model::origin;
@@ -124,6 +124,12 @@ impl Rules {
     /// Matches of the last rule.
     pub(crate) fn matching(mut self, matches: Vec<Match>) -> Rules {
         self.rules.last_mut().unwrap().matches = matches;
+        self
+    }
+
+    /// Options of the last rule.
+    pub(crate) fn options(mut self, options: RuleOptions) -> Rules {
+        self.rules.last_mut().unwrap().options = Some(Arc::new(options));
         self
     }
 
