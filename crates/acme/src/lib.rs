@@ -11,6 +11,7 @@
 
 mod account;
 mod certificate;
+mod deprecated;
 mod dns;
 mod error;
 pub mod limits;
@@ -20,5 +21,7 @@ mod renewer;
 mod schedule;
 mod storage;
 mod transport;
+mod wanted;
 
 pub use manager::CertificateManager;
+pub use wanted::WantedCertificates;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::wanted::WantedCertificates;
 use portcullis_model::UpstreamScope;
 use portcullis_store::{
     AcmeKey, AcmeRequest, AcmeState, Change, DnsChallenge, DnsChallenges, HttpChallenge, KeyedChain, Kind,
@@ -140,16 +141,8 @@ impl CertificateManager {
     /// Starts the certificates that are new in `wanted`, on the current runtime, and stops those that it lacks.
     ///
     /// Stored certificates are among the returned changes, so neither a restart nor an edit interrupts handshakes.
-    pub fn sync(&mut self, wanted: Arc<BTreeSet<AcmeKey>>) -> Vec<Change> {
-        self.sync_with_dns(wanted, DnsChallenges::new())
-    }
-
-    /// As [`Self::sync`], where some of the certificates are validated by DNS-01.
-    pub fn sync_with_dns(
-        &mut self,
-        wanted: Arc<BTreeSet<AcmeKey>>,
-        dns_challenges: DnsChallenges,
-    ) -> Vec<Change> {
+    pub fn set_wanted(&mut self, wanted: WantedCertificates) -> Vec<Change> {
+        let WantedCertificates { requests: wanted, dns_challenges } = wanted;
         if Arc::ptr_eq(&wanted, &self.wanted) && dns_challenges == self.dns_challenges {
             return Vec::new();
         }
@@ -293,7 +286,7 @@ pub(crate) mod tests {
     /// A manager with one request, and its first state.
     fn start(state_dir: Option<PathBuf>, request: AcmeRequest) -> (CertificateManager, AcmeState) {
         let mut manager = CertificateManager::new(state_dir, UpstreamScope::Anywhere);
-        let state = state(&manager.sync(Arc::new([Arc::new(request)].into())));
+        let state = state(&manager.set_wanted(WantedCertificates::new(Arc::new([Arc::new(request)].into()))));
         (manager, state)
     }
 
@@ -306,7 +299,7 @@ pub(crate) mod tests {
     async fn a_stored_certificate_is_reported_at_once_and_retracted_with_its_request() {
         let (mut manager, state) = start(Some(golden_state()), request());
         assert!(state.certificate.is_some() && state.error.is_none(), "{state:?}");
-        let changes = manager.sync(Arc::default());
+        let changes = manager.set_wanted(WantedCertificates::new(Arc::default()));
         assert!(matches!(changes.first(), Some(Change::Retract(ReportKey::Acme(key))) if **key == request()));
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::FilterKinds;
 
-use crate::{ProxySupport, Resource};
+use crate::{Audience, Generation, ProxySupport, Resource, Server, Snapshot, SnapshotUpdate, Variants};
 
 #[doc(hidden)]
 #[deprecated(note = "use `Resource::downgraded_by`")]
@@ -34,5 +34,24 @@ impl Resource {
     #[deprecated(note = "use `adapted_to`")]
     pub fn for_proxy(self: Arc<Resource>, supported: FilterKinds) -> Arc<Resource> {
         self.adapted_to(ProxySupport::with_filters(supported))
+    }
+}
+
+impl Server {
+    #[doc(hidden)]
+    #[deprecated(note = "use `update`")]
+    pub fn publish(&self, audience: Audience, snapshot: Arc<Snapshot>) -> Generation {
+        self.update(SnapshotUpdate::new(audience, snapshot))
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `update`")]
+    pub fn publish_with_variants(
+        &self,
+        audience: Audience,
+        snapshot: Arc<Snapshot>,
+        variants: Variants,
+    ) -> Generation {
+        self.update(SnapshotUpdate::new(audience, snapshot).variants(variants))
     }
 }

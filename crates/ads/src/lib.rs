@@ -28,5 +28,5 @@ pub use resource::{ModuleMap, Resource, ResourceType, Snapshot};
 pub use resource_map::ResourceMap;
 pub use server::{
     Audience, DUMP_MARKER, DroppedRule, Event, Generation, LocalStream, NackReason, Node, NodeAuthorizer,
-    Peer, RateLimitConfigServer, ServeError, Server, Source, SourceState, Variants,
+    Peer, RateLimitConfigServer, ServeError, Server, SnapshotUpdate, Source, SourceState, Variants,
 };

@@ -1,6 +1,6 @@
 //! The delta ADS server.
 //!
-//! [`Server::publish`] replaces a snapshot. Each stream's [`session`] updates its proxy in an order that breaks no
+//! [`Server::update`] replaces a snapshot. Each stream's [`session`] updates its proxy in an order that breaks no
 //! traffic. A rejected resource is identified ([`nack`], [`nack_candidates`], and for single rules
 //! [`crate::recovery`]), quarantined, and reported as an [`Event`]. [`admission`] decides which proxies are taken.
 
@@ -44,11 +44,10 @@ pub use event::{DroppedRule, Event, Generation, NackReason, Node};
 pub use local_stream::LocalStream;
 pub use nack_message::DUMP_MARKER;
 pub use peer::{NodeAuthorizer, Peer};
-pub use published::{Audience, Variants};
+pub use published::{Audience, SnapshotUpdate, Variants};
 pub use rate_limit_config::RateLimitConfigServer;
 
 use crate::limits;
-use crate::resource::Snapshot;
 use admission::Admission;
 use modules::ModuleService;
 use nack_history::NackHistory;
@@ -95,18 +94,8 @@ impl Server {
 
     /// Replaces the snapshot of an audience, and returns the generation that [`Event::Settled`] will report. An
     /// unchanged snapshot sends nothing.
-    pub fn publish(&self, audience: Audience, snapshot: Arc<Snapshot>) -> Generation {
-        self.publish_with_variants(audience, snapshot, Variants::new())
-    }
-
-    /// Like [`Server::publish`], but the members of the audience that `variants` names get their own snapshot. A
-    /// proxy outside the audience gets none of them, whatever `node.id` it claims.
-    pub fn publish_with_variants(
-        &self,
-        audience: Audience,
-        snapshot: Arc<Snapshot>,
-        variants: Variants,
-    ) -> Generation {
+    pub fn update(&self, update: SnapshotUpdate) -> Generation {
+        let SnapshotUpdate { audience, snapshot, variants } = update;
         let mut generation = 0;
         self.shared.published.send_modify(|published| {
             generation = published.next_generation();

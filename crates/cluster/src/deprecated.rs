@@ -1,17 +1,19 @@
 //! Earlier names of public items.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_fleet::cluster::{Fleet, PodInputs};
-use portcullis_store::ChangeSet;
+use portcullis_fleet::cluster::{Fleet, FleetDefaults, PodInputs};
+use portcullis_store::{ChangeSet, Store};
 use tokio::sync::watch::Receiver;
 
 use crate::addresses::AddressAllocator;
 use crate::{
-    ClusterIpTracker, ClusterWatcher, ConnectOptions, DesiredFleet, EffectiveEnvoyProxy, FleetInputs,
-    FleetStatus, FleetWriter, LeaderElection, ManagedSecret, Observation, ObservedObject, ObservedSecret,
-    PackedJson, ProblemSubject, ReadProblem, ServiceWriter, StatusWriter,
+    Candidate, Client, ClusterIpTracker, ClusterWatcher, ConnectOptions, DesiredFleet, EffectiveEnvoyProxy,
+    ElectionOptions, FleetInputs, FleetOptions, FleetPlan, FleetStatus, FleetWriter, Freshness,
+    LeaderElection, ManagedSecret, NamespaceScope, Observation, ObservedObject, ObservedSecret, PackedJson,
+    ProblemSubject, ReadProblem, ServiceInputs, ServiceWriter, StatusWriter, WatchOptions,
 };
 
 #[doc(hidden)]
@@ -111,18 +113,69 @@ impl ServiceWriter {
 
 impl FleetInputs<'_> {
     #[doc(hidden)]
-    #[deprecated(note = "renamed to `desired`")]
+    #[deprecated(note = "use `desired_fleets`")]
     #[must_use]
     pub fn demands(&self, supply: &dyn Fn(&Fleet) -> PodInputs) -> BTreeMap<ObjectKey, DesiredFleet> {
-        self.desired(supply)
+        self.desired_fleets(&FleetOptions::new(supply))
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `desired_fleets`")]
+    pub fn desired(&self, pod_inputs: &dyn Fn(&Fleet) -> PodInputs) -> BTreeMap<ObjectKey, DesiredFleet> {
+        self.desired_fleets(&FleetOptions::new(pod_inputs))
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `desired_fleets`")]
+    pub fn desired_with_http3(
+        &self,
+        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
+        pod_inputs: &dyn Fn(&Fleet) -> PodInputs,
+    ) -> BTreeMap<ObjectKey, DesiredFleet> {
+        self.desired_fleets(&FleetOptions::new(pod_inputs).http3_ports(http3_ports))
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `desired_fleets`")]
+    pub fn desired_with_defaults(
+        &self,
+        defaults: &FleetDefaults,
+        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
+        pod_inputs: &dyn Fn(&Fleet) -> PodInputs,
+    ) -> BTreeMap<ObjectKey, DesiredFleet> {
+        self.desired_fleets(
+            &FleetOptions::new(pod_inputs).http3_ports(http3_ports).defaults(defaults.clone()),
+        )
     }
 }
 
 impl FleetWriter {
     #[doc(hidden)]
-    #[deprecated(note = "renamed to `set_desired`")]
+    #[deprecated(note = "use `set_plan`")]
     pub fn want(&self, fleets: BTreeMap<ObjectKey, DesiredFleet>) {
-        self.set_desired(fleets);
+        self.set_plan(FleetPlan::new(fleets));
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `set_plan`")]
+    pub fn set_desired(&self, fleets: BTreeMap<ObjectKey, DesiredFleet>) {
+        self.set_plan(FleetPlan::new(fleets));
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `set_plan`")]
+    pub fn set_desired_in(
+        &self,
+        fleets: BTreeMap<ObjectKey, DesiredFleet>,
+        namespaces: Option<Arc<BTreeSet<Arc<str>>>>,
+    ) {
+        self.set_plan(FleetPlan::new(fleets).namespaces(namespaces));
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `set_plan`")]
+    pub fn set_desired_from(&self, fleets: BTreeMap<ObjectKey, DesiredFleet>, inputs: &FleetInputs<'_>) {
+        self.set_plan(FleetPlan::new(fleets).computed_from(inputs));
     }
 
     #[doc(hidden)]
@@ -152,5 +205,54 @@ impl ManagedSecret {
     #[must_use]
     pub fn follow(&self) -> Receiver<Option<Option<ObservedSecret>>> {
         self.watch()
+    }
+}
+
+impl ServiceWriter {
+    #[doc(hidden)]
+    #[deprecated(note = "use `reconcile`")]
+    pub fn update(&mut self, store: &Store, accepted: &dyn Fn(&ObjectKey) -> bool) {
+        self.reconcile(&ServiceInputs::new(store, accepted));
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `reconcile`")]
+    pub fn update_with_http3(
+        &mut self,
+        store: &Store,
+        accepted: &dyn Fn(&ObjectKey) -> bool,
+        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
+    ) {
+        self.reconcile(&ServiceInputs::new(store, accepted).http3_ports(http3_ports));
+    }
+}
+
+impl ClusterWatcher {
+    #[doc(hidden)]
+    #[deprecated(note = "use `spawn`")]
+    pub fn start(client: Client) -> Self {
+        Self::spawn(client, WatchOptions::default())
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `spawn`")]
+    pub fn start_in(client: Client, scope: NamespaceScope) -> Self {
+        Self::spawn(client, WatchOptions::default().scope(scope))
+    }
+}
+
+impl LeaderElection {
+    #[doc(hidden)]
+    #[deprecated(note = "use `join`")]
+    #[must_use]
+    pub fn start(client: Client, candidate: Candidate) -> LeaderElection {
+        LeaderElection::join(client, ElectionOptions::new(candidate))
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `join`")]
+    #[must_use]
+    pub fn start_while_fresh(client: Client, candidate: Candidate, freshness: Freshness) -> LeaderElection {
+        LeaderElection::join(client, ElectionOptions::new(candidate).while_fresh(freshness))
     }
 }

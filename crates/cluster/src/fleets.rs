@@ -37,7 +37,7 @@ use tokio::task::JoinSet;
 
 use crate::deletions::{Basis, Namespaces};
 pub(crate) use desired::declared_ports;
-pub use desired::{EffectiveEnvoyProxy, FleetInputs};
+pub use desired::{EffectiveEnvoyProxy, FleetInputs, FleetOptions};
 pub use pods::{FleetPod, FleetPods};
 pub use rollouts::StalledRollouts;
 pub use services::{FleetServiceTracker, PodLocation, PodLocations};
@@ -84,6 +84,39 @@ struct DesiredState {
     bases: BTreeMap<ObjectKey, Basis>,
     /// The `controllerName`s of our classes, if they are known.
     controllers: Vec<Arc<str>>,
+}
+
+/// All fleets that should exist. The argument of [`FleetWriter::set_plan`].
+#[derive(Debug)]
+pub struct FleetPlan(DesiredState);
+
+impl FleetPlan {
+    /// These fleets by their owners, for a store that has all namespaces.
+    #[must_use]
+    pub fn new(fleets: BTreeMap<ObjectKey, DesiredFleet>) -> FleetPlan {
+        FleetPlan(DesiredState { fleets: Some(fleets), ..DesiredState::default() })
+    }
+
+    /// Says that the store has only these namespaces, or with `None` all. Objects in other namespaces are neither read nor
+    /// written.
+    #[must_use]
+    pub fn namespaces(self, namespaces: Option<Arc<BTreeSet<Arc<str>>>>) -> FleetPlan {
+        FleetPlan(DesiredState { namespaces, ..self.0 })
+    }
+
+    /// Says what the fleets were computed from, which includes the namespaces. An object that a fleet no longer needs is
+    /// then deleted only if these inputs are current.
+    #[must_use]
+    pub fn computed_from(self, inputs: &FleetInputs<'_>) -> FleetPlan {
+        let mut state = self.0;
+        if let Some(fleets) = &state.fleets {
+            state.bases =
+                fleets.keys().map(|owner| (owner.clone(), Basis::of(inputs.store, owner))).collect();
+        }
+        state.namespaces = inputs.store.watched_namespaces().cloned();
+        state.controllers = inputs.controllers.to_vec();
+        FleetPlan(state)
+    }
 }
 
 /// The observed status of a fleet.
@@ -183,32 +216,8 @@ impl FleetWriter {
 
     /// Sets the complete desired state: a fleet that is not listed is deleted once the API server confirms that its
     /// owner should have none. Call it only once the store is synced.
-    pub fn set_desired(&self, fleets: BTreeMap<ObjectKey, DesiredFleet>) {
-        self.set_desired_in(fleets, None);
-    }
-
-    /// Like [`set_desired`](Self::set_desired), for a store that has only these namespaces, or with `None` all. Objects in
-    /// other namespaces are neither read nor written.
-    pub fn set_desired_in(
-        &self,
-        fleets: BTreeMap<ObjectKey, DesiredFleet>,
-        namespaces: Option<Arc<BTreeSet<Arc<str>>>>,
-    ) {
-        self.set_state(DesiredState { fleets: Some(fleets), namespaces, ..DesiredState::default() });
-    }
-
-    /// Like [`set_desired_in`](Self::set_desired_in), for fleets that were computed from these inputs. An object that a
-    /// fleet no longer needs is then deleted only if the inputs are current.
-    pub fn set_desired_from(&self, fleets: BTreeMap<ObjectKey, DesiredFleet>, inputs: &FleetInputs<'_>) {
-        self.set_state(DesiredState {
-            bases: fleets.keys().map(|owner| (owner.clone(), Basis::of(inputs.store, owner))).collect(),
-            fleets: Some(fleets),
-            namespaces: inputs.store.watched_namespaces().cloned(),
-            controllers: inputs.controllers.to_vec(),
-        });
-    }
-
-    fn set_state(&self, state: DesiredState) {
+    pub fn set_plan(&self, plan: FleetPlan) {
+        let FleetPlan(state) = plan;
         self.desired.send_if_modified(|desired| {
             let is_new = desired.as_deref() != Some(&state);
             if is_new {

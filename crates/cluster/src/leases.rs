@@ -46,17 +46,33 @@ pub struct LeaderElection {
     task: JoinHandle<()>,
 }
 
+/// How a controller takes part in a [`LeaderElection`].
+#[derive(Clone, Debug)]
+pub struct ElectionOptions {
+    candidate: Candidate,
+    freshness: Freshness,
+}
+
+impl ElectionOptions {
+    /// Takes part as this candidate.
+    #[must_use]
+    pub fn new(candidate: Candidate) -> ElectionOptions {
+        ElectionOptions { candidate, freshness: Freshness::default() }
+    }
+
+    /// Acquires the Lease only while these watches are up to date, and releases it when they are disconnected. A leader with
+    /// stale objects would write wrong statuses and addresses.
+    #[must_use]
+    pub fn while_fresh(self, freshness: Freshness) -> ElectionOptions {
+        ElectionOptions { freshness, ..self }
+    }
+}
+
 impl LeaderElection {
     /// Joins the election, on the current runtime.
     #[must_use]
-    pub fn start(client: Client, candidate: Candidate) -> LeaderElection {
-        LeaderElection::start_while_fresh(client, candidate, Freshness::default())
-    }
-
-    /// Like [`Self::start`], but acquires the Lease only with up-to-date watches, and releases it when they are
-    /// disconnected. A leader with stale objects would write wrong statuses and addresses.
-    #[must_use]
-    pub fn start_while_fresh(client: Client, candidate: Candidate, freshness: Freshness) -> LeaderElection {
+    pub fn join(client: Client, options: ElectionOptions) -> LeaderElection {
+        let ElectionOptions { candidate, freshness } = options;
         let (is_leader, leading) = watch::channel(false);
         let (end, stop_receiver) = oneshot::channel();
         let elector =

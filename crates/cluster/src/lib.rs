@@ -76,12 +76,12 @@ pub use finalizers::ClassFinalizer;
 #[doc(hidden)]
 pub use fleets::StalledRollouts;
 pub use fleets::{
-    DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetPod, FleetPods, FleetServiceTracker, FleetStatus,
-    FleetWriter, PodLocation, PodLocations, SecretEvent,
+    DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetOptions, FleetPlan, FleetPod, FleetPods,
+    FleetServiceTracker, FleetStatus, FleetWriter, PodLocation, PodLocations, SecretEvent,
 };
 pub use freshness::{ClusterView, Freshness};
 pub use kube::Client;
-pub use leases::{Candidate, LeaderElection};
+pub use leases::{Candidate, ElectionOptions, LeaderElection};
 pub use mesh::{
     ClientPod, ClientPods, MeshDescription, MeshProxyResponse, maintain_xmesh, read_mesh_proxies,
     watch_client_pods,
@@ -91,6 +91,6 @@ pub use packed::PackedJson;
 pub use requests::read_config_map;
 pub use scope::{InvalidNamespaceSelector, NamespaceScope, NamespaceSelector};
 pub use secrets::{ManagedSecret, ObservedSecret};
-pub use services::{ClusterIpTracker, ServiceWriter, XBackendServiceWriter};
-pub use watcher::ClusterWatcher;
+pub use services::{ClusterIpTracker, ServiceInputs, ServiceWriter, XBackendServiceWriter};
+pub use watcher::{ClusterWatcher, WatchOptions};
 pub use writer::{FIELD_MANAGER, StatusWriter, WriteCounts};

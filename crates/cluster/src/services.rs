@@ -56,19 +56,31 @@ impl ServiceWriter {
     /// Compares the live objects with the desired ones, and starts the needed writes on the current runtime.
     ///
     /// Call it with a synced store, after each change that affects it and after each change of leadership.
-    /// `accepted` says whether a ListenerSet is accepted; only the ports of accepted ones are exposed.
-    pub fn update(&mut self, store: &Store, accepted: &dyn Fn(&ObjectKey) -> bool) {
-        self.update_with_http3(store, accepted, &|_| Vec::new());
+    pub fn reconcile(&mut self, inputs: &ServiceInputs<'_>) {
+        let ServiceInputs { store, accepted, http3_ports } = *inputs;
+        self.executor.run(store, || diff::plan(store, &self.controllers, accepted, http3_ports));
+    }
+}
+
+/// What the Services of Gateways are computed from. The argument of [`ServiceWriter::reconcile`].
+#[expect(missing_debug_implementations, reason = "it holds functions")]
+pub struct ServiceInputs<'a> {
+    store: &'a Store,
+    accepted: &'a dyn Fn(&ObjectKey) -> bool,
+    http3_ports: &'a dyn Fn(&ObjectKey) -> Vec<u16>,
+}
+
+impl<'a> ServiceInputs<'a> {
+    /// `accepted` says whether a ListenerSet is accepted. Only the ports of accepted ones are exposed.
+    #[must_use]
+    pub fn new(store: &'a Store, accepted: &'a dyn Fn(&ObjectKey) -> bool) -> ServiceInputs<'a> {
+        ServiceInputs { store, accepted, http3_ports: &|_| Vec::new() }
     }
 
-    /// Like [`update`](Self::update). `http3_ports` returns the ports of a Gateway or ListenerSet on which a policy asks
-    /// for HTTP/3, which are exposed for UDP too.
-    pub fn update_with_http3(
-        &mut self,
-        store: &Store,
-        accepted: &dyn Fn(&ObjectKey) -> bool,
-        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
-    ) {
-        self.executor.run(store, || diff::plan(store, &self.controllers, accepted, http3_ports));
+    /// `http3_ports` returns the ports of a Gateway or ListenerSet on which a policy asks for HTTP/3. They are exposed for
+    /// UDP too.
+    #[must_use]
+    pub fn http3_ports(self, http3_ports: &'a dyn Fn(&ObjectKey) -> Vec<u16>) -> ServiceInputs<'a> {
+        ServiceInputs { http3_ports, ..self }
     }
 }

@@ -39,16 +39,27 @@ pub struct ClusterWatcher {
     reads: HashMap<Dependency, AbortHandle>,
 }
 
-impl ClusterWatcher {
-    /// Starts watching all namespaces. Requires a tokio runtime.
-    pub fn start(client: Client) -> Self {
-        Self::start_in(client, NamespaceScope::default())
-    }
+/// What a [`ClusterWatcher`] watches. The default is all namespaces.
+#[derive(Clone, Debug, Default)]
+pub struct WatchOptions {
+    scope: NamespaceScope,
+}
 
-    /// Starts watching the namespaces of a scope, and the kinds without a namespace. Requires a tokio runtime.
+impl WatchOptions {
+    /// Watches only the namespaces of this scope.
+    #[must_use]
+    pub fn scope(mut self, scope: NamespaceScope) -> WatchOptions {
+        self.scope = scope;
+        self
+    }
+}
+
+impl ClusterWatcher {
+    /// Starts watching the namespaces that `options` name, and the kinds without a namespace. Requires a tokio runtime.
     ///
     /// A namespace enters or leaves with all its objects in one batch, which also reports the namespaces that are watched.
-    pub fn start_in(client: Client, scope: NamespaceScope) -> Self {
+    pub fn spawn(client: Client, options: WatchOptions) -> Self {
+        let WatchOptions { scope } = options;
         let (sender, messages) = channel(MESSAGE_QUEUE_CAPACITY);
         let refresh = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();

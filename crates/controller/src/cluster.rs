@@ -5,6 +5,7 @@ mod config;
 mod fleets;
 mod gateways;
 mod read_problems;
+mod runs;
 mod self_signed;
 mod snapshot_source;
 mod statuses;
@@ -13,14 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_cluster::{
-    Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, EventWriter, FleetStatus,
-    LeaderElection, NamespaceScope, WriteCounts, XBackendServiceWriter,
+    Batch, Candidate, ClassFinalizer, Client, ClusterWatcher, ConnectOptions, ElectionOptions, EventWriter,
+    FleetStatus, LeaderElection, NamespaceScope, WatchOptions, WriteCounts, XBackendServiceWriter,
 };
 use portcullis_controller_core::{Installation, bootstrap, connect};
 use portcullis_files::SourceMap;
-use portcullis_fleet::cluster::FleetDefaults;
 use portcullis_model::Locality;
-use portcullis_proxy::{ClusterSync, Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
+use portcullis_proxy::{ClusterSync, InheritedFds, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, Status};
 use portcullis_store::{Change, ChangeSet, Store};
 use portcullis_telemetry::{MetricFamily, StatusWriteMetrics};
@@ -38,6 +38,7 @@ pub use fleets::FleetEngine;
 use fleets::{FleetObjects, Fleets};
 use gateways::Gateways;
 use read_problems::ReadProblems;
+pub use runs::{EmbeddedRun, FleetRun};
 pub use self_signed::SelfSignedCertificate;
 use snapshot_source::ClusterSource;
 use statuses::Statuses;
@@ -68,20 +69,8 @@ impl ClusterController {
     ///
     /// # Errors
     /// If there is no cluster to connect to, or the proxy cannot start.
-    pub async fn run_embedded(&self, options: ProxyOptions, drain: Drain) -> Result<(), FatalError> {
-        self.run_embedded_as(&Installation::default(), options, drain).await
-    }
-
-    /// Like [`run_embedded`](Self::run_embedded), as one of several installations in the cluster.
-    ///
-    /// # Errors
-    /// As for [`run_embedded`](Self::run_embedded).
-    pub async fn run_embedded_as(
-        &self,
-        installation: &Installation,
-        options: ProxyOptions,
-        drain: Drain,
-    ) -> Result<(), FatalError> {
+    pub async fn serve_embedded(&self, run: EmbeddedRun) -> Result<(), FatalError> {
+        let EmbeddedRun { options, drain, ref installation } = run;
         let engine = Engine {
             refuses_lua_and_wasm: self.refuses_lua_and_wasm,
             ..self.with_names(Engine::native_in_cluster(options.upstreams.clone()), installation)
@@ -110,38 +99,13 @@ impl ClusterController {
         Ok(())
     }
 
-    /// Deploys and configures a fleet of proxies for each Gateway, until SIGTERM or SIGINT. `options` configure the admin endpoint.
+    /// Deploys and configures a fleet of proxies for each Gateway, until SIGTERM or SIGINT.
     ///
     /// # Errors
-    /// If there is no cluster to connect to, or the xDS server or admin endpoint cannot start.
-    pub async fn run_fleets(&self, config: &FleetConfig, options: ProxyOptions) -> Result<(), FatalError> {
-        self.run_fleets_with_defaults(config, FleetDefaults::default(), options).await
-    }
-
-    /// Like [`run_fleets`](Self::run_fleets), with `defaults` for what the fleets' EnvoyProxies leave unset.
-    ///
-    /// # Errors
-    /// As for [`run_fleets`](Self::run_fleets).
-    pub async fn run_fleets_with_defaults(
-        &self,
-        config: &FleetConfig,
-        defaults: FleetDefaults,
-        options: ProxyOptions,
-    ) -> Result<(), FatalError> {
-        self.run_fleets_as(&Installation::default(), config, defaults, options).await
-    }
-
-    /// Like [`run_fleets_with_defaults`](Self::run_fleets_with_defaults), as one of several installations in the cluster.
-    ///
-    /// # Errors
-    /// As for [`run_fleets`](Self::run_fleets), or if the mesh is on although the namespaces are limited.
-    pub async fn run_fleets_as(
-        &self,
-        installation: &Installation,
-        config: &FleetConfig,
-        defaults: FleetDefaults,
-        options: ProxyOptions,
-    ) -> Result<(), FatalError> {
+    /// If there is no cluster to connect to, or the xDS server or admin endpoint cannot start. Also if the mesh is on
+    /// although the namespaces are limited.
+    pub async fn serve_fleets(&self, run: FleetRun<'_>) -> Result<(), FatalError> {
+        let FleetRun { config, options, defaults, ref installation } = run;
         config.check_namespaces(&installation.namespaces)?;
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
@@ -205,15 +169,19 @@ impl ClusterController {
         namespaces: NamespaceScope,
         proxy: &ProxyHandle,
     ) -> (ClusterWatcher, LeaderElection) {
-        let watcher =
-            ClusterWatcher::start_in(client.clone(), namespaces.including(&self.candidate.namespace));
+        let watcher = ClusterWatcher::spawn(
+            client.clone(),
+            WatchOptions::default().scope(namespaces.including(&self.candidate.namespace)),
+        );
         let freshness = watcher.freshness();
         proxy.report_cluster_sync(move || ClusterSync {
             staleness: freshness.staleness(),
             is_disconnected: freshness.is_disconnected(),
         });
-        let election =
-            LeaderElection::start_while_fresh(client.clone(), self.candidate.clone(), watcher.freshness());
+        let election = LeaderElection::join(
+            client.clone(),
+            ElectionOptions::new(self.candidate.clone()).while_fresh(watcher.freshness()),
+        );
         (watcher, election)
     }
 }

@@ -12,7 +12,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portcullis_ads::names::address_of;
-use portcullis_ads::{Audience, DroppedRule, Event, NackReason, Resource, ResourceType, Server};
+use portcullis_ads::{
+    Audience, DroppedRule, Event, NackReason, Resource, ResourceType, Server, SnapshotUpdate,
+};
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{BindFailure, Report};
 use portcullis_store::Change;
@@ -143,7 +145,7 @@ impl State {
             self.translator.patch_failures(),
         ));
         self.send(changes);
-        server.publish(Audience::Everyone, Arc::new(snapshot));
+        server.update(SnapshotUpdate::new(Audience::Everyone, Arc::new(snapshot)));
     }
 
     /// Sends changes to the control loop, which may have ended.

@@ -12,6 +12,7 @@ mod active_reports;
 mod address;
 mod cluster;
 mod dashboard;
+mod deprecated;
 mod duration;
 pub mod echo;
 mod envoy;
@@ -31,7 +32,8 @@ mod takeover;
 mod traffic;
 
 pub use cluster::{
-    AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName, SelfSignedCertificate,
+    AddressConfig, ClusterController, EmbeddedRun, FleetConfig, FleetEngine, FleetRun, NamespacedName,
+    SelfSignedCertificate,
 };
 pub use dashboard::{DashboardFactory, PageRenderer};
 pub use duration::parse_duration;
@@ -43,7 +45,7 @@ pub use portcullis_controller_core::{
 };
 pub use portcullis_resolve::RateLimitService;
 pub use rate_limits::GlobalRateLimits;
-pub use remote_proxy::{RemoteProxy, run_mesh_agent};
+pub use remote_proxy::{ProxyRun, RemoteProxy, run_mesh_agent};
 pub use standalone::{Manifests, Standalone};
 #[doc(hidden)]
 pub use traffic::decode_envoy_statistics;

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use portcullis_acme::CertificateManager;
+use portcullis_acme::{CertificateManager, WantedCertificates};
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
 use portcullis_controller_core::acknowledgements;
 use portcullis_controller_core::condition_tracker::{self, ConditionTracker};
@@ -227,7 +227,8 @@ impl Reconciler {
         }
         let mut changes = self.sync_downloads(startup_deadline).await;
         let dns_challenges = self.resolver.dns_challenges(&self.store);
-        changes.extend(self.certificates.sync_with_dns(self.resolver.acme_requests(), dns_challenges));
+        let wanted = WantedCertificates::new(self.resolver.acme_requests()).dns_challenges(dns_challenges);
+        changes.extend(self.certificates.set_wanted(wanted));
         changes
     }
 

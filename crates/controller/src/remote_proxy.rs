@@ -46,24 +46,34 @@ pub struct RemoteProxy {
     pub drain: Drain,
 }
 
+/// The settings for [`RemoteProxy::serve`].
+#[derive(Debug)]
+pub struct ProxyRun {
+    options: ProxyOptions,
+    agent_socket: Option<PathBuf>,
+}
+
+impl ProxyRun {
+    /// A fleet's proxy with these options.
+    #[must_use]
+    pub fn new(options: ProxyOptions) -> ProxyRun {
+        ProxyRun { options, agent_socket: None }
+    }
+
+    /// Makes it the mesh's proxy for the node [`RemoteProxy::node_id`], whose agent listens at `agent_socket`.
+    #[must_use]
+    pub fn mesh_agent(self, agent_socket: PathBuf) -> ProxyRun {
+        ProxyRun { options: ProxyOptions { is_mesh: true, ..self.options }, agent_socket: Some(agent_socket) }
+    }
+}
+
 impl RemoteProxy {
     /// Serves until SIGTERM or SIGINT, then drains. It accepts connections until the drain ends.
     ///
     /// # Errors
     /// If the proxy cannot start or the state directory cannot be created.
-    pub async fn run(&self, options: ProxyOptions) -> Result<(), FatalError> {
-        self.serve(options, None).await
-    }
-
-    /// Like [`run`](Self::run), but as the mesh's proxy for the node `node_id`, whose agent listens at `agent_socket`.
-    ///
-    /// # Errors
-    /// As for [`run`](Self::run).
-    pub async fn run_in_mesh(&self, options: ProxyOptions, agent_socket: PathBuf) -> Result<(), FatalError> {
-        self.serve(ProxyOptions { is_mesh: true, ..options }, Some(agent_socket)).await
-    }
-
-    async fn serve(&self, options: ProxyOptions, agent_socket: Option<PathBuf>) -> Result<(), FatalError> {
+    pub async fn serve(&self, run: ProxyRun) -> Result<(), FatalError> {
+        let ProxyRun { options, agent_socket } = run;
         let mut signals = Signals::listen()?;
         let has_session_key = options.session_key.is_some();
         let (proxy, reports) =

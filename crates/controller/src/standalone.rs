@@ -70,20 +70,11 @@ pub struct Manifests {
 }
 
 impl Manifests {
-    /// Reads files and directories, and starts to watch them.
+    /// Reads files and directories with a loader's settings, and starts to watch them.
     ///
     /// # Errors
     /// If they cannot be watched. Errors in their content are [`diagnostics`](Self::diagnostics).
-    pub fn watch(paths: &[PathBuf]) -> Result<Self, FatalError> {
-        Self::watch_with(&Loader::default(), paths)
-    }
-
-    /// Like [`watch`](Self::watch), with a loader's settings.
-    ///
-    /// # Errors
-    /// If the files cannot be watched.
-    #[doc(hidden)]
-    pub fn watch_with(loader: &Loader, paths: &[PathBuf]) -> Result<Self, FatalError> {
+    pub fn open(loader: &Loader, paths: &[PathBuf]) -> Result<Self, FatalError> {
         let (loaded, watcher) = loader
             .watch(paths)
             .map_err(|error| FatalError::new(format!("cannot watch the files: {error}")))?;

@@ -1,8 +1,10 @@
 //! Earlier names of public items.
 
+use std::path::PathBuf;
+
 use portcullis_api::Diagnostic;
 
-use crate::{LoadResult, SourceMap};
+use crate::{LoadResult, Loader, SourceMap, UnknownFields};
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `LoadResult`")]
@@ -27,4 +29,16 @@ impl SourceMap {
     pub fn place(&self, diagnostic: Diagnostic) -> Diagnostic {
         self.with_position(diagnostic)
     }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `Loader::with_kustomize_namespaces`")]
+pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> LoadResult {
+    Loader::default().with_kustomize_namespaces().load(paths)
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `Loader::load_checkout`")]
+pub fn load_checkout(paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
+    Loader::default().load_checkout(paths)
 }

@@ -37,7 +37,7 @@ pub use deprecated::*;
 pub use document::{YamlValue, parse_documents, read_documents};
 pub use encoding::decode_text;
 pub use io_error::describe_io_error;
-pub use load::{LoadResult, Loader, load, load_checkout, load_with_kustomize_namespaces, read, read_all};
+pub use load::{LoadResult, Loader, load, read, read_all};
 pub use progress::{LoadProgress, LoadStage};
 pub use sources::SourceMap;
 pub use test_file::{TEST_FILE_KEY, test_files_in};

@@ -30,18 +30,6 @@ pub fn load(paths: &[PathBuf]) -> LoadResult {
     Loader::default().load(paths)
 }
 
-/// Like [`load`], but an object without a namespace gets that of the nearest kustomization beside or above its
-/// file, within `paths`. Nothing else in a kustomization is applied.
-pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> LoadResult {
-    Loader::default().load_with_kustomize_namespaces(paths)
-}
-
-/// Like [`load_with_kustomize_namespaces`], for a GitOps repository that has not been rendered. What cannot be checked is
-/// reported as that, and not as an error. Standard input counts as rendered.
-pub fn load_checkout(paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
-    Loader::default().load_checkout(paths)
-}
-
 /// Loads `bytes` as if they were a single file called `name`.
 pub fn read(name: &Path, bytes: &[u8]) -> LoadResult {
     read_all([(name, bytes.to_vec())])
@@ -56,17 +44,24 @@ pub fn read_all<'n>(files: impl IntoIterator<Item = (&'n Path, Vec<u8>)>) -> Loa
     LoadResult::from_reader(&mut reader)
 }
 
-/// Loads files with settings. The functions of the same names use the default ones.
-#[doc(hidden)]
+/// The settings for loading files. [`load`] and [`watch`](crate::watch()) use the default ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loader {
     pub(crate) namespace: Option<Arc<str>>,
+    pub(crate) reads_kustomize_namespaces: bool,
 }
 
 impl Loader {
     /// Objects that nothing else gives a namespace get this one instead of `default`.
     pub fn in_namespace(namespace: &str) -> Loader {
-        Loader { namespace: Some(namespace.into()) }
+        Loader { namespace: Some(namespace.into()), ..Loader::default() }
+    }
+
+    /// Gives an object without a namespace that of the nearest kustomization beside or above its file, within the loaded
+    /// paths. Nothing else in a kustomization is applied.
+    #[must_use]
+    pub fn with_kustomize_namespaces(self) -> Loader {
+        Loader { reads_kustomize_namespaces: true, ..self }
     }
 
     /// The namespace that takes the place of `default`.
@@ -75,18 +70,13 @@ impl Loader {
         self.namespace.as_deref()
     }
 
-    /// See [`load`].
+    /// Does what [`load`] does, with these settings.
     pub fn load(&self, paths: &[PathBuf]) -> LoadResult {
         LoadResult::from_reader(&mut Reader::start(self, paths, &mut |_| {}))
     }
 
-    /// See [`load_with_kustomize_namespaces`].
-    pub fn load_with_kustomize_namespaces(&self, paths: &[PathBuf]) -> LoadResult {
-        let namespaces = Some(FolderNamespaces::new(paths));
-        LoadResult::from_reader(&mut Reader::start_with(self, paths, &mut |_| {}, namespaces, None))
-    }
-
-    /// See [`load_checkout`].
+    /// Loads a GitOps repository that has not been rendered, with the namespaces of its kustomizations. What cannot be
+    /// checked is reported as that, and not as an error. Standard input counts as rendered.
     pub fn load_checkout(&self, paths: &[PathBuf]) -> (LoadResult, UnknownFields) {
         let namespaces = Some(FolderNamespaces::new(paths));
         let mut reader = Reader::start_with(self, paths, &mut |_| {}, namespaces, Some(Checkout::default()));
@@ -97,6 +87,7 @@ impl Loader {
     }
 
     /// Like [`read`], for what a tool has printed.
+    #[doc(hidden)]
     pub fn read_output(&self, name: &Path, bytes: &[u8], is_for_cluster: bool) -> LoadResult {
         let mut reader = Reader::empty(self);
         if is_for_cluster {

@@ -67,7 +67,8 @@ impl Reader {
 
     /// Reads everything for the first time, standard input last.
     pub(crate) fn start(loader: &Loader, paths: &[PathBuf], watch: Watch<'_>) -> Self {
-        Self::start_with(loader, paths, watch, None, None)
+        let namespaces = loader.reads_kustomize_namespaces.then(|| FolderNamespaces::new(paths));
+        Self::start_with(loader, paths, watch, namespaces, None)
     }
 
     /// The same, optionally with kustomizations' namespaces.

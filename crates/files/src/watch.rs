@@ -58,6 +58,7 @@ impl Loader {
     ///
     /// # Errors
     /// If no thread can be started.
+    #[doc(hidden)]
     pub fn watch(&self, paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
         let (stop, messages) = std::sync::mpsc::channel();
         let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);

@@ -88,25 +88,8 @@ pub struct PodInputs {
 /// Generates a fleet's objects, with the names and labels that identify them, in creation order: the pods'
 /// dependencies come first.
 ///
-/// # Errors
-/// The settings that cannot be applied, by field. The live objects should then be left unchanged.
-pub fn objects(fleet: &Fleet, inputs: &PodInputs) -> Result<Vec<Manifest>, Vec<SettingsError>> {
-    objects_with_defaults(fleet, inputs, &FleetDefaults::default())
-}
-
-/// Like [`objects`], with `defaults` for what the fleet's settings leave unset.
-///
-/// # Errors
-/// As for [`objects`], or if the settings would leave source ranges without effect.
-pub fn objects_with_defaults(
-    fleet: &Fleet,
-    inputs: &PodInputs,
-    defaults: &FleetDefaults,
-) -> Result<Vec<Manifest>, Vec<SettingsError>> {
-    generate(fleet, inputs, defaults).manifests
-}
-
-/// Like [`objects_with_defaults`], and also says which settings are doubtful, and which were adapted.
+/// `defaults` are for what the fleet's settings leave unset. If some settings cannot be applied, the result has those in place
+/// of the objects, and the live objects should be left unchanged.
 #[must_use]
 pub fn generate(fleet: &Fleet, inputs: &PodInputs, defaults: &FleetDefaults) -> Generated {
     let own_service_type =

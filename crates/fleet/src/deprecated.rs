@@ -28,17 +28,35 @@ pub(crate) mod bootstrap {
 }
 
 pub(crate) mod cluster {
+    use crate::cluster::{Fleet, FleetDefaults, Manifest, PodInputs, SettingsError, generate};
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `generate`")]
+    pub fn objects(fleet: &Fleet, inputs: &PodInputs) -> Result<Vec<Manifest>, Vec<SettingsError>> {
+        generate(fleet, inputs, &FleetDefaults::default()).manifests
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `generate`")]
+    pub fn objects_with_defaults(
+        fleet: &Fleet,
+        inputs: &PodInputs,
+        defaults: &FleetDefaults,
+    ) -> Result<Vec<Manifest>, Vec<SettingsError>> {
+        generate(fleet, inputs, defaults).manifests
+    }
+
     #[doc(hidden)]
     #[deprecated(note = "renamed to `DrainConfig`")]
     pub type Ending = crate::cluster::DrainConfig;
 
     #[doc(hidden)]
     #[deprecated(note = "renamed to `SettingsError`")]
-    pub type Problem = crate::cluster::SettingsError;
+    pub type Problem = SettingsError;
 
     #[doc(hidden)]
     #[deprecated(note = "renamed to `PodInputs`")]
-    pub type Supply = crate::cluster::PodInputs;
+    pub type Supply = PodInputs;
 
     #[doc(hidden)]
     #[deprecated(note = "renamed to `envoy_log_levels`")]

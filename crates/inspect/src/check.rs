@@ -4,18 +4,16 @@ mod ingress_summary;
 mod no_objects;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller_core::FatalError;
 use portcullis_files::rules::{NOT_CHECKED, PROTECTION_NOT_CHECKED};
-use portcullis_files::{LoadResult, Loader, UnknownFields};
 use portcullis_resolve::Capability;
 use serde_json::Value;
 
 use crate::acknowledged::{self, Acknowledged};
-use crate::offline::{ForCluster, Offline, Rendered, ServingOptions};
+use crate::offline::{ForCluster, ManifestInput, Offline, ResolvedInput};
 use crate::overview::{backend_diagnostics, traffic};
 use crate::render::{self, Paint, diagnostics_text, tally};
 use crate::{admin, lint, rules};
@@ -32,15 +30,42 @@ pub struct Report {
     ingresses: String,
 }
 
-impl Report {
-    /// Checks manifests for `portcullis run`; for Envoy if `envoy` is set or a GatewayClass selects it.
-    pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
-        Self::of_offline(&Offline::read(paths, envoy, options))
+/// What [`Report::check`] checks.
+pub struct CheckOptions<'a> {
+    input: ManifestInput<'a>,
+    admin: Option<SocketAddr>,
+}
+
+impl<'a> CheckOptions<'a> {
+    /// Checks these manifests alone.
+    #[must_use]
+    pub fn new(input: ManifestInput<'a>) -> CheckOptions<'a> {
+        CheckOptions { input, admin: None }
     }
 
-    /// Like [`Self::for_files`], for what has been read.
-    #[doc(hidden)]
-    pub fn of_offline(offline: &Offline) -> Self {
+    /// Also reports what only the `portcullis run` with this admin address knows: ports that are taken, backends that are down,
+    /// failed ACME orders, and listeners without a valid certificate. Manifests for a cluster have no such process.
+    #[must_use]
+    pub fn admin(self, admin: SocketAddr) -> CheckOptions<'a> {
+        CheckOptions { admin: Some(admin), ..self }
+    }
+}
+
+impl Report {
+    /// Checks manifests.
+    ///
+    /// # Errors
+    /// If the admin endpoint cannot be queried, or no placeholder certificate can be generated for a cluster.
+    pub fn check(options: CheckOptions<'_>) -> Result<Self, FatalError> {
+        match (options.input.resolve()?, options.admin) {
+            (ResolvedInput::Files(offline), None) => Ok(Self::of_offline(&offline)),
+            (ResolvedInput::Files(offline), Some(admin)) => Self::of_running(*offline, admin),
+            (ResolvedInput::Cluster(cluster), _) => Ok(Self::of_cluster(&cluster)),
+        }
+    }
+
+    /// Checks a configuration for `portcullis run` that is resolved already.
+    pub(crate) fn of_offline(offline: &Offline) -> Self {
         Self::new(findings(offline, Timestamp::now().as_second()), offline)
     }
 
@@ -50,26 +75,8 @@ impl Report {
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
     }
 
-    /// Like [`Self::for_files`], and also reports the ports that are taken, the backends that are down, the ACME orders
-    /// that have failed and the listeners without a valid certificate, for the process with this admin address.
-    ///
-    /// # Errors
-    /// If the admin endpoint cannot be queried.
-    pub fn for_running(
-        paths: &[PathBuf],
-        envoy: bool,
-        admin: SocketAddr,
-        options: ServingOptions,
-    ) -> Result<Self, FatalError> {
-        Self::of_running(Offline::read(paths, envoy, options), admin)
-    }
-
-    /// Like [`Self::for_running`], for what has been read.
-    ///
-    /// # Errors
-    /// If the admin endpoint cannot be queried.
-    #[doc(hidden)]
-    pub fn of_running(mut offline: Offline, admin: SocketAddr) -> Result<Self, FatalError> {
+    /// Checks a configuration together with the state of the process that serves it.
+    fn of_running(mut offline: Offline, admin: SocketAddr) -> Result<Self, FatalError> {
         let live = admin::endpoints(admin)?;
         offline.read_acme_states(admin)?;
         offline.read_unavailable_ports(admin);
@@ -83,54 +90,6 @@ impl Report {
         found.extend(backend_diagnostics(&offline, &live, &admin::endpoint_faults(admin), &of_traffic));
         found.extend(of_traffic.into_iter().map(|finding| offline.sources.with_position(finding)));
         Ok(Self::new(sorted(found), &offline))
-    }
-
-    /// Checks manifests for a cluster, where something else may create the objects that they refer to.
-    ///
-    /// # Errors
-    /// If no placeholder certificate can be generated.
-    pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
-        Self::of_loaded_for_cluster((loaded, UnknownFields::new()), envoy, options)
-    }
-
-    /// Like [`Self::for_cluster`], for a repository that has not been rendered. What cannot be checked is no error.
-    ///
-    /// # Errors
-    /// If no placeholder certificate can be generated.
-    pub fn for_checkout(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        Self::of_loaded_for_cluster(portcullis_files::load_checkout(paths), envoy, options)
-    }
-
-    /// Like [`Self::for_checkout`], for what has been loaded.
-    ///
-    /// # Errors
-    /// If no placeholder certificate can be generated.
-    #[doc(hidden)]
-    pub fn of_loaded_for_cluster(
-        loaded: (LoadResult, UnknownFields),
-        envoy: bool,
-        options: ServingOptions,
-    ) -> Result<Self, FatalError> {
-        Ok(Self::of_cluster(&ForCluster::new(loaded, envoy, options)?))
-    }
-
-    /// Like [`Self::for_cluster`] or [`Self::for_files`], for the output of a command.
-    ///
-    /// # Errors
-    /// If no placeholder certificate can be generated.
-    pub fn for_rendered(
-        rendered: &Rendered,
-        for_cluster: bool,
-        envoy: bool,
-        options: ServingOptions,
-    ) -> Result<Self, FatalError> {
-        let loaded = rendered.load(&Loader::default(), for_cluster);
-        if for_cluster {
-            return Ok(Self::of_cluster(&ForCluster::of_rendered(loaded, envoy, options)?));
-        }
-        let offline = Offline::new(loaded, envoy, options);
-        Ok(Self::new(findings(&offline, Timestamp::now().as_second()), &offline))
     }
 
     fn of_cluster(cluster: &ForCluster) -> Self {
@@ -263,7 +222,8 @@ mod tests {
     fn report_of(yaml: &str, envoy: bool) -> Report {
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
         std::fs::write(&file, yaml).unwrap();
-        Report::for_files(&[file.path().to_owned()], envoy, ServingOptions::default())
+        let paths = [file.path().to_owned()];
+        Report::check(CheckOptions::new(ManifestInput::paths(&paths).envoy(envoy))).unwrap()
     }
 
     fn codes_and_count(yaml: &str) -> (Vec<&'static str>, usize) {

@@ -207,7 +207,7 @@ mod tests {
     use crate::explain::{ConnectionQuery, Query, RequestQuery};
     use crate::offline::sample;
     use crate::render::Paint;
-    use crate::status::statuses_text_with_policies;
+    use crate::status::StatusList;
 
     /// A Gateway's policy, and a route's that is merged into it.
     const MERGED: &str = "\
@@ -241,7 +241,7 @@ spec:
         let resolved = offline.resolver.resolved();
         let explained = query.explain(&offline, None).unwrap().text(Paint::PLAIN);
         let policies = EffectivePolicies::of(&resolved.model);
-        (explained, statuses_text_with_policies(&conditions::snapshot(resolved), &policies, Paint::PLAIN))
+        (explained, StatusList::new(&conditions::snapshot(resolved)).policies(&policies).text(Paint::PLAIN))
     }
 
     /// The route's policy overrides one block of the Gateway's, and inherits another. `retry` is for requests only.

@@ -21,6 +21,7 @@
 //!    - About requests: [`explain`], [`route_tests`], [`diff`], [`tap`]
 //! 5. Those that check what they generate with another command: [`convert`] and [`init`]
 //! 6. The editing of a folder of sites: [`site`]. Only this and init write files.
+//! 7. The names of earlier releases: `deprecated`
 #![forbid(unsafe_code)]
 
 mod acknowledged;
@@ -31,6 +32,7 @@ pub mod banner;
 pub mod check;
 pub mod convert;
 mod credentials;
+mod deprecated;
 pub mod diff;
 mod effective_policies;
 pub mod explain;
@@ -54,7 +56,7 @@ pub mod translate;
 
 pub use acme::AcmeReport;
 pub use effective_policies::EffectivePolicies;
-pub use offline::{ClusterSource, Offline, Rendered, ServingOptions};
+pub use offline::{ClusterSource, ManifestInput, ManifestTarget, Offline, Rendered, ServingOptions};
 pub use ports::PortsReport;
 pub use running::RunningView;
 pub use status::mesh_nodes_text;

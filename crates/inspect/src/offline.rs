@@ -3,6 +3,7 @@
 mod cluster;
 mod consequences;
 mod for_cluster;
+mod input;
 pub(crate) mod over_limit;
 mod parents;
 mod patches;
@@ -30,6 +31,8 @@ pub use cluster::ClusterSource;
 pub(crate) use consequences::listener_index;
 use consequences::without_consequences;
 pub(crate) use for_cluster::{ForCluster, placeholders, placeholders_for_hosts};
+pub(crate) use input::ResolvedInput;
+pub use input::{ManifestInput, ManifestTarget};
 pub(crate) use parents::{gateway_of, remove_those_of_other_controllers, unserved_routes};
 use references::References;
 pub use rendered::Rendered;

@@ -17,6 +17,7 @@ pub(crate) use yaml::{yaml_entry, yaml_key};
 
 // Their paths up to 0.2.0.
 #[doc(hidden)]
+#[allow(deprecated, reason = "these paths were released")]
 pub use crate::status::{
     status_table, statuses_json, statuses_json_with_policies, statuses_text, statuses_text_with_policies,
 };

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use portcullis_inspect::ServingOptions;
+use portcullis_inspect::ManifestInput;
 use portcullis_inspect::render::Paint;
 use portcullis_inspect::route_tests::{Manifests, TestReport, TestSuite};
 use quick_xml::events::Event;
@@ -12,7 +12,7 @@ use crate::{MANIFESTS, yaml};
 
 thread_local! {
     static UNDER_TEST: Manifests =
-        Manifests::for_files(&[MANIFESTS.into()], false, ServingOptions::default()).unwrap();
+        Manifests::read(ManifestInput::paths(&[MANIFESTS.into()])).unwrap();
 }
 
 pub(crate) fn run(input: &[u8]) {

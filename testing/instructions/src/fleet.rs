@@ -3,7 +3,7 @@
 use std::hint::black_box;
 use std::sync::Arc;
 
-use portcullis_ads::{Audience, LocalStream, Node, Server, Variants, Versions};
+use portcullis_ads::{Audience, LocalStream, Node, Server, SnapshotUpdate, Variants, Versions};
 use portcullis_model::{Locality, Model};
 use portcullis_wire::NativeTranslator;
 use prost::Message;
@@ -37,10 +37,9 @@ impl Fleet {
         self.translator.set_localities([&self.locality]);
         let local = self.translator.snapshot_in(&self.locality).map(Arc::new);
         let variants = Variants::from_iter(local.map(|local| (Arc::clone(&self.node.id), local)));
-        self.server.publish_with_variants(
-            Audience::Cluster(Arc::clone(&self.node.cluster)),
-            snapshot,
-            variants,
+        self.server.update(
+            SnapshotUpdate::new(Audience::Cluster(Arc::clone(&self.node.cluster)), snapshot)
+                .variants(variants),
         );
         let responses = std::iter::from_fn(|| self.stream.next_response());
         let bytes: usize = responses.map(|response| black_box(response.encode_to_vec()).len()).sum();

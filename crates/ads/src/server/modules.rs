@@ -111,7 +111,7 @@ mod tests {
     use tower::Service;
 
     use super::*;
-    use crate::{Server, Snapshot};
+    use crate::{Server, Snapshot, SnapshotUpdate};
 
     #[tokio::test]
     async fn a_proxy_gets_only_the_modules_of_its_own_fleet() {
@@ -121,7 +121,7 @@ mod tests {
             snapshot.put_modules(
                 [(fleet.into(), ModuleCode::new(fleet.into(), b"code".as_slice().into()))].into(),
             );
-            server.publish(Audience::Cluster(fleet.into()), Arc::new(snapshot));
+            server.update(SnapshotUpdate::new(Audience::Cluster(fleet.into()), Arc::new(snapshot)));
         }
         let mut service =
             ModuleService::new(Arc::clone(&server.shared), Arc::new(|_, node| &*node.cluster == "own"));

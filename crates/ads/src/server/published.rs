@@ -27,6 +27,29 @@ pub enum Audience {
 /// The snapshots of single members of an audience, by `node.id`.
 pub type Variants = HashMap<Arc<str>, Arc<Snapshot>>;
 
+/// A snapshot, and the proxies that are to get it. The argument of [`Server::update`](crate::Server::update).
+#[derive(Debug)]
+pub struct SnapshotUpdate {
+    pub(super) audience: Audience,
+    pub(super) snapshot: Arc<Snapshot>,
+    pub(super) variants: Variants,
+}
+
+impl SnapshotUpdate {
+    /// The same snapshot for every proxy of an audience.
+    #[must_use]
+    pub fn new(audience: Audience, snapshot: Arc<Snapshot>) -> SnapshotUpdate {
+        SnapshotUpdate { audience, snapshot, variants: Variants::new() }
+    }
+
+    /// Gives the members of the audience that `variants` names their own snapshot. A proxy outside the audience gets none
+    /// of them, whatever `node.id` it claims.
+    #[must_use]
+    pub fn variants(self, variants: Variants) -> SnapshotUpdate {
+        SnapshotUpdate { variants, ..self }
+    }
+}
+
 /// The newest snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct PublishedSnapshots {

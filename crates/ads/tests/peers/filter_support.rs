@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use portcullis_ads::{
-    Audience, FIRST_RELEASE_FILTERS, Node, ReceivedResource, RejectedResource, ResourceType, Server, Update,
-    UpdateHandler, Versions,
+    Audience, FIRST_RELEASE_FILTERS, Node, ReceivedResource, RejectedResource, ResourceType, Server,
+    SnapshotUpdate, Update, UpdateHandler, Versions,
 };
 use portcullis_model::{
     Action, Age, AuthProtocol, BindAddress, CertificateDetail, Cluster, ClusterKey, Compression,
@@ -101,7 +101,10 @@ fn server_with(listener: Arc<Listener>, key: ClusterKey) -> Server {
     let endpoints = Endpoints { key: cluster().endpoints, endpoints: Vec::new() };
     Arc::make_mut(&mut model.endpoints).insert(cluster().endpoints, Arc::new(endpoints));
     let (server, _) = Server::new();
-    server.publish(Audience::Everyone, Arc::new(NativeTranslator::new().update(&Arc::new(model)).clone()));
+    server.update(SnapshotUpdate::new(
+        Audience::Everyone,
+        Arc::new(NativeTranslator::new().update(&Arc::new(model)).clone()),
+    ));
     server
 }
 

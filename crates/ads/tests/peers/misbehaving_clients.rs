@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
 use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
-use portcullis_ads::{Audience, Event, Server};
+use portcullis_ads::{Audience, Event, Server, SnapshotUpdate};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -71,13 +71,13 @@ async fn invalid_requests_end_a_stream() {
 #[tokio::test]
 async fn a_client_that_does_not_read_blocks_no_other() {
     let fixture = serve();
-    fixture.server.publish(Audience::Everyone, clusters(&["first"], LARGE));
+    fixture.server.update(SnapshotUpdate::new(Audience::Everyone, clusters(&["first"], LARGE)));
     let mut slow = Client::open(connect_unix(&fixture.socket).await, "slow").await.unwrap();
     let mut fast = Client::open(connect_unix(&fixture.socket).await, "quick").await.unwrap();
     let response = fast.next().await.unwrap();
     fast.acknowledge(&response);
     for n in 0..100 {
-        fixture.server.publish(Audience::Everyone, clusters(&[&format!("name{n}")], 1));
+        fixture.server.update(SnapshotUpdate::new(Audience::Everyone, clusters(&[&format!("name{n}")], 1)));
     }
     let mut names = Vec::new();
     while names.last().is_none_or(|name| name != "name99") {
@@ -95,7 +95,7 @@ async fn a_client_that_does_not_read_blocks_no_other() {
 #[tokio::test]
 async fn connects_and_disconnects_are_reported() {
     let mut fixture = serve();
-    fixture.server.publish(Audience::Everyone, Arc::default());
+    fixture.server.update(SnapshotUpdate::new(Audience::Everyone, Arc::default()));
     for name in ["one", "two"] {
         let mut client = Client::open(connect_unix(&fixture.socket).await, name).await.unwrap();
         client.next().await.unwrap();

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use portcullis_ads::{Audience, NodeAuthorizer, Peer, Server, Source, SourceState};
+use portcullis_ads::{Audience, NodeAuthorizer, Peer, Server, SnapshotUpdate, Source, SourceState};
 use portcullis_testkit::TestCa;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
@@ -79,7 +79,7 @@ fn by_name() -> NodeAuthorizer {
 async fn a_certificate_authorizes_only_its_own_node() {
     let ca = Ca::new();
     let (server, _events) = Server::new();
-    server.publish(Audience::Everyone, Arc::default());
+    server.update(SnapshotUpdate::new(Audience::Everyone, Arc::default()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (tls_sender, tls) = watch::channel(ca.server());
@@ -143,7 +143,7 @@ async fn a_server_whose_source_is_lost_closes_the_connections_of_its_proxies_and
     let source = Arc::new(Switch::default());
     let (server, _events) = Server::new();
     server.follow(source.clone());
-    server.publish(Audience::Everyone, Arc::default());
+    server.update(SnapshotUpdate::new(Audience::Everyone, Arc::default()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let server_address = listener.local_addr().unwrap();
     let (_tls_sender, tls) = watch::channel(ca.server());

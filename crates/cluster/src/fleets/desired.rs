@@ -8,7 +8,7 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::gateway::{Gateway, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
-use portcullis_fleet::cluster::{Fleet, FleetDefaults, PodInputs, Port, Transport, objects_with_defaults};
+use portcullis_fleet::cluster::{Fleet, FleetDefaults, PodInputs, Port, Transport, generate};
 use portcullis_store::{Bucket, Store};
 
 use super::DesiredFleet;
@@ -38,29 +38,41 @@ pub struct FleetInputs<'a> {
     pub namespace: &'a str,
 }
 
+/// How the desired fleets are made from their [`FleetInputs`].
+#[expect(missing_debug_implementations, reason = "it holds functions")]
+pub struct FleetOptions<'a> {
+    pod_inputs: &'a dyn Fn(&Fleet) -> PodInputs,
+    http3_ports: &'a dyn Fn(&ObjectKey) -> Vec<u16>,
+    defaults: FleetDefaults,
+}
+
+impl<'a> FleetOptions<'a> {
+    /// `pod_inputs` returns what the pods of a fleet need from the controller.
+    #[must_use]
+    pub fn new(pod_inputs: &'a dyn Fn(&Fleet) -> PodInputs) -> FleetOptions<'a> {
+        FleetOptions { pod_inputs, http3_ports: &|_| Vec::new(), defaults: FleetDefaults::default() }
+    }
+
+    /// `http3_ports` returns the ports of a Gateway or ListenerSet on which a policy asks for HTTP/3. They are opened for
+    /// UDP too.
+    #[must_use]
+    pub fn http3_ports(self, http3_ports: &'a dyn Fn(&ObjectKey) -> Vec<u16>) -> FleetOptions<'a> {
+        FleetOptions { http3_ports, ..self }
+    }
+
+    /// Sets the values for what a fleet's EnvoyProxy leaves unset.
+    #[must_use]
+    pub fn defaults(self, defaults: FleetDefaults) -> FleetOptions<'a> {
+        FleetOptions { defaults, ..self }
+    }
+}
+
 impl FleetInputs<'_> {
-    /// The desired state of each fleet. `pod_inputs` provides what its pods need from the controller.
-    pub fn desired(&self, pod_inputs: &dyn Fn(&Fleet) -> PodInputs) -> BTreeMap<ObjectKey, DesiredFleet> {
-        self.desired_with_http3(&|_| Vec::new(), pod_inputs)
-    }
+    /// The desired state of each fleet, by its owner.
+    #[must_use]
+    pub fn desired_fleets(&self, options: &FleetOptions<'_>) -> BTreeMap<ObjectKey, DesiredFleet> {
+        let FleetOptions { pod_inputs, http3_ports, ref defaults } = *options;
 
-    /// Like [`desired`](Self::desired). `http3_ports` returns the ports of a Gateway or ListenerSet on which a policy
-    /// asks for HTTP/3, which are opened for UDP too.
-    pub fn desired_with_http3(
-        &self,
-        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
-        pod_inputs: &dyn Fn(&Fleet) -> PodInputs,
-    ) -> BTreeMap<ObjectKey, DesiredFleet> {
-        self.desired_with_defaults(&FleetDefaults::default(), http3_ports, pod_inputs)
-    }
-
-    /// Like [`desired_with_http3`](Self::desired_with_http3), with `defaults` for what a fleet's settings leave unset.
-    pub fn desired_with_defaults(
-        &self,
-        defaults: &FleetDefaults,
-        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
-        pod_inputs: &dyn Fn(&Fleet) -> PodInputs,
-    ) -> BTreeMap<ObjectKey, DesiredFleet> {
         let mut unchanged: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
         let mut fleets: BTreeMap<ObjectKey, Fleet> = BTreeMap::new();
         for object in self.store.list(Kind::Gateway) {
@@ -159,7 +171,7 @@ pub(crate) fn declared_ports(
 
 fn desired_fleet(fleet: &Fleet, pod_inputs: &PodInputs, defaults: &FleetDefaults) -> DesiredFleet {
     let uid = Arc::clone(&fleet.uid);
-    match objects_with_defaults(fleet, pod_inputs, defaults) {
+    match generate(fleet, pod_inputs, defaults).manifests {
         Ok(manifests) => DesiredFleet::Objects { uid, manifests: manifests.into() },
         Err(problems) => {
             let messages: Vec<String> = problems.iter().map(ToString::to_string).collect();

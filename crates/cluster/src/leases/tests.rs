@@ -12,7 +12,7 @@ fn candidate(identity: &str) -> Candidate {
 }
 
 fn start_election(cluster: &Cluster, identity: &str) -> LeaderElection {
-    LeaderElection::start(cluster.client(), candidate(identity))
+    LeaderElection::join(cluster.client(), ElectionOptions::new(candidate(identity)))
 }
 
 fn spec(cluster: &Cluster, field: &str) -> serde_json::Value {
@@ -142,7 +142,10 @@ async fn the_lease_is_acquired_only_after_a_probe_has_got_a_response_and_the_wat
     let (cluster, freshness) = (Cluster::default(), Freshness::default());
     let watch = freshness.register();
     watch.watching();
-    let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness.clone());
+    let election = LeaderElection::join(
+        cluster.client(),
+        ElectionOptions::new(candidate("a")).while_fresh(freshness.clone()),
+    );
     sleep(Duration::from_secs(15)).await;
     assert_eq!(cluster.writes().len(), 0, "no probe has got a response");
 
@@ -160,7 +163,8 @@ async fn a_leader_with_disconnected_watches_releases_the_lease() {
     let (cluster, freshness) = (Cluster::default(), Freshness::default());
     let watch = freshness.register();
     tokio::spawn(freshness.clone().probe_connection(Cluster::default().client()));
-    let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness);
+    let election =
+        LeaderElection::join(cluster.client(), ElectionOptions::new(candidate("a")).while_fresh(freshness));
     wait_for_leadership(&election).await;
     watch.failed(&crate::message::ReadError::without_response(""));
     sleep(Duration::from_secs(39)).await;

@@ -68,7 +68,7 @@ impl Fixture {
     async fn settle(&mut self) -> Vec<String> {
         let before = self.cluster.writes().len();
         for _ in 0..3 {
-            self.writer.update(&self.store, &|set| &*set.name != "refused");
+            self.writer.reconcile(&ServiceInputs::new(&self.store, &|set| &*set.name != "refused"));
             sleep(Duration::from_secs(1)).await;
             self.sync_store();
         }
@@ -133,7 +133,7 @@ async fn a_gateway_has_a_service_and_slices_and_they_are_written_once() {
 async fn a_port_with_http3_from_a_policy_is_exposed_for_udp_too() {
     let mut fixture = Fixture::new();
     fixture.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}}));
-    fixture.writer.update_with_http3(&fixture.store, &|_| true, &|_| vec![80]);
+    fixture.writer.reconcile(&ServiceInputs::new(&fixture.store, &|_| true).http3_ports(&|_| vec![80]));
     sleep(Duration::from_secs(1)).await;
     let service = fixture.service("web-portcullis").unwrap();
     let ports =
@@ -207,7 +207,7 @@ async fn a_concurrently_created_service_is_not_taken_over() {
     fixture
         .cluster
         .put(SERVICE, json!({"metadata": {"name": "web-portcullis", "namespace": "n"}, "spec": {}}));
-    fixture.writer.update(&fixture.store, &|_| true);
+    fixture.writer.reconcile(&ServiceInputs::new(&fixture.store, &|_| true));
     sleep(Duration::from_secs(1)).await;
     assert!(!fixture.cluster.writes().iter().any(|line| line.contains("/services/")));
 }

@@ -4,7 +4,7 @@ use crate::fake::FakeApiServer;
 use crate::objects::{class, gateway, namespace, policy, route, secret, service, slice};
 use crate::watcher::{Watcher, key};
 use portcullis_api::{Kind, Object};
-use portcullis_cluster::{ClusterView, ClusterWatcher};
+use portcullis_cluster::{ClusterView, ClusterWatcher, WatchOptions};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -237,6 +237,6 @@ async fn only_a_snapshot_does_without_the_right_to_watch() {
         let synced = async { while !watcher.next().await.synced {} };
         tokio::time::timeout(QUIET, synced).await.is_ok()
     };
-    assert!(is_synced(ClusterWatcher::start(fake.client()).for_snapshot()).await);
-    assert!(!is_synced(ClusterWatcher::start(fake.client())).await);
+    assert!(is_synced(ClusterWatcher::spawn(fake.client(), WatchOptions::default()).for_snapshot()).await);
+    assert!(!is_synced(ClusterWatcher::spawn(fake.client(), WatchOptions::default())).await);
 }

@@ -2,7 +2,7 @@
 
 use crate::fake::FakeApiServer;
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_cluster::{Batch, ClusterWatcher, NamespaceScope, ObservedObject, ReadProblem};
+use portcullis_cluster::{Batch, ClusterWatcher, NamespaceScope, ObservedObject, ReadProblem, WatchOptions};
 use portcullis_store::{Change, ReportKey, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +30,7 @@ impl Watcher {
 
     /// Like [`Self::start`], for some namespaces.
     pub(crate) fn start_in(fake: &FakeApiServer, scope: NamespaceScope) -> Self {
-        let inner = ClusterWatcher::start_in(fake.client(), scope);
+        let inner = ClusterWatcher::spawn(fake.client(), WatchOptions::default().scope(scope));
         let (store, observed) = (Store::new(), BTreeMap::new());
         Self { inner, store, observed, problems: Vec::new(), changes: Vec::new(), is_synced: false }
     }

@@ -20,7 +20,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
-use portcullis_ads::{Audience, Event, Server};
+use portcullis_ads::{Audience, Event, Server, SnapshotUpdate};
 use portcullis_api::ObjectKey;
 use portcullis_cluster::{Client, FleetStatus, ManagedSecret, PodLocations};
 use portcullis_controller_core::object_key;
@@ -341,7 +341,8 @@ impl State {
         let variants = published.translator.variants((&model, &snapshot), pods);
         let name = Arc::clone(&published.name);
         let audience = Audience::Cluster(Arc::clone(&name));
-        let generation = server.publish_with_variants(audience, Arc::clone(&snapshot), variants);
+        let generation =
+            server.update(SnapshotUpdate::new(audience, Arc::clone(&snapshot)).variants(variants));
         let mut changes = self.nacks.publish(Some(&name), Some(&snapshot));
         changes.extend(self.nacks.set_unsent(&name, &over_limit, published.translator.patch_failures()));
         let publication = Publication { generation, snapshot: &snapshot, ports: &published.ports };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{ConditionStatus, condition_status};
 use portcullis_cluster::addresses::{AddressAllocator, AddressPool, node_addresses, watch_published};
-use portcullis_cluster::{Client, ClusterIpTracker, Observation, ServiceWriter};
+use portcullis_cluster::{Client, ClusterIpTracker, Observation, ServiceInputs, ServiceWriter};
 use portcullis_resolve::Status;
 use portcullis_store::{Change, ChangeSet, Report, Store};
 use tokio::sync::watch;
@@ -127,7 +127,8 @@ impl Gateways {
             self.services.as_mut().filter(|services| resync || services.is_affected_by(changes))
         {
             let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
-            services.update_with_http3(reconciler.store(), &|set| is_accepted(reconciler, set), &http3_ports);
+            let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
+            services.reconcile(&ServiceInputs::new(reconciler.store(), &accepted).http3_ports(&http3_ports));
         }
     }
 }

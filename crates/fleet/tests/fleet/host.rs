@@ -13,7 +13,7 @@ use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType;
 use envoy_types::pb::envoy::config::listener::v3::{Filter, FilterChain, Listener};
 use envoy_types::pb::envoy::extensions::filters::network::echo::v3::Echo;
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_ads::{Audience, Resource, ResourceType, Server, Snapshot};
+use portcullis_ads::{Audience, Resource, ResourceType, Server, Snapshot, SnapshotUpdate};
 use portcullis_fleet::bootstrap::{Bootstrap, Discovery, Metrics, RemoteDiscovery};
 use portcullis_fleet::ca::CertificateAuthority;
 use portcullis_fleet::host::{Envoy, HostError, Options, Paths, ShutdownTimeouts, State};
@@ -39,7 +39,7 @@ fn fixture() -> Fixture {
     let socket = folder.path().join("discovery.sock");
     let (server, _) = Server::new();
     let port = portcullis_testkit::ports::free();
-    server.publish(Audience::Everyone, Arc::new(echo(port)));
+    server.update(SnapshotUpdate::new(Audience::Everyone, Arc::new(echo(port))));
     let listener = UnixListener::bind(&socket).unwrap();
     tokio::spawn(async move { server.serve_unix(listener).await });
     let mut options = Options::new("test", "tests", socket);

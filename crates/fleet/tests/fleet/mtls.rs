@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portcullis_ads::{Audience, Event, NodeAuthorizer, Peer, Server};
+use portcullis_ads::{Audience, Event, NodeAuthorizer, Peer, Server, SnapshotUpdate};
 use portcullis_fleet::bootstrap::{Discovery, RemoteDiscovery};
 use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::host::{Envoy, Options};
@@ -41,7 +41,7 @@ async fn a_remote_envoy_is_identified_by_its_certificate() {
     let now = SystemTime::now();
     let ca = CertificateAuthority::new(now).unwrap();
     let (discovery, mut events) = Server::new();
-    discovery.publish(Audience::Cluster("edge/web".into()), Arc::default());
+    discovery.update(SnapshotUpdate::new(Audience::Cluster("edge/web".into()), Arc::default()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let (_tls_sender, tls) = watch::channel(server(&ca.for_controller(None, now).unwrap()));

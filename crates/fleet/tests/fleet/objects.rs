@@ -11,7 +11,6 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_fleet::cluster::{
     Envoy, Fleet, FleetDefaults, Native, PodInputs, Port, Program, SettingsError, Transport, generate,
-    objects,
 };
 use portcullis_fleet::host::Options;
 use serde::Deserialize;
@@ -135,7 +134,7 @@ fn envoys_heap_follows_the_memory_limit_of_its_container() {
         let mut inputs = pod_inputs(&case);
         let Program::Envoy(envoy) = &mut inputs.program else { panic!("the default is Envoy") };
         envoy.bootstrap = Options::new("pod", "edge/web", "").canonical_bootstrap().to_string();
-        let manifests = objects(&fleet(&case), &inputs).unwrap();
+        let manifests = generate(&fleet(&case), &inputs, &FleetDefaults::default()).manifests.unwrap();
         let text = manifests.iter().find_map(|manifest| manifest.body["data"]["bootstrap.json"].as_str());
         let bootstrap: Value = serde_json::from_str(text.unwrap()).unwrap();
         let monitor = &bootstrap["overload_manager"]["resource_monitors"][1];
@@ -155,7 +154,12 @@ fn check(case: &Case) {
     assert_eq!(messages(generated.notes), case.notes, "{}", case.name);
     let generated = generated.manifests;
     if case.defaults.is_none() {
-        assert_eq!(generated, objects(&fleet, &inputs), "{}: empty defaults change nothing", case.name);
+        assert_eq!(
+            generated,
+            generate(&fleet, &inputs, &FleetDefaults::default()).manifests,
+            "{}: empty defaults change nothing",
+            case.name
+        );
     }
     let actual = match generated {
         Ok(actual) => actual,

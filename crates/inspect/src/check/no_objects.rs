@@ -123,11 +123,11 @@ fn recognize(file: &Path) -> Option<&'static OtherProxy> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::Report;
-    use crate::offline::ServingOptions;
+    use crate::check::{CheckOptions, Report};
+    use crate::offline::ManifestInput;
 
     fn warnings(path: PathBuf) -> Vec<String> {
-        let report = Report::for_files(&[path], false, ServingOptions::default());
+        let report = Report::check(CheckOptions::new(ManifestInput::paths(&[path]))).unwrap();
         let found = report.diagnostics.into_iter().filter(|found| *found.rule == NO_OBJECTS);
         found.map(|found| found.message).collect()
     }

@@ -53,16 +53,34 @@ impl Input {
     }
 }
 
-/// How the files of a side are read.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default)]
+/// How one side of a comparison is read.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ReadOptions<'o> {
+    /// The installation whose objects are read from a cluster. Files are resolved for Envoy if it says so.
+    pub source: &'o ClusterSource,
+    /// The options of the process that serves the configuration.
+    pub serving: ServingOptions,
     /// The shell command whose output stands for a directory.
     pub render: Option<&'o str>,
-    /// Whether the files are a cluster's manifests.
+    /// Whether the files are a cluster's manifests, as for `check --for cluster`.
     pub for_cluster: bool,
     /// Supplies the default namespace.
     pub loader: Loader,
+}
+
+impl<'o> ReadOptions<'o> {
+    /// Reads files as they are, for `portcullis run` with the default options.
+    #[must_use]
+    pub fn new(source: &'o ClusterSource) -> ReadOptions<'o> {
+        ReadOptions {
+            source,
+            serving: ServingOptions::default(),
+            render: None,
+            for_cluster: false,
+            loader: Loader::default(),
+        }
+    }
 }
 
 /// One side of a comparison.
@@ -84,61 +102,13 @@ pub struct Configuration {
 }
 
 impl Configuration {
-    /// Reads a configuration; files with `for_cluster` as `check --for cluster` does, and for Envoy with `envoy`. `access` has
-    /// the kubeconfig and the further controller names of a cluster.
+    /// Reads a configuration.
     ///
     /// # Errors
-    /// If a path or revision does not exist, or the cluster cannot be read.
-    pub fn read(
-        input: &Input,
-        (for_cluster, envoy): (bool, bool),
-        (access, controller_names): (&ConnectOptions, &[Arc<str>]),
-        options: ServingOptions,
-    ) -> Result<Configuration, FatalError> {
-        let source = ClusterSource { envoy, ..ClusterSource::new(access, controller_names) };
-        Self::read_with(input, for_cluster, &source, options)
-    }
-
-    /// Like [`read`](Self::read), for one of the installations in a cluster. Files are resolved for Envoy if `source` says so.
-    ///
-    /// # Errors
-    /// As for [`read`](Self::read).
-    pub fn read_with(
-        input: &Input,
-        for_cluster: bool,
-        source: &ClusterSource,
-        options: ServingOptions,
-    ) -> Result<Configuration, FatalError> {
-        Self::read_rendered(input, None, for_cluster, source, options)
-    }
-
-    /// Like [`read_with`](Self::read_with), but a directory stands for what the shell command `render` prints there.
-    ///
-    /// # Errors
-    /// As for [`read`](Self::read) and [`Rendered::by_command`].
-    pub fn read_rendered(
-        input: &Input,
-        render: Option<&str>,
-        for_cluster: bool,
-        source: &ClusterSource,
-        options: ServingOptions,
-    ) -> Result<Configuration, FatalError> {
-        let reading = ReadOptions { render, for_cluster, loader: Loader::default() };
-        Self::read_as(input, &reading, source, options)
-    }
-
-    /// Like [`read_rendered`](Self::read_rendered), with all settings for files.
-    ///
-    /// # Errors
-    /// As for that function.
-    #[doc(hidden)]
-    pub fn read_as(
-        input: &Input,
-        reading: &ReadOptions<'_>,
-        source: &ClusterSource,
-        options: ServingOptions,
-    ) -> Result<Configuration, FatalError> {
-        let ReadOptions { render, for_cluster, ref loader } = *reading;
+    /// If a path or revision does not exist, the command for rendering fails, or the cluster cannot be read.
+    pub fn load(input: &Input, reading: &ReadOptions<'_>) -> Result<Configuration, FatalError> {
+        let ReadOptions { source, render, for_cluster, ref loader, .. } = *reading;
+        let options = reading.serving.clone();
         let (given, checkout) = match input {
             Input::Path(path) => (path, None),
             Input::Git { revision, path } => {

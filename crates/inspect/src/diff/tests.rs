@@ -439,14 +439,9 @@ fn each_redacted_field_that_changes_is_named() {
             extended(json!({"lua": [lua(value)], "wasm": [{"code": code, "config": {"key": value}}]}));
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
         std::fs::write(file.path(), manifests(&objects)).unwrap();
-        let access = (&portcullis_cluster::ConnectOptions::default(), &[][..]);
-        Configuration::read(
-            &Input::Path(file.path().into()),
-            (false, true),
-            access,
-            crate::ServingOptions::default(),
-        )
-        .unwrap()
+        let mut source = crate::ClusterSource::new(&portcullis_cluster::ConnectOptions::default(), &[]);
+        source.envoy = true;
+        Configuration::load(&Input::Path(file.path().into()), &ReadOptions::new(&source)).unwrap()
     };
     let text = Diff::between(&site("one"), &site("two")).text(crate::render::Paint::PLAIN);
     assert_eq!(

@@ -179,8 +179,8 @@ fn names_address(service: &Value, address: IpAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::check::Report;
-    use crate::offline::ServingOptions;
+    use crate::check::{CheckOptions, Report};
+    use crate::offline::{ManifestInput, ManifestTarget};
 
     use super::*;
 
@@ -207,7 +207,9 @@ spec: {{{gateway_fields}gatewayClassName: eg, listeners: [{{name: http, protocol
         );
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
         std::fs::write(&file, yaml).unwrap();
-        let report = Report::for_cluster(&[file.path().to_owned()], true, ServingOptions::default()).unwrap();
+        let paths = [file.path().to_owned()];
+        let input = ManifestInput::paths(&paths).target(ManifestTarget::Cluster).envoy(true);
+        let report = Report::check(CheckOptions::new(input)).unwrap();
         let found = report.diagnostics.into_iter().filter(|found| found.rule.code.starts_with("PC076"));
         found.map(|found| Diagnostic { position: None, ..found }.to_string()).collect()
     }

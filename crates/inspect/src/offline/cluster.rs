@@ -7,7 +7,9 @@ use std::time::Duration;
 use portcullis_api::Kind;
 use portcullis_api::admission::admit;
 use portcullis_cluster::addresses::status_addresses;
-use portcullis_cluster::{Batch, ClusterWatcher, ConnectOptions, Observation, ProblemSubject, ReadProblem};
+use portcullis_cluster::{
+    Batch, ClusterWatcher, ConnectOptions, Observation, ProblemSubject, ReadProblem, WatchOptions,
+};
 use portcullis_controller_core::{FatalError, Installation, bootstrap, connect, runtime};
 use portcullis_files::SourceMap;
 use portcullis_model::UpstreamScope;
@@ -103,7 +105,9 @@ pub(super) fn add_config_maps(
 /// Waits for the initial sync. On a timeout, the error lists the read problems.
 async fn initial_sync(source: &ClusterSource) -> Result<Batch, FatalError> {
     let client = connect(&source.access).await?;
-    let mut watcher = ClusterWatcher::start_in(client, source.installation.namespaces.clone()).for_snapshot();
+    let mut watcher =
+        ClusterWatcher::spawn(client, WatchOptions::default().scope(source.installation.namespaces.clone()))
+            .for_snapshot();
     let mut problems: BTreeMap<ProblemSubject, String> = BTreeMap::new();
     let synced = async {
         loop {

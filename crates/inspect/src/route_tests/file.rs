@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Position};
 use portcullis_files::rules::INVALID_TEST_FILE;
-use portcullis_files::{TEST_FILE_KEY, YamlValue, cap_diagnostics, parse_documents, read_documents};
+use portcullis_files::{Loader, TEST_FILE_KEY, YamlValue, cap_diagnostics, parse_documents, read_documents};
 use portcullis_model::{HeaderName, HeaderValue};
 
 use super::expectation::{Expectation, ExpectedBackend, OUTCOMES, Percentage};
@@ -74,27 +74,19 @@ impl Entry {
 }
 
 impl TestSuite {
-    /// Reads a test file.
+    /// Reads a test file. `loader` supplies the namespace for documents that name none.
     ///
     /// # Errors
     /// If it cannot be read or is not valid. Each invalid case has one diagnostic.
-    pub fn read(file: &Path) -> Result<TestSuite, Vec<Diagnostic>> {
-        Self::read_in_namespace(file, "default")
-    }
-
-    /// Like [`read`](Self::read), with the namespace for documents that name none.
-    ///
-    /// # Errors
-    /// As for [`read`](Self::read).
-    #[doc(hidden)]
-    pub fn read_in_namespace(file: &Path, namespace: &str) -> Result<TestSuite, Vec<Diagnostic>> {
+    pub fn load(file: &Path, loader: &Loader) -> Result<TestSuite, Vec<Diagnostic>> {
+        let namespace = loader.namespace().unwrap_or("default");
         Self::of_documents(file, &read_documents(file)?, namespace)
     }
 
     /// Reads `bytes` as if they were a test file called `file`.
     ///
     /// # Errors
-    /// As for [`read`](Self::read).
+    /// As for [`load`](Self::load).
     pub fn parse(file: &Path, bytes: &[u8]) -> Result<TestSuite, Vec<Diagnostic>> {
         Self::of_documents(file, &parse_documents(file, bytes)?, "default")
     }

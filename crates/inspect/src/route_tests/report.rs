@@ -6,12 +6,11 @@ use std::path::PathBuf;
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Position};
 use portcullis_controller_core::FatalError;
 use portcullis_files::rules::{MISSING, NAMESPACE_MISSING, NOT_CHECKED, PROTECTION_NOT_CHECKED};
-use portcullis_files::{LoadResult, Loader, UnknownFields};
 
 use super::coverage::{Coverage, ReachedRules};
 use super::expectation::{Difference, Expectation, names_rule};
 use super::file::{TestCase, TestSuite};
-use crate::offline::{ForCluster, Offline, Rendered, ServingOptions};
+use crate::offline::{ForCluster, ManifestInput, Offline, ResolvedInput};
 use crate::trace::{Candidate, Cause, Detail, Explainer, Explanation, Outcome};
 
 /// How many failed cases get notes on their cause. Finding it visits every rule for the request's host.
@@ -27,60 +26,16 @@ pub struct Manifests {
 }
 
 impl Manifests {
-    /// Reads manifests for `portcullis run`; for Envoy if `envoy` is set or a GatewayClass selects it.
+    /// Reads the manifests. If they are a checkout that is not rendered, see [`unchecked`](Self::unchecked).
     ///
     /// # Errors
-    /// A usage error if a path does not exist, or there is no Gateway.
-    pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        Self::of_offline(Offline::read(paths, envoy, options))
-    }
-
-    /// Like [`for_files`](Self::for_files), for what has been read.
-    ///
-    /// # Errors
-    /// As for that function.
-    #[doc(hidden)]
-    pub fn of_offline(offline: Offline) -> Result<Self, FatalError> {
-        Self::new(offline.admission.clone(), offline)
-    }
-
-    /// Reads manifests for a cluster, with placeholders for the objects that something else may create.
-    /// They need not be rendered: see [`unchecked`](Self::unchecked).
-    ///
-    /// # Errors
-    /// As for [`for_files`](Self::for_files), or if no placeholder certificate can be generated.
-    pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        Self::of_loaded_for_cluster(portcullis_files::load_checkout(paths), envoy, options)
-    }
-
-    /// Like [`for_cluster`](Self::for_cluster), for what has been loaded.
-    ///
-    /// # Errors
-    /// As for that function.
-    #[doc(hidden)]
-    pub fn of_loaded_for_cluster(
-        loaded: (LoadResult, UnknownFields),
-        envoy: bool,
-        options: ServingOptions,
-    ) -> Result<Self, FatalError> {
-        Self::of_cluster(ForCluster::new(loaded, envoy, options)?)
-    }
-
-    /// Like [`Self::for_cluster`] or [`Self::for_files`], for the output of a command.
-    ///
-    /// # Errors
-    /// As for those.
-    pub fn for_rendered(
-        rendered: &Rendered,
-        for_cluster: bool,
-        envoy: bool,
-        options: ServingOptions,
-    ) -> Result<Self, FatalError> {
-        let loaded = rendered.load(&Loader::default(), for_cluster);
-        if for_cluster {
-            return Self::of_cluster(ForCluster::of_rendered(loaded, envoy, options)?);
+    /// A usage error if a path does not exist, or there is no Gateway. Also if no placeholder certificate can be generated
+    /// for a cluster.
+    pub fn read(input: ManifestInput<'_>) -> Result<Self, FatalError> {
+        match input.resolve()? {
+            ResolvedInput::Files(offline) => Self::new(offline.admission.clone(), *offline),
+            ResolvedInput::Cluster(cluster) => Self::of_cluster(*cluster),
         }
-        Self::of_offline(Offline::new(loaded, envoy, options))
     }
 
     /// The variables, patches and encrypted files, for which a cluster may behave otherwise than the cases show.

@@ -5,9 +5,9 @@ mod evaluation;
 use std::path::Path;
 
 use super::{Manifests, TestReport, TestSuite};
-use crate::ServingOptions;
 use crate::offline::sample;
 use crate::render::Paint;
+use crate::{ManifestInput, ManifestTarget};
 
 const HTTP: &str = "{name: http, port: 80, protocol: HTTP}";
 
@@ -45,8 +45,8 @@ fn users() -> String {
 fn load(text: &str, for_cluster: bool) -> Manifests {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     std::fs::write(file.path(), text).unwrap();
-    let read = if for_cluster { Manifests::for_cluster } else { Manifests::for_files };
-    let manifests = read(&[file.path().to_owned()], false, ServingOptions::default());
+    let target = if for_cluster { ManifestTarget::Checkout } else { ManifestTarget::Files };
+    let manifests = Manifests::read(ManifestInput::paths(&[file.path().to_owned()]).target(target));
     manifests.unwrap_or_else(|error| panic!("{error}"))
 }
 

@@ -7,7 +7,7 @@ use portcullis_controller_core::conditions;
 use portcullis_files::rules::{IO_FAILING, NOT_WATCHED, UNREADABLE};
 use serde_json::Value;
 
-use super::{status_table, statuses_json_with_policies, statuses_text_with_policies};
+use super::{StatusList, status_table};
 use crate::overview::{Overview, traffic};
 use crate::render::{Paint, diagnostics_text};
 use crate::{EffectivePolicies, RunningView};
@@ -20,10 +20,10 @@ impl Overview {
         let policies = || EffectivePolicies::of(&resolved.model);
         match format {
             "table" => status_table(&items, self, Paint::PLAIN).into(),
-            "text" => statuses_text_with_policies(&items, &policies(), Paint::PLAIN).into(),
+            "text" => StatusList::new(&items).policies(&policies()).text(Paint::PLAIN).into(),
             RunningView::IO_FAILURES_FORMAT => self.io_failures_text().into(),
             RunningView::TRAFFIC_FORMAT => traffic::json(self.traffic_problems()),
-            _ => statuses_json_with_policies(&items, &policies()),
+            _ => StatusList::new(&items).policies(&policies()).json(),
         }
     }
 

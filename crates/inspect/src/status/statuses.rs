@@ -9,13 +9,40 @@ use serde_json::{Value, json};
 use crate::EffectivePolicies;
 use crate::render::Paint;
 
-/// Renders statuses as a JSON list of objects.
-pub fn statuses_json(items: &[ObjectStatus]) -> Value {
-    statuses_json_with_policies(items, &EffectivePolicies::default())
+/// The statuses of objects, for rendering.
+#[derive(Clone, Copy)]
+pub struct StatusList<'a> {
+    items: &'a [ObjectStatus],
+    policies: Option<&'a EffectivePolicies>,
 }
 
-/// Like [`statuses_json`], with `effectivePolicies` beside the status of each object that has any.
-pub fn statuses_json_with_policies(items: &[ObjectStatus], policies: &EffectivePolicies) -> Value {
+impl<'a> StatusList<'a> {
+    /// These statuses alone.
+    #[must_use]
+    pub fn new(items: &'a [ObjectStatus]) -> StatusList<'a> {
+        StatusList { items, policies: None }
+    }
+
+    /// Also shows the policies that are in effect on each object.
+    #[must_use]
+    pub fn policies(self, policies: &'a EffectivePolicies) -> StatusList<'a> {
+        StatusList { policies: Some(policies), ..self }
+    }
+
+    /// A JSON list of objects. An object with policies has `effectivePolicies` beside its status.
+    #[must_use]
+    pub fn json(self) -> Value {
+        render_json(self.items, self.policies.unwrap_or(&EffectivePolicies::default()))
+    }
+
+    /// Text with a block for each object and a line for each condition. An unhealthy condition has its message.
+    #[must_use]
+    pub fn text(self, paint: Paint) -> String {
+        render_text(self.items, self.policies.unwrap_or(&EffectivePolicies::default()), paint)
+    }
+}
+
+fn render_json(items: &[ObjectStatus], policies: &EffectivePolicies) -> Value {
     let items: Vec<Value> = items
         .iter()
         .map(|ObjectStatus { object, status }| {
@@ -38,17 +65,7 @@ pub fn statuses_json_with_policies(items: &[ObjectStatus], policies: &EffectiveP
     json!({ "items": items })
 }
 
-/// Renders statuses as text: a block per object and a line per condition, with the message if it is unhealthy.
-pub fn statuses_text(items: &[ObjectStatus], paint: Paint) -> String {
-    statuses_text_with_policies(items, &EffectivePolicies::default(), paint)
-}
-
-/// Like [`statuses_text`], with the effective policies of each object.
-pub fn statuses_text_with_policies(
-    items: &[ObjectStatus],
-    policies: &EffectivePolicies,
-    paint: Paint,
-) -> String {
+fn render_text(items: &[ObjectStatus], policies: &EffectivePolicies, paint: Paint) -> String {
     let mut text = String::new();
     for ObjectStatus { object, status } in items {
         let _ = writeln!(text, "{}", paint.strong(object));
@@ -166,7 +183,7 @@ mod tests {
     #[test]
     fn text_shows_messages_of_unhealthy_conditions() {
         assert_eq!(
-            statuses_text(&items(), Paint::PLAIN),
+            StatusList::new(&items()).text(Paint::PLAIN),
             "GatewayClass/c\n\
              Gateway/edge/web\n  addresses 192.0.2.1\n  Accepted               True     Accepted\n  \
              listener http (1 route)\n    Conflicted             True     HostnameConflict: because\n\
@@ -178,7 +195,7 @@ mod tests {
     #[test]
     fn json_is_a_list_of_objects_with_their_status() {
         assert_eq!(
-            statuses_json(&items()[..1]),
+            StatusList::new(&items()[..1]).json(),
             json!({"items": [{
                 "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass",
                 "metadata": {"name": "c"}, "status": {},

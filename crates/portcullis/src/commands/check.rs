@@ -5,10 +5,9 @@ use std::net::SocketAddr;
 use clap::{Args, ValueEnum};
 use portcullis_api::Severity;
 use portcullis_controller::FatalError;
-use portcullis_files::UnknownFields;
-use portcullis_inspect::check::Report;
+use portcullis_inspect::check::{CheckOptions, Report};
 use portcullis_inspect::render::Paint;
-use portcullis_inspect::{Offline, Rendered};
+use portcullis_inspect::{ManifestInput, ManifestTarget, Rendered};
 
 use crate::exit::Outcome;
 use crate::options::{PathOptions, ResolutionOptions, values};
@@ -88,31 +87,32 @@ impl Check {
     }
 
     fn report(&self) -> Result<Report, FatalError> {
-        let loader = self.paths.loading.loader();
-        let for_files = |loaded| {
-            let offline = Offline::new(loaded, self.envoy, self.resolution.settings());
-            match self.admin {
-                Some(admin) => Report::of_running(offline, admin),
-                None => Ok(Report::of_offline(&offline)),
-            }
-        };
-        let for_cluster =
-            |loaded| Report::of_loaded_for_cluster(loaded, self.envoy, self.resolution.settings());
-
         if let Some(command) = &self.render {
             let rendered = Rendered::by_command(command, ".".as_ref())?;
-            return match self.target {
-                Target::Files => for_files(rendered.load(&loader, false)),
-                Target::Cluster => for_cluster((rendered.load(&loader, true), UnknownFields::new())),
-            };
+            return self.check(ManifestInput::rendered(&rendered));
         }
+
         let paths = self.paths.all();
-        progress::show_load(|| match self.target {
-            Target::Files => for_files(loader.load(&paths)),
-            Target::Cluster if self.strict => {
-                for_cluster((loader.load_with_kustomize_namespaces(&paths), UnknownFields::new()))
-            }
-            Target::Cluster => for_cluster(loader.load_checkout(&paths)),
-        })
+        progress::show_load(|| self.check(ManifestInput::paths(&paths)))
+    }
+
+    fn check(&self, input: ManifestInput<'_>) -> Result<Report, FatalError> {
+        let target = match self.target {
+            Target::Files => ManifestTarget::Files,
+            // With --strict, what would need rendering is an error.
+            Target::Cluster if self.strict => ManifestTarget::Cluster,
+            Target::Cluster => ManifestTarget::Checkout,
+        };
+        let input = input
+            .target(target)
+            .envoy(self.envoy)
+            .serving(self.resolution.settings())
+            .loader(self.paths.loading.loader());
+
+        let mut options = CheckOptions::new(input);
+        if let Some(admin) = self.admin {
+            options = options.admin(admin);
+        }
+        Report::check(options)
     }
 }

@@ -6,7 +6,8 @@ use clap::Args;
 use ipnet::IpNet;
 use portcullis_cluster::Candidate;
 use portcullis_controller::{
-    AddressConfig, ClusterController, FatalError, FleetEngine, NamespacedName, SelfSignedCertificate, runtime,
+    AddressConfig, ClusterController, EmbeddedRun, FatalError, FleetEngine, FleetRun, NamespacedName,
+    SelfSignedCertificate, runtime,
 };
 use portcullis_proxy::ProxyOptions;
 
@@ -87,13 +88,15 @@ impl Controller {
         match self.mode {
             DataPlaneMode::Embedded => {
                 let drain = self.data_plane.overrides().drain(None);
-                self.block_on(controller.run_embedded_as(&installation, self.embedded_options()?, drain))?;
+                let run = EmbeddedRun::new(self.embedded_options()?, drain).installation(installation);
+                self.block_on(controller.serve_embedded(run))?;
             }
             DataPlaneMode::Fleet => {
                 let config =
                     self.fleets.config(self.fleet_engine()?, self.upstreams.scope(), self.proxy_args());
                 let defaults = self.fleets.defaults();
-                self.block_on(controller.run_fleets_as(&installation, &config, defaults, self.proxy()?))?;
+                let run = FleetRun::new(&config, self.proxy()?).defaults(defaults).installation(installation);
+                self.block_on(controller.serve_fleets(run))?;
             }
         }
         Ok(Outcome::Clean)

@@ -215,9 +215,12 @@ impl Diff {
             self.loading.forbid_without_files()?;
         }
         let for_cluster = has_cluster || self.target == Target::Cluster;
-        let reading =
-            ReadOptions { render: self.render.as_deref(), for_cluster, loader: self.loading.loader() };
-        let read = |input| Configuration::read_as(input, &reading, &source, self.resolution.settings());
+        let mut reading = ReadOptions::new(&source);
+        reading.serving = self.resolution.settings();
+        reading.render = self.render.as_deref();
+        reading.for_cluster = for_cluster;
+        reading.loader = self.loading.loader();
+        let read = |input| Configuration::load(input, &reading);
         let [old, new] = &inputs;
         let (old, new) = thread::scope(|scope| {
             let old = scope.spawn(|| read(old));

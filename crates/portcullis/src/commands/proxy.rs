@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use portcullis_controller::{FatalError, RemoteProxy, runtime};
+use portcullis_controller::{FatalError, ProxyRun, RemoteProxy, runtime};
 use portcullis_proxy::ProxyOptions;
 
 use crate::exit::Outcome;
@@ -59,10 +59,11 @@ impl Proxy {
             state_dir: self.state_dir,
             drain: self.data_plane.overrides().drain(None),
         };
-        match self.mesh_agent {
-            Some(socket) => runtime()?.block_on(proxy.run_in_mesh(options, socket))?,
-            None => runtime()?.block_on(proxy.run(options))?,
+        let mut run = ProxyRun::new(options);
+        if let Some(socket) = self.mesh_agent {
+            run = run.mesh_agent(socket);
         }
+        runtime()?.block_on(proxy.serve(run))?;
         Ok(Outcome::Clean)
     }
 }

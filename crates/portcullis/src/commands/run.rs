@@ -75,7 +75,7 @@ impl Run {
             None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
         };
         let manifests =
-            progress::show_load(|| Manifests::watch_with(&self.paths.loading.loader(), &self.paths.all()))?;
+            progress::show_load(|| Manifests::open(&self.paths.loading.loader(), &self.paths.all()))?;
         let manifests = manifests.with_dns_program(self.acme_dns_program.clone());
         if manifests.diagnostics().iter().any(Diagnostic::is_error) {
             return Ok(reject(manifests.diagnostics()));

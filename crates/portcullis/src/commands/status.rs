@@ -8,9 +8,7 @@ use clap::{Args, ValueEnum};
 use portcullis_controller::{FatalError, conditions};
 use portcullis_inspect::overview::Overview;
 use portcullis_inspect::render::{Paint, diagnostics_text};
-use portcullis_inspect::status::{
-    status_table, statuses_json_with_policies, statuses_text_with_policies, traffic_problems_text,
-};
+use portcullis_inspect::status::{StatusList, status_table, traffic_problems_text};
 use portcullis_inspect::{EffectivePolicies, Offline, RunningView, mesh_nodes_text};
 
 use crate::exit::{self, Outcome};
@@ -82,6 +80,7 @@ impl Status {
             .admin
             .map(|admin| progress::show(PROGRESS, || Overview::of_running(&offline, admin)))
             .transpose()?;
+        let statuses = StatusList::new(&items).policies(&policies);
         match format {
             Format::Table => {
                 let overview = match &running {
@@ -90,9 +89,9 @@ impl Status {
                 };
                 output::print(&status_table(&items, overview, Paint::stdout()))?;
             }
-            Format::Text => output::print(&statuses_text_with_policies(&items, &policies, Paint::stdout()))?,
-            Format::Json => output::print_json(&statuses_json_with_policies(&items, &policies))?,
-            Format::Yaml => output::print_yaml(&statuses_json_with_policies(&items, &policies))?,
+            Format::Text => output::print(&statuses.text(Paint::stdout()))?,
+            Format::Json => output::print_json(&statuses.json())?,
+            Format::Yaml => output::print_yaml(&statuses.json())?,
         }
         if lacks_ports {
             output::print_error(

@@ -6,10 +6,9 @@ use std::{fs, io};
 
 use clap::Args;
 use portcullis_controller::FatalError;
-use portcullis_files::UnknownFields;
 use portcullis_inspect::render::{Paint, diagnostics_text, tally};
 use portcullis_inspect::route_tests::{Manifests, TestReport, TestSuite};
-use portcullis_inspect::{Offline, Rendered, ServingOptions};
+use portcullis_inspect::{ManifestInput, ManifestTarget, Rendered, ServingOptions};
 
 use super::check::Target;
 use crate::exit::Outcome;
@@ -99,22 +98,14 @@ impl Test {
     }
 
     fn manifests(&self, settings: &ServingOptions) -> Result<Manifests, FatalError> {
-        let loader = self.loading.loader();
-        let for_files = |loaded| Manifests::of_offline(Offline::new(loaded, self.envoy, settings.clone()));
-        let for_cluster = |loaded| Manifests::of_loaded_for_cluster(loaded, self.envoy, settings.clone());
-
         if let Some(command) = &self.render {
             let rendered = Rendered::by_command(command, ".".as_ref())?;
-            return match self.target {
-                Target::Files => for_files(rendered.load(&loader, false)),
-                Target::Cluster => for_cluster((rendered.load(&loader, true), UnknownFields::new())),
-            };
+            return self.read(ManifestInput::rendered(&rendered), settings);
         }
+
         let paths = self.manifest_paths();
-        let manifests = progress::show_load(|| match self.target {
-            Target::Files => for_files(loader.load(&paths)),
-            Target::Cluster => for_cluster(loader.load_checkout(&paths)),
-        })?;
+        let manifests = progress::show_load(|| self.read(ManifestInput::paths(&paths), settings))?;
+
         let unchecked: Vec<_> = manifests.unchecked().cloned().collect();
         if !unchecked.is_empty() {
             output::print_error(&diagnostics_text(&unchecked, Paint::stderr()));
@@ -125,11 +116,20 @@ impl Test {
         Ok(manifests)
     }
 
+    fn read(&self, input: ManifestInput<'_>, settings: &ServingOptions) -> Result<Manifests, FatalError> {
+        let target = match self.target {
+            Target::Files => ManifestTarget::Files,
+            Target::Cluster => ManifestTarget::Checkout,
+        };
+        let input = input.target(target).envoy(self.envoy).serving(settings.clone());
+        Manifests::read(input.loader(self.loading.loader()))
+    }
+
     /// Reads the test files, or prints the errors of all of them.
     fn suites(&self) -> Result<Vec<TestSuite>, FatalError> {
         let (mut suites, mut errors) = (Vec::new(), Vec::new());
         for file in self.test_files()? {
-            match TestSuite::read_in_namespace(&file, self.loading.namespace()) {
+            match TestSuite::load(&file, &self.loading.loader()) {
                 Ok(suite) => suites.push(suite),
                 Err(found) => errors.extend(found),
             }

@@ -17,10 +17,6 @@ impl LoadingOptions {
         self.namespace.as_ref().map_or_else(Loader::default, |name| Loader::in_namespace(name.as_str()))
     }
 
-    pub(crate) fn namespace(&self) -> &str {
-        self.namespace.as_ref().map_or("default", |name| name.as_str())
-    }
-
     /// Fails if an option was given, although no file is read.
     pub(crate) fn forbid_without_files(&self) -> Result<(), FatalError> {
         if self.namespace.is_some() {

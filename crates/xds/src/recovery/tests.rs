@@ -9,7 +9,7 @@ use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service
 use envoy_types::pb::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use envoy_types::pb::google::rpc::Status;
 use portcullis_ads::ResourceType::Routes;
-use portcullis_ads::{Audience, DroppedRule, Event, Resource, Server, Snapshot};
+use portcullis_ads::{Audience, DroppedRule, Event, Resource, Server, Snapshot, SnapshotUpdate};
 use tempfile::TempDir;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -52,7 +52,7 @@ impl TestServer {
     fn publish(&self, table: &Arc<Resource>) {
         let mut snapshot = Snapshot::default();
         snapshot.renew(Routes, [Arc::clone(table)]);
-        self.server.publish(Audience::Everyone, Arc::new(snapshot));
+        self.server.update(SnapshotUpdate::new(Audience::Everyone, Arc::new(snapshot)));
     }
 
     /// Opens a stream that subscribes to `table`, of which it already has the version `accepted`.

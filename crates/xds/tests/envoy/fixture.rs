@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_ads::{Audience, Event, Generation, ResourceType, Server};
+use portcullis_ads::{Audience, Event, Generation, ResourceType, Server, SnapshotUpdate};
 use portcullis_fleet::host::{Envoy, Options};
 use portcullis_model::Model;
 use portcullis_xds::{Settings, Translator};
@@ -52,7 +52,7 @@ impl Fixture {
     }
 
     pub(crate) fn publish(&self, snapshot: &SnapshotBuilder) -> Generation {
-        self.server.publish(Audience::Everyone, Arc::new(snapshot.build()))
+        self.server.update(SnapshotUpdate::new(Audience::Everyone, Arc::new(snapshot.build())))
     }
 
     /// Translates a model, publishes it, and waits until Envoy has accepted all of it.
@@ -61,7 +61,7 @@ impl Fixture {
         for resource in ResourceType::ENVOY.iter().flat_map(|kind| snapshot.of(*kind)) {
             resource.json().expect("the descriptors know every message");
         }
-        let generation = self.server.publish(Audience::Everyone, Arc::new(snapshot));
+        let generation = self.server.update(SnapshotUpdate::new(Audience::Everyone, Arc::new(snapshot)));
         for event in self.settled(generation).await {
             assert!(!matches!(event, Event::Refused { .. } | Event::Dropped { .. }), "{event:?}");
         }

@@ -5,7 +5,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use portcullis_ads::{Audience, Event, ResourceType};
+use portcullis_ads::{Audience, Event, ResourceType, SnapshotUpdate};
 use portcullis_testkit::{Stopwatch, ports, wait_for_async};
 use tokio::net::TcpListener;
 
@@ -179,7 +179,7 @@ async fn an_envoy_outlives_its_server() {
 async fn a_node_gets_only_its_own_snapshot() {
     let port = ports::free();
     let Some(mut fixture) = Fixture::start().await else { return };
-    fixture.server.publish(Audience::Node("other".into()), std::sync::Arc::default());
+    fixture.server.update(SnapshotUpdate::new(Audience::Node("other".into()), std::sync::Arc::default()));
     match fixture.event().await {
         Event::Connected { node } => {
             assert_eq!(
@@ -193,7 +193,9 @@ async fn a_node_gets_only_its_own_snapshot() {
     let snapshot =
         SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app").cluster("app");
     let snapshot = snapshot.endpoints("app", &[backend.port]).build();
-    let generation = fixture.server.publish(Audience::Cluster("tests".into()), std::sync::Arc::new(snapshot));
+    let generation = fixture
+        .server
+        .update(SnapshotUpdate::new(Audience::Cluster("tests".into()), std::sync::Arc::new(snapshot)));
     fixture.settled(generation).await;
     assert_eq!(fixture::get(port).await, "one");
 }

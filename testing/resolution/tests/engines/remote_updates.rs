@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portcullis_ads::{
-    Audience, LocalStream, Node, ReceivedResource, ResourceCache, ResourceType, Server, Snapshot, Update,
+    Audience, LocalStream, Node, ReceivedResource, ResourceCache, ResourceType, Server, Snapshot,
+    SnapshotUpdate, Update,
 };
 use portcullis_model::{
     Endpoint, EndpointAddress, Hints, Locality, Model, TrafficPolicy, UpstreamScope, ZoneAwareness,
@@ -83,7 +84,7 @@ impl Controller {
         let local = self.translator.snapshot_in(&locality());
         assert_eq!(local, fresh.snapshot_in(&locality()));
         let snapshot = local.unwrap_or(common);
-        self.server.publish(Audience::Everyone, Arc::new(snapshot.clone()));
+        self.server.update(SnapshotUpdate::new(Audience::Everyone, Arc::new(snapshot.clone())));
         snapshot
     }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use portcullis_ads::{Audience, Resource, Server, Snapshot, Variants};
+use portcullis_ads::{Audience, Resource, Server, Snapshot, SnapshotUpdate, Variants};
 use portcullis_api::{Kind, Object};
 use portcullis_cluster::{Client, ClientPod, MeshDescription, maintain_xmesh, watch_client_pods, zone_of};
 use portcullis_model::{Locality, Model};
@@ -77,7 +77,9 @@ async fn publish(server: Server, client: Client, mut inputs: watch::Receiver<Mes
             let common = Arc::new(translator.routes.update(&model).clone());
             let enrolled = pods.iter().filter(|(_, pod)| namespaces.contains(&pod.namespace));
             let variants = translator.by_node(&common, enrolled, &mut zones);
-            server.publish_with_variants(Audience::Cluster(MESH_CLUSTER.into()), common, variants);
+            server.update(
+                SnapshotUpdate::new(Audience::Cluster(MESH_CLUSTER.into()), common).variants(variants),
+            );
         }
         let changed = tokio::select! {
             changed = inputs.changed() => changed,

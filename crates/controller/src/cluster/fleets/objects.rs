@@ -14,8 +14,8 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_cluster::{
-    Client, DesiredFleet, EffectiveEnvoyProxy, FleetServiceTracker, FleetStatus, FleetWriter, ManagedSecret,
-    StalledRollouts,
+    Client, DesiredFleet, EffectiveEnvoyProxy, FleetOptions, FleetPlan, FleetServiceTracker, FleetStatus,
+    FleetWriter, ManagedSecret, StalledRollouts,
 };
 use portcullis_controller_core::{bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
@@ -198,7 +198,7 @@ impl FleetObjects {
         };
         let desired_secrets = RefCell::new(self.fixed_secrets.clone());
         let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
-        let desired_fleets = fleets.desired_with_defaults(&self.defaults, &http3_ports, &|fleet| {
+        let prepare_pods = |fleet: &Fleet| {
             let pod_inputs = self
                 .pod_settings
                 .pod_inputs(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
@@ -207,7 +207,10 @@ impl FleetObjects {
                 .borrow_mut()
                 .insert(identity::name(&fleet.owner), fleet.metadata(&pod_inputs.certificates));
             pod_inputs
-        });
+        };
+        let options =
+            FleetOptions::new(&prepare_pods).http3_ports(&http3_ports).defaults(self.defaults.clone());
+        let desired_fleets = fleets.desired_fleets(&options);
         // A fleet that is left as it is keeps running, so its certificate must still be renewed.
         let mut desired_secrets = desired_secrets.into_inner();
         for (owner, _) in
@@ -219,7 +222,7 @@ impl FleetObjects {
             }
         }
         self.warnings.borrow_mut().retain(|owner| desired_fleets.contains_key(owner));
-        self.writer.set_desired_from(desired_fleets, &fleets);
+        self.writer.set_plan(FleetPlan::new(desired_fleets).computed_from(&fleets));
         self.idle.borrow_mut().update(&self.fleets, reconciler.store());
         self.certificates.send_if_modified(|before| {
             let is_new = **before != desired_secrets;

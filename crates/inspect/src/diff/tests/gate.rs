@@ -6,7 +6,7 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_files::Loader;
 
 use super::*;
-use crate::offline::{ClusterSource, ServingOptions};
+use crate::offline::ClusterSource;
 
 /// Paths from the top of a repository, each with its text.
 type Texts<'t> = &'t [(&'t str, &'t str)];
@@ -22,9 +22,9 @@ fn side(objects: &[Value], files: Texts<'_>, loader: &Loader) -> (tempfile::Temp
         fs::write(top.path().join(name), text).unwrap();
     }
 
-    let reading = ReadOptions { render: None, for_cluster: true, loader: loader.clone() };
     let source = ClusterSource::new(&ConnectOptions::default(), &[]);
-    let read = Configuration::read_as(&Input::Path(compared), &reading, &source, ServingOptions::default());
+    let reading = ReadOptions { for_cluster: true, loader: loader.clone(), ..ReadOptions::new(&source) };
+    let read = Configuration::load(&Input::Path(compared), &reading);
     (top, read.unwrap())
 }
 

@@ -189,9 +189,9 @@ fn text_for_cluster(old: &[Value], new: &[Value]) -> String {
     let mut sides = [old, new].map(|objects| {
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
         std::fs::write(file.path(), manifests(objects)).unwrap();
-        let access = (&portcullis_cluster::ConnectOptions::default(), &[][..]);
-        let options = crate::ServingOptions::default();
-        Configuration::read(&Input::Path(file.path().into()), (true, false), access, options).unwrap()
+        let source = crate::ClusterSource::new(&portcullis_cluster::ConnectOptions::default(), &[]);
+        let reading = ReadOptions { for_cluster: true, ..ReadOptions::new(&source) };
+        Configuration::load(&Input::Path(file.path().into()), &reading).unwrap()
     });
     Configuration::supply_secrets(&mut sides).unwrap();
     Diff::between(&sides[0], &sides[1]).text(crate::render::Paint::PLAIN)

@@ -2,8 +2,8 @@
 
 use portcullis_api::Severity;
 
-use crate::check::Report;
-use crate::offline::ServingOptions;
+use crate::check::{CheckOptions, Report};
+use crate::offline::{ManifestInput, ManifestTarget};
 use crate::render::Paint;
 
 /// Without and with `--strict`.
@@ -14,8 +14,9 @@ fn reports(files: &[(&str, &str)]) -> [Report; 2] {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
-    [Report::for_checkout, Report::for_cluster]
-        .map(|check| check(&[root.path().to_owned()], false, ServingOptions::default()).unwrap())
+    let paths = [root.path().to_owned()];
+    [ManifestTarget::Checkout, ManifestTarget::Cluster]
+        .map(|target| Report::check(CheckOptions::new(ManifestInput::paths(&paths).target(target))).unwrap())
 }
 
 /// The code and the object of each error and warning.

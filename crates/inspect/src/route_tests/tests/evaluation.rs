@@ -5,10 +5,10 @@ use std::path::Path;
 use super::{
     BASIC, HTTP, TO_A, assert_rows, load, object, policy, route, secured, services, users, with_gateway,
 };
-use crate::ServingOptions;
 use crate::offline::sample;
 use crate::render::Paint;
 use crate::route_tests::{Manifests, TestReport, TestSuite};
+use crate::{ManifestInput, ServingOptions};
 
 const NEEDS_ADDRESS: &str = "cannot be judged: a snippet depends on the client's address";
 const DENIED: &str = "none: 403 (access_denied): the authorization rules deny it";
@@ -371,7 +371,8 @@ fn a_patch_of_envoys_listener_may_change_everything() {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     std::fs::write(&file, sample::gateway(HTTP) + &services() + &route("one", TO_A) + &patch).unwrap();
     let options = ServingOptions { applies_patches: true, ..ServingOptions::default() };
-    let manifests = Manifests::for_files(&[file.path().to_owned()], true, options).unwrap();
+    let paths = [file.path().to_owned()];
+    let manifests = Manifests::read(ManifestInput::paths(&paths).envoy(true).serving(options)).unwrap();
     let unknown = "cannot be judged: EnvoyPatchPolicy/default/via changes Envoy's listeners or routes";
     assert_rows(
         &manifests,

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portcullis_ads::{Audience, Event, Peer, ResourceType, Server, Versions};
+use portcullis_ads::{Audience, Event, Peer, ResourceType, Server, SnapshotUpdate, Versions};
 use portcullis_e2e::files::model;
 use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::identity;
@@ -72,7 +72,7 @@ impl Controller {
     /// Publishes these resources to a fleet, and returns the versions of the result.
     pub(crate) fn publish(&mut self, fleet: &str, resources: &str) -> Versions {
         let snapshot = Arc::new(self.translator.update(&model(resources)).clone());
-        self.server.publish(Audience::Cluster(fleet.into()), Arc::clone(&snapshot));
+        self.server.update(SnapshotUpdate::new(Audience::Cluster(fleet.into()), Arc::clone(&snapshot)));
         let versions_of = |kind: ResourceType| {
             let all = snapshot.of(kind);
             all.map(|resource| (resource.name.to_string(), resource.version.to_string())).collect()

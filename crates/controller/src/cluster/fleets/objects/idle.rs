@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_ads::Audience;
+use portcullis_ads::SnapshotUpdate;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_controller_core::object_key;
 use portcullis_fleet::identity;
@@ -30,7 +31,7 @@ impl IdleFleets {
         }
         for owner in idle.difference(&self.0) {
             let empty = fleets.translation.new_translator().update(&Arc::default());
-            fleets.server.publish(audience(owner), Arc::new(empty));
+            fleets.server.update(SnapshotUpdate::new(audience(owner), Arc::new(empty)));
         }
         self.0 = idle;
     }

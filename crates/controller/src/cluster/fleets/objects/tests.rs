@@ -105,7 +105,7 @@ fn deployment_and_bootstrap(objects: &str) -> (Value, Value) {
     let pod_inputs = pod_settings().pod_inputs(&fleet, sinks);
     let Program::Envoy(envoy) = &pod_inputs.program else { panic!("{pod_inputs:?}") };
     let bootstrap = serde_json::from_str(&envoy.bootstrap).unwrap();
-    let manifests = cluster::objects(&fleet, &pod_inputs).unwrap();
+    let manifests = cluster::generate(&fleet, &pod_inputs, &FleetDefaults::default()).manifests.unwrap();
     let deployment = manifests.into_iter().find(|manifest| manifest.resource.kind() == "Deployment");
     (deployment.unwrap().body, bootstrap)
 }
