@@ -74,7 +74,7 @@ pub enum LogFormat {
     /// A JSON object with sorted keys. A value that consists of a single operator is a number if the operator is
     /// numeric, and null if it has no value.
     Json(BTreeMap<Arc<str>, FormatString>),
-    /// The same with nested objects.
+    /// A JSON object like `Json`, whose values may be objects themselves.
     NestedJson(BTreeMap<Arc<str>, JsonField>),
 }
 
@@ -96,11 +96,11 @@ impl JsonField {
         for (key, field) in object {
             match field {
                 JsonField::Value(format) => values.push((key.to_string(), format)),
-                JsonField::Object(inner) => values.extend(
-                    JsonField::flattened(inner)
-                        .into_iter()
-                        .map(|(name, format)| (format!("{key}.{name}"), format)),
-                ),
+                JsonField::Object(inner) => {
+                    for (inner_key, format) in JsonField::flattened(inner) {
+                        values.push((format!("{key}.{inner_key}"), format));
+                    }
+                }
             }
         }
         values
@@ -121,12 +121,14 @@ impl LogFormat {
     /// Envoy Gateway's default format.
     #[must_use]
     pub fn standard() -> LogFormat {
-        let fields =
-            DEFAULT_FIELDS.iter().map(|(key, value)| Some((Arc::from(*key), FormatString::new(value).ok()?)));
-        LogFormat::Json(fields.flatten().collect())
+        let fields = DEFAULT_FIELDS.iter().filter_map(|(key, text)| {
+            let format = FormatString::new(text).ok()?;
+            Some((Arc::from(*key), format))
+        });
+        LogFormat::Json(fields.collect())
     }
 
-    /// Every part of the format.
+    /// The literals and operators of all format strings in this format.
     pub fn parts(&self) -> impl Iterator<Item = &Part> {
         let formats: Vec<&FormatString> = match self {
             LogFormat::Text(line) => vec![line],
@@ -139,6 +141,8 @@ impl LogFormat {
     }
 }
 
+/// The keys and format strings of the default JSON format.
+///
 /// Source: Envoy Gateway's documentation of `AccessLogFormat`, "default format".
 const DEFAULT_FIELDS: [(&str, &str); 24] = [
     ("start_time", "%START_TIME%"),

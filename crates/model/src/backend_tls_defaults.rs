@@ -11,14 +11,14 @@ use crate::{Alpn, TlsOptions, UpstreamTls};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendTlsDefaults {
-    /// Versions, cipher suites, curves and signature schemes; its `alpn` is unused.
+    /// Versions, cipher suites, curves and signature schemes. `options.alpn` is unused.
     pub options: TlsOptions,
-    /// The ALPN protocols to offer. Empty: no ALPN. `None`: those of the route.
+    /// The ALPN protocols to offer. An empty list turns ALPN off. With `None`, the route decides.
     pub alpn: Option<Vec<Alpn>>,
 }
 
-/// The options of an [`UpstreamTls`] that are set by neither its policy nor its Backend, and so come from the
-/// Gateway's defaults.
+/// Which options of an [`UpstreamTls`] come from the Gateway's defaults (`true`), because neither the backend's TLS
+/// policy nor its Backend object sets them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InheritedTls {
@@ -33,19 +33,22 @@ pub struct InheritedTls {
 }
 
 impl UpstreamTls {
-    /// The settings that a Gateway with these defaults uses.
+    /// These settings as a Gateway uses them: each inherited option is taken from the Gateway's `defaults`.
     #[must_use]
     pub fn with_defaults(&self, defaults: Option<&BackendTlsDefaults>) -> UpstreamTls {
         let Some(defaults) = defaults else { return self.clone() };
-        let from = |inherited: bool| if inherited { &defaults.options } else { &self.options };
+
+        let source = |is_inherited: bool| if is_inherited { &defaults.options } else { &self.options };
         let options = TlsOptions {
             alpn: self.options.alpn.clone(),
-            min_version: from(self.inherits.versions).min_version,
-            max_version: from(self.inherits.versions).max_version,
-            cipher_suites: from(self.inherits.cipher_suites).cipher_suites.clone(),
-            curves: from(self.inherits.curves).curves.clone(),
-            signature_schemes: from(self.inherits.signature_schemes).signature_schemes.clone(),
+            min_version: source(self.inherits.versions).min_version,
+            max_version: source(self.inherits.versions).max_version,
+            cipher_suites: source(self.inherits.cipher_suites).cipher_suites.clone(),
+            curves: source(self.inherits.curves).curves.clone(),
+            signature_schemes: source(self.inherits.signature_schemes).signature_schemes.clone(),
         };
-        UpstreamTls { options, alpn: self.alpn.clone().or_else(|| defaults.alpn.clone()), ..self.clone() }
+        let alpn = self.alpn.clone().or_else(|| defaults.alpn.clone());
+
+        UpstreamTls { options, alpn, ..self.clone() }
     }
 }

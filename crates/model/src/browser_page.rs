@@ -1,6 +1,6 @@
 //! The pages that browsers get for the proxy's own errors. Both engines send the same bytes.
 
-/// The page for one status.
+/// The HTML error page for one response status.
 #[derive(Clone, Copy, Debug)]
 pub struct BrowserPage {
     /// The status.
@@ -34,16 +34,16 @@ impl BrowserPage {
         },
     ];
 
-    /// A request gets a page if its `Accept` header contains this, in any case.
+    /// A request gets a page if its `Accept` header contains this media type, in upper or lower case.
     pub const MEDIA_TYPE: &str = "text/html";
     /// The Content-Type of a page.
     pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
-    /// What the request ID follows, at the end of a page.
+    /// The markup before the request ID, at the end of a page.
     pub const REQUEST_ID_LABEL: &str = "<p>Request ID: ";
-    /// What a request ID may have besides ASCII letters and digits. A client may choose the ID, and Envoy cannot escape
-    /// it, so a page leaves out any other.
+    /// The characters that a request ID may have besides ASCII letters and digits. A page leaves out an ID with any
+    /// other character, because a client may choose the ID and Envoy cannot escape it.
     pub const REQUEST_ID_PUNCTUATION: &str = "+./:=@_-";
-    /// A page leaves out a longer request ID.
+    /// The length of the longest request ID that a page shows.
     pub const MAX_REQUEST_ID_BYTES: usize = 128;
 
     /// The page for a status, if there is one.
@@ -52,7 +52,7 @@ impl BrowserPage {
         BrowserPage::ALL.into_iter().find(|page| page.status == status)
     }
 
-    /// Its HTML, with the request ID if that is safe to show.
+    /// The page's HTML, with the request ID if the ID is safe to show.
     #[must_use]
     pub fn html(&self, request_id: Option<&str>) -> String {
         let BrowserPage { status, title, message } = self;
@@ -68,6 +68,7 @@ impl BrowserPage {
     }
 }
 
+/// Whether a request ID is short enough, and can be put into HTML without escaping.
 fn is_safe(request_id: &str) -> bool {
     let is_allowed =
         |char: char| char.is_ascii_alphanumeric() || BrowserPage::REQUEST_ID_PUNCTUATION.contains(char);

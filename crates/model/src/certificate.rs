@@ -19,8 +19,11 @@ pub struct Certificate {
     key: Arc<CertifiedKey>,
     /// The original key, for engines in other processes.
     key_der: Arc<PrivateKeyDer<'static>>,
+    /// The DNS names of the leaf's subjectAltName.
     names: Vec<HostPattern>,
+    /// The earliest expiry in the chain, in seconds since the Unix epoch.
     not_after: i64,
+    /// The validity period of the certificate that expires first, in seconds.
     lifetime: i64,
 }
 
@@ -48,7 +51,7 @@ pub enum CertificateError {
     /// There is something else in place of the PEM key.
     #[error("tls.key holds no usable PEM private key: {0}")]
     NotKey(PemError),
-    /// The key belongs to the certificate with this index, from 0, which is not the first.
+    /// The key belongs to the certificate with this index, from 0, instead of the first one.
     #[error("the chain is out of order: the private key belongs to certificate {} of it, which must come first", .0 + 1)]
     LeafNotFirst(usize),
     /// The leaf has an RSA key of this many bits, which is too few or too many.
@@ -68,12 +71,15 @@ impl Certificate {
     /// When either is missing or malformed, or they do not match.
     pub fn parse(origin: Origin, chain: &[u8], key: &[u8]) -> Result<Certificate, CertificateError> {
         let chain = parse_chain(chain)?;
-        let missing = || pem::diagnose(key).map_or(CertificateError::NoKey, CertificateError::NotKey);
-        let key = pem::private_key(key).ok_or_else(missing)?.ok_or(CertificateError::UnsupportedKey)?;
+        let key = match pem::private_key(key) {
+            Some(Some(key)) => key,
+            Some(None) => return Err(CertificateError::UnsupportedKey),
+            None => return Err(pem::diagnose(key).map_or(CertificateError::NoKey, CertificateError::NotKey)),
+        };
         Certificate::from_der(origin, chain, key)
     }
 
-    /// The same from DER, such as a remote proxy receives.
+    /// Parses a chain, leaf first, and the key of its leaf from DER, as a remote proxy receives them.
     ///
     /// # Errors
     /// When the chain is empty, something is malformed, or chain and key do not match.
@@ -82,20 +88,19 @@ impl Certificate {
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
     ) -> Result<Certificate, CertificateError> {
-        let parse = |(index, der): (usize, _)| match X509Certificate::from_der(der) {
-            Ok((_, parsed)) => Ok(parsed),
-            Err(_) => Err(CertificateError::MalformedCertificate(index)),
-        };
-        let parsed: Vec<_> =
-            chain.iter().map(AsRef::as_ref).enumerate().map(parse).collect::<Result<_, _>>()?;
+        let parsed = parse_x509_chain(&chain)?;
         let leaf = parsed.first().ok_or(CertificateError::NoCertificate)?;
-        let signer = default_provider().key_provider.load_private_key(key.clone_key());
-        let signer = signer.map_err(|_| unsupported(leaf).unwrap_or(CertificateError::UnsupportedKey))?;
-        check_pair(&parsed, &*signer)?;
         let names = dns_names(leaf);
-        let shortest =
-            parsed.iter().map(|one| one.validity()).min_by_key(|validity| validity.not_after.timestamp());
-        let validity = shortest.unwrap_or(leaf.validity());
+
+        let Ok(signer) = default_provider().key_provider.load_private_key(key.clone_key()) else {
+            // The leaf's public key may show more exactly what is wrong with the pair.
+            return Err(public_key_error(leaf).unwrap_or(CertificateError::UnsupportedKey));
+        };
+        check_key_matches_leaf(&parsed, &*signer)?;
+
+        let validities = parsed.iter().map(|certificate| certificate.validity());
+        let first_to_expire = validities.min_by_key(|validity| validity.not_after.timestamp());
+        let validity = first_to_expire.unwrap_or(leaf.validity());
         let not_after = validity.not_after.timestamp();
         let lifetime = not_after.saturating_sub(validity.not_before.timestamp());
         let certified = CertifiedKey::new(chain, signer);
@@ -121,19 +126,19 @@ impl Certificate {
         Certificate { key: Arc::new(key), ..self }
     }
 
-    /// The Secret it came from.
+    /// The Secret that the certificate came from.
     #[must_use]
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
 
-    /// Chain and signing key.
+    /// The chain, the signing key and any OCSP response, as rustls uses them.
     #[must_use]
     pub fn certified_key(&self) -> &Arc<CertifiedKey> {
         &self.key
     }
 
-    /// The kind of its key.
+    /// The algorithm of the certificate's key.
     #[must_use]
     pub fn key_type(&self) -> KeyType {
         use rustls::SignatureScheme::{
@@ -145,8 +150,14 @@ impl Certificate {
             (ECDSA_NISTP521_SHA512, KeyType::P521),
             (ED25519, KeyType::Ed25519),
         ];
-        let found = types.into_iter().find(|(scheme, _)| self.key.key.choose_scheme(&[*scheme]).is_some());
-        found.map_or(KeyType::Rsa, |(_, key_type)| key_type)
+
+        // rustls does not name a key's curve, but tells which signature schemes the key supports.
+        for (scheme, key_type) in types {
+            if self.key.key.choose_scheme(&[scheme]).is_some() {
+                return key_type;
+            }
+        }
+        KeyType::Rsa
     }
 
     /// The private key in DER, for engines in other processes. Never display it.
@@ -161,15 +172,16 @@ impl Certificate {
         &self.names
     }
 
-    /// How closely it names a host, which is in lower case. `None` if a client would reject it for that host.
+    /// How specific the certificate's best name for `host` is. `host` must be in lower case. `None` if no name matches,
+    /// so that a client would reject the certificate.
     ///
     /// Unlike a listener's wildcard, a certificate's stands for exactly one label (RFC 9525 §6.3).
     #[must_use]
     pub fn rank_for(&self, host: &str) -> Option<HostRank> {
-        let parent = host.split_once('.').map(|(_, parent)| parent);
+        let parent_domain = host.split_once('.').map(|(_, parent_domain)| parent_domain);
         let matching = self.names.iter().filter(|name| match name {
             HostPattern::Exact(name) => name.as_str() == host,
-            HostPattern::Suffix(name) => Some(name.as_str()) == parent,
+            HostPattern::Suffix(name) => Some(name.as_str()) == parent_domain,
             HostPattern::Any => false,
         });
         matching.map(HostPattern::rank).max()
@@ -198,6 +210,7 @@ fn is_sequence(der: &[u8]) -> bool {
     }
 }
 
+/// Decodes the certificates of a PEM text, which must have at least one.
 fn parse_chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let chain = pem::certificates(text).map_err(CertificateError::MalformedCertificate)?;
     if chain.is_empty() {
@@ -208,18 +221,37 @@ fn parse_chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, CertificateE
     Ok(chain)
 }
 
-/// Compares the public keys here, since rustls cannot parse an X.509 v1 certificate and would report a mismatch.
-fn check_pair(chain: &[X509Certificate<'_>], key: &dyn SigningKey) -> Result<(), CertificateError> {
+/// Parses each certificate of a chain. The error names the first one that is malformed.
+fn parse_x509_chain<'c>(
+    chain: &'c [CertificateDer<'_>],
+) -> Result<Vec<X509Certificate<'c>>, CertificateError> {
+    let mut parsed = Vec::with_capacity(chain.len());
+    for (index, der) in chain.iter().enumerate() {
+        let Ok((_, certificate)) = X509Certificate::from_der(der.as_ref()) else {
+            return Err(CertificateError::MalformedCertificate(index));
+        };
+        parsed.push(certificate);
+    }
+    Ok(parsed)
+}
+
+/// Checks that the private key belongs to the first certificate of the chain.
+///
+/// rustls has such a check too, but it cannot parse an X.509 v1 certificate and would report a mismatch.
+fn check_key_matches_leaf(
+    chain: &[X509Certificate<'_>],
+    key: &dyn SigningKey,
+) -> Result<(), CertificateError> {
     let Some(public) = key.public_key() else { return Ok(()) };
     match chain.iter().position(|certificate| certificate.public_key().raw == public.as_ref()) {
         Some(0) => Ok(()),
         Some(index) => Err(CertificateError::LeafNotFirst(index)),
-        None => Err(chain.first().and_then(unsupported).unwrap_or(CertificateError::KeyMismatch)),
+        None => Err(chain.first().and_then(public_key_error).unwrap_or(CertificateError::KeyMismatch)),
     }
 }
 
 /// Why the leaf's public key is unsupported, if it is.
-fn unsupported(leaf: &X509Certificate<'_>) -> Option<CertificateError> {
+fn public_key_error(leaf: &X509Certificate<'_>) -> Option<CertificateError> {
     match leaf.public_key().parsed().ok()? {
         PublicKey::RSA(key) if !(2048..=8192).contains(&key.key_size()) => {
             Some(CertificateError::RsaKeySize(key.key_size()))
@@ -232,24 +264,26 @@ fn unsupported(leaf: &X509Certificate<'_>) -> Option<CertificateError> {
     }
 }
 
+/// The DNS names in the leaf's subjectAltName, without any that would match every host.
 fn dns_names(leaf: &X509Certificate<'_>) -> Vec<HostPattern> {
-    let names = leaf.subject_alternative_name().ok().flatten();
-    let names = names.into_iter().flat_map(|extension| extension.value.general_names.iter());
-    names
-        .filter_map(|name| match name {
-            GeneralName::DNSName(name) => Some(HostPattern::parse(name)),
-            _ => None,
-        })
-        .filter(|pattern| *pattern != HostPattern::Any)
-        .collect()
+    let Ok(Some(extension)) = leaf.subject_alternative_name() else { return Vec::new() };
+
+    let mut patterns = Vec::new();
+    for name in &extension.value.general_names {
+        let GeneralName::DNSName(name) = name else { continue };
+        let pattern = HostPattern::parse(name);
+        if pattern != HostPattern::Any {
+            patterns.push(pattern);
+        }
+    }
+    patterns
 }
 
-/// Two are equal when they come from the same object and present the same chain and OCSP response: the key follows from
-/// the leaf.
+/// Two certificates are equal when they come from the same object and present the same chain and OCSP response. The
+/// private keys need no comparison, because each matches its leaf.
 impl PartialEq for Certificate {
     fn eq(&self, other: &Certificate) -> bool {
-        let (this, that) = (&self.key, &other.key);
-        self.origin == other.origin && this.cert == that.cert && this.ocsp == that.ocsp
+        self.origin == other.origin && self.key.cert == other.key.cert && self.key.ocsp == other.key.ocsp
     }
 }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClientIpSource, HeaderName};
 
-/// Replaces the listener's detection of the client's address, for the requests of one rule.
+/// A header with the client's address. For the requests of one rule, it replaces the listener's client IP detection.
 ///
 /// The header is read like `X-Forwarded-For`: the client is its rightmost entry that is not a trusted proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -19,7 +19,7 @@ pub struct ClientHeader {
 }
 
 impl ClientHeader {
-    /// The detection that applies to the header's value.
+    /// How the client is found in the header's value, which is read as if it were `X-Forwarded-For`.
     #[must_use]
     pub fn detection(&self) -> ClientIpSource {
         ClientIpSource::TrustedCidrs(self.networks.clone())

@@ -36,7 +36,8 @@ pub struct ClientOptions {
     /// Settings of the listening socket.
     #[serde(skip_serializing_if = "is_default")]
     pub socket: SocketOptions,
-    /// The peers whose PROXY header is trusted, if not all: see [`Port::proxy_protocol_peers`](crate::Port::proxy_protocol_peers).
+    /// The peers whose PROXY header is trusted. `None` trusts every peer.
+    /// See [`Port::proxy_protocol_peers`](crate::Port::proxy_protocol_peers).
     #[serde(skip_serializing_if = "is_default")]
     pub proxy_protocol_peers: Option<Arc<ClientNetworks>>,
     /// Limits of connections.
@@ -54,7 +55,7 @@ pub struct ClientOptions {
     /// How the scheme that the client used is determined.
     #[serde(skip_serializing_if = "is_default")]
     pub scheme: SchemeDetection,
-    /// The scheme by the PROXY header's port. A trusted proxy's `X-Forwarded-Proto` takes precedence.
+    /// Derives the scheme from the port in the PROXY header. A trusted proxy's `X-Forwarded-Proto` takes precedence.
     #[serde(skip_serializing_if = "is_default")]
     pub scheme_ports: Option<SchemePorts>,
     /// Handling of headers.
@@ -69,7 +70,7 @@ pub struct ClientOptions {
     /// HTTP/2 settings.
     #[serde(skip_serializing_if = "is_default")]
     pub http2: Http2Options,
-    /// The port that `Alt-Svc` names for HTTP/3, if not the one that the listener binds.
+    /// The port that `Alt-Svc` names for HTTP/3. `None` names the port that the listener binds.
     #[serde(skip_serializing_if = "is_default")]
     pub http3_advertised_port: Option<u16>,
     /// Requests for exactly this path get an empty 200 before any filter or route, or 503 while the proxy drains.

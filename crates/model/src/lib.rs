@@ -170,7 +170,7 @@ pub type Ports = BTreeMap<BindAddress, Arc<Port>>;
 /// Everything that an engine serves.
 #[derive(Clone, Debug, Default)]
 pub struct Model {
-    /// The ports of engines that share one network. Empty if there are fleets.
+    /// The ports of proxies that share one network. Empty if the model has `fleets` instead.
     pub ports: Ports,
     /// The ports of each fleet: a group of identically configured proxies with a network of its own, so that fleets
     /// never conflict over an address. A fleet is named after its Gateway, or after the GatewayClass that merges
@@ -183,7 +183,8 @@ pub struct Model {
 }
 
 impl Model {
-    /// The model for the proxies of one fleet. `None` if the fleet serves nothing.
+    /// The model that the proxies of one fleet serve: the fleet's ports, with all clusters and endpoints. `None` if the
+    /// fleet serves nothing.
     #[must_use]
     pub fn of_fleet(&self, fleet: &Origin) -> Option<Model> {
         Some(Model {

@@ -1,4 +1,5 @@
-//! Text with command operators.
+//! Format strings: text with Envoy's command operators, such as `%DURATION%`, which are replaced by values of the
+//! request.
 
 use std::sync::Arc;
 
@@ -47,14 +48,14 @@ pub enum FormatError {
     /// The argument is invalid.
     #[error("%{0}% cannot take {1:?}")]
     Argument(&'static str, String),
-    /// It exceeds [`FormatString::MAX_OPERATORS`].
+    /// The text has more than [`FormatString::MAX_OPERATORS`] operators.
     #[error("the text has more than {} command operators", FormatString::MAX_OPERATORS)]
     TooManyOperators,
 }
 
 impl FormatString {
-    /// The most operators in one format. Each may repeat a header, and Envoy does not limit the result. Its default log
-    /// format has about 25.
+    /// The most operators in one format string. Each operator may copy a whole header, and Envoy does not limit the
+    /// size of the result. The default log format has about 25 operators.
     pub const MAX_OPERATORS: usize = 256;
 
     /// The bytes that operators may add to one log line, span, response or set of header changes. It is twice the
@@ -72,7 +73,8 @@ impl FormatString {
         FormatString::parse(text, FormatString::MAX_OPERATORS)
     }
 
-    /// Parses a format that a controller has accepted. Earlier releases had no limit on operators.
+    /// Parses a format string that a controller has accepted and sent. The number of operators is not limited,
+    /// because controllers of earlier releases had no such limit.
     pub(crate) fn decode(text: &str) -> Result<FormatString, FormatError> {
         FormatString::parse(text, usize::MAX)
     }
@@ -80,28 +82,34 @@ impl FormatString {
     fn parse(text: &str, max_operators: usize) -> Result<FormatString, FormatError> {
         let mut parts = Vec::new();
         let mut literal = String::new();
-        let (mut rest, mut operators) = (text, 0);
-        while let Some((before, from)) = rest.split_once('%') {
+        let mut rest = text;
+        let mut operator_count = 0;
+
+        while let Some((before, after_percent)) = rest.split_once('%') {
             literal.push_str(before);
-            if let Some(after) = from.strip_prefix('%') {
+            if let Some(after_escape) = after_percent.strip_prefix('%') {
                 literal.push('%');
-                rest = after;
+                rest = after_escape;
                 continue;
             }
-            let (command, after) = Command::read(from).ok_or_else(|| {
-                FormatError::Malformed(format!("%{}", from.chars().take(24).collect::<String>()))
-            })?;
+
+            let Some((command, after)) = Command::read(after_percent) else {
+                let excerpt: String = after_percent.chars().take(24).collect();
+                return Err(FormatError::Malformed(format!("%{excerpt}")));
+            };
             if !literal.is_empty() {
                 parts.push(Part::Literal(std::mem::take(&mut literal).into()));
             }
-            operators += 1;
-            if operators > max_operators {
+
+            operator_count += 1;
+            if operator_count > max_operators {
                 return Err(FormatError::TooManyOperators);
             }
             let operator = Operator::new(command.name, command.argument)?;
             parts.push(Part::Operator { operator, length: command.length });
             rest = after;
         }
+
         literal.push_str(rest);
         if !literal.is_empty() {
             parts.push(Part::Literal(literal.into()));
@@ -115,7 +123,7 @@ impl FormatString {
         &self.text
     }
 
-    /// Its parts, in order.
+    /// The literals and operators, in the order of the text.
     #[must_use]
     pub fn parts(&self) -> &[Part] {
         &self.parts
@@ -123,22 +131,28 @@ impl FormatString {
 
     /// The text as written, except for the operators for which `replacement` returns another text.
     pub fn replace_operators(&self, replacement: impl Fn(&Part) -> Option<String>) -> String {
+        // The text is scanned again to keep each operator's spelling. Its commands come in the order of the parsed operators.
         let mut operators = self.parts.iter().filter(|part| matches!(part, Part::Operator { .. }));
-        let (mut result, mut rest) = (String::new(), self.as_str());
-        while let Some((before, from)) = rest.split_once('%') {
-            let (replaced, after) = match Command::read(from) {
+        let mut result = String::new();
+        let mut rest = self.as_str();
+
+        while let Some((before, after_percent)) = rest.split_once('%') {
+            let (replaced, after) = match Command::read(after_percent) {
                 Some((_, after)) => (operators.next().and_then(&replacement), after),
-                None => (None, from.strip_prefix('%').unwrap_or(from)),
+                // In a valid format string, whatever is not a command is the escape `%%`.
+                None => (None, after_percent.strip_prefix('%').unwrap_or(after_percent)),
             };
-            let written = rest.get(before.len()..rest.len() - after.len()).unwrap_or_default();
-            result.extend([before, replaced.as_deref().unwrap_or(written)]);
+            let as_written = rest.get(before.len()..rest.len() - after.len()).unwrap_or_default();
+
+            result.push_str(before);
+            result.push_str(replaced.as_deref().unwrap_or(as_written));
             rest = after;
         }
         result + rest
     }
 }
 
-/// The text between two percent signs.
+/// The text between an operator's percent signs, split into `NAME(ARGUMENT):LENGTH`. The name is not yet checked.
 struct Command<'t> {
     name: &'t str,
     argument: Option<&'t str>,
@@ -146,14 +160,18 @@ struct Command<'t> {
 }
 
 impl<'t> Command<'t> {
-    /// Parses a command after its opening `%`. Also returns the remaining text.
+    /// Parses a command after its opening `%`. Also returns the remaining text. `None` if the syntax is wrong.
     fn read(text: &'t str) -> Option<(Command<'t>, &'t str)> {
-        let end = text.find(|c: char| !(c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_'))?;
-        let (name, rest) = text.split_at_checked(end).filter(|(name, _)| !name.is_empty())?;
+        let name_end = text.find(|c: char| !(c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_'))?;
+        let (name, rest) = text.split_at_checked(name_end)?;
+        if name.is_empty() {
+            return None;
+        }
         let Some(inner) = rest.strip_prefix('(') else {
             let (length, rest) = parse_command_end(rest)?;
             return Some((Command { name, argument: None, length }, rest));
         };
+
         // An argument may contain percent signs and parentheses: it extends to the first `)` that ends the command.
         inner.match_indices(')').find_map(|(at, _)| {
             let (length, rest) = parse_command_end(inner.get(at + 1..)?)?;
@@ -167,9 +185,13 @@ fn parse_command_end(text: &str) -> Option<(Option<usize>, &str)> {
     if let Some(rest) = text.strip_prefix('%') {
         return Some((None, rest));
     }
+
     let (digits, rest) = text.strip_prefix(':')?.split_once('%')?;
-    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then(|| digits.parse().ok()).flatten().map(|length| (Some(length), rest))
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let length = digits.parse().ok()?;
+    Some((Some(length), rest))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::format::FormatError;
 use super::start_time::StartTime;
 
-/// A command operator.
+/// A command operator: the value that a `%NAME%` in a format string stands for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operator {
     /// The start time.
@@ -18,7 +18,7 @@ pub enum Operator {
     ResponseCode,
     /// The reason for the response status.
     ResponseCodeDetails,
-    /// The same reason as Envoy's short response flags.
+    /// The reason for the response status, as Envoy's short response flags.
     ResponseFlags,
     /// Why a connection ended.
     ConnectionTerminationDetails,
@@ -38,7 +38,7 @@ pub enum Operator {
     ClientIp,
     /// The client's port.
     ClientPort,
-    /// The address and port of the connection's peer, which is not the client if that is behind another proxy.
+    /// The address and port of the connection's peer. Behind another proxy, the peer is that proxy, not the client.
     PeerAddress,
     /// The peer's address.
     PeerIp,
@@ -46,28 +46,28 @@ pub enum Operator {
     PeerPort,
     /// The JA3 fingerprint of the client's TLS handshake, if the listener computes it.
     Ja3Fingerprint,
-    /// The JA4 fingerprint, likewise.
+    /// The JA4 fingerprint of the client's TLS handshake, if the listener computes it.
     Ja4Fingerprint,
     /// The endpoint's address and port.
     UpstreamHost,
-    /// The backend.
+    /// The name of the backend.
     UpstreamCluster,
     /// The number of upstream attempts.
     UpstreamAttempts,
-    /// The rule.
+    /// The name of the rule that matched the request.
     RouteName,
     /// The SNI of the client's TLS handshake.
     ServerName,
     /// The name of this machine.
     Hostname,
-    /// An operator that only Envoy implements.
+    /// An operator that only Envoy implements, by its name.
     EnvoyOnly(&'static str),
 }
 
 /// A header, with an optional fallback.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Field {
-    /// Its name in lower case, or one of the pseudo-headers `:method`, `:path`, `:authority`, `:scheme` and
+    /// The header's name in lower case, or one of the pseudo-headers `:method`, `:path`, `:authority`, `:scheme` and
     /// `:status`.
     pub name: Arc<str>,
     /// The header to use if this one is absent.
@@ -75,22 +75,24 @@ pub struct Field {
 }
 
 impl Field {
+    /// Parses an operator's argument, `NAME` or `NAME?FALLBACK`. `None` if either name is invalid.
     fn new(argument: &str) -> Option<Field> {
         let (name, otherwise) = match argument.split_once('?') {
-            Some((name, otherwise)) => (name, Some(otherwise)),
+            Some((name, fallback)) => (name, Some(parse_field_name(fallback)?)),
             None => (argument, None),
         };
-        let read = |name: &str| {
-            let token = name.strip_prefix(':').unwrap_or(name);
-            let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-            (!token.is_empty() && token.bytes().all(is_name)).then(|| Arc::from(name.to_ascii_lowercase()))
-        };
-        let otherwise = match otherwise {
-            Some(name) => Some(read(name)?),
-            None => None,
-        };
-        Some(Field { name: read(name)?, otherwise })
+        Some(Field { name: parse_field_name(name)?, otherwise })
     }
+}
+
+/// The name of a header or pseudo-header, in lower case. `None` if it is not a token (RFC 9110 §5.6.2).
+fn parse_field_name(name: &str) -> Option<Arc<str>> {
+    let token = name.strip_prefix(':').unwrap_or(name);
+    let is_token_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+    if token.is_empty() || !token.bytes().all(is_token_byte) {
+        return None;
+    }
+    Some(Arc::from(name.to_ascii_lowercase()))
 }
 
 /// Whether an operator has an argument.
@@ -235,8 +237,7 @@ const ENVOY_ONLY: &[(&str, ArgumentRule)] = {
     ]
 };
 
-/// The operators without an argument that both engines implement.
-/// The string is the operator's canonical name.
+/// Looks up an operator that takes no argument and that both engines implement. Also returns its canonical name.
 fn without_argument(name: &str) -> Option<(&'static str, Operator)> {
     Some(match name {
         "DURATION" => ("DURATION", Operator::Duration),
@@ -274,38 +275,47 @@ fn without_argument(name: &str) -> Option<(&'static str, Operator)> {
     })
 }
 
+/// Parses the required argument of an operator that logs a header. Errors name the `operator`.
+fn header_argument(operator: &'static str, argument: Option<&str>) -> Result<Field, FormatError> {
+    let argument = argument.ok_or(FormatError::Lacking(operator))?;
+    Field::new(argument).ok_or_else(|| FormatError::Argument(operator, argument.to_owned()))
+}
 impl Operator {
+    /// The operator for `%NAME%` or `%NAME(ARGUMENT)%`. An argument that only Envoy supports makes it `EnvoyOnly`.
     pub(super) fn new(name: &str, argument: Option<&str>) -> Result<Operator, FormatError> {
-        if let Some((known, operator)) = without_argument(name) {
+        if let Some((canonical_name, operator)) = without_argument(name) {
             return match (argument, &operator) {
                 (None, _) => Ok(operator),
                 // The argument is a network prefix length.
-                (Some(_), Operator::ClientIp | Operator::PeerIp) => Ok(Operator::EnvoyOnly(known)),
-                (Some(_), _) => Err(FormatError::Excess(known)),
+                (Some(_), Operator::ClientIp | Operator::PeerIp) => Ok(Operator::EnvoyOnly(canonical_name)),
+                (Some(_), _) => Err(FormatError::Excess(canonical_name)),
             };
         }
-        let field = |name: &'static str| {
-            let argument = argument.ok_or(FormatError::Lacking(name))?;
-            Field::new(argument).ok_or_else(|| FormatError::Argument(name, argument.to_owned()))
-        };
+
         match name {
-            "REQ" | "REQUEST_HEADER" => field("REQ").map(Operator::Request),
-            "RESP" | "RESPONSE_HEADER" => field("RESP").map(Operator::Response),
-            "START_TIME" => Ok(StartTime::new(argument.unwrap_or_default())
-                .map_or(Operator::EnvoyOnly("START_TIME"), Operator::StartTime)),
-            _ => {
-                let known = ENVOY_ONLY.iter().find(|(known, _)| *known == name);
-                let (name, rule) = *known.ok_or_else(|| FormatError::Unknown(name.to_owned()))?;
-                match (rule, argument) {
-                    (ArgumentRule::Forbidden, Some(_)) => Err(FormatError::Excess(name)),
-                    (ArgumentRule::Required, None | Some("")) => Err(FormatError::Lacking(name)),
-                    _ => Ok(Operator::EnvoyOnly(name)),
-                }
-            }
+            "REQ" | "REQUEST_HEADER" => header_argument("REQ", argument).map(Operator::Request),
+            "RESP" | "RESPONSE_HEADER" => header_argument("RESP", argument).map(Operator::Response),
+            "START_TIME" => match StartTime::new(argument.unwrap_or_default()) {
+                Some(format) => Ok(Operator::StartTime(format)),
+                None => Ok(Operator::EnvoyOnly("START_TIME")),
+            },
+            _ => Operator::envoy_only(name, argument),
         }
     }
 
-    /// Whether its value is a number.
+    /// Looks up an operator in `ENVOY_ONLY`, and checks that it has an argument where it needs one, and only there.
+    fn envoy_only(name: &str, argument: Option<&str>) -> Result<Operator, FormatError> {
+        let Some(&(name, rule)) = ENVOY_ONLY.iter().find(|(listed, _)| *listed == name) else {
+            return Err(FormatError::Unknown(name.to_owned()));
+        };
+        match (rule, argument) {
+            (ArgumentRule::Forbidden, Some(_)) => Err(FormatError::Excess(name)),
+            (ArgumentRule::Required, None | Some("")) => Err(FormatError::Lacking(name)),
+            _ => Ok(Operator::EnvoyOnly(name)),
+        }
+    }
+
+    /// Whether the operator's value is a number, which a JSON log writes without quotes.
     #[must_use]
     pub const fn is_number(&self) -> bool {
         use Operator::*;

@@ -1,11 +1,11 @@
-//! Custom formats for START_TIME.
+//! The time format of an access log's `%START_TIME(PATTERN)%` operator.
 
 use std::fmt;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 
-/// When a request began, in UTC.
+/// The format in which a log writes the time when a request began. Times are in UTC.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StartTime {
     /// A validated strftime pattern. Empty means RFC 3339 with milliseconds.
@@ -26,12 +26,15 @@ impl StartTime {
             rest = after;
         }
         jiff_pattern.push_str(rest);
-        let time = StartTime { pattern: jiff_pattern.into() };
-        let mut written = String::new();
-        time.write(Timestamp::UNIX_EPOCH, &mut written).is_ok().then_some(time)
+
+        // A trial run rejects what jiff cannot format, so that logging cannot fail on it later.
+        let format = StartTime { pattern: jiff_pattern.into() };
+        let mut trial = String::new();
+        format.write(Timestamp::UNIX_EPOCH, &mut trial).ok()?;
+        Some(format)
     }
 
-    /// Writes a time.
+    /// Writes a time in this format.
     ///
     /// # Errors
     /// When writing to `into` fails.
@@ -43,11 +46,13 @@ impl StartTime {
     }
 }
 
-/// Translates the conversion after a `%` to jiff's syntax. Also returns the remaining text.
+/// Translates the conversion after a `%` from Envoy's syntax to jiff's. Also returns the remaining text. `None` if
+/// the conversion is not supported.
 fn translate_conversion(text: &str) -> Option<(String, &str)> {
     if let Some(rest) = text.strip_prefix("E3S") {
         return Some(("%S.%3f".to_owned(), rest));
     }
+
     let mut chars = text.chars();
     match chars.next()? {
         digit @ '1'..='9' => {

@@ -1,4 +1,7 @@
 //! Finding the client's address behind other proxies.
+//!
+//! The *peer* is the other end of the connection. The *client* is who made the request: the peer itself, or someone
+//! whose address a trusted peer reports in a header.
 
 use std::net::IpAddr;
 
@@ -12,7 +15,7 @@ use crate::serial::is_default;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientIpDetection {
-    /// Where it is read.
+    /// Where the client's address is read.
     #[serde(skip_serializing_if = "is_default")]
     pub source: ClientIpSource,
     /// Whether the peer's address is not appended to X-Forwarded-For.
@@ -27,22 +30,23 @@ pub enum ClientIpSource {
     /// The connection's peer, or the source in its PROXY header.
     #[default]
     Peer,
-    /// This entry of X-Forwarded-For, counted from the right and from 1.
+    /// The entry of X-Forwarded-For at this position, counted from the right and from 1.
     TrustedHops(u32),
-    /// If the peer is in these networks: the rightmost entry of X-Forwarded-For that is not, or else the leftmost.
+    /// X-Forwarded-For, if the peer is in these networks. The client is the rightmost entry outside the networks, or
+    /// the leftmost entry if all are inside.
     TrustedCidrs(Vec<IpNet>),
     /// A header with one address.
     Header {
-        /// Its name.
+        /// The header's name.
         name: HeaderName,
-        /// Whether a request without a valid one gets 403.
+        /// Whether a request without a valid address in the header gets 403.
         fail_closed: bool,
     },
-    /// If the peer is in these networks: a header with one address. Only the native engine has it.
+    /// A header with one address, if the peer is in `networks`. Only the native engine supports this source.
     TrustedHeader {
-        /// Its name.
+        /// The header's name.
         name: HeaderName,
-        /// The networks of the proxies that set it.
+        /// The networks of the proxies that may set the header.
         networks: Vec<IpNet>,
     },
 }
@@ -60,21 +64,28 @@ impl ClientIpSource {
         }
     }
 
-    /// The client's address, given the value of [`header_name`](Self::header_name) as the peer sent it, with repeated headers
-    /// joined by commas. `None` if the value does not yield one.
+    /// Finds the client's address in a header. `value` is that of [`header_name`](Self::header_name) as the peer sent
+    /// it, with repeated headers joined by commas. `None` if the peer is not trusted, or the value yields no address.
     #[must_use]
     pub fn detect(&self, peer: IpAddr, value: &str) -> Option<IpAddr> {
         match self {
             ClientIpSource::Peer => None,
             ClientIpSource::TrustedHops(hops) => {
-                parse(value.rsplit(',').nth(usize::try_from(*hops).ok()?.checked_sub(1)?)?)
+                let index_from_right = usize::try_from(*hops).ok()?.checked_sub(1)?;
+                let entry = value.rsplit(',').nth(index_from_right)?;
+                parse_address(entry)
             }
             ClientIpSource::TrustedCidrs(networks) => {
                 let is_trusted =
                     |address: IpAddr| networks.iter().any(|net| net.contains(&address.to_canonical()));
-                let mut client = is_trusted(peer).then_some(peer)?;
+                if !is_trusted(peer) {
+                    return None;
+                }
+
+                // Each proxy appends its own peer, so an entry counts only if all to its right are trusted.
+                let mut client = peer;
                 for entry in value.rsplit(',') {
-                    client = parse(entry)?;
+                    client = parse_address(entry)?;
                     if !is_trusted(client) {
                         break;
                     }
@@ -82,22 +93,28 @@ impl ClientIpSource {
                 Some(client)
             }
             ClientIpSource::Header { .. } | ClientIpSource::TrustedHeader { .. } => {
-                parse(value).filter(|_| self.trusts(peer))
+                let client = parse_address(value)?;
+                self.trusts(peer).then_some(client)
             }
         }
     }
 
-    /// Whether a trusted proxy has written the client's entry in the value. If [`detect`](Self::detect) finds no address
-    /// there, as in `unknown`, the client is not the peer, and may be anyone.
+    /// Whether a trusted proxy has written an entry for the client into the header's `value`.
+    ///
+    /// If it has, and [`detect`](Self::detect) still finds no address (the entry may be `unknown`), then the client is
+    /// not the peer, and may be anyone.
     #[must_use]
     pub fn has_entry(&self, peer: IpAddr, value: &str) -> bool {
-        let has_enough = |hops: u32| value.split(',').count() >= hops as usize;
-        !value.is_empty()
-            && self.trusts(peer)
-            && !matches!(self, ClientIpSource::TrustedHops(hops) if !has_enough(*hops))
+        if value.is_empty() || !self.trusts(peer) {
+            return false;
+        }
+        match self {
+            ClientIpSource::TrustedHops(hops) => value.split(',').count() >= *hops as usize,
+            _ => true,
+        }
     }
 
-    /// Whether it takes the peer for a proxy that reports the client's address.
+    /// Whether the peer counts as a proxy that may report the client's address.
     #[must_use]
     pub fn trusts(&self, peer: IpAddr) -> bool {
         match self {
@@ -111,17 +128,21 @@ impl ClientIpSource {
     }
 }
 
-/// An address, with or without a port. Any digits count as a port, as they do in Envoy's configuration.
-fn parse(entry: &str) -> Option<IpAddr> {
+/// Parses an IP address with an optional port. Any digits count as a port, as they do in Envoy's configuration.
+fn parse_address(entry: &str) -> Option<IpAddr> {
     let entry = entry.trim_matches([' ', '\t']);
-    entry.parse().ok().or_else(|| {
-        let is_port = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        let (host, _) = entry.rsplit_once(':').filter(|(_, port)| is_port(port))?;
-        match host.strip_prefix('[') {
-            Some(bracketed) => bracketed.strip_suffix(']')?.parse().ok(),
-            None => host.parse().ok().map(IpAddr::V4),
-        }
-    })
+    if let Ok(address) = entry.parse() {
+        return Some(address);
+    }
+
+    let (host, port) = entry.rsplit_once(':')?;
+    if port.is_empty() || !port.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    match host.strip_prefix('[') {
+        Some(bracketed) => bracketed.strip_suffix(']')?.parse().ok(),
+        None => host.parse().ok().map(IpAddr::V4),
+    }
 }
 
 #[cfg(test)]
