@@ -1,4 +1,7 @@
 //! Clusters and their endpoints.
+//!
+//! As in Envoy, a *cluster* says how to connect to a backend, and its *endpoints* are the backend's instances. One
+//! backend may have several clusters, which share its endpoints.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,8 +20,10 @@ pub struct ClusterKey {
     pub endpoints: EndpointsKey,
     /// The upstream protocol.
     pub protocol: UpstreamProtocol,
-    /// Tells apart the clusters of one backend that have different traffic policies, or must count separately. It is named after
-    /// where the policy comes from, so that editing the policy keeps the key. `None` for the backend's plain cluster.
+    /// Tells apart the clusters of one backend that have different traffic policies, or must keep separate counts.
+    /// `None` for the backend's plain cluster.
+    ///
+    /// A variant is named after where its policy comes from, so that editing the policy keeps the key.
     pub variant: Option<Arc<str>>,
 }
 
@@ -33,7 +38,10 @@ impl ClusterKey {
 impl fmt::Display for ClusterKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.protocol.as_str(), self.endpoints)?;
-        self.variant.as_ref().map_or(Ok(()), |variant| write!(f, "@{variant}"))
+        if let Some(variant) = &self.variant {
+            write!(f, "@{variant}")?;
+        }
+        Ok(())
     }
 }
 
@@ -87,7 +95,7 @@ impl UpstreamProtocol {
         UpstreamProtocol::Udp,
     ];
 
-    /// Its prefix in cluster names.
+    /// The protocol's name, with which a cluster's name begins.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             UpstreamProtocol::Http1 => "http1",
@@ -103,14 +111,14 @@ impl UpstreamProtocol {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cluster {
-    /// Its name.
+    /// The cluster's identity, from which its name is derived.
     pub key: ClusterKey,
     /// Upstream TLS settings. `None` means plaintext.
     pub tls: Option<Arc<UpstreamTls>>,
     /// Load balancing, health checks, circuit breakers and connection settings.
     #[serde(skip_serializing_if = "TrafficPolicy::is_default")]
     pub policy: Arc<TrafficPolicy>,
-    /// Whether it has no endpoints, and connects to the host and port of each request instead (a forward proxy).
+    /// Whether the cluster is a forward proxy: it has no endpoints, and connects to the host and port of each request.
     #[serde(skip_serializing_if = "is_default")]
     pub is_dynamic_resolver: bool,
     /// Where the proxy runs, according to its controller. Set only on remote native proxies, for backends with
@@ -137,9 +145,9 @@ impl Cluster {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoints {
-    /// The backend that they belong to.
+    /// The backend that the endpoints belong to.
     pub key: EndpointsKey,
-    /// Sorted by address, without duplicates.
+    /// The endpoints, sorted by address and without duplicates.
     pub endpoints: Vec<Endpoint>,
 }
 
@@ -147,17 +155,17 @@ pub struct Endpoints {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoint {
-    /// Where it listens.
+    /// Where the endpoint listens.
     pub address: EndpointAddress,
-    /// Whether it receives requests.
+    /// Whether the endpoint is ready or draining.
     pub state: EndpointState,
     /// Topology hints.
     #[serde(default)]
     pub hints: Hints,
-    /// The zone that it runs in.
+    /// The zone that the endpoint runs in.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zone: Option<Arc<str>>,
-    /// Its own name, for Host rewrites and health checks, if that is not its address.
+    /// The endpoint's name for Host rewrites and health checks, if it has a name besides its address.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hostname: Option<Hostname>,
 }
@@ -176,7 +184,7 @@ pub enum EndpointAddress {
     },
     /// A Unix socket.
     Unix(Arc<str>),
-    /// Like [`Self::Name`], but search domains do not apply.
+    /// A DNS name like [`Self::Name`], to which search domains do not apply.
     AbsoluteName {
         /// The name.
         hostname: Hostname,
@@ -186,7 +194,7 @@ pub enum EndpointAddress {
 }
 
 impl EndpointAddress {
-    /// A DNS name, which is absolute if it ends with a dot. `None` if it is empty.
+    /// The address for a DNS name, which is absolute if it ends with a dot. `None` if the name is empty.
     #[must_use]
     pub fn from_dns_name(name: &str, port: u16) -> Option<EndpointAddress> {
         let hostname = Hostname::new(name)?;
@@ -208,13 +216,13 @@ impl EndpointAddress {
     }
 }
 
-/// Whether an endpoint receives requests. Draining endpoints do only while none is ready.
+/// Whether an endpoint receives requests. Draining endpoints receive requests only while no endpoint is ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EndpointState {
-    /// It is ready.
+    /// The endpoint is ready.
     Ready,
-    /// It is terminating but still serving.
+    /// The endpoint is terminating, but still serving.
     Draining,
 }
 

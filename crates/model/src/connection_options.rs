@@ -16,7 +16,7 @@ pub struct TcpKeepalive {
     /// The time between probes.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub interval: Option<Duration>,
-    /// The unanswered probes after which the connection is closed.
+    /// The number of unanswered probes after which the connection is closed.
     #[serde(skip_serializing_if = "is_default")]
     pub probes: Option<u32>,
 }
@@ -31,7 +31,7 @@ pub struct Http2Options {
     /// The initial flow-control window of a connection, in bytes.
     #[serde(skip_serializing_if = "is_default")]
     pub connection_window: Option<u32>,
-    /// The concurrent streams per connection.
+    /// The most concurrent streams per connection.
     #[serde(skip_serializing_if = "is_default")]
     pub max_streams: Option<u32>,
     /// Whether a malformed message closes its connection (`true`) or only resets its stream.

@@ -1,7 +1,9 @@
-//! Limits work that cannot yield, and whose cost depends on both the configuration and the request.
+//! A limit on the CPU time of a request's synchronous work, such as matching regular expressions.
 //!
-//! Work is counted in *steps*, which estimate its worst case at about 10 ns each. The count belongs to the thread, so that
-//! it covers all the regular expressions of a route table together.
+//! Such work cannot yield to other requests, and its cost depends on both the configuration and the request.
+//!
+//! Work is counted in *steps*, which estimate its worst case at about 10 ns each. The count belongs to the thread, so
+//! that it covers all the regular expressions of a route table together.
 
 mod search;
 
@@ -9,26 +11,34 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 thread_local! {
+    /// The steps that the running work may still take. `usize::MAX` while no limit is in force.
     static STEPS_LEFT: Cell<usize> = const { Cell::new(usize::MAX) };
+    /// The state of the running work's grace period.
     static GRACE: Cell<Grace> = const { Cell::new(Grace::Denied) };
 }
 
-/// What happens once the steps are used up.
+/// The state of the grace period: the time for which work may continue once its steps are used up.
 #[derive(Clone, Copy)]
 enum Grace {
+    /// The work gets no grace period.
     Denied,
+    /// The grace period has not begun.
     Unused,
+    /// The grace period has begun, and ends at this time.
     Until(Instant),
+    /// The work has exceeded its limit.
     Exceeded,
 }
 
 /// How much work one stage of a request may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CpuLimit {
-    /// [`QUICK_STEPS`](Self::QUICK_STEPS): a first attempt, too short to be worth scheduling.
+    /// A first attempt of at most [`QUICK_STEPS`](Self::QUICK_STEPS), which is too short to be worth scheduling.
     Quick,
-    /// [`STEPS`](Self::STEPS), and then [`GRACE_TIME`](Self::GRACE_TIME). Steps alone would reject work that is far from
-    /// its worst case, and time alone would reject ordinary work on a thread that was preempted.
+    /// At most [`STEPS`](Self::STEPS), and then a grace period of [`GRACE_TIME`](Self::GRACE_TIME).
+    ///
+    /// Steps alone would reject work that is far from its worst case. Time alone would reject ordinary work on a
+    /// thread that was preempted.
     Full,
 }
 
@@ -37,11 +47,12 @@ impl CpuLimit {
     pub const QUICK_STEPS: usize = 25_000;
     /// The steps of [`CpuLimit::Full`], and the most that may be charged at once.
     pub const STEPS: usize = 1_000_000;
-    /// How long work may continue after those steps.
+    /// How long work under the full limit may continue after its steps are used up.
     pub const GRACE_TIME: Duration = Duration::from_millis(10);
 
-    /// Does work. `None` if it exceeded the limit: patterns then stopped matching, so its result is wrong.
-    /// Calls must not be nested.
+    /// Runs `work` under this limit, and returns its result. Calls must not be nested.
+    ///
+    /// `None` if the work exceeded the limit. Patterns stop matching from then on, so the result would be wrong.
     #[inline]
     pub fn run<T>(self, work: impl FnOnce() -> T) -> Option<T> {
         let (steps, grace) = match self {
@@ -51,11 +62,14 @@ impl CpuLimit {
         STEPS_LEFT.set(steps);
         GRACE.set(grace);
         let _reset = ResetGuard;
+
         let output = work();
-        (!matches!(GRACE.get(), Grace::Exceeded)).then_some(output)
+        let is_exceeded = matches!(GRACE.get(), Grace::Exceeded);
+        if is_exceeded { None } else { Some(output) }
     }
 
-    /// Counts steps. False if the work has to stop, which it never has outside [`run`](Self::run).
+    /// Counts `steps` against the thread's limit. Returns `false` if the work has to stop. Outside
+    /// [`run`](Self::run) there is no limit.
     #[inline]
     #[must_use]
     pub fn charge(steps: usize) -> bool {
@@ -64,11 +78,11 @@ impl CpuLimit {
             return true;
         }
         STEPS_LEFT.set(left.saturating_sub(steps));
-        steps < left || has_grace(steps)
+        steps < left || use_grace_period(steps)
     }
 }
 
-/// Lifts the limit, also after a panic.
+/// Lifts the thread's limit when it is dropped, so that a panic lifts it too.
 struct ResetGuard;
 
 impl Drop for ResetGuard {
@@ -78,9 +92,11 @@ impl Drop for ResetGuard {
     }
 }
 
+/// Whether work whose steps are used up may take `steps` more. The first call starts the grace period.
 #[cold]
-fn has_grace(steps: usize) -> bool {
+fn use_grace_period(steps: usize) -> bool {
     let grace = match GRACE.get() {
+        // The clock is read only between charges, so a single huge charge could run far past the grace period.
         _ if steps > CpuLimit::STEPS => Grace::Exceeded,
         Grace::Unused => Grace::Until(Instant::now() + CpuLimit::GRACE_TIME),
         Grace::Until(end) if Instant::now() < end => Grace::Until(end),

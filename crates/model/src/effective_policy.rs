@@ -1,4 +1,6 @@
-//! Where the settings of a listener or rule came from. `explain` and `status` show it, and engines read only the `extras` in it.
+//! Where the settings of a listener or rule came from, as `explain` and `status` show it.
+//!
+//! Engines read none of this, except for the settings that the module `extras` stores here.
 
 use std::sync::Arc;
 
@@ -10,8 +12,8 @@ use crate::Origin;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EffectivePolicy {
-    /// The policy that applies, then the one that it is merged into, if any. On an L4 route, then the wider ones that
-    /// supply the settings that it lacks.
+    /// The policy that applies, followed by the policy that it is merged into, if any. On an L4 route, these are
+    /// followed by the policies of wider scope that supply the settings that they lack.
     pub policies: Vec<Origin>,
     /// The fields in effect, sorted by path.
     pub fields: Vec<EffectiveField>,
@@ -23,12 +25,12 @@ pub struct EffectivePolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EffectiveField {
-    /// Its path below `spec`, such as `timeout.http.requestTimeout`.
+    /// The field's path below `spec`, such as `timeout.http.requestTimeout`.
     pub path: Arc<str>,
-    /// Its value, as compact JSON.
+    /// The field's value, as compact JSON.
     pub value: Arc<str>,
-    /// The object that set it.
+    /// The object that set the field.
     pub origin: Origin,
-    /// The objects whose value for this field it replaces.
+    /// The objects that also set the field, and whose values are overridden.
     pub overrides: Vec<Origin>,
 }

@@ -286,10 +286,11 @@ filter_table! {
 }
 
 impl Filter {
-    /// The common prefix of the paths of the policy fields that configure it. `None` if it comes from no policy.
+    /// The common prefix of the paths of the policy fields that configure this filter, such as `rateLimit.local`.
+    /// `None` if the filter comes from no policy.
     #[must_use]
     pub fn policy_field(&self) -> Option<&'static str> {
-        // Routes have these two filters too, but without options and globs.
+        // A route's own filters can yield these two kinds too. Only a policy gives options, or origins with globs.
         match self {
             Filter::Auth(auth) if auth.options.is_none() => None,
             Filter::Cors(cors) if matches!(cors.origins, Origins::Any | Origins::Matching(_)) => None,
@@ -341,11 +342,14 @@ impl Filter {
         }
     }
 
-    /// Whether rules are matched again after it, because they may match on headers that it sets.
+    /// Whether the request is matched against the rules again after this filter, which may set headers that they match.
     #[must_use]
     pub fn recomputes_route(&self) -> bool {
-        matches!(self, Filter::Jwt(jwt) if jwt.recomputes_route())
-            || matches!(self, Filter::Auth(auth) if auth.recomputes_route())
+        match self {
+            Filter::Jwt(jwt) => jwt.recomputes_route(),
+            Filter::Auth(auth) => auth.recomputes_route(),
+            _ => false,
+        }
     }
 
     /// The fixed Host that the filter sets on requests, if any.

@@ -11,7 +11,7 @@ use crate::serial::is_default;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SocketOptions {
-    /// Whether connections start with a PROXY header.
+    /// Whether connections start with a PROXY header. `None` turns the PROXY protocol off.
     #[serde(skip_serializing_if = "is_default")]
     pub proxy_protocol: Option<ProxyProtocolMode>,
     /// TCP keepalive.
@@ -23,7 +23,7 @@ pub struct SocketOptions {
     /// The size of a connection's buffers in the kernel, in bytes.
     #[serde(skip_serializing_if = "is_default")]
     pub socket_buffer_bytes: Option<u32>,
-    /// The connections accepted before other work gets a turn. Zero is unlimited.
+    /// The most connections that are accepted before other work gets a turn. Zero is unlimited.
     #[serde(skip_serializing_if = "is_default")]
     pub max_accepts_per_event: Option<u32>,
     /// The time allowed for the PROXY header and the ClientHello.
@@ -35,9 +35,9 @@ pub struct SocketOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ProxyProtocolMode {
-    /// Connections without one are closed.
+    /// Connections without a PROXY header are closed.
     Required,
-    /// Connections without one are served too.
+    /// Connections without a PROXY header are served too.
     Optional,
 }
 
@@ -45,25 +45,25 @@ pub enum ProxyProtocolMode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientConnectionOptions {
-    /// The open connections per proxy. Further ones are closed.
+    /// The most open connections per proxy. Further connections are closed.
     #[serde(skip_serializing_if = "is_default")]
     pub max_connections: Option<u64>,
-    /// How long a connection beyond that limit is held before it is closed.
+    /// How long a connection beyond `max_connections` is held before it is closed.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub close_delay: Option<Duration>,
     /// The age at which a connection is drained.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub max_duration: Option<Duration>,
-    /// The most that is added at random to that age for each connection, in percent.
+    /// The most that is added at random to `max_duration` for each connection, in percent.
     #[serde(skip_serializing_if = "is_default")]
     pub max_duration_jitter_percent: Option<u32>,
-    /// The requests after which a connection is drained.
+    /// The number of requests after which a connection is drained.
     #[serde(skip_serializing_if = "is_default")]
     pub max_requests: Option<u32>,
     /// The maximum duration of a request.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub max_stream_duration: Option<Duration>,
-    /// The size of a request's head, in bytes.
+    /// The maximum size of a request's head, in bytes.
     #[serde(skip_serializing_if = "is_default")]
     pub max_head_bytes: Option<u32>,
 }
@@ -72,22 +72,22 @@ pub struct ClientConnectionOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientTimeouts {
-    /// An HTTP connection without requests.
+    /// How long an HTTP connection may stay open without requests.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub http_idle: Option<Duration>,
-    /// Receiving a request's head.
+    /// The time allowed for receiving a request's head.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub request_head: Option<Duration>,
-    /// Receiving a whole request, unless its response starts first. On expiry the client gets 408.
+    /// The time allowed for receiving a whole request, unless its response starts first. On expiry the client gets 408.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub request_received: Option<Duration>,
-    /// A request that passes no data in either direction.
+    /// How long a request may pass no data in either direction.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub stream_idle: Option<Duration>,
-    /// An L4 connection that passes no data in either direction.
+    /// How long an L4 connection may pass no data in either direction.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub tcp_idle: Option<Duration>,
-    /// The TLS handshake.
+    /// The time allowed for the TLS handshake.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub tls_handshake: Option<Duration>,
 }
@@ -111,10 +111,10 @@ pub struct ClientTlsOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SessionResumption {
-    /// By session ID, from a cache in the proxy.
+    /// Whether sessions are resumed by session ID, from a cache in the proxy.
     #[serde(skip_serializing_if = "is_default")]
     pub stateful: bool,
-    /// By session ticket.
+    /// Whether sessions are resumed by session ticket.
     #[serde(skip_serializing_if = "is_default")]
     pub stateless: bool,
 }

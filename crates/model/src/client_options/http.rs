@@ -9,10 +9,10 @@ use crate::{HeaderMutations, Hostname, StringMatch};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientHeaderOptions {
-    /// Applied to a request first of all, before the client's address is detected.
+    /// The first changes to a request's headers, which apply before the client's address is detected.
     #[serde(skip_serializing_if = "is_default")]
     pub early_request: HeaderMutations,
-    /// Applied to a response last of all, including local replies.
+    /// The last changes to a response's headers, which apply to local replies too.
     #[serde(skip_serializing_if = "is_default")]
     pub late_response: HeaderMutations,
     /// What happens to X-Request-ID.
@@ -42,13 +42,13 @@ pub struct ClientHeaderOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RequestIdMode {
-    /// The client's is kept; one is generated if it sent none.
+    /// The client's ID is kept. An ID is generated if the client sent none.
     PreserveOrGenerate,
-    /// The client's is kept; none is generated.
+    /// The client's ID is kept. No ID is generated.
     Preserve,
-    /// A new one replaces the client's.
+    /// A new ID replaces the client's.
     Generate,
-    /// None is generated or managed.
+    /// No ID is generated or managed.
     Disable,
 }
 
@@ -56,12 +56,12 @@ pub enum RequestIdMode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum UnderscoreAction {
-    /// They are forwarded.
+    /// Such headers are forwarded.
     #[default]
     Allow,
     /// The request gets 400.
     RejectRequest,
-    /// They are removed.
+    /// Such headers are removed.
     DropHeader,
 }
 
@@ -71,23 +71,23 @@ pub enum UnderscoreAction {
 pub struct XfccOptions {
     /// What happens to the header.
     pub mode: XfccMode,
-    /// What an entry has besides `By` and `Hash`.
+    /// The details of the certificate that an entry of the header has besides `By` and `Hash`.
     pub details: Vec<CertificateDetail>,
 }
 
-/// What happens to X-Forwarded-Client-Cert. Without mTLS, all modes but the last remove it.
+/// What happens to X-Forwarded-Client-Cert. Without mTLS, all modes but `AlwaysForwardOnly` remove the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum XfccMode {
-    /// It is removed.
+    /// The header is removed.
     Sanitize,
-    /// It is forwarded.
+    /// The header is forwarded.
     ForwardOnly,
-    /// The client's certificate is appended.
+    /// An entry for the client's certificate is appended to the header.
     AppendForward,
-    /// It is replaced by the client's certificate.
+    /// The header is replaced by an entry for the client's certificate.
     SanitizeSet,
-    /// It is forwarded, with or without mTLS.
+    /// The header is forwarded, with or without mTLS.
     AlwaysForwardOnly,
 }
 
@@ -125,12 +125,12 @@ pub struct PathOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EscapedSlashes {
-    /// They stay escaped.
+    /// The slashes stay escaped.
     #[default]
     KeepUnchanged,
     /// The request gets 400.
     RejectRequest,
-    /// They are unescaped before route matching.
+    /// The slashes are unescaped before route matching.
     UnescapeAndForward,
     /// The request gets 307 to the unescaped path, or 400 if it is a gRPC call.
     UnescapeAndRedirect,
@@ -149,7 +149,7 @@ pub struct Http1Options {
     /// The host of HTTP/1.0 requests that have none.
     #[serde(skip_serializing_if = "is_default")]
     pub default_host: Option<Hostname>,
-    /// Upgrades to these protocols are removed, and the request is served as a plain one.
+    /// The protocols whose upgrades are ignored. The upgrade is removed, and the request is served as a plain one.
     #[serde(skip_serializing_if = "is_default")]
     pub ignored_upgrades: Vec<StringMatch>,
     /// Whether an idle connection is closed when it reaches its maximum age, instead of after its next response.

@@ -25,7 +25,7 @@ impl PathOptions {
     /// An unescaped `%5C` becomes a slash.
     ///
     /// # Errors
-    /// Those of [`canonical_path`].
+    /// When [`canonical_path`] rejects the path.
     pub fn normalize<'p>(&self, path: &'p str) -> Result<NormalizedPath<'p>, PathError> {
         let has_escapes = || ESCAPED_SLASHES.iter().any(|escape| path.contains(escape));
         if self.escaped_slashes == EscapedSlashes::KeepUnchanged || !has_escapes() {
@@ -34,8 +34,11 @@ impl PathOptions {
         if self.escaped_slashes == EscapedSlashes::RejectRequest {
             return Ok(NormalizedPath::Reject);
         }
-        let unescaped =
-            ESCAPED_SLASHES.iter().fold(path.to_owned(), |path, escape| path.replace(escape, "/"));
+
+        let mut unescaped = path.to_owned();
+        for escape in ESCAPED_SLASHES {
+            unescaped = unescaped.replace(escape, "/");
+        }
         let path = self.canonical(&unescaped)?.into_owned();
         Ok(match self.escaped_slashes {
             // A client would read what follows two leading slashes as a host.
@@ -46,9 +49,14 @@ impl PathOptions {
         })
     }
 
+    /// The canonical path, with adjacent slashes merged if `merge_slashes` is set.
     fn canonical<'p>(&self, path: &'p str) -> Result<Cow<'p, str>, PathError> {
         let path = canonical_path(path)?;
-        let merged = if self.merge_slashes { with_merged_slashes(&path) } else { None };
-        Ok(merged.map_or(path, Cow::Owned))
+        if self.merge_slashes
+            && let Some(merged) = with_merged_slashes(&path)
+        {
+            return Ok(Cow::Owned(merged));
+        }
+        Ok(path)
     }
 }

@@ -1,4 +1,4 @@
-//! The cost of a search that cannot be interrupted.
+//! The cost of a regular expression's search, which is charged in advance because a search cannot be interrupted.
 
 use regex_automata::nfa::thompson::{NFA, State};
 use regex_automata::util::look::Look;
@@ -6,40 +6,59 @@ use regex_automata::util::look::Look;
 use super::CpuLimit;
 
 impl CpuLimit {
-    /// Counts the steps of searching a text, before the search starts. False if it must not start.
+    /// Charges the steps of searching `text`, before the search starts. Returns `false` if the search must not start.
     #[must_use]
     pub fn charge_search(nfa: &NFA, text: &[u8]) -> bool {
+        // At worst, every state is active at every position. If that is too much, a simulation gives a closer bound.
         let worst_case = nfa.states().len().saturating_mul(text.len() + 1);
-        CpuLimit::charge(if worst_case <= CpuLimit::STEPS { worst_case } else { visited_states(nfa, text) })
+        let steps = if worst_case <= CpuLimit::STEPS { worst_case } else { visited_states(nfa, text) };
+        CpuLimit::charge(steps)
     }
 }
 
-/// The states that a search can be in, summed over the text's bytes until that exceeds [`CpuLimit::STEPS`].
+/// Simulates the NFA on the text, and counts the states that are active at each byte. Stops once the count exceeds
+/// [`CpuLimit::STEPS`].
+///
 /// Most large expressions, such as `^/[^/]{1,255}`, are in few of their states at a time.
 #[cold]
 fn visited_states(nfa: &NFA, text: &[u8]) -> usize {
-    let mut visited_at = vec![usize::MAX; nfa.states().len()];
-    let (mut current, mut next, mut steps) = (vec![nfa.start_unanchored()], Vec::new(), 0);
-    for (at, &byte) in text.iter().enumerate() {
-        while let Some(id) = current.pop() {
-            let Some(visited) = visited_at.get_mut(id.as_usize()).filter(|it| **it != at) else { continue };
-            *visited = at;
+    // For each state, the position at which it was last counted.
+    let mut last_visits = vec![usize::MAX; nfa.states().len()];
+    let mut current_states = vec![nfa.start_unanchored()];
+    let mut next_states = Vec::new();
+    let mut steps = 0;
+
+    for (position, &byte) in text.iter().enumerate() {
+        while let Some(id) = current_states.pop() {
+            let Some(last_visit) = last_visits.get_mut(id.as_usize()) else { continue };
+            if *last_visit == position {
+                continue;
+            }
+            *last_visit = position;
             steps += 1;
+
             match nfa.state(id) {
-                State::ByteRange { trans } => next.extend(trans.matches_byte(byte).then_some(trans.next)),
-                State::Sparse(sparse) => next.extend(sparse.matches_byte(byte)),
-                State::Dense(dense) => next.extend(dense.matches_byte(byte)),
-                State::Look { look: Look::Start, .. } if at > 0 => {}
-                State::Look { next, .. } | State::Capture { next, .. } => current.push(*next),
-                State::Union { alternates } => current.extend(alternates),
-                State::BinaryUnion { alt1, alt2 } => current.extend([alt1, alt2]),
+                // These states consume the byte, and lead to a state at the next position.
+                State::ByteRange { trans } => {
+                    if trans.matches_byte(byte) {
+                        next_states.push(trans.next);
+                    }
+                }
+                State::Sparse(sparse) => next_states.extend(sparse.matches_byte(byte)),
+                State::Dense(dense) => next_states.extend(dense.matches_byte(byte)),
+                // `^` fails after the first byte. Any other assertion is assumed to hold, which can only count too much.
+                State::Look { look: Look::Start, .. } if position > 0 => {}
+                State::Look { next, .. } | State::Capture { next, .. } => current_states.push(*next),
+                State::Union { alternates } => current_states.extend(alternates),
+                State::BinaryUnion { alt1, alt2 } => current_states.extend([alt1, alt2]),
                 State::Fail | State::Match { .. } => {}
             }
         }
-        if next.is_empty() || steps > CpuLimit::STEPS {
+
+        if next_states.is_empty() || steps > CpuLimit::STEPS {
             break;
         }
-        std::mem::swap(&mut current, &mut next);
+        std::mem::swap(&mut current_states, &mut next_states);
     }
     steps
 }

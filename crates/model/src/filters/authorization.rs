@@ -1,8 +1,11 @@
 //! Authorization rules, for requests and for L4 connections.
 //!
-//! Where a request can be read in two ways, a condition takes the reading that denies: a Deny rule matches if any
-//! reading does, and an Allow rule only if all do. So if a trusted proxy names a client whose address cannot be read, a
-//! condition on that address holds in a Deny rule, and not in an Allow rule.
+//! Some requests can be read in two ways: a path with or without its query, or a repeated header as one value or as
+//! several. A condition then takes the reading that denies. A Deny rule matches if any reading does, and an Allow rule
+//! only if all do.
+//!
+//! Likewise, if a trusted proxy names a client whose address cannot be read, a condition on that address holds in a
+//! Deny rule, and does not hold in an Allow rule.
 //!
 //! Source: `SecurityPolicy.spec.authorization`.
 
@@ -28,11 +31,11 @@ use crate::{HeaderName, Invertible, PathMatch};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AuthorizationRules {
-    /// In order.
+    /// The rules, in the order in which they are tried.
     pub rules: Vec<AuthorizationRule>,
-    /// For requests that match no rule.
+    /// The action for requests that match no rule.
     pub default_action: AuthorizationAction,
-    /// The databases for the rules' locations. Empty if no rule has any.
+    /// The databases for the rules' `locations`. Empty if no rule has a location.
     #[serde(default, skip_serializing_if = "is_default")]
     pub geo_ip: GeoIpDatabases,
 }
@@ -41,7 +44,7 @@ pub struct AuthorizationRules {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AuthorizationAction {
-    /// It passes.
+    /// The request or connection passes.
     Allow,
     /// A request gets 403, a connection is closed.
     #[default]
@@ -54,9 +57,9 @@ pub enum AuthorizationAction {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct AuthorizationRule {
-    /// Its name, for logs.
+    /// The rule's name, for logs.
     pub name: Arc<str>,
-    /// What happens if it matches.
+    /// What happens if the rule matches.
     pub action: AuthorizationAction,
     /// The client's address is in one of these networks.
     #[serde(skip_serializing_if = "is_default")]
@@ -79,7 +82,8 @@ pub struct AuthorizationRule {
     /// A condition on the path: see [`matches_path`](Self::matches_path).
     #[serde(skip_serializing_if = "is_default")]
     pub path: Option<Invertible<PathMatch>>,
-    /// An expression that is true. One that fails or is not a boolean matches in a Deny rule, and not in an Allow rule.
+    /// A CEL expression that must be true. If it fails or is not a boolean, it holds in a Deny rule, and does not hold
+    /// in an Allow rule.
     #[serde(skip_serializing_if = "is_default")]
     pub cel: Option<CelCondition>,
 }
@@ -90,9 +94,9 @@ pub struct AuthorizationRule {
 pub struct JwtPrincipal {
     /// The provider that verified the token.
     pub provider: Arc<str>,
-    /// Each of these holds.
+    /// Conditions on claims, all of which must hold.
     pub claims: Vec<ClaimCondition>,
-    /// Each of these is in one of the [`SCOPE_CLAIMS`](Self::SCOPE_CLAIMS).
+    /// The required scopes. Each must be in one of the [`SCOPE_CLAIMS`](Self::SCOPE_CLAIMS).
     pub scopes: Vec<Arc<str>>,
 }
 
@@ -101,19 +105,19 @@ impl JwtPrincipal {
     pub const SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
 }
 
-/// A claim has one of some values.
+/// The condition that a token's claim has one of the listed values.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimCondition {
     /// The keys that lead to the claim, from the outermost.
     pub path: Vec<Arc<str>>,
-    /// Whether the claim is a list of strings, one of which must match. Otherwise it is a string.
+    /// Whether the claim is a list of strings, one of which must match. Otherwise the claim is a single string.
     pub is_list: bool,
     /// The values.
     pub values: Vec<Arc<str>>,
 }
 
-/// A header has one of some values.
+/// The condition that a request header has one of the listed values.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HeaderPrincipal {
@@ -128,84 +132,95 @@ pub struct HeaderPrincipal {
 pub struct CelCondition(Arc<InternerEntry<RequestCondition>>);
 
 impl AuthorizationRules {
-    /// Whether it denies nothing.
+    /// Whether no rule denies, and the default action is Allow.
     #[must_use]
     pub fn allows_everything(&self) -> bool {
-        let mut actions = self.rules.iter().map(|rule| rule.action).chain([self.default_action]);
-        actions.all(|action| action == AuthorizationAction::Allow)
+        self.default_action == AuthorizationAction::Allow && !self.rules.iter().any(AuthorizationRule::denies)
     }
 
-    /// Whether it denies by anything but a [`header_pattern`](AuthorizationRule::header_pattern), which any client can avoid.
+    /// Whether the rules really keep some clients out. A Deny rule with a
+    /// [`header_pattern`](AuthorizationRule::header_pattern) does not count, because any client can avoid it.
     #[must_use]
     pub fn restricts_access(&self) -> bool {
-        let rules = self.rules.iter().filter(|rule| rule.header_pattern.is_none());
-        rules
-            .map(|rule| rule.action)
-            .chain([self.default_action])
-            .any(|action| action == AuthorizationAction::Deny)
+        self.default_action == AuthorizationAction::Deny
+            || self.rules.iter().any(|rule| rule.denies() && rule.header_pattern.is_none())
     }
 
     /// The action for a connection or UDP flow. The rules of an L4 route have no conditions but networks.
     #[must_use]
     pub fn action_for_client(&self, client: IpAddr) -> AuthorizationAction {
-        let first = self.rules.iter().find(|rule| rule.matches_client(client));
-        first.map_or(self.default_action, |rule| rule.action)
+        let first_match = self.rules.iter().find(|rule| rule.matches_client(client));
+        first_match.map_or(self.default_action, |rule| rule.action)
     }
 
-    /// Whether a rule has an expression that reads the path.
+    /// Whether any rule has a CEL expression that reads the path.
     #[must_use]
     pub fn has_path_expression(&self) -> bool {
-        self.rules.iter().flat_map(|rule| &rule.cel).any(|expression| expression.reads_path())
+        self.rules.iter().filter_map(|rule| rule.cel.as_ref()).any(|expression| expression.reads_path())
     }
 
-    /// Whether it may treat two paths differently.
+    /// Whether the rules may treat two paths differently.
     pub(crate) fn depends_on_path(&self) -> bool {
         self.has_path_expression() || self.rules.iter().any(|rule| rule.path.is_some())
     }
 
-    /// Whether it may deny a request for `variant` although it allows the same request for `path`.
+    /// Whether the rules may deny a request for `variant` although they allow the same request for `path`. A variant
+    /// is another path that a backend may take `path` for.
     #[must_use]
     pub fn is_stricter_for(&self, variant: &str, path: &str, query: &str) -> bool {
-        let mut restricted = self.rules.iter().filter_map(AuthorizationRule::restricted_paths);
-        self.has_path_expression()
-            || restricted.any(|paths| includes(paths, variant, query) && !includes(paths, path, query))
+        // What an expression does with the path cannot be analysed, so assume the worst.
+        if self.has_path_expression() {
+            return true;
+        }
+
+        let mut restrictions = self.rules.iter().filter_map(AuthorizationRule::restricted_paths);
+        restrictions.any(|paths| is_restricted(paths, variant, query) && !is_restricted(paths, path, query))
     }
 }
 
 impl AuthorizationRule {
-    /// Whether its condition on networks holds.
+    fn denies(&self) -> bool {
+        self.action == AuthorizationAction::Deny
+    }
+
+    /// Whether the client is in the rule's networks. True if the rule has no such condition.
     #[must_use]
     pub fn matches_client(&self, client: IpAddr) -> bool {
         self.client_networks.as_ref().is_none_or(|networks| networks.contains(client))
     }
 
-    /// Whether its expression reads the client's address or port.
+    /// Whether the rule's CEL expression reads the client's address or port.
     #[must_use]
     pub fn has_client_expression(&self) -> bool {
         self.cel.as_ref().is_some_and(|expression| expression.reads_source())
     }
 
-    /// Whether its condition on the path holds for a canonical path and a query without `?`.
+    /// Whether the rule's condition on the path holds for a canonical path and a query without `?`. True if the rule
+    /// has no such condition.
     ///
-    /// Envoy Gateway applies a regular expression to the path with the query, which lets a client choose the outcome. Here
-    /// it applies to the path alone, and also with the query where a match restricts the request.
+    /// Envoy Gateway applies a regular expression to the path with the query, which lets a client choose the outcome.
+    /// Here it applies to the path alone. If a match restricts the request, the path with the query is tried as well.
     #[must_use]
     pub fn matches_path(&self, path: &str, query: &str) -> bool {
-        let denies = self.action == AuthorizationAction::Deny;
-        self.restricted_paths().is_none_or(|paths| includes(paths, path, query) == denies)
+        let Some(paths) = self.restricted_paths() else { return true };
+        let is_path_restricted = is_restricted(paths, path, query);
+        if self.denies() { is_path_restricted } else { !is_path_restricted }
     }
 
-    /// The paths that it is stricter for: those that a Deny rule matches, or that an Allow rule does not.
+    /// The paths for which the rule is stricter than for others: those that a Deny rule matches, or that an Allow rule
+    /// does not match. `None` if the rule has no condition on the path.
     #[must_use]
     pub fn restricted_paths(&self) -> Option<Invertible<&PathMatch>> {
         let Invertible { condition, invert } = self.path.as_ref()?;
-        Some(Invertible { condition, invert: *invert != (self.action == AuthorizationAction::Allow) })
+        let invert = if self.denies() { *invert } else { !*invert };
+        Some(Invertible { condition, invert })
     }
 }
 
 /// Whether a request is among a rule's [`restricted_paths`](AuthorizationRule::restricted_paths).
-fn includes(paths: Invertible<&PathMatch>, path: &str, query: &str) -> bool {
+fn is_restricted(paths: Invertible<&PathMatch>, path: &str, query: &str) -> bool {
     match paths.condition {
+        // A match restricts the request, so a match with or without the query counts.
         PathMatch::Regex(pattern) if !paths.invert && !query.is_empty() => {
             pattern.matches(path.as_bytes()) || pattern.matches(format!("{path}?{query}").as_bytes())
         }
@@ -214,8 +229,10 @@ fn includes(paths: Invertible<&PathMatch>, path: &str, query: &str) -> bool {
 }
 
 impl HeaderPrincipal {
-    /// Whether it holds for a header, whose repetitions are joined by commas. In a Deny rule a part of that list suffices,
-    /// so that repeating the header does not evade the rule.
+    /// Whether the condition holds for a header's value, in a rule with this `action`. Repeated headers are joined by
+    /// commas.
+    ///
+    /// In a Deny rule, a part of that list suffices, so that repeating the header does not evade the rule.
     #[must_use]
     pub fn matches(&self, header: &[u8], action: AuthorizationAction) -> bool {
         let mut values = self.values.iter().map(|value| value.as_bytes());
@@ -228,29 +245,36 @@ impl HeaderPrincipal {
 
 /// Whether `value`, which may itself have commas, is one or more whole items of a comma-separated list.
 fn is_in_list(value: &[u8], list: &[u8]) -> bool {
-    let after_commas = (1..).zip(list).filter(|(_, byte)| **byte == b',').map(|(next, _)| next);
-    std::iter::once(0).chain(after_commas).any(|start| {
-        let rest = list.get(start..).and_then(|items| items.trim_ascii_start().strip_prefix(value));
-        rest.is_some_and(|rest| matches!(rest.trim_ascii_start(), [] | [b',', ..]))
-    })
+    let mut items = list;
+    loop {
+        if let Some(after_value) = items.trim_ascii_start().strip_prefix(value)
+            && matches!(after_value.trim_ascii_start(), [] | [b',', ..])
+        {
+            return true;
+        }
+
+        let Some(comma) = items.iter().position(|byte| *byte == b',') else { return false };
+        items = items.get(comma + 1..).unwrap_or_default();
+    }
 }
 
 impl CelCondition {
     /// Compiles an expression, or shares an equal one that is in use.
     ///
     /// # Errors
-    /// Those of [`RequestCondition::new`].
+    /// When [`RequestCondition::new`] rejects the expression.
     pub fn new(source: &str) -> Result<CelCondition, ConditionError> {
         static IN_USE: Interner<RequestCondition> = Interner::new();
         IN_USE.get_or_compile(source, RequestCondition::new).map(CelCondition)
     }
 
-    /// The bytes that an expression's patterns compile to, estimated from its text alone.
+    /// The memory that an expression's regular expressions take once compiled, in bytes, estimated from its text alone.
     #[must_use]
     pub fn pattern_bytes(source: &str) -> usize {
         let patterns = RequestCondition::patterns(source);
+        let forward_bytes = patterns.iter().map(|text| unicode_bytes(text)).fold(0, usize::saturating_add);
         // A search that is not anchored also has a reverse automaton.
-        patterns.iter().map(|text| unicode_bytes(text)).fold(0, usize::saturating_add).saturating_mul(2)
+        forward_bytes.saturating_mul(2)
     }
 }
 

@@ -21,17 +21,20 @@ pub struct BasicAuthentication {
 }
 
 impl BasicAuthentication {
-    /// The realm of its challenges on a rule. A browser keeps one password for each realm of a site (RFC 9110 §11.5), so the
-    /// default differs from Secret to Secret, without naming it.
+    /// The realm for `WWW-Authenticate` on a rule: the rule's own setting, or else a default.
+    ///
+    /// A browser keeps one password for each realm of a site (RFC 9110 §11.5). So the default differs from Secret to
+    /// Secret, by a short hash that does not reveal the Secret's name.
     #[must_use]
     pub fn challenge_realm(&self, extras: &RuleExtras) -> Arc<str> {
         if let Some(configured) = &extras.realm {
             return Arc::clone(configured);
         }
-        let digest =
-            aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, self.secret.to_string().as_bytes());
-        let number = digest.as_ref().first_chunk().copied().map_or(0, u16::from_be_bytes);
-        format!("Restricted {number:04x}").into()
+
+        let secret_name = self.secret.to_string();
+        let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, secret_name.as_bytes());
+        let short_hash = digest.as_ref().first_chunk().copied().map_or(0, u16::from_be_bytes);
+        format!("Restricted {short_hash:04x}").into()
     }
 }
 

@@ -28,9 +28,9 @@ pub struct BodyLimit {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BandwidthLimit {
-    /// For request bodies, in KiB per second; at least 1.
+    /// The limit for request bodies, in KiB per second; at least 1.
     pub request: Option<u64>,
-    /// For response bodies, in KiB per second; at least 1.
+    /// The limit for response bodies, in KiB per second; at least 1.
     pub response: Option<u64>,
     /// If set, delays are reported in response trailers whose names have this prefix, which may be empty.
     pub trailer_prefix: Option<Arc<str>>,

@@ -1,4 +1,8 @@
 //! The order in which filters run.
+//!
+//! As in Envoy, a request passes the filters one by one, and then the *router*, which sends it to a backend. Each kind
+//! of filter that precedes the router has a *rank* in the filter table, and the ranks give the default order.
+//! `EnvoyProxy.spec.filterOrder` changes that order by *moves*, each of which puts one filter beside another.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,13 +14,22 @@ use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
 static DEFAULT_ORDER: LazyLock<[Slot; SLOTS]> = LazyLock::new(|| {
-    let kinds =
-        FilterKind::VARIANTS.iter().copied().filter_map(|kind| Some((kind.rank()?, Slot::Kind(kind))));
-    let implied = IMPLIED_RANKS.map(|(rank, filter)| (rank, Slot::Implied(filter)));
-    let mut ranked: Vec<_> = kinds.chain(implied).collect();
-    ranked.sort_by_key(|(rank, _)| *rank);
+    let mut ranked_slots = Vec::with_capacity(SLOTS);
+    for &kind in FilterKind::VARIANTS {
+        if let Some(rank) = kind.rank() {
+            ranked_slots.push((rank, Slot::Kind(kind)));
+        }
+    }
+    for (rank, filter) in IMPLIED_RANKS {
+        ranked_slots.push((rank, Slot::Implied(filter)));
+    }
+    ranked_slots.sort_by_key(|(rank, _)| *rank);
+
+    // The initial value is only a placeholder: every element is overwritten.
     let mut order = [Slot::Implied(ImpliedFilter::HealthCheck); SLOTS];
-    order.iter_mut().zip(ranked).for_each(|(place, (_, slot))| *place = slot);
+    for (place, (_, slot)) in order.iter_mut().zip(ranked_slots) {
+        *place = slot;
+    }
     order
 });
 
@@ -33,9 +46,13 @@ const IMPLIED_RANKS: [(u16, ImpliedFilter); 7] = [
 
 /// The number of filters that have a rank.
 const SLOTS: usize = {
-    let (mut count, mut kinds) = (IMPLIED_RANKS.len(), FilterKind::VARIANTS);
+    let mut count = IMPLIED_RANKS.len();
+    // A constant cannot use iterators.
+    let mut kinds = FilterKind::VARIANTS;
     while let [kind, rest @ ..] = kinds {
-        count += kind.rank().is_some() as usize;
+        if kind.rank().is_some() {
+            count += 1;
+        }
         kinds = rest;
     }
     count
@@ -44,24 +61,25 @@ const SLOTS: usize = {
 /// A filter that `filterOrder` can name, but that is not a [`Filter`] of a rule: other settings imply it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ImpliedFilter {
-    /// Responds to a listener's health check path. Unless it is named, it precedes route matching.
+    /// Responds to a listener's health check path. Unless `filterOrder` names it, it precedes route matching.
     HealthCheck,
-    /// Applies a listener's late response headers. Unless it is named, it is the last to see a response.
+    /// Applies a listener's late response headers. Unless `filterOrder` names it, it is the last to see a response.
     HeaderMutation,
-    /// Looks up the client's location for authorization, and so never follows that.
+    /// Looks up the client's location for the authorization filter, and so never runs after that filter.
     GeoIp,
-    /// Translates gRPC-Web. Unless it is named, it follows the rule's filters.
+    /// Translates gRPC-Web. Unless `filterOrder` names it, it follows the rule's filters.
     GrpcWeb,
-    /// Counts gRPC calls. Unless it is named, it follows the rule's filters.
+    /// Counts gRPC calls. Unless `filterOrder` names it, it follows the rule's filters.
     GrpcStats,
-    /// Resolves the host for a dynamic resolver. Unless it is named, the router does that.
+    /// Resolves the host for a dynamic resolver. Unless `filterOrder` names it, the router resolves the host.
     DynamicForwardProxy,
-    /// Remembers which backends advertise HTTP/3. Other filters can be placed beside it, but it always runs next to the router.
+    /// Remembers which backends advertise HTTP/3. Other filters can be placed beside it, but it always runs next to
+    /// the router.
     AlternateProtocolsCache,
 }
 
 impl ImpliedFilter {
-    /// The name that `EnvoyProxy.filterOrder` uses for it.
+    /// The filter's name in `EnvoyProxy.filterOrder`.
     #[must_use]
     pub const fn envoy_name(self) -> &'static str {
         match self {
@@ -75,15 +93,16 @@ impl ImpliedFilter {
         }
     }
 
-    /// Whether one of these moves names it, as the filter to move or as its neighbour. It then runs among the filters
-    /// of each rule, at its [`position`](FilterOrder::implied_position).
+    /// Whether one of `moves` names this filter, as the one to move or as its new neighbour. The filter then runs among
+    /// the filters of each rule, at its [`position`](FilterOrder::implied_position).
     #[must_use]
     pub fn is_named_in(self, moves: &[FilterMove]) -> bool {
-        moves.iter().any(|entry| [&*entry.filter, entry.place.neighbour()].contains(&self.envoy_name()))
+        let name = self.envoy_name();
+        moves.iter().any(|entry| &*entry.filter == name || entry.place.neighbour() == name)
     }
 }
 
-/// An element of the order.
+/// A place in the filter order: that of all filters of one kind, or of an implied filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Slot {
     Kind(FilterKind),
@@ -127,7 +146,7 @@ impl Listener {
         }
     }
 
-    /// Whether its options enable a filter for all its requests.
+    /// Whether the listener's options enable an implied filter for all its requests.
     #[must_use]
     pub fn implies(&self, filter: ImpliedFilter) -> bool {
         match filter {
@@ -135,20 +154,21 @@ impl Listener {
             ImpliedFilter::HeaderMutation => !self.client.headers.late_response.is_empty(),
             ImpliedFilter::GrpcWeb => self.client.grpc_web,
             ImpliedFilter::GrpcStats => self.tuning.statistics.calls,
-            // Rules imply these.
+            // Only a rule's settings imply these filters.
             ImpliedFilter::GeoIp
             | ImpliedFilter::DynamicForwardProxy
             | ImpliedFilter::AlternateProtocolsCache => false,
         }
     }
 
-    /// Whether it [`implies`](Listener::implies) a filter that `filterOrder` puts among the filters of its rules.
+    /// Whether the listener [`implies`](Listener::implies) this filter, and `filterOrder` moves it from its usual place
+    /// to one among the filters of each rule.
     #[must_use]
     pub fn moves(&self, filter: ImpliedFilter) -> bool {
         filter.is_named_in(&self.tuning.filter_order) && self.implies(filter)
     }
 
-    /// The filters that it [`moves`](Listener::moves), in no particular order.
+    /// The implied filters that the listener [`moves`](Listener::moves), in no particular order.
     pub fn moved_filters(&self) -> impl Iterator<Item = ImpliedFilter> {
         use ImpliedFilter::{GrpcStats, GrpcWeb, HeaderMutation, HealthCheck};
         [HealthCheck, HeaderMutation, GrpcWeb, GrpcStats].into_iter().filter(|filter| self.moves(*filter))
@@ -157,7 +177,8 @@ impl Listener {
 
 /// The order of filter kinds: Envoy Gateway's default, as changed by `EnvoyProxy.filterOrder`.
 ///
-/// Header modifiers, rewrites, redirects and mirrors are the router's step. It cannot be moved, so it always follows authorization.
+/// Header modifiers, rewrites, redirects and mirrors are part of the router's step. That step cannot be moved, so it
+/// always follows authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FilterOrder([Slot; SLOTS]);
 
@@ -178,16 +199,25 @@ impl FilterOrder {
         order
     }
 
+    /// Moves one filter beside its new neighbour. Does nothing if either name is unknown.
     fn apply(&mut self, filter_move: &FilterMove) {
-        let anchor = filter_move.place.neighbour();
-        let index = |name: &str| self.0.iter().position(|slot| slot.envoy_name() == Some(name));
-        let (Some(from), Some(anchor)) = (index(&filter_move.filter), index(anchor)) else { return };
-        let after = usize::from(matches!(filter_move.place, FilterPlace::After(_)));
-        if from < anchor {
-            self.0.get_mut(from..anchor + after).unwrap_or_default().rotate_left(1);
-        } else if from > anchor {
-            self.0.get_mut(anchor + after..=from).unwrap_or_default().rotate_right(1);
+        let Some(from) = self.index_by_name(&filter_move.filter) else { return };
+        let Some(neighbour) = self.index_by_name(filter_move.place.neighbour()) else { return };
+
+        // The filter goes into the gap before this index. The slots in between shift by one to make room.
+        let gap = match filter_move.place {
+            FilterPlace::Before(_) => neighbour,
+            FilterPlace::After(_) => neighbour + 1,
+        };
+        if from < neighbour {
+            self.0.get_mut(from..gap).unwrap_or_default().rotate_left(1);
+        } else if from > neighbour {
+            self.0.get_mut(gap..=from).unwrap_or_default().rotate_right(1);
         }
+    }
+
+    fn index_by_name(&self, envoy_name: &str) -> Option<usize> {
+        self.0.iter().position(|slot| slot.envoy_name() == Some(envoy_name))
     }
 
     /// The kinds that run before the router's step, in order.
@@ -200,13 +230,14 @@ impl FilterOrder {
         self.0.iter().filter_map(kind).collect()
     }
 
-    /// The position of a kind in the chain. All kinds of the router's step share the last one.
+    /// The position of a kind in the chain. All kinds of the router's step share the last position.
     #[must_use]
     pub fn position(&self, kind: FilterKind) -> usize {
         self.index(Slot::Kind(kind))
     }
 
-    /// The position of a filter: that of its kind, except that a terminal module takes the router's place.
+    /// The position of a filter, which is that of its kind. The exception is a dynamic module that responds by itself,
+    /// which takes the router's place.
     #[must_use]
     pub fn filter_position(&self, filter: &Filter) -> usize {
         match filter {
@@ -220,11 +251,13 @@ impl FilterOrder {
     pub fn implied_position(&self, filter: ImpliedFilter) -> usize {
         let position = self.index(Slot::Implied(filter));
         match filter {
+            // Authorization reads the location, so the lookup cannot be moved behind it.
             ImpliedFilter::GeoIp => position.min(self.position(FilterKind::Authorization)),
             _ => position,
         }
     }
 
+    /// The index of a slot. A slot that is not in the order belongs to the router's step, which follows all others.
     fn index(&self, slot: Slot) -> usize {
         self.0.iter().position(|other| *other == slot).unwrap_or(self.0.len())
     }
@@ -244,7 +277,7 @@ impl FilterOrder {
 pub struct FilterMove {
     /// The filter, by Envoy's name for its kind.
     pub filter: Arc<str>,
-    /// Its new position.
+    /// The filter's new position.
     pub place: FilterPlace,
 }
 
@@ -252,14 +285,14 @@ pub struct FilterMove {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum FilterPlace {
-    /// Right before the first of this kind.
+    /// Right before the first filter of the kind with this name.
     Before(Arc<str>),
-    /// Right after the last of this kind.
+    /// Right after the last filter of the kind with this name.
     After(Arc<str>),
 }
 
 impl FilterPlace {
-    /// The filter that it is relative to.
+    /// The name of the filter that the position is relative to.
     fn neighbour(&self) -> &str {
         let (FilterPlace::Before(name) | FilterPlace::After(name)) = self;
         name

@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClientMode, Origin, Pattern, Template};
 
-/// Checks the certificate that [`HostTls::clients`](crate::HostTls::clients) asked for, and describes it in `ssl-client-` headers.
+/// Checks the client certificate that [`HostTls::clients`](crate::HostTls::clients) asked for in the handshake, and
+/// describes it to the backend in `ssl-client-` headers.
+///
 /// A request whose connection was not validated for its host gets 421.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -13,9 +15,9 @@ pub struct ClientCertificateCheck {
     pub secret: Origin,
     /// Which clients pass. The others get 400.
     pub mode: ClientMode,
-    /// Where those are redirected to instead.
+    /// The URL to which rejected clients are redirected, instead of getting 400.
     pub error_page: Option<Template>,
-    /// What the subject must match, in the form of RFC 4514. Others get 403.
+    /// What the certificate's subject must match, in the form of RFC 4514. Clients with another subject get 403.
     pub subject: Option<Pattern>,
     /// Whether the backend gets the certificate itself.
     pub passes_certificate: bool,

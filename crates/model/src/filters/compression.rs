@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::serial::is_default;
 use crate::{Filter, Rule, RuleExtras};
 
-/// The types that compress well and that Envoy's default lacks. Streams of events are not among them, nor are calendars
-/// and contacts, whose clients need a strong `ETag` to update them.
+/// The media types that compress well and that Envoy's default lacks.
+///
+/// Event streams are left out. So are calendars and contacts, whose clients need a strong `ETag` to update them.
 const FURTHER_MEDIA_TYPES: [&str; 13] = [
     "application/atom+xml",
     "application/geo+json",
@@ -33,8 +34,8 @@ const FURTHER_MEDIA_TYPES: [&str; 13] = [
 pub struct Compression {
     /// The codings on offer, in order of preference: among those with the highest q-value, the first is used.
     pub compressors: Vec<Compressor>,
-    /// The media types that are compressed, in place of [the default ones](Self::default_media_types). So are responses
-    /// without a Content-Type.
+    /// The media types that are compressed. If empty, [the default ones](Self::default_media_types) are. Responses
+    /// without a Content-Type are compressed either way.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub media_types: Vec<Arc<str>>,
 }
@@ -70,29 +71,38 @@ impl Compression {
         Compression::DEFAULT_MEDIA_TYPES.into_iter().chain(FURTHER_MEDIA_TYPES)
     }
 
-    /// These codings, all with one minimum length.
+    /// Compression that offers these codings, all with the same minimum length.
     #[must_use]
     pub fn new(codings: &[ContentCoding], min_length: u32) -> Compression {
-        codings.iter().map(|&coding| Compressor::new(coding, min_length)).collect::<Vec<_>>().into()
+        let compressors: Vec<_> = codings.iter().map(|&coding| Compressor::new(coding, min_length)).collect();
+        Compression::from(compressors)
     }
 }
 
 impl Rule {
-    /// Whether its [`Compression`], if it has any, leaves `Accept-Encoding` in the request, as nginx does. Clients may have
-    /// signed that header. Envoy Gateway removes it, and so do rules whose filters need an uncompressed response.
+    /// Whether the rule's [`Compression`], if it has any, leaves `Accept-Encoding` in the request to the backend.
+    ///
+    /// nginx leaves the header, which clients may have signed. Envoy Gateway removes it. It is always removed if a
+    /// filter may need an uncompressed response.
     #[must_use]
     pub fn keeps_accept_encoding(&self, extras: &RuleExtras) -> bool {
         let is_wanted = self.proxying().is_some() || extras.keeps_accept_encoding;
-        let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);
-        is_wanted && !self.filters.iter().chain(of_backends).any(may_read_response_body)
+        if !is_wanted {
+            return false;
+        }
+
+        let backend_filters = self.backends().iter().flat_map(|backend| &backend.filters);
+        !self.filters.iter().chain(backend_filters).any(may_read_response_body)
     }
 }
 
+/// Whether a filter may look into the response's body, so that the backend must not compress it.
 fn may_read_response_body(filter: &Filter) -> bool {
     match filter {
         Filter::Directives(directives) => directives.body.is_some(),
         Filter::ExtProc(processor) => {
-            processor.allow_mode_override || processor.response.iter().any(|response| response.body.is_some())
+            let sends_body = processor.response.as_ref().is_some_and(|response| response.body.is_some());
+            processor.allow_mode_override || sends_body
         }
         Filter::Lua(script) => script.source.contains("envoy_on_response"),
         Filter::Wasm(_) | Filter::DynamicModule(_) | Filter::EndpointPicker(_) => true,
@@ -101,7 +111,7 @@ fn may_read_response_body(filter: &Filter) -> bool {
 }
 
 impl From<Vec<Compressor>> for Compression {
-    /// For the default media types.
+    /// Compression of the default media types.
     fn from(compressors: Vec<Compressor>) -> Compression {
         Compression { compressors, media_types: Vec::new() }
     }
@@ -113,9 +123,9 @@ impl From<Vec<Compressor>> for Compression {
 pub struct Compressor {
     /// The algorithm.
     pub coding: ContentCoding,
-    /// If it is selected, responses with a smaller Content-Length, in bytes, are not compressed.
+    /// If this coding is selected, responses with a smaller Content-Length, in bytes, are not compressed.
     pub min_length: u32,
-    /// The settings of its encoder.
+    /// The settings of the coding's encoder.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: EncoderOptions,
 }
@@ -159,7 +169,7 @@ pub struct EncoderOptions {
 }
 
 impl EncoderOptions {
-    /// The highest level of Brotli and Zstandard. Their tables double with each further one.
+    /// The highest level allowed for Brotli and Zstandard. Their tables would double with each further level.
     pub const MAX_LEVEL: u8 = 6;
     /// Brotli's largest window: 1 MiB.
     pub const MAX_WINDOW_BITS: u8 = 20;
@@ -208,7 +218,7 @@ pub enum ContentCoding {
 }
 
 impl ContentCoding {
-    /// Its token in Accept-Encoding and Content-Encoding.
+    /// The coding's token in Accept-Encoding and Content-Encoding.
     #[must_use]
     pub const fn token(self) -> &'static str {
         match self {

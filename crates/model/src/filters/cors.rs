@@ -24,7 +24,7 @@ pub struct Cors {
     pub request_headers: ListOrWildcard<HeaderName>,
     /// The response headers that scripts may read.
     pub exposed_headers: ListOrWildcard<HeaderName>,
-    /// How long browsers may cache a preflight response, in seconds. `None` leaves that to them.
+    /// How long browsers may cache a preflight response, in seconds. With `None`, each browser uses its default.
     pub max_age: Option<u32>,
 }
 
@@ -34,7 +34,7 @@ pub struct Cors {
 pub enum ListOrWildcard<T> {
     /// Everything: `*`.
     All,
-    /// Only these. May be empty.
+    /// Only the listed items. The list may be empty.
     Only(Vec<T>),
 }
 
@@ -44,22 +44,26 @@ pub enum ListOrWildcard<T> {
 pub enum Origins {
     /// All origins: `*`.
     Any,
-    /// Those that match one of these patterns.
+    /// The origins that match one of these patterns.
     Matching(Vec<OriginPattern>),
-    /// Those that match one of a SecurityPolicy's globs. Responses name the request's origin, even for the glob `*`.
+    /// The origins that match one of a SecurityPolicy's globs. Responses name the request's origin, even for the
+    /// glob `*`.
     Globs(Vec<OriginGlob>),
-    /// The same for the globs of an Ingress, which match as in [`OriginGlob::matches_label`].
+    /// The origins that match one of an Ingress's globs, by [`OriginGlob::matches_label`]. Responses name the
+    /// request's origin.
     LabelGlobs(Vec<OriginGlob>),
-    /// Those that match one of a SecurityPolicy's globs or regular expressions. None has a comma.
+    /// The origins that match one of a SecurityPolicy's globs or regular expressions. No regular expression admits an
+    /// origin with a comma.
     GlobsAndRegexes {
-        /// As in [`Origins::Globs`].
+        /// The globs, which match as in [`Origins::Globs`].
         globs: Vec<OriginGlob>,
-        /// Each matches the whole origin. Never empty.
+        /// The regular expressions, which must match the whole origin. Never empty.
         regexes: Vec<Pattern>,
     },
 }
 
-/// An origin as a SecurityPolicy writes it. It is compared as text, in which one `*` stands for anything without a comma.
+/// An origin as a SecurityPolicy writes it. It is compared as text, in which one `*` stands for anything without a
+/// comma.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct OriginGlob(Arc<str>);
 
@@ -70,39 +74,43 @@ impl OriginGlob {
         OriginGlob(text.into())
     }
 
-    /// Its text.
+    /// The glob as written.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Whether it matches an origin. Commas are excluded because they join repeated headers.
+    /// Whether the glob matches an origin. The wildcard matches no comma, because commas join repeated headers.
     #[must_use]
     pub fn matches(&self, origin: &[u8]) -> bool {
         let Some((prefix, suffix)) = self.0.split_once('*') else { return origin == self.0.as_bytes() };
-        let middle =
-            origin.strip_prefix(prefix.as_bytes()).and_then(|rest| rest.strip_suffix(suffix.as_bytes()));
-        middle.is_some_and(|middle| !middle.contains(&b','))
+        let Some(rest) = origin.strip_prefix(prefix.as_bytes()) else { return false };
+        let Some(wildcard_part) = rest.strip_suffix(suffix.as_bytes()) else { return false };
+        !wildcard_part.contains(&b',')
     }
 
-    /// Whether it matches an origin in any case, if the wildcard stands for one DNS label.
+    /// Whether the glob matches an origin by the rules of an Ingress: case is ignored, and the wildcard stands for
+    /// exactly one DNS label.
     #[must_use]
     pub fn matches_label(&self, origin: &[u8]) -> bool {
         let Some((prefix, suffix)) = self.0.split_once('*') else {
             return origin.eq_ignore_ascii_case(self.0.as_bytes());
         };
+
         let Some((start, rest)) = origin.split_at_checked(prefix.len()) else { return false };
         let Some((label, end)) = rest.split_at_checked(rest.len().saturating_sub(suffix.len())) else {
             return false;
         };
+
+        let is_label =
+            !label.is_empty() && label.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-');
         start.eq_ignore_ascii_case(prefix.as_bytes())
             && end.eq_ignore_ascii_case(suffix.as_bytes())
-            && !label.is_empty()
-            && label.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-')
+            && is_label
     }
 }
 
-/// A scheme, host and port of origins; the host may begin with a wildcard.
+/// An allowed origin of a route's CORS filter: a scheme, a host and a port. The host may begin with a wildcard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OriginPattern {
     /// `http` or `https`.
@@ -111,16 +119,19 @@ pub struct OriginPattern {
     port: u16,
 }
 
+/// The host of an `OriginPattern`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum OriginHost {
+    /// `*`, which matches every host.
     Any,
-    /// In lower case, with its leading dot. The wildcard matches one or more labels.
+    /// What follows the `*` of a host such as `*.example.com`, in lower case. The wildcard matches one or more labels.
     Suffix(Arc<str>),
+    /// A host without a wildcard, in lower case.
     Exact(Arc<str>),
 }
 
 impl Origins {
-    /// The regular expressions among them.
+    /// The regular expressions among the allowed origins.
     #[must_use]
     pub fn regexes(&self) -> &[Pattern] {
         match self {
@@ -139,12 +150,16 @@ impl Cors {
             Origins::Globs(globs) => globs.iter().any(|glob| glob.matches(origin)),
             Origins::LabelGlobs(globs) => globs.iter().any(|glob| glob.matches_label(origin)),
             Origins::GlobsAndRegexes { globs, regexes } => {
-                globs.iter().any(|glob| glob.matches(origin))
-                    || (!origin.contains(&b',') && regexes.iter().any(|regex| regex.matches(origin)))
+                if globs.iter().any(|glob| glob.matches(origin)) {
+                    return true;
+                }
+                // A comma joins repeated headers, which a regular expression could take for one origin.
+                !origin.contains(&b',') && regexes.iter().any(|regex| regex.matches(origin))
             }
             Origins::Matching(patterns) => {
-                let parts = std::str::from_utf8(origin).ok().and_then(split_origin);
-                parts.is_some_and(|parts| patterns.iter().any(|pattern| pattern.matches(parts)))
+                let Ok(text) = std::str::from_utf8(origin) else { return false };
+                let Some(parts) = OriginParts::parse(text) else { return false };
+                patterns.iter().any(|pattern| pattern.matches(parts))
             }
         }
     }
@@ -155,7 +170,7 @@ impl OriginPattern {
     #[must_use]
     pub fn new(text: &str) -> Option<OriginPattern> {
         let lower = text.to_ascii_lowercase();
-        let (scheme, host, port) = split_origin(&lower)?;
+        let OriginParts { scheme, host, port } = OriginParts::parse(&lower)?;
         let host = match host.strip_prefix('*') {
             Some("") => OriginHost::Any,
             Some(suffix) if suffix.starts_with('.') => OriginHost::Suffix(suffix.into()),
@@ -165,24 +180,34 @@ impl OriginPattern {
         Some(OriginPattern { scheme: scheme.into(), host, port })
     }
 
-    fn matches(&self, (scheme, host, port): (&str, &str, u16)) -> bool {
-        let suffix_start = |suffix: &str| host.len().checked_sub(suffix.len()).filter(|start| *start > 0);
-        self.port == port
-            && self.scheme.eq_ignore_ascii_case(scheme)
-            && match &self.host {
-                OriginHost::Any => true,
-                OriginHost::Exact(name) => name.eq_ignore_ascii_case(host),
-                OriginHost::Suffix(suffix) => suffix_start(suffix)
-                    .and_then(|start| host.get(start..))
-                    .is_some_and(|end| end.eq_ignore_ascii_case(suffix)),
+    fn matches(&self, origin: OriginParts<'_>) -> bool {
+        self.port == origin.port
+            && self.scheme.eq_ignore_ascii_case(origin.scheme)
+            && self.host.matches(origin.host)
+    }
+}
+
+impl OriginHost {
+    fn matches(&self, host: &str) -> bool {
+        match self {
+            OriginHost::Any => true,
+            OriginHost::Exact(name) => name.eq_ignore_ascii_case(host),
+            OriginHost::Suffix(suffix) => {
+                // The wildcard must stand for something.
+                if host.len() <= suffix.len() {
+                    return false;
+                }
+                let host_end = host.get(host.len() - suffix.len()..);
+                host_end.is_some_and(|end| end.eq_ignore_ascii_case(suffix))
             }
+        }
     }
 }
 
 impl fmt::Display for OriginPattern {
-    /// In lower case, and always with its port.
+    /// Writes the pattern in lower case, and always with its port.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (scheme, port) = (&self.scheme, self.port);
+        let OriginPattern { scheme, port, .. } = self;
         match &self.host {
             OriginHost::Any => write!(f, "{scheme}://*:{port}"),
             OriginHost::Suffix(suffix) => write!(f, "{scheme}://*{suffix}:{port}"),
@@ -191,20 +216,34 @@ impl fmt::Display for OriginPattern {
     }
 }
 
-/// Scheme, host and port of an origin. The port defaults to the scheme's.
-fn split_origin(origin: &str) -> Option<(&str, &str, u16)> {
-    let (scheme, rest) = origin.split_once("://")?;
-    let well_known = match scheme {
-        scheme if scheme.eq_ignore_ascii_case("http") => 80,
-        scheme if scheme.eq_ignore_ascii_case("https") => 443,
-        _ => return None,
-    };
-    let (host, port) = match rest.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => (host, port.parse().ok()?),
-        _ => (rest, well_known),
-    };
-    let is_valid_host = !host.is_empty() && !host.contains(['/', '@', '?', '#']);
-    is_valid_host.then_some((scheme, host, port))
+/// The scheme, host and port of an origin.
+#[derive(Clone, Copy)]
+struct OriginParts<'o> {
+    scheme: &'o str,
+    host: &'o str,
+    port: u16,
+}
+
+impl<'o> OriginParts<'o> {
+    /// Splits `scheme://host[:port]`. The port defaults to the scheme's. `None` if the text is no HTTP or HTTPS origin.
+    fn parse(origin: &'o str) -> Option<OriginParts<'o>> {
+        let (scheme, authority) = origin.split_once("://")?;
+        let default_port = match scheme {
+            scheme if scheme.eq_ignore_ascii_case("http") => 80,
+            scheme if scheme.eq_ignore_ascii_case("https") => 443,
+            _ => return None,
+        };
+
+        let (host, port) = match authority.rsplit_once(':') {
+            // If a bracket follows the last colon, that colon is inside an IPv6 address.
+            Some((host, port)) if !port.ends_with(']') => (host, port.parse().ok()?),
+            _ => (authority, default_port),
+        };
+        if host.is_empty() || host.contains(['/', '@', '?', '#']) {
+            return None;
+        }
+        Some(OriginParts { scheme, host, port })
+    }
 }
 
 #[cfg(test)]

@@ -16,11 +16,11 @@ use crate::{HeaderName, HeaderValue, Origin};
 pub struct CredentialInjection {
     /// The Secret that holds the credential.
     pub secret: Origin,
-    /// The header that carries it.
+    /// The header that carries the credential.
     pub header: HeaderName,
     /// The header's value.
     pub credential: Credential,
-    /// Whether it replaces a header that the client sent.
+    /// Whether the credential replaces a header of that name that the client sent.
     pub overwrite: bool,
 }
 
@@ -50,6 +50,7 @@ impl fmt::Debug for Credential {
 
 impl Serialize for Credential {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        // The binary encoding goes to proxies, which need the value.
         if to.is_human_readable() { to.serialize_str(REDACTED) } else { self.0.serialize(to) }
     }
 }
@@ -82,6 +83,7 @@ impl fmt::Debug for SecretText {
 
 impl Serialize for SecretText {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        // The binary encoding goes to proxies, which need the text.
         let text = if to.is_human_readable() { REDACTED } else { self.expose() };
         to.serialize_str(text)
     }

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{OriginGlob, SamplingFraction};
 
-/// Rejects POST, PUT, DELETE and PATCH requests unless their Origin, or else their Referer, has the request's own host and port.
+/// Rejects POST, PUT, DELETE and PATCH requests from other sites: their Origin, or else their Referer, must have the
+/// request's own host and port.
 ///
 /// Source: `SecurityPolicy.spec.csrf`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -17,7 +18,7 @@ pub struct CsrfProtection {
 }
 
 impl CsrfProtection {
-    /// Whether it may reject a request.
+    /// Whether the filter may reject a request: not all requests pass in shadow mode.
     #[must_use]
     pub fn is_enforced(&self) -> bool {
         self.shadow_share.percent() < 100.0

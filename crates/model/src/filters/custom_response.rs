@@ -38,7 +38,7 @@ pub enum ResponseBody {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ResponseOverride {
-    /// The first that matches applies.
+    /// The rules. The first one that matches a response applies.
     pub rules: Vec<OverrideRule>,
 }
 
@@ -75,16 +75,18 @@ pub enum ResponseSource {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum OverrideAction {
-    /// This response.
+    /// A response that the configuration defines.
     Respond(CustomResponse),
     /// The response to this redirect, which Envoy Gateway follows inside the proxy.
     Redirect(Redirect),
 }
 
 impl OverrideAction {
-    /// The status of a redirect that names none. It is useless without `Location`, so the replaced response's is kept.
+    /// The status of a redirect that configures none. A 302 is useless without `Location`, so if the target's response
+    /// lacks that header, the replaced response's status is kept.
     pub const DEFAULT_REDIRECT_STATUS: u16 = 302;
 
-    /// The request headers that a redirect's target does not get. They would have it send a part of its page, or nothing.
+    /// The request headers that a redirect's target does not get. With them, it might send only a part of its page, or
+    /// nothing.
     pub const CONDITIONAL_HEADERS: [&str; 3] = ["if-modified-since", "if-none-match", "range"];
 }

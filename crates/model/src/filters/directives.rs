@@ -1,4 +1,5 @@
-//! What depends on the request in nginx's snippets: the directives of its rewrite module, and changes of the response.
+//! The nginx directives in an Ingress's snippets that must run for each request: those of nginx's rewrite module, and
+//! changes to the response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,31 +8,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, HeaderName, ProxyHeaders, Substitution, Template};
 
-/// The directives of a rule. A changed path is matched again, unless it was changed with `break` in `location`.
+/// The nginx directives of a rule. If they change the path, the request is matched against the rules again, unless a
+/// `location` directive changed it with the flag `break`.
 ///
 /// Source: the documentation of `ngx_http_rewrite_module`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Directives {
-    /// Those of the host. They run first, and once for a request.
+    /// The directives of the host, as in nginx's `server` block. They run first, and once for a request.
     pub server: Vec<Directive>,
-    /// Those of the path.
+    /// The directives of the path, as in nginx's `location` block.
     pub location: Vec<Directive>,
     /// The texts to replace in the response's body.
     pub body: Option<BodyRewrite>,
 }
 
-/// Replaces texts in a response's body while it streams, unless it is compressed.
+/// Replaces texts in a response's body while it streams. A compressed body is left alone.
 ///
 /// Source: the documentation of `ngx_http_sub_module`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BodyRewrite {
-    /// Each text, which is not empty and whose ASCII case does not count, with its replacement.
+    /// Each text to find, with its replacement. The text is never empty, and ASCII case is ignored.
     pub replacements: Vec<(Arc<str>, Template)>,
-    /// Whether only the first occurrence of each is replaced.
+    /// Whether only the first occurrence of each text is replaced.
     pub once: bool,
-    /// The media types of the bodies. `*` stands for all.
+    /// The media types of the bodies to rewrite. `*` stands for all.
     pub media_types: Vec<Arc<str>>,
 }
 
@@ -45,7 +47,7 @@ pub enum Directive {
         value: Template,
         /// The test.
         test: ValueTest,
-        /// Whether it must fail instead.
+        /// Whether the block runs if the test fails instead.
         invert: bool,
         /// The directives.
         block: Vec<Directive>,
@@ -58,24 +60,25 @@ pub enum Directive {
     Rewrite {
         /// What the normalized path must match.
         pattern: Substitution,
-        /// The new path, or a URL. The query is appended to it, unless it ends in `?`.
+        /// The new path, or a URL. The request's query is appended, unless the target ends in `?`.
         target: Template,
-        /// What follows.
+        /// What happens after the rewrite.
         flag: RewriteFlag,
     },
     /// Responds with a status. The text is the Location of a redirect, and otherwise the body.
     Return(u16, Template),
-    /// Changes the response if its block is entered, wherever it stands in that.
+    /// Changes the response. It applies if its block is entered, wherever in the block it stands.
     Response(ResponseEdit),
-    /// Sets a variable from the client's record in a MaxMind database, before any other directive runs. It stands in no `If`.
+    /// Sets a variable from the client's record in a MaxMind database, before any other directive runs. It is never
+    /// inside an `If`.
     GeoIp(GeoIpVariable),
 }
 
-/// The variable of a [`Directive::GeoIp`]. It is empty if the client has no record, or that lacks the field.
+/// The variable of a [`Directive::GeoIp`]. It is empty if the client has no record, or the record lacks the field.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GeoIpVariable {
-    /// Its name.
+    /// The variable's name.
     pub name: Arc<str>,
     /// The path of the database on the proxy's file system.
     pub database: Arc<str>,
@@ -87,25 +90,25 @@ pub struct GeoIpVariable {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ValueTest {
-    /// It is neither empty nor `0`.
+    /// The value is neither empty nor `0`.
     IsTrue,
-    /// It equals this.
+    /// The value equals this text.
     Equals(Template),
-    /// It contains a match.
+    /// The value contains a match of this regular expression.
     Matches(Substitution),
 }
 
-/// What follows a [`Directive::Rewrite`].
+/// What happens after a [`Directive::Rewrite`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RewriteFlag {
-    /// The next directive.
+    /// The next directive runs.
     Continue,
-    /// Route matching.
+    /// The request is matched against the rules again.
     Last,
-    /// The rule's action.
+    /// The rule's action is taken.
     Break,
-    /// A redirect with this status.
+    /// The client is redirected with this status.
     Redirect(u16),
 }
 
@@ -131,9 +134,9 @@ pub enum ResponseEdit {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ValuePattern {
-    /// This start.
+    /// This text at the start of the value.
     Text(Template),
-    /// All of it, if it contains a match. The replacement may have the groups.
+    /// The whole value, if it contains a match. The replacement may refer to the match's groups.
     Matching(Substitution),
 }
 
@@ -141,7 +144,7 @@ pub enum ValuePattern {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ErrorPages {
-    /// The first with the status applies.
+    /// Each page with the statuses that it replaces. The first page that lists the status applies.
     pub pages: Vec<(Vec<u16>, ErrorPage)>,
     /// Whether a backend's responses are replaced too, and not only the proxy's.
     pub intercepts: bool,
@@ -151,7 +154,8 @@ pub struct ErrorPages {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ErrorPage {
-    /// A service's response to `GET /` with these headers and `X-Code`. If it gives none, the original stays.
+    /// A service's response to `GET /` with these headers and `X-Code`. If the service does not respond, the original
+    /// response stays.
     Service(ClusterKey, ProxyHeaders),
     /// What these directives return.
     Directives(Vec<Directive>),
@@ -161,14 +165,16 @@ impl Directive {
     /// The statuses for which the text of a [`Directive::Return`] is a URL.
     pub const REDIRECT_STATUSES: [u16; 5] = [301, 302, 303, 307, 308];
 
-    /// Whether it only changes the response, without a regular expression and with [basic](Template::is_basic) templates.
+    /// Whether the directive only changes the response, without a regular expression and with
+    /// [basic](Template::is_basic) templates.
     #[must_use]
     pub fn is_basic_edit(&self) -> bool {
         use ResponseEdit::{Add, CookieAttributes, CookieDomain, CookiePath, Location, Set};
         match self {
             Directive::Response(Set(_, value) | Add(_, value)) => value.is_basic(),
             Directive::Response(Location(from, to) | CookiePath(from, to) | CookieDomain(from, to)) => {
-                matches!(from, ValuePattern::Text(from) if from.is_basic()) && to.is_basic()
+                let ValuePattern::Text(prefix) = from else { return false };
+                prefix.is_basic() && to.is_basic()
             }
             Directive::Response(CookieAttributes(..)) => true,
             Directive::If { .. }
@@ -180,6 +186,7 @@ impl Directive {
         }
     }
 
+    /// Whether the directive may stop or divert a request, or replace one of its headers.
     fn may_protect(&self) -> bool {
         match self {
             Directive::If { block, .. } => block.iter().any(Directive::may_protect),
@@ -190,7 +197,8 @@ impl Directive {
 }
 
 impl Directives {
-    /// Whether they may keep a request from the path that it asks for, or a client's header from the backend.
+    /// Whether the directives may act as access control: they may keep a request from the path that it asks for, or a
+    /// client's header from the backend.
     #[must_use]
     pub fn may_protect(&self) -> bool {
         self.server.iter().chain(&self.location).any(Directive::may_protect)
@@ -206,10 +214,10 @@ impl ErrorPage {
 }
 
 impl ErrorPages {
-    /// The headers of the replaced response that a client needs to try again.
+    /// The headers that are kept from the replaced response, because a client needs them to try again.
     pub const KEPT_HEADERS: [&str; 4] =
         ["www-authenticate", "retry-after", "set-cookie", "strict-transport-security"];
-    /// The largest page of a service, in bytes. A larger one is sent empty.
+    /// The largest page that a service may send, in bytes. In place of a larger page, the client gets an empty body.
     pub const MAX_PAGE_BYTES: usize = 256 << 10;
     /// How long a service may take before the original response is sent.
     pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -220,7 +228,7 @@ impl ErrorPages {
         self.pages.iter().find(|(statuses, _)| statuses.contains(&status)).map(|(_, page)| page)
     }
 
-    /// The services of its pages.
+    /// The clusters of the services that supply pages.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         self.pages.iter().filter_map(|(_, page)| match page {
             ErrorPage::Service(cluster, _) => Some(cluster),

@@ -18,7 +18,7 @@ pub struct DynamicModuleFilter {
     pub library: SharedLibrary,
     /// Whether the library stays loaded after its last use.
     pub do_not_close: bool,
-    /// Whether its symbols are visible to other libraries (`RTLD_GLOBAL`).
+    /// Whether the library's symbols are visible to other libraries (`RTLD_GLOBAL`).
     pub load_globally: bool,
     /// Which of the module's filters to run. May be empty.
     pub filter_name: Arc<str>,
@@ -32,7 +32,7 @@ pub struct DynamicModuleFilter {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum SharedLibrary {
-    /// From this absolute path in its own file system.
+    /// From this absolute path in Envoy's own file system.
     File(Arc<str>),
     /// From the controller, which has downloaded it.
     Downloaded(ModuleCode),

@@ -9,8 +9,8 @@ use crate::{BodySendMode, ClusterKey, ExternalProcessor, Origin, ProcessingOptio
 
 /// An external processor that names the endpoints for each request to a pool.
 ///
-/// It is only ever the last filter of a backend, so it follows the weighted choice and all of the rule's protections. That
-/// backend's cluster [`is_picked`](crate::TrafficPolicy::is_picked).
+/// The picker is only ever the last filter of a backend, so it runs after the weighted choice of backend and after all
+/// of the rule's protections. That backend's cluster has [`is_picked`](crate::TrafficPolicy::is_picked) set.
 ///
 /// Source: `InferencePool.spec.endpointPickerRef`, and the Inference Extension's Endpoint Picker Protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -18,9 +18,9 @@ use crate::{BodySendMode, ClusterKey, ExternalProcessor, Origin, ProcessingOptio
 pub struct EndpointPicker {
     /// The picker's Service.
     pub origin: Origin,
-    /// Its cluster, which speaks HTTP/2.
+    /// The picker's cluster, which speaks HTTP/2.
     pub cluster: ClusterKey,
-    /// The `:authority` of its calls.
+    /// The `:authority` of calls to the picker.
     pub authority: Arc<str>,
     /// Whether a request goes to any endpoint of the pool when the picker fails.
     pub fail_open: bool,
@@ -33,12 +33,12 @@ impl EndpointPicker {
     pub const DESTINATION: &str = "x-gateway-destination-endpoint";
     /// The metadata key that tells the picker which endpoint has responded.
     pub const SERVED: &str = "x-gateway-destination-endpoint-served";
-    /// The most entries of the picker's list that count.
+    /// The most entries of the picker's list that are used.
     pub const MAX_DESTINATIONS: usize = 8;
     /// The status of a request whose picker fails, or lists no usable endpoint.
     pub const STATUS_ON_ERROR: u16 = 503;
 
-    /// The processor that the protocol calls for: it is sent everything, in full duplex.
+    /// The picker as an external processor. The protocol requires that it is sent everything, in full duplex.
     #[must_use]
     pub fn processor(&self) -> ExternalProcessor {
         let everything =

@@ -14,30 +14,30 @@ use crate::{ClusterKey, Origin};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExternalProcessor {
-    /// The object that the first reference names.
+    /// The object that the processor's first backend reference names.
     pub origin: Origin,
     /// The service.
     pub cluster: ClusterKey,
-    /// The `:authority` of its calls.
+    /// The `:authority` of calls to the service.
     pub authority: Arc<str>,
-    /// What it is sent of the request. `None` is nothing.
+    /// Which parts of the request the service is sent. With `None`, it is sent nothing of the request.
     pub request: Option<ProcessingOptions>,
-    /// What it is sent of the response. `None` is nothing.
+    /// Which parts of the response the service is sent. With `None`, it is sent nothing of the response.
     pub response: Option<ProcessingOptions>,
-    /// Whether its response to headers may change what it is sent for the rest of that request.
+    /// Whether the service's response to headers may change what it is sent for the rest of that request.
     pub allow_mode_override: bool,
-    /// The time allowed for its response to each message.
+    /// The time allowed for the service's response to each message.
     #[serde(with = "crate::serial::time")]
     pub message_timeout: Duration,
-    /// Whether a request continues without it when it fails.
+    /// Whether a request continues unprocessed when the service fails.
     pub fail_open: bool,
-    /// Otherwise, the status when it fails. A timeout gives 504.
+    /// The status of a request when the service fails, unless `fail_open` is set. A timeout gives 504.
     pub status_on_error: u16,
-    /// Whether it only observes: its responses are neither awaited nor applied.
+    /// Whether the service only observes: its responses are neither awaited nor applied.
     pub shadow_mode: bool,
-    /// The namespaces of dynamic metadata that it is sent.
+    /// The namespaces of dynamic metadata that the service is sent.
     pub accessible_namespaces: Vec<Arc<str>>,
-    /// The namespaces of dynamic metadata that it may write.
+    /// The namespaces of dynamic metadata that the service may write.
     pub writable_namespaces: Vec<Arc<str>>,
 }
 
@@ -45,7 +45,7 @@ pub struct ExternalProcessor {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProcessingOptions {
-    /// How the body is sent. `None` if it is not.
+    /// How the body is sent. `None` if the body is not sent.
     pub body: Option<BodySendMode>,
     /// The names of Envoy's attributes, such as `source.address`, that are sent with the first message.
     pub attributes: Vec<Arc<str>>,
@@ -66,7 +66,7 @@ pub enum BodySendMode {
 }
 
 impl ExternalProcessor {
-    /// The clusters that it sends requests to.
+    /// The clusters that the filter sends requests to.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         std::iter::once(&self.cluster)
     }

@@ -15,13 +15,13 @@ use crate::{ClusterKey, HeaderName, Origin, Retry, SecretText};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExternalAuth {
-    /// The object that the reference names.
+    /// The object that the filter's backend reference names.
     pub origin: Origin,
-    /// The port that the reference names.
+    /// The port that the backend reference names.
     pub port: Option<u16>,
     /// The authorization service.
     pub cluster: ClusterKey,
-    /// Its protocol.
+    /// The service's protocol.
     pub protocol: AuthProtocol,
     /// The request headers sent to the service. Over HTTP, Host, Content-Length and Authorization are always added;
     /// over gRPC, an empty list means all.
@@ -29,13 +29,13 @@ pub struct ExternalAuth {
     /// The largest body sent to the service, in bytes; requests with a larger one are rejected. With 0, no body is
     /// sent and any size passes.
     pub body_limit: u32,
-    /// Further settings, if it comes from a SecurityPolicy.
+    /// Further settings, which the filter has only if it comes from a SecurityPolicy.
     #[serde(default)]
     pub options: Option<Arc<ExtAuthOptions>>,
 }
 
 impl ExternalAuth {
-    /// Whether its checks have `X-Forwarded-Uri`, as services for Traefik and Caddy expect.
+    /// Whether check requests have `X-Forwarded-Uri`, which services written for Traefik and Caddy expect.
     #[must_use]
     pub fn gets_forwarded_uri(&self) -> bool {
         self.request_headers.iter().any(|name| name.as_str() == "x-forwarded-uri")
@@ -50,8 +50,10 @@ impl ExternalAuth {
         }
     }
 
-    /// Whether the request loses the headers whose names are in an HTTP service's response. That holds for an ExternalAuth
-    /// filter that lists none. Before Gateway API v1.7.1 such a filter copied all, so backends may still trust them.
+    /// Whether each header in an HTTP service's response removes the client's header of that name from the request.
+    ///
+    /// That is so for a route's ExternalAuth filter that lists no response headers. Before Gateway API v1.7.1, such a
+    /// filter copied all response headers to the request. Backends may still trust them, so clients must not set them.
     #[must_use]
     pub fn removes_returned_headers(&self) -> bool {
         let is_http = matches!(self.protocol, AuthProtocol::Http { .. });
@@ -65,24 +67,29 @@ impl ExternalAuth {
     }
 }
 
-/// The wire form of a protocol that [removes the returned headers](ExternalAuth::removes_returned_headers). Proxies up to
-/// 0.2.0 read `http` with an empty list as "copy all". They cannot decode this name, and so fail closed.
+/// The wire form of a protocol that [removes the returned headers](ExternalAuth::removes_returned_headers).
+///
+/// Proxies up to 0.2.0 would read `http` with an empty list as "copy all headers". They cannot decode this variant's
+/// name, and so fail closed.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 enum WireProtocol<'a> {
     HttpCopyingNone { path_prefix: &'a str, response_headers: &'a [HeaderName] },
 }
 
+/// Serializes the fields as a derived implementation would, except that proxies may be sent a `WireProtocol`.
 impl Serialize for ExternalAuth {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let ExternalAuth { origin, port, cluster, protocol, request_headers, body_limit, options } = self;
-        let has_wire_form = self.removes_returned_headers() && !to.is_human_readable();
-        let mut fields = to.serialize_struct("ExternalAuth", 6 + usize::from(options.is_some()))?;
+        let needs_wire_form = self.removes_returned_headers() && !to.is_human_readable();
+        let field_count = if options.is_some() { 7 } else { 6 };
+
+        let mut fields = to.serialize_struct("ExternalAuth", field_count)?;
         fields.serialize_field("origin", origin)?;
         fields.serialize_field("port", port)?;
         fields.serialize_field("cluster", cluster)?;
         match protocol {
-            AuthProtocol::Http { path_prefix, response_headers } if has_wire_form => {
+            AuthProtocol::Http { path_prefix, response_headers } if needs_wire_form => {
                 let protocol = WireProtocol::HttpCopyingNone { path_prefix, response_headers };
                 fields.serialize_field("protocol", &protocol)?;
             }
@@ -106,8 +113,8 @@ pub struct ExtAuthOptions {
     /// The time allowed for the check, including retries. Never zero.
     #[serde(with = "crate::serial::time")]
     pub timeout: Duration,
-    /// Whether a request passes if the check fails: the service is unreachable or late, responds with 5xx over HTTP, or fails the
-    /// gRPC call.
+    /// Whether a request passes if the check fails. A check fails if the service is unreachable or late, responds with
+    /// 5xx over HTTP, or fails the gRPC call.
     pub fail_open: bool,
     /// The status of a request whose check fails, unless `fail_open` is set.
     pub status_on_error: u16,
@@ -134,7 +141,7 @@ pub struct ExtAuthOptions {
 pub enum ContextValue {
     /// From the policy or a ConfigMap.
     Text(Arc<str>),
-    /// From a Secret. Its name and key tell values apart where they are redacted.
+    /// From a Secret. The Secret's name and the key tell values apart in output that redacts them.
     Secret {
         /// The Secret.
         secret: Origin,
@@ -167,7 +174,7 @@ pub struct RouteMetadata {
 }
 
 impl RouteMetadata {
-    /// Its namespace in Envoy's metadata.
+    /// The namespace of these fields in Envoy's metadata.
     pub const NAMESPACE: &str = "envoy-gateway";
 }
 
@@ -178,7 +185,8 @@ pub enum AuthProtocol {
     /// The check request resembles the client's. Status 200 allows the request.
     #[serde(alias = "httpCopyingNone")]
     Http {
-        /// Prepended to the request's path as it is, so `/check/` gives `/check//page`. It may be empty.
+        /// The prefix of the check request's path. It is prepended as it is, so `/check/` gives `/check//page`. It may
+        /// be empty.
         path_prefix: Arc<str>,
         /// The headers of the service's response that are copied to the request. For an empty list, see
         /// [`ExternalAuth::removes_returned_headers`].

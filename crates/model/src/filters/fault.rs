@@ -22,7 +22,7 @@ pub struct FaultInjection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultDelay {
-    /// Its length.
+    /// The length of the delay.
     #[serde(with = "crate::serial::time")]
     pub duration: Duration,
     /// The fraction of requests that are delayed.
@@ -33,7 +33,7 @@ pub struct FaultDelay {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultAbort {
-    /// Its status.
+    /// The reply's status.
     pub status: AbortStatus,
     /// The fraction of requests that are aborted.
     pub share: SamplingFraction,

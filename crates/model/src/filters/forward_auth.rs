@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, HeaderName, ProxyHeaders, Template};
 
-/// Sends the client's headers to a URL. Any 2xx allows the request, 401 and 403 deny it, and all else gives 500.
+/// Authorizes each request by sending the client's headers to a URL, in a *check request*. Any 2xx allows the request,
+/// 401 and 403 deny it, and all else gives 500.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ForwardAuth {
@@ -15,18 +16,18 @@ pub struct ForwardAuth {
     pub cluster: ClusterKey,
     /// The Host of the check request.
     pub authority: Arc<str>,
-    /// Its method.
+    /// The method of the check request.
     pub method: Arc<str>,
-    /// Its path and query.
+    /// The path and query of the check request.
     pub target: Template,
-    /// Its headers, in place of the client's with these names.
+    /// The headers that are set on the check request, in place of the client's headers with these names.
     pub headers: ProxyHeaders,
-    /// The headers of the service's response that the backend gets. The client's own are removed.
+    /// The headers of the service's response that the backend gets. The client's headers with these names are removed.
     pub response_headers: Vec<HeaderName>,
-    /// The variables that are set to headers of the service's response.
+    /// The nginx variables that are set from the service's response, each with the header that supplies its value.
     #[serde(default)]
     pub variables: Vec<(Arc<str>, HeaderName)>,
-    /// Where a 401 redirects the client to.
+    /// The URL to which the client is redirected if the service responds with 401.
     pub sign_in: Option<Template>,
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// Converts the JSON requests that a method's `google.api.http` option describes to gRPC calls, and their responses back.
-/// The request keeps its rule, although its path changes.
+/// Converts JSON requests to gRPC calls, as each method's `google.api.http` option describes, and converts the
+/// responses back. A request keeps its rule, although its path changes.
 ///
 /// Source: `HTTPRouteFilter.spec.grpcJSONTranscoder`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -32,7 +32,7 @@ impl GrpcJsonTranscoder {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JsonFormat {
-    /// Whether it is indented.
+    /// Whether the JSON is indented.
     pub is_indented: bool,
     /// Whether fields that have their default value are written.
     pub has_defaults: bool,

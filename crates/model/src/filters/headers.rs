@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{FormatString, HeaderName, HeaderValue, Operator, Part, Template};
 
-/// Request headers that replace the client's, like nginx's `proxy_set_header`. One whose value is empty is removed.
+/// Request headers that replace the client's, like nginx's `proxy_set_header`. An empty value removes the header.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct ProxyHeaders(pub Vec<(HeaderName, Template)>);
 
 impl ProxyHeaders {
-    /// Adds a header, in place of an earlier one with its name.
+    /// Adds a header, in place of any earlier header with that name.
     pub fn set(&mut self, name: HeaderName, value: Template) {
         self.0.retain(|(other, _)| *other != name);
         self.0.push((name, value));
@@ -29,16 +29,25 @@ pub struct HeaderModifier {
 }
 
 impl HeaderModifier {
-    /// A value as Envoy Gateway reads it. `None` if it stays text: it has no `%`, is not a valid format, or has an operator
-    /// that is not about the request. A route's owner must not learn the proxy's environment or configuration.
+    /// Parses the command operators in a header's value, as Envoy Gateway does.
+    ///
+    /// `None` if the value is to be used as literal text: it has no `%`, is not a valid format string, or has an
+    /// operator that is not about the request. A route's owner must not learn the proxy's environment or configuration.
     #[must_use]
     pub fn format(value: &HeaderValue) -> Option<FormatString> {
-        let text = str::from_utf8(value.as_bytes()).ok().filter(|text| text.contains('%'))?;
-        FormatString::new(text).ok().filter(|format| format.parts().iter().all(is_about_request))
+        let text = str::from_utf8(value.as_bytes()).ok()?;
+        if !text.contains('%') {
+            return None;
+        }
+
+        let format = FormatString::new(text).ok()?;
+        format.parts().iter().all(is_about_request).then_some(format)
     }
 }
 
+/// Whether a part of a format string reveals only the request and its handling, and nothing of the proxy itself.
 fn is_about_request(part: &Part) -> bool {
+    // Of the operators that only Envoy implements, these are allowed.
     const PREFIXES: [&str; 6] = ["DOWNSTREAM_", "GRPC_", "QUERY_", "REQUEST_", "RESPONSE_", "START_TIME"];
     const NAMES: [&str; 10] = [
         "CONNECTION_ID",
@@ -52,6 +61,7 @@ fn is_about_request(part: &Part) -> bool {
         "UPSTREAM_REMOTE_ADDRESS_WITHOUT_PORT",
         "UPSTREAM_REMOTE_PORT",
     ];
+
     match part {
         Part::Operator { operator: Operator::EnvoyOnly(name), .. } => {
             NAMES.contains(name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))

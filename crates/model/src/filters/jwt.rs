@@ -17,10 +17,13 @@ pub const JWT_METADATA_NAMESPACE: &str = "envoy.filters.http.jwt_authn";
 /// Claims whose text is split at spaces, and stored as a list in dynamic metadata.
 pub const JWT_SCOPE_CLAIMS: [&str; 2] = ["scope", "scp"];
 
-/// The keys that lead to a claim, from the outermost. Dots separate them, but not in a URL, which is how providers such as
-/// Auth0 name custom claims.
+/// Splits a claim's name into the keys that lead to the claim, from the outermost. Dots separate the keys.
+///
+/// A name that is a URL is a single key, because providers such as Auth0 name custom claims with URLs.
 pub fn claim_keys(name: &str) -> impl Iterator<Item = &str> {
-    name.splitn(if name.contains("://") { 1 } else { usize::MAX }, '.')
+    let is_url = name.contains("://");
+    let max_keys = if is_url { 1 } else { usize::MAX };
+    name.splitn(max_keys, '.')
 }
 
 /// Requires a JSON Web Token that one of the providers verifies.
@@ -31,7 +34,7 @@ pub fn claim_keys(name: &str) -> impl Iterator<Item = &str> {
 pub struct JwtAuthentication {
     /// The policy that lists the providers. It tells apart filters that differ only in a secret.
     pub policy: Origin,
-    /// Tried in order. Never empty, and their names differ.
+    /// The providers, which are tried in order. Never empty, and their names differ.
     pub providers: Vec<JwtProvider>,
     /// Which requests pass without a valid token.
     pub requirement: JwtRequirement,
@@ -41,11 +44,11 @@ pub struct JwtAuthentication {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum JwtRequirement {
-    /// None.
+    /// No request passes without a valid token.
     Required,
-    /// Those without any token.
+    /// Requests without any token pass.
     Optional,
-    /// All.
+    /// All requests pass.
     FailOpen,
 }
 
@@ -53,19 +56,19 @@ pub enum JwtRequirement {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JwtProvider {
-    /// The key of its claims in [`JWT_METADATA_NAMESPACE`].
+    /// The provider's name, under which its tokens' claims are stored in [`JWT_METADATA_NAMESPACE`].
     pub name: Arc<str>,
     /// The required `iss`, if any.
     pub issuer: Option<Arc<str>>,
-    /// `aud` must have one of these, unless there are none.
+    /// The audiences, one of which a token's `aud` must have. An empty list allows any.
     pub audiences: Vec<Arc<str>>,
-    /// Its keys.
+    /// The keys that verify the provider's tokens.
     pub jwks: JwksSource,
-    /// Where tokens are read from. Never empty. If several have a token, all must be valid.
+    /// Where tokens are read from. Never empty. If several locations hold a token, all these tokens must be valid.
     pub locations: Vec<TokenLocation>,
     /// Claims that are copied to request headers. The client's values of these headers are always removed.
     pub claim_headers: Vec<ClaimHeader>,
-    /// Whether rules are matched again afterwards.
+    /// Whether the request is matched against the rules again after the filter.
     pub recompute_route: bool,
 }
 
@@ -104,7 +107,7 @@ pub struct RemoteJwks {
 }
 
 impl RemoteJwks {
-    /// The shortest time between two fetches that tokens with an unknown key ID cause.
+    /// A token with an unknown key ID causes a fetch. This is the shortest time between two such fetches.
     pub const UNKNOWN_KEY_INTERVAL: Duration = Duration::from_secs(10);
 }
 
@@ -114,7 +117,7 @@ impl RemoteJwks {
 pub enum TokenLocation {
     /// A header.
     Header {
-        /// Its name.
+        /// The header's name.
         name: HeaderName,
         /// The token follows this text, which is case-sensitive and may be empty.
         prefix: Arc<str>,
@@ -129,8 +132,9 @@ pub enum TokenLocation {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimHeader {
-    /// The claim's name: see [`claim_keys`]. Empty if there is a `path`. It is then left out, so that a proxy which
-    /// knows no paths cannot decode the filter, and fails closed.
+    /// The claim's name: see [`claim_keys`]. Empty if there is a `path`.
+    ///
+    /// An empty name is not serialized, so that a proxy which knows no paths cannot decode the filter, and fails closed.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub claim: Arc<str>,
     /// The keys that lead to the claim, if it is not given by name.
@@ -143,13 +147,15 @@ pub struct ClaimHeader {
 impl ClaimHeader {
     /// The keys that lead to the claim, from the outermost.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
-        let of_name = claim_keys(&self.claim).filter(|_| self.path.is_empty());
-        of_name.chain(self.path.iter().map(|key| &**key))
+        // A path takes the place of the name.
+        let max_name_keys = if self.path.is_empty() { usize::MAX } else { 0 };
+        let name_keys = claim_keys(&self.claim).take(max_name_keys);
+        name_keys.chain(self.path.iter().map(|key| &**key))
     }
 }
 
 impl JwtAuthentication {
-    /// The clusters that it sends requests to.
+    /// The clusters from which the providers' key sets are fetched.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         self.providers.iter().filter_map(|provider| match &provider.jwks {
             JwksSource::Local(_) => None,
@@ -162,8 +168,10 @@ impl JwtAuthentication {
         self.providers.iter().flat_map(|provider| &provider.claim_headers).map(|copied| &copied.header)
     }
 
-    /// Whether rules are matched again after it. That does not depend on the provider that verified the token, because
-    /// the first match may have used a claim header that the client sent.
+    /// Whether the request is matched against the rules again after the filter.
+    ///
+    /// It suffices that any provider asks for it, whichever verified the token, because the first match may have used
+    /// a claim header that the client sent.
     #[must_use]
     pub fn recomputes_route(&self) -> bool {
         self.providers.iter().any(|provider| provider.recompute_route)

@@ -9,13 +9,13 @@ use super::FilterKind;
 /// How a filter restricts which requests reach the backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProtectionKind {
-    /// It authenticates or authorizes the client.
+    /// The filter authenticates or authorizes the client.
     Auth,
-    /// It rejects some requests, whoever the client is.
+    /// The filter rejects some requests, whoever the client is.
     RequestCheck,
-    /// It runs a user's code, which may deny requests.
+    /// The filter runs a user's code, which may deny requests.
     Extension,
-    /// It limits the rate of requests.
+    /// The filter limits the rate of requests.
     RateLimit,
 }
 
@@ -26,7 +26,7 @@ impl FilterKind {
         FilterKind::VARIANTS.iter().copied().find(|kind| kind.name() == name)
     }
 
-    /// Whether it is a protection other than a policy's rate limit.
+    /// Whether filters of this kind restrict access: every protection does, except for a policy's rate limit.
     pub(crate) const fn is_access_control(self) -> bool {
         !matches!(self.protection(), None | Some(ProtectionKind::RateLimit))
     }
@@ -38,9 +38,10 @@ impl fmt::Display for FilterKind {
     }
 }
 
-/// A set of filter kinds, such as those that an engine implements.
+/// A set of filter kinds, such as those that an engine implements. Each kind is one bit.
 ///
-/// It is serialized as a list of names. Unknown names are skipped when it is read, because a newer peer may have more kinds.
+/// The set is serialized as a list of names. Unknown names are skipped when it is read, because a newer peer may have
+/// more kinds.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FilterKinds(u64);
 
@@ -64,19 +65,24 @@ impl FilterKinds {
     /// This set plus one kind.
     #[must_use]
     pub const fn with(self, kind: FilterKind) -> FilterKinds {
-        FilterKinds(self.0 | 1 << kind as u32)
+        FilterKinds(self.0 | FilterKinds::bit(kind))
     }
 
     /// This set minus one kind.
     #[must_use]
     pub const fn without(self, kind: FilterKind) -> FilterKinds {
-        FilterKinds(self.0 & !(1 << kind as u32))
+        FilterKinds(self.0 & !FilterKinds::bit(kind))
     }
 
     /// Whether the kind is in the set.
     #[must_use]
     pub const fn contains(self, kind: FilterKind) -> bool {
-        self.0 & 1 << kind as u32 != 0
+        self.0 & FilterKinds::bit(kind) != 0
+    }
+
+    #[inline]
+    const fn bit(kind: FilterKind) -> u64 {
+        1 << kind as u32
     }
 
     /// Whether every kind of `other` is in the set.

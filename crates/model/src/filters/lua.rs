@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 pub struct LuaScript {
     /// `namespace/policy/index`. Scripts with different names share no variables.
     pub name: Arc<str>,
-    /// Its source code.
+    /// The script's source code.
     pub source: Arc<str>,
     /// What `filterContext()` returns: a JSON object.
     pub context: Option<Arc<str>>,
-    /// What it may access on Envoy. The native proxy grants no access.
+    /// What the script may access when it runs on Envoy. The native proxy grants no access.
     pub access: ScriptAccess,
 }
 
@@ -22,14 +22,14 @@ pub struct LuaScript {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ScriptAccess {
-    /// It runs in a sandbox, with these exceptions.
+    /// The script runs in a sandbox, and may access only what is listed.
     Sandboxed {
         /// The files at and below these paths.
         paths: Vec<Arc<str>>,
         /// These environment variables.
         variables: Vec<Arc<str>>,
     },
-    /// Everything that the proxy's process may.
+    /// The script may access everything that the proxy's process may.
     Unrestricted,
 }
 

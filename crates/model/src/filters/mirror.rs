@@ -10,15 +10,15 @@ use crate::{ClusterKey, Hostname, Origin};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Mirror {
-    /// The object that the reference names.
+    /// The object that the filter's backend reference names.
     pub origin: Origin,
-    /// The port that the reference names.
+    /// The port that the backend reference names.
     pub port: Option<u16>,
     /// Where the copies go.
     pub cluster: ClusterKey,
     /// The fraction of requests that are mirrored.
     pub share: MirrorShare,
-    /// The Host of the copies, if it is not the request's.
+    /// The Host of the copies. `None` keeps the request's Host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<Hostname>,
 }

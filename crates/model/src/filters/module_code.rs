@@ -10,12 +10,13 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct ModuleCode {
     sha256: Arc<str>,
+    /// Empty in a placeholder, and after deserialization.
     #[serde(skip)]
     bytes: Arc<[u8]>,
 }
 
 impl ModuleCode {
-    /// `sha256` is the digest of `bytes`, in lower-case hexadecimal.
+    /// Wraps downloaded code. `sha256` must be the digest of `bytes`, in lower-case hexadecimal.
     #[must_use]
     pub fn new(sha256: Arc<str>, bytes: Arc<[u8]>) -> ModuleCode {
         ModuleCode { sha256, bytes }
@@ -27,13 +28,13 @@ impl ModuleCode {
         ModuleCode::new("not-downloaded".into(), Arc::default())
     }
 
-    /// Whether it is more than a placeholder.
+    /// Whether the code is present, which it is not in a placeholder.
     #[must_use]
     pub fn is_downloaded(&self) -> bool {
         !self.bytes.is_empty()
     }
 
-    /// Its SHA-256 digest, in lower-case hexadecimal.
+    /// The code's SHA-256 digest, in lower-case hexadecimal.
     #[must_use]
     pub fn sha256(&self) -> &Arc<str> {
         &self.sha256

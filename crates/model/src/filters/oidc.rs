@@ -15,19 +15,19 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OidcAuthentication {
-    /// The policy that configures it.
+    /// The policy that configures the filter.
     pub policy: Origin,
     /// The provider.
     pub provider: OidcProvider,
     /// The gateway's client ID at the provider.
     pub client_id: Arc<str>,
-    /// Its client secret.
+    /// The gateway's client secret at the provider.
     pub client_secret: Credential,
     /// The scopes to request, including `openid`.
     pub scopes: Vec<Arc<str>>,
     /// The resource indicators to request (RFC 8707).
     pub resources: Vec<Arc<str>>,
-    /// Where the provider sends the browser after a login. Its only operator is `%REQ()%`.
+    /// Where the provider sends the browser after a login. The only operator allowed in this URL is `%REQ()%`.
     pub redirect_url: FormatString,
     /// The path of `redirect_url`, in canonical form.
     pub callback_path: Arc<str>,
@@ -38,7 +38,7 @@ pub struct OidcAuthentication {
     pub post_logout_redirect: Option<PostLogoutRedirect>,
     /// The cookies.
     pub cookies: OidcCookies,
-    /// The lifetime of an access token for which the provider states none. Without it, such a token is refused.
+    /// The lifetime of an access token for which the provider states none. With `None`, such a token is rejected.
     #[serde(with = "crate::serial::time::optional")]
     pub default_token_ttl: Option<Duration>,
     /// The lifetime of a refresh token that is not a JWT with an expiry. `None` if sessions are not refreshed.
@@ -47,16 +47,16 @@ pub struct OidcAuthentication {
     /// How long a login may take.
     #[serde(with = "crate::serial::time")]
     pub login_ttl: Duration,
-    /// The lifetime of the cookie with a login's code verifier. `None` if it is `login_ttl`.
+    /// The lifetime of the cookie with a login's code verifier. With `None`, `login_ttl` applies.
     #[serde(default, with = "crate::serial::time::optional", skip_serializing_if = "Option::is_none")]
     pub code_verifier_ttl: Option<Duration>,
     /// Whether the backend receives the access token in `Authorization`.
     pub forward_access_token: bool,
     /// The header in which the backend receives the ID token. In `Authorization` it is a bearer token.
     pub id_token_header: Option<HeaderName>,
-    /// A request without a session that matches any of these gets 401 instead of a redirect.
+    /// Conditions on headers. A request without a session that matches any of them gets 401 instead of a redirect.
     pub deny_redirect: Vec<(HeaderName, StringMatch)>,
-    /// A request that matches any of these needs no session. The rule's JWT filter verifies it.
+    /// Conditions on headers. A request that matches any of them needs no session: the rule's JWT filter verifies it.
     pub pass_through: Vec<(HeaderName, StringMatch)>,
 }
 
@@ -64,9 +64,9 @@ pub struct OidcAuthentication {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PostLogoutRedirect {
-    /// It is left out, so the browser stays at the provider.
+    /// The parameter is left out, so the browser stays at the provider.
     Disabled,
-    /// This URL. Its only operator is `%REQ()%`.
+    /// The parameter is this URL, in which the only operator allowed is `%REQ()%`.
     Url(FormatString),
 }
 
@@ -74,7 +74,8 @@ pub enum PostLogoutRedirect {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OidcProvider {
-    /// The issuer that its discovery document names. `None` if the endpoints are configured, or if it varies by tenant.
+    /// The issuer that the provider's discovery document names. `None` if the endpoints are configured instead of
+    /// discovered, or if the issuer varies by tenant.
     pub issuer: Option<Arc<str>>,
     /// The URL at which users log in. It may have a query.
     pub authorization_endpoint: Arc<str>,
@@ -95,13 +96,13 @@ pub struct OidcProvider {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OidcCookies {
-    /// The secret that encrypts and signs them. No other policy has it.
+    /// The secret that encrypts and signs the cookies. Each policy has its own.
     pub key: Credential,
-    /// Their names.
+    /// The cookies' names.
     pub names: OidcCookieNames,
-    /// Their `Domain` attribute. Without it, a session belongs to one host.
+    /// The cookies' `Domain` attribute. With `None`, a session belongs to one host.
     pub domain: Option<Arc<str>>,
-    /// Their `SameSite` attribute.
+    /// The cookies' `SameSite` attribute.
     pub same_site: Option<SameSite>,
     /// Whether the access token and the ID token are encrypted.
     pub encrypt_tokens: bool,
@@ -140,45 +141,48 @@ pub enum SameSite {
 }
 
 impl OidcAuthentication {
-    /// The clusters that it sends requests to.
+    /// The clusters that the filter sends requests to.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         std::iter::once(&self.provider.cluster)
     }
 
-    /// Whether the filter sets `Authorization`, so that the client's is removed.
+    /// Whether the filter puts a token in `Authorization`, so that the client's own header is removed.
     #[must_use]
     pub fn sets_authorization(&self) -> bool {
         self.forward_access_token
             || self.id_token_header.as_ref().is_some_and(|name| name.as_str() == "authorization")
     }
 
-    /// Whether `pass_through` has the Bearer scheme, which matches in any letter case.
+    /// Whether `pass_through` lets requests with a bearer token pass. The scheme `Bearer` matches in any letter case.
     #[must_use]
     pub fn passes_bearer_tokens(&self) -> bool {
-        self.pass_through
-            .iter()
-            .any(|(name, value)| matches!(value, StringMatch::Prefix(it) if name.is_bearer_scheme(it)))
+        self.pass_through.iter().any(|(header, condition)| match condition {
+            StringMatch::Prefix(prefix) => header.is_bearer_scheme(prefix),
+            _ => false,
+        })
     }
 
-    /// Whether a session on this rule is useless without an ID token: the policy forwards the token or names its cookie, or
-    /// a JWT provider reads that cookie.
+    /// Whether a session on this rule is useless without an ID token. That is so if the policy forwards the token, if
+    /// it gives the token's cookie a name of its own, or if one of the rule's JWT providers reads that cookie.
     #[must_use]
     pub fn needs_id_token(&self, rule: &Rule) -> bool {
         let names = &self.cookies.names;
+        if self.id_token_header.is_some() || !names.has_default_id_token() {
+            return true;
+        }
+
         let cookie = TokenLocation::Cookie(Arc::clone(&names.id_token));
-        let reads_cookie = |filter: &Filter| matches!(filter, Filter::Jwt(jwt) if jwt.providers.iter().any(|it| it.locations.contains(&cookie)));
-        self.id_token_header.is_some()
-            || !names.has_default_id_token()
-            || rule.filters.iter().any(reads_cookie)
+        rule.filters.iter().any(|filter| match filter {
+            Filter::Jwt(jwt) => jwt.providers.iter().any(|provider| provider.locations.contains(&cookie)),
+            _ => false,
+        })
     }
 
     /// The request headers in which the backend receives tokens.
     pub fn token_headers(&self) -> impl Iterator<Item = &str> {
-        let access_token = self.forward_access_token.then_some("authorization");
-        ["cookie"]
-            .into_iter()
-            .chain(access_token)
-            .chain(self.id_token_header.as_ref().map(HeaderName::as_str))
+        let access_token_header = self.forward_access_token.then_some("authorization");
+        let id_token_header = self.id_token_header.as_ref().map(HeaderName::as_str);
+        [Some("cookie"), access_token_header, id_token_header].into_iter().flatten()
     }
 }
 
@@ -198,20 +202,26 @@ impl OidcCookieNames {
         }
     }
 
-    /// Whether the ID token's cookie has a default name, with the same suffix as another cookie.
+    /// Whether the ID token's cookie has its default name.
+    ///
+    /// The policy's suffix is not stored, and a chosen name may begin with `IdToken-` too. So the name counts as the
+    /// default if at least one other cookie has a default name with the same suffix.
     fn has_default_id_token(&self) -> bool {
         let Some(suffix) = self.id_token.strip_prefix("IdToken-") else { return false };
         let defaults = OidcCookieNames::with_suffix(suffix);
-        self.all().into_iter().zip(defaults.all()).filter(|(name, default)| name == default).count() > 1
+
+        let pairs = self.all().into_iter().zip(defaults.all());
+        let default_name_count = pairs.filter(|(name, default)| name == default).count();
+        default_name_count > 1
     }
 
-    /// Those that hold tokens, and so may be split over several cookies.
+    /// The names of the cookies that hold tokens. A long token may be split over several cookies.
     #[must_use]
     pub fn tokens(&self) -> [&str; 3] {
         [&self.access_token, &self.id_token, &self.refresh_token]
     }
 
-    /// All of them in the order of [`Self::all`], each with its field in a SecurityPolicy's `cookieNames`.
+    /// All names in the order of [`Self::all`], each with its field in a SecurityPolicy's `cookieNames`.
     pub fn by_field(&mut self) -> [(&'static str, &mut Arc<str>); 7] {
         [
             ("accessToken", &mut self.access_token),
@@ -224,7 +234,7 @@ impl OidcCookieNames {
         ]
     }
 
-    /// All of them.
+    /// The names of all cookies.
     #[must_use]
     pub fn all(&self) -> [&str; 7] {
         let OidcCookieNames { access_token, id_token, refresh_token, expires, hmac, nonce, code_verifier } =

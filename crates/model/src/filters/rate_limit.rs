@@ -11,21 +11,22 @@ use serde::{Deserialize, Serialize};
 use crate::serial::is_default;
 use crate::{ClientNetworks, ClusterKey, HeaderName, Origin, PathMatch, ValueMatch};
 
-/// Token buckets in each proxy. A bucket starts full and is refilled continuously. A request takes a token from every rule
-/// that selects it, and gets 429 if any has none.
+/// A rate limit with token buckets in each proxy. A bucket starts full and is refilled continuously.
+///
+/// A request takes a token from the bucket of every rule that selects it, and gets 429 if any of them is empty.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LocalRateLimit {
-    /// At most one selects every request. That one counts only the requests that no other selects.
+    /// The rules. At most one has an empty selector, and that rule counts only the requests that no other selects.
     pub rules: Vec<RateLimitRule>,
 }
 
-/// A token bucket for each client address, like nginx's `limit_req` with `nodelay`. The rule's [extras](crate::RuleExtras) may
-/// give it another key.
+/// A token bucket for each client address, like nginx's `limit_req` with `nodelay`. The rule's
+/// [extras](crate::RuleExtras) may choose another key than the address.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientRateLimit {
-    /// The object whose rules share the buckets, or the zone that all rules with this owner share.
+    /// The object, or the named zone, that the buckets belong to. All rules with the same owner share them.
     pub owner: Origin,
     /// The requests allowed per unit; at least 1.
     pub requests: u32,
@@ -45,7 +46,7 @@ pub struct ClientRateLimit {
 pub struct ClientConcurrencyLimit {
     /// The object whose rules share the count.
     pub owner: Origin,
-    /// The most requests.
+    /// The most requests that one client may have in progress.
     pub requests: u32,
     /// The clients that are not limited.
     pub exempt: ClientNetworks,
@@ -57,11 +58,11 @@ pub struct ClientConcurrencyLimit {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RateLimitRule {
-    /// The policy that it is written in.
+    /// The policy that the rule is written in.
     pub policy: Origin,
-    /// Its index there.
+    /// The rule's index in that policy.
     pub index: usize,
-    /// The requests that it counts.
+    /// The requests that the rule counts.
     pub selector: ClientSelector,
     /// The requests allowed per unit.
     pub requests: u32,
@@ -69,7 +70,7 @@ pub struct RateLimitRule {
     pub unit: RateLimitUnit,
     /// Whether requests are only counted, and never rejected.
     pub shadow_mode: bool,
-    /// Whether responses get `x-ratelimit-*` headers. `None` leaves that to the listener.
+    /// Whether responses get `x-ratelimit-*` headers. With `None`, the listener decides.
     pub response_headers: Option<bool>,
 }
 
@@ -88,7 +89,7 @@ pub enum RateLimitUnit {
 }
 
 impl RateLimitUnit {
-    /// Its length. As in Envoy's rate limit service, a month has 30 days and a year 365.
+    /// The length of the period. As in Envoy's rate limit service, a month has 30 days and a year 365.
     #[must_use]
     pub const fn duration(self) -> Duration {
         const DAY: u64 = 24 * 60 * 60;
@@ -126,7 +127,7 @@ pub struct ClientSelector {
 }
 
 impl ClientSelector {
-    /// Whether it selects every request.
+    /// Whether the selector has no condition, and so selects every request.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         is_default(self)
@@ -139,7 +140,7 @@ impl ClientSelector {
 pub struct Invertible<T> {
     /// The condition.
     pub condition: T,
-    /// Whether it is negated. An absent value then satisfies it.
+    /// Whether the condition is negated. An absent value satisfies a negated condition.
     pub invert: bool,
 }
 
@@ -147,9 +148,9 @@ pub struct Invertible<T> {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ValueSelector {
-    /// Its value matches.
+    /// The value must match.
     Match(Invertible<ValueMatch>),
-    /// It is present. Each value is counted separately.
+    /// The header or parameter must be present. Each value is counted separately.
     Distinct,
 }
 
@@ -157,24 +158,25 @@ pub enum ValueSelector {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SourceSelector {
-    /// The network that it is in.
+    /// The network that the address must be in.
     pub network: IpNet,
-    /// Whether it must be outside the network instead.
+    /// Whether the address must be outside the network instead.
     pub invert: bool,
     /// Whether each address is counted separately.
     pub distinct: bool,
 }
 
-/// Counters in Envoy's rate limit service, shared by all proxies. A request gets 429 if any rule that selects it is exceeded.
+/// A rate limit with counters in Envoy's rate limit service, which all proxies share. A request gets 429 if any rule
+/// that selects it is exceeded.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GlobalRateLimit {
     /// The rate limit service.
     pub cluster: ClusterKey,
-    /// The time allowed for its response.
+    /// The time allowed for the service's response.
     #[serde(with = "crate::serial::time")]
     pub timeout: Duration,
-    /// Whether requests get 500 when it fails. Otherwise they pass.
+    /// Whether requests get 500 when the service fails. Otherwise they pass.
     pub fail_closed: bool,
     /// The rules.
     pub rules: Vec<GlobalRateLimitRule>,
@@ -190,7 +192,7 @@ pub struct GlobalRateLimitRule {
     pub shared: bool,
     /// What a request costs before it is forwarded.
     pub request_cost: RateLimitCost,
-    /// What it costs once its response has ended.
+    /// What a request costs once its response has ended.
     pub response_cost: Option<RateLimitCost>,
     /// Dynamic metadata that may replace the limit for a request.
     pub limit_metadata: Option<MetadataKey>,
@@ -200,7 +202,7 @@ pub struct GlobalRateLimitRule {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RateLimitCost {
-    /// This many. Zero only checks the counter.
+    /// A fixed amount. Zero only checks the counter.
     Number(u64),
     /// The number in this dynamic metadata.
     Metadata(MetadataKey),
@@ -210,8 +212,8 @@ pub enum RateLimitCost {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MetadataKey {
-    /// Its namespace.
+    /// The entry's namespace.
     pub namespace: Arc<str>,
-    /// Its key.
+    /// The entry's key.
     pub key: Arc<str>,
 }

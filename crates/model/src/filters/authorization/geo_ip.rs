@@ -1,4 +1,4 @@
-//! Conditions on the client's location, and the MaxMind databases that have it.
+//! Conditions on the client's location, and the MaxMind databases in which its address is looked up.
 //!
 //! Source: `clientIPGeoLocations` of an authorization rule, and `EnvoyProxy.spec.geoIP`.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// Conditions that must all hold.
+/// A location, described by conditions that must all hold.
 pub type GeoLocation = Vec<GeoCondition>;
 
 /// A condition on one field of an address's record.
@@ -16,12 +16,13 @@ pub type GeoLocation = Vec<GeoCondition>;
 pub enum GeoCondition {
     /// The field has this value, ignoring ASCII case. A number is written in decimal.
     Equals(GeoField, Arc<str>),
-    /// The field is true, or is not. Databases omit false flags, and addresses that have none.
+    /// The flag has this value. A missing flag counts as false: databases omit false flags, and addresses without any
+    /// true flag.
     Flag(GeoField, bool),
 }
 
 impl GeoCondition {
-    /// The field that it reads.
+    /// The field that the condition reads.
     #[must_use]
     pub const fn field(&self) -> GeoField {
         let (GeoCondition::Equals(field, _) | GeoCondition::Flag(field, _)) = self;
@@ -43,15 +44,15 @@ pub enum GeoField {
     Asn,
     /// The name of the internet service provider.
     Isp,
-    /// Whether it belongs to any anonymizing network.
+    /// Whether the address belongs to any anonymizing network.
     Anonymous,
-    /// Whether it belongs to a VPN.
+    /// Whether the address belongs to a VPN.
     Vpn,
-    /// Whether it belongs to a hosting provider.
+    /// Whether the address belongs to a hosting provider.
     Hosting,
-    /// Whether it is a Tor exit node.
+    /// Whether the address is a Tor exit node.
     Tor,
-    /// Whether it is a public proxy.
+    /// Whether the address is a public proxy.
     Proxy,
 }
 
@@ -84,7 +85,7 @@ impl GeoField {
         }
     }
 
-    /// Which of the configured databases the field is read from.
+    /// Which of the configured databases the field is read from. `None` if none of them has the field.
     #[must_use]
     pub fn source(self, configured: &GeoIpDatabases) -> Option<GeoDatabase> {
         self.databases().iter().copied().find(|database| configured.contains_key(database))

@@ -13,7 +13,7 @@ pub struct ClientNetworks(Vec<IpNet>);
 impl From<Vec<IpNet>> for ClientNetworks {
     fn from(networks: Vec<IpNet>) -> ClientNetworks {
         let mut networks: Vec<IpNet> = networks.iter().map(IpNet::trunc).collect();
-        // A network sorts before those that it contains.
+        // A network sorts before the networks that it contains, so those are dropped as duplicates of it.
         networks.sort_unstable();
         networks.dedup_by(|next, kept| kept.contains(&*next));
         ClientNetworks(networks)
@@ -33,11 +33,13 @@ impl ClientNetworks {
         self.contains_network(address.to_canonical().into())
     }
 
-    /// Whether one of the networks contains all of this one.
+    /// Whether all of `network` lies inside one of the set's networks.
     #[must_use]
     pub fn contains_network(&self, network: IpNet) -> bool {
-        let after = self.0.partition_point(|own| own.addr() <= network.network());
-        after.checked_sub(1).and_then(|index| self.0.get(index)).is_some_and(|own| own.contains(&network))
+        // The set's networks do not overlap, so only the last one that starts at or before `network` can contain it.
+        let first_later = self.0.partition_point(|member| member.addr() <= network.network());
+        let Some(index) = first_later.checked_sub(1) else { return false };
+        self.0.get(index).is_some_and(|candidate| candidate.contains(&network))
     }
 }
 

@@ -26,9 +26,9 @@ pub struct KeySet(Arc<[JsonWebKey]>);
 /// A key that verifies signatures.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct JsonWebKey {
-    /// Its `kid`.
+    /// The key's `kid`.
     pub id: Option<Arc<str>>,
-    /// The only algorithm that it may be used with, if it names one.
+    /// The only algorithm that the key may be used with, if it names one.
     pub algorithm: Option<SignatureAlgorithm>,
     /// The key itself.
     pub material: KeyMaterial,
@@ -46,7 +46,7 @@ pub enum KeyMaterial {
     },
     /// An ECDSA public key.
     Ecdsa {
-        /// Its curve.
+        /// The key's curve.
         curve: EllipticCurve,
         /// A point on that curve, uncompressed (SEC 1 §2.3.3).
         point: Vec<u8>,
@@ -92,16 +92,16 @@ pub enum SignatureAlgorithm {
     Hs512,
 }
 
-/// Why a document is not a key set. The messages quote nothing of it, because it may hold secrets.
+/// Why a document is not a key set. The messages quote nothing of the document, because it may hold secrets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeySetError {
-    /// It is not JSON, or has another structure.
+    /// The document is not JSON, or has another structure.
     #[error("not a JSON object with a list of `keys`")]
     Malformed,
-    /// All its keys are invalid, unsupported, or meant for encryption.
+    /// All keys are invalid, unsupported, or meant for encryption.
     #[error("no usable signing key: RSA of 2048 to 8192 bits, EC on P-256, P-384 or P-521, Ed25519, or oct")]
     NoUsableKey,
-    /// It has more than [`KeySet::MAX_KEYS`].
+    /// The document has more usable keys than [`KeySet::MAX_KEYS`].
     #[error("more than {} keys", KeySet::MAX_KEYS)]
     TooManyKeys,
 }
@@ -113,10 +113,12 @@ impl KeySet {
     /// Parses a JWKS document. Keys that cannot be used are skipped (RFC 7517 §5).
     ///
     /// # Errors
-    /// When it is malformed, or has no usable key or too many.
+    /// When the document is malformed, or has no usable key or too many.
     pub fn parse(document: &[u8]) -> Result<KeySet, KeySetError> {
         let document: Value = serde_json::from_slice(document).map_err(|_| KeySetError::Malformed)?;
         let listed = document.get("keys").and_then(Value::as_array).ok_or(KeySetError::Malformed)?;
+
+        // One key more than the limit suffices to tell that there are too many.
         let keys: Vec<_> = listed.iter().filter_map(JsonWebKey::parse).take(KeySet::MAX_KEYS + 1).collect();
         match keys.len() {
             0 => Err(KeySetError::NoUsableKey),
@@ -125,7 +127,7 @@ impl KeySet {
         }
     }
 
-    /// Its keys.
+    /// The keys of the set.
     #[must_use]
     pub fn keys(&self) -> &[JsonWebKey] {
         &self.0
@@ -137,32 +139,49 @@ impl KeySet {
         self.to_json(|secret| URL_SAFE_NO_PAD.encode(secret)).to_string()
     }
 
+    /// The set as a JWKS document, without its HMAC secrets.
     fn redacted(&self) -> Value {
         self.to_json(|_| REDACTED.to_owned())
     }
 
+    /// The set as a JWKS document, in which `encode_secret` writes each HMAC secret.
     fn to_json(&self, encode_secret: fn(&[u8]) -> String) -> Value {
-        json!({"keys": self.0.iter().map(|key| key.to_json(encode_secret)).collect::<Vec<_>>()})
+        let keys: Vec<_> = self.0.iter().map(|key| key.to_json(encode_secret)).collect();
+        json!({"keys": keys})
     }
 }
 
 impl JsonWebKey {
-    /// Whether it may verify a token with this `alg` and `kid`. A missing ID on either side matches any.
+    /// Whether the key may verify a token with this `alg` and `kid`. If the key or the token has no ID, any ID matches.
     #[must_use]
     pub fn matches(&self, algorithm: SignatureAlgorithm, id: Option<&str>) -> bool {
-        self.material.supports(algorithm)
-            && self.algorithm.is_none_or(|own| own == algorithm)
-            && self.id.as_deref().zip(id).is_none_or(|(own, wanted)| own == wanted)
+        if !self.material.supports(algorithm) || self.algorithm.is_some_and(|allowed| allowed != algorithm) {
+            return false;
+        }
+        match (self.id.as_deref(), id) {
+            (Some(key_id), Some(token_key_id)) => key_id == token_key_id,
+            _ => true,
+        }
     }
 
+    /// Parses an entry of `keys`. `None` if it is invalid, unsupported, or meant for encryption.
     fn parse(key: &Value) -> Option<JsonWebKey> {
-        let algorithm = key.get("alg").map(SignatureAlgorithm::deserialize).transpose().ok()?;
+        let algorithm = match key.get("alg") {
+            Some(name) => Some(SignatureAlgorithm::deserialize(name).ok()?),
+            None => None,
+        };
         let material = KeyMaterial::parse(key)?;
-        let id = text(key, "kid").filter(|id| !id.is_empty()).map(Arc::from);
-        let is_usable = text(key, "use") != Some("enc") && algorithm.is_none_or(|one| material.supports(one));
-        is_usable.then_some(JsonWebKey { id, algorithm, material })
+        let id = text_member(key, "kid").filter(|id| !id.is_empty()).map(Arc::from);
+
+        let is_for_encryption = text_member(key, "use") == Some("enc");
+        let has_wrong_algorithm = algorithm.is_some_and(|algorithm| !material.supports(algorithm));
+        if is_for_encryption || has_wrong_algorithm {
+            return None;
+        }
+        Some(JsonWebKey { id, algorithm, material })
     }
 
+    /// The key as an entry of `keys`, in which `encode_secret` writes an HMAC secret.
     fn to_json(&self, encode_secret: fn(&[u8]) -> String) -> Map<String, Value> {
         let encoded = |bytes: &[u8]| json!(URL_SAFE_NO_PAD.encode(bytes));
         let material = match &self.material {
@@ -170,6 +189,7 @@ impl JsonWebKey {
                 vec![("kty", json!("RSA")), ("n", encoded(modulus)), ("e", encoded(exponent))]
             }
             KeyMaterial::Ecdsa { curve, point } => {
+                // The first byte only marks the point as uncompressed.
                 let coordinates = point.get(1..).unwrap_or_default();
                 let (x, y) = coordinates.split_at(coordinates.len() / 2);
                 vec![("kty", json!("EC")), ("crv", json!(curve)), ("x", encoded(x)), ("y", encoded(y))]
@@ -179,35 +199,41 @@ impl JsonWebKey {
             }
             KeyMaterial::Hmac(secret) => vec![("kty", json!("oct")), ("k", json!(encode_secret(secret)))],
         };
+
         let members = [("kid", json!(self.id)), ("alg", json!(self.algorithm))].into_iter().chain(material);
         members.filter(|(_, value)| !value.is_null()).map(|(name, value)| (name.to_owned(), value)).collect()
     }
 }
 
 impl KeyMaterial {
+    /// Reads the key from a JWK's members (RFC 7518 §6). `None` if it is invalid or of an unsupported type.
     fn parse(key: &Value) -> Option<KeyMaterial> {
-        match text(key, "kty")? {
+        match text_member(key, "kty")? {
             "RSA" => {
-                let (modulus, exponent) = (unsigned(key, "n")?, unsigned(key, "e")?);
+                let modulus = number_member(key, "n")?;
+                let exponent = number_member(key, "e")?;
+                // A product of two large primes is odd.
+                let is_modulus_odd = modulus.last().is_some_and(|byte| byte % 2 == 1);
                 let is_valid = RSA_MODULUS_BYTES.contains(&modulus.len())
-                    && modulus.last().is_some_and(|byte| byte % 2 == 1)
-                    && RSA_EXPONENTS.contains(&&*exponent);
+                    && is_modulus_odd
+                    && RSA_EXPONENTS.contains(&exponent.as_slice());
                 is_valid.then_some(KeyMaterial::Rsa { modulus, exponent })
             }
             "EC" => {
                 let curve = EllipticCurve::deserialize(key.get("crv")?).ok()?;
-                let point = curve.point(&unsigned(key, "x")?, &unsigned(key, "y")?)?;
+                let point = curve.point(&number_member(key, "x")?, &number_member(key, "y")?)?;
                 Some(KeyMaterial::Ecdsa { curve, point })
             }
-            "OKP" if text(key, "crv")? == "Ed25519" => {
-                bytes(key, "x").filter(|x| x.len() == ED25519_KEY_BYTES).map(KeyMaterial::Ed25519)
+            "OKP" if text_member(key, "crv")? == "Ed25519" => {
+                bytes_member(key, "x").filter(|x| x.len() == ED25519_KEY_BYTES).map(KeyMaterial::Ed25519)
             }
-            "oct" => bytes(key, "k").filter(|secret| !secret.is_empty()).map(KeyMaterial::Hmac),
+            "oct" => bytes_member(key, "k").filter(|secret| !secret.is_empty()).map(KeyMaterial::Hmac),
             _ => None,
         }
     }
 
-    /// The key's type decides this, so that a token cannot have a public key used as an HMAC secret.
+    /// Whether an algorithm fits the key's type. A token chooses its algorithm, and must not be able to have a public
+    /// key used as an HMAC secret.
     fn supports(&self, algorithm: SignatureAlgorithm) -> bool {
         use SignatureAlgorithm::*;
         match self {
@@ -230,27 +256,32 @@ impl EllipticCurve {
             EllipticCurve::P384 => (48, &signature::ECDSA_P384_SHA384_FIXED),
             EllipticCurve::P521 => (66, &signature::ECDSA_P521_SHA512_FIXED),
         };
+
         let mut point = vec![UNCOMPRESSED];
         for coordinate in [x, y] {
-            point.resize(point.len() + coordinate_bytes.checked_sub(coordinate.len())?, 0);
+            let leading_zeros = coordinate_bytes.checked_sub(coordinate.len())?;
+            point.resize(point.len() + leading_zeros, 0);
             point.extend_from_slice(coordinate);
         }
         ParsedPublicKey::new(algorithm, &point).is_ok().then_some(point)
     }
 }
 
-fn text<'k>(key: &'k Value, member: &str) -> Option<&'k str> {
+/// The string in a member of a JWK.
+fn text_member<'k>(key: &'k Value, member: &str) -> Option<&'k str> {
     key.get(member)?.as_str()
 }
 
-/// A member in base64url. Some providers pad it, contrary to RFC 7515 §2.
-fn bytes(key: &Value, member: &str) -> Option<Vec<u8>> {
-    URL_SAFE_NO_PAD.decode(text(key, member)?.trim_end_matches('=')).ok()
+/// Decodes a member of a JWK from base64url. Some providers add padding, contrary to RFC 7515 §2.
+fn bytes_member(key: &Value, member: &str) -> Option<Vec<u8>> {
+    let unpadded = text_member(key, member)?.trim_end_matches('=');
+    URL_SAFE_NO_PAD.decode(unpadded).ok()
 }
 
-/// A number, without the leading zeros that some providers add.
-fn unsigned(key: &Value, member: &str) -> Option<Vec<u8>> {
-    Some(bytes(key, member)?.into_iter().skip_while(|byte| *byte == 0).collect())
+/// Decodes a big-endian number in a member of a JWK, without the leading zeros that some providers add.
+fn number_member(key: &Value, member: &str) -> Option<Vec<u8>> {
+    let bytes = bytes_member(key, member)?;
+    Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
 impl fmt::Debug for KeySet {
@@ -261,6 +292,7 @@ impl fmt::Debug for KeySet {
 
 impl Serialize for KeySet {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        // The binary encoding goes to proxies, which need the HMAC secrets.
         if to.is_human_readable() { self.redacted().serialize(to) } else { self.expose().serialize(to) }
     }
 }
