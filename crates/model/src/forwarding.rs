@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
 
-/// A rule's use of the forwarding headers that the client sent, which the listener has replaced before routing.
+/// How a rule uses the forwarding headers that the client sent. The listener has replaced these headers before
+/// routing, so the rule works from their values as received.
 ///
-/// It applies before the rule's filters. Whatever its fields are:
+/// These settings apply before the rule's filters. Whatever the fields say:
 ///
 /// - The received `X-Request-ID` is kept, unless the listener has a [`RequestIdMode`](crate::RequestIdMode).
 /// - `X-Original-Forwarded-For` and `X-Original-Forwarded-Host` are the received `X-Forwarded-For` and `X-Forwarded-Host`,
@@ -20,7 +21,7 @@ pub struct Forwarding {
     /// Whether a received `X-Forwarded-Port` is kept.
     #[serde(skip_serializing_if = "is_default")]
     pub keeps_port: bool,
-    /// Whether `X-Forwarded-Port` otherwise is the destination port in the PROXY header, instead of 80 or 443.
+    /// Whether an `X-Forwarded-Port` that is not kept is the destination port in the PROXY header, instead of 80 or 443.
     #[serde(skip_serializing_if = "is_default")]
     pub uses_proxy_port: bool,
     /// Whether headers with an underscore in their name are kept. Many backends read `X_User` as `X-User`.
@@ -29,7 +30,7 @@ pub struct Forwarding {
 }
 
 impl Forwarding {
-    /// Whether it sets `X-Forwarded-Port`. Otherwise that is a constant, which a filter can set.
+    /// Whether `X-Forwarded-Port` depends on the request. Otherwise it is a constant, which a filter can set.
     #[must_use]
     pub fn sets_port(self) -> bool {
         self.keeps_port || self.uses_proxy_port
@@ -40,23 +41,25 @@ impl Forwarding {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ForwardedHost {
-    /// It is not used.
+    /// The received header is not used.
     #[default]
     Ignored,
-    /// Its first entry is the backend's `X-Forwarded-Host`.
+    /// The header's first entry becomes the backend's `X-Forwarded-Host`.
     Kept,
-    /// Its first entry is the backend's `Host` too. Routing and filters see the request's own.
+    /// The header's first entry becomes the backend's `Host` too. Routing and filters see the request's own `Host`.
     ReplacesHost,
 }
 
-/// What tells a listener the scheme that the client used, besides the connection and a trusted proxy's `X-Forwarded-Proto`.
+/// Further ways in which a listener learns the scheme that the client used, besides the connection and a trusted
+/// proxy's `X-Forwarded-Proto`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SchemeDetection {
     /// Whether the `X-Forwarded-Proto` of any peer counts.
     #[serde(skip_serializing_if = "is_default")]
     pub trusts_any_peer: bool,
-    /// Whether [`HTTPS_PORT`](Self::HTTPS_PORT) as the destination in a PROXY header means `https`, whatever the request says.
+    /// Whether the destination port [`HTTPS_PORT`](Self::HTTPS_PORT) in a PROXY header means `https`, whatever the
+    /// request says.
     #[serde(skip_serializing_if = "is_default")]
     pub uses_proxy_port: bool,
 }
@@ -70,10 +73,10 @@ impl SchemeDetection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SchemePorts {
-    /// Those that mean `https`.
+    /// The ports that mean `https`.
     #[serde(skip_serializing_if = "is_default")]
     pub https: Vec<u16>,
-    /// Those that mean `http`.
+    /// The ports that mean `http`.
     #[serde(skip_serializing_if = "is_default")]
     pub http: Vec<u16>,
 }
@@ -82,6 +85,12 @@ impl SchemePorts {
     /// The scheme that a port stands for, if it is listed.
     #[must_use]
     pub fn scheme_of(&self, port: u16) -> Option<&'static str> {
-        if self.https.contains(&port) { Some("https") } else { self.http.contains(&port).then_some("http") }
+        if self.https.contains(&port) {
+            Some("https")
+        } else if self.http.contains(&port) {
+            Some("http")
+        } else {
+            None
+        }
     }
 }

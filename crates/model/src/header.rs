@@ -13,8 +13,11 @@ impl HeaderName {
     /// The name in lower case. `None` if it is not a token.
     #[must_use]
     pub fn new(name: &str) -> Option<HeaderName> {
-        let token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-        (!name.is_empty() && name.bytes().all(token)).then(|| HeaderName(name.to_ascii_lowercase().into()))
+        let is_token_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+        if name.is_empty() || !name.bytes().all(is_token_byte) {
+            return None;
+        }
+        Some(HeaderName(name.to_ascii_lowercase().into()))
     }
 
     /// The name's text.
@@ -23,7 +26,8 @@ impl HeaderName {
         &self.0
     }
 
-    /// Whether the names are equal, or differ only in `-` and `_`. A filter that sets a header removes all its aliases.
+    /// Whether the names are equal, or differ only in `-` and `_`. Many backends do not tell such names apart, so a
+    /// filter that sets a header removes all its aliases.
     #[must_use]
     pub fn is_alias_of(&self, other: &HeaderName) -> bool {
         self.0.replace('_', "-") == other.0.replace('_', "-")
@@ -46,7 +50,8 @@ impl HeaderName {
         )
     }
 
-    /// Whether a prefix of this header's values is the Bearer scheme, whose letter case does not matter (RFC 9110 §11.1).
+    /// Whether this header is `Authorization` and `prefix` is the scheme `Bearer `, whose letter case does not matter
+    /// (RFC 9110 §11.1).
     #[must_use]
     pub fn is_bearer_scheme(&self, prefix: &str) -> bool {
         self.as_str() == "authorization" && prefix.eq_ignore_ascii_case("Bearer ")
@@ -61,9 +66,12 @@ impl HeaderValue {
     /// The value without surrounding whitespace. `None` if it contains a forbidden byte.
     #[must_use]
     pub fn new(value: &[u8]) -> Option<HeaderValue> {
-        let allowed = |byte: &u8| *byte == b'\t' || (*byte >= b' ' && *byte != 0x7f);
         let value = value.trim_ascii();
-        value.iter().all(allowed).then(|| HeaderValue(value.into()))
+        let has_control_byte = value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t');
+        if has_control_byte {
+            return None;
+        }
+        Some(HeaderValue(value.into()))
     }
 
     /// The value's bytes.

@@ -5,12 +5,13 @@ use serde::{Deserialize, Serialize};
 use crate::serial::is_default;
 use crate::{FormatString, HeaderName, Part, StringMatch};
 
-/// Header changes of Envoy Gateway's own kinds. Unlike in a [`HeaderModifier`](crate::HeaderModifier), `%OPERATOR%` is
-/// expanded in values. They are applied in the order of the fields.
+/// Header changes as Envoy Gateway's own resources describe them. They are applied in the order of the fields.
+///
+/// Unlike in a [`HeaderModifier`](crate::HeaderModifier), `%OPERATOR%` is expanded in values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HeaderMutations {
-    /// Changes in sequence. The operators of each see the result of those before it.
+    /// Changes that are applied one after another. The operators of each see the result of the changes before it.
     #[serde(skip_serializing_if = "is_default")]
     pub ordered: Vec<HeaderMutation>,
     /// Adds a header, beside any with this name.
@@ -31,13 +32,13 @@ pub struct HeaderMutations {
 }
 
 impl HeaderMutations {
-    /// Whether it changes nothing.
+    /// Whether there are no changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         is_default(self)
     }
 
-    /// The headers that it may add or replace, with their values.
+    /// The headers that the changes may add or replace, with their values.
     pub fn written(&self) -> impl Iterator<Item = (&HeaderName, &FormatString)> {
         let ordered = self.ordered.iter().filter_map(|mutation| match mutation {
             HeaderMutation::Write(write) => Some((&write.name, &write.value)),
@@ -47,21 +48,32 @@ impl HeaderMutations {
         ordered.chain(listed.map(|(name, value)| (name, value)))
     }
 
-    /// The only value that the header with this lower-case name ends up with, whatever the message had.
+    /// The value that a header is certain to have after these changes, whatever the message had. `name` must be in
+    /// lower case.
+    ///
+    /// `None` if the header is removed, may have several values, or depends on the message.
     #[must_use]
     pub fn constant(&self, name: &str) -> Option<&str> {
-        let is_it = |header: &HeaderName| header.as_str() == name;
-        if self.remove.iter().any(is_it) || self.remove_matching.iter().any(|it| it.matches(name.as_bytes()))
-        {
+        // Later changes override earlier ones, so they are checked in reverse order.
+        let is_removed = self.remove.iter().any(|header| header.as_str() == name)
+            || self.remove_matching.iter().any(|pattern| pattern.matches(name.as_bytes()));
+        if is_removed {
             return None;
         }
-        if let Some((_, value)) = self.set.iter().rfind(|(header, _)| is_it(header)) {
+        if let Some((_, value)) = self.set.iter().rfind(|(header, _)| header.as_str() == name) {
             return literal(value);
         }
-        let is_appended = self.add.iter().any(|(header, _)| is_it(header));
-        match self.ordered.iter().fold(Outcome::Unknown, |outcome, mutation| mutation.apply(name, outcome)) {
-            Outcome::Constant(value) if !is_appended => Some(value),
-            _ => None,
+        if self.add.iter().any(|(header, _)| header.as_str() == name) {
+            return None;
+        }
+
+        let mut state = HeaderState::Unknown;
+        for mutation in &self.ordered {
+            state = mutation.apply(name, state);
+        }
+        match state {
+            HeaderState::Constant(value) => Some(value),
+            HeaderState::Unknown | HeaderState::Absent => None,
         }
     }
 }
@@ -82,13 +94,13 @@ pub enum HeaderMutation {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HeaderWrite {
-    /// Its name.
+    /// The header's name.
     pub name: HeaderName,
-    /// Its value.
+    /// The header's value.
     pub value: FormatString,
     /// What happens to existing headers with this name.
     pub action: HeaderWriteAction,
-    /// Whether it is written even if its value expands to nothing. Otherwise nothing changes then.
+    /// Whether the header is written even if its value expands to nothing. If not, an empty value changes nothing.
     pub keeps_empty: bool,
 }
 
@@ -96,31 +108,36 @@ pub struct HeaderWrite {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HeaderWriteAction {
-    /// Beside any with its name.
+    /// The header is added beside any with its name.
     Add,
-    /// In place of any with its name.
+    /// The header replaces all with its name.
     Set,
-    /// Only if there is none with its name.
+    /// The header is added only if there is none with its name.
     AddIfAbsent,
-    /// In place of those with its name, and only if there are any.
+    /// The header replaces all with its name, but is not added if there is none.
     SetIfExists,
 }
 
 /// What is known of a header without seeing the message.
 #[derive(Clone, Copy)]
-enum Outcome<'m> {
+enum HeaderState<'m> {
+    /// The header depends on the message.
     Unknown,
+    /// The header is certain to be absent.
     Absent,
+    /// The header is certain to have only this value.
     Constant(&'m str),
 }
 
 impl HeaderMutation {
-    /// Whether the message's own values of the header with this lower-case name are certain to be gone afterwards.
+    /// Whether this change is certain to discard the message's own values of a header. `name` must be in lower case.
     pub(crate) fn discards(&self, name: &str) -> bool {
         match self {
             Self::Write(write) => {
                 let replaces =
                     matches!(write.action, HeaderWriteAction::Set | HeaderWriteAction::SetIfExists);
+
+                // A value with operators may copy the old value, or expand to nothing and leave it in place.
                 replaces && write.name.as_str() == name && literal(&write.value).is_some()
             }
             Self::Remove(header) => header.as_str() == name,
@@ -128,29 +145,32 @@ impl HeaderMutation {
         }
     }
 
-    fn apply<'m>(&'m self, name: &str, before: Outcome<'m>) -> Outcome<'m> {
+    /// What is known of the header `name` after this change.
+    fn apply<'m>(&'m self, name: &str, before: HeaderState<'m>) -> HeaderState<'m> {
         match self {
             Self::Write(write) if write.name.as_str() == name => write.apply(before),
-            Self::Remove(_) | Self::RemoveMatching(_) if self.discards(name) => Outcome::Absent,
+            Self::Remove(_) | Self::RemoveMatching(_) if self.discards(name) => HeaderState::Absent,
             _ => before,
         }
     }
 }
 
 impl HeaderWrite {
-    fn apply<'m>(&'m self, before: Outcome<'m>) -> Outcome<'m> {
+    /// What is known of the written header afterwards.
+    fn apply<'m>(&'m self, before: HeaderState<'m>) -> HeaderState<'m> {
         use HeaderWriteAction::{Add, AddIfAbsent, Set, SetIfExists};
         match (self.action, before) {
-            (Set, _) | (Add | AddIfAbsent, Outcome::Absent) | (SetIfExists, Outcome::Constant(_)) => {
-                literal(&self.value).map_or(Outcome::Unknown, Outcome::Constant)
+            // The written value ends up as the only one.
+            (Set, _) | (Add | AddIfAbsent, HeaderState::Absent) | (SetIfExists, HeaderState::Constant(_)) => {
+                literal(&self.value).map_or(HeaderState::Unknown, HeaderState::Constant)
             }
-            (Add, _) => Outcome::Unknown,
+            (Add, _) => HeaderState::Unknown,
             (AddIfAbsent | SetIfExists, _) => before,
         }
     }
 }
 
-/// The text of a value without operators.
+/// The text of a value without operators. `None` if the value has an operator, or is empty.
 fn literal(value: &FormatString) -> Option<&str> {
     match value.parts() {
         [Part::Literal(text)] => Some(text),

@@ -16,7 +16,10 @@ impl Hostname {
     #[must_use]
     pub fn new(name: &str) -> Option<Hostname> {
         let name = name.strip_suffix('.').unwrap_or(name);
-        (!name.is_empty()).then(|| Hostname(name.to_ascii_lowercase().into()))
+        if name.is_empty() {
+            return None;
+        }
+        Some(Hostname(name.to_ascii_lowercase().into()))
     }
 
     /// The name's text.
@@ -40,14 +43,14 @@ pub enum HostPattern {
     Exact(Hostname),
 }
 
-/// How specific a pattern is; the greater wins: exact, then wildcards by labels, then none.
+/// How specific a pattern is. The greater rank wins: an exact name, then wildcards by their labels, then any host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum HostRank {
-    /// Of [`HostPattern::Any`].
+    /// The rank of [`HostPattern::Any`].
     Any,
-    /// Of [`HostPattern::Suffix`], by its number of labels, then its length in bytes.
+    /// The rank of a [`HostPattern::Suffix`]: its number of labels, then its length in bytes.
     Suffix(usize, usize),
-    /// Of [`HostPattern::Exact`].
+    /// The rank of a [`HostPattern::Exact`].
     Exact,
 }
 
@@ -68,12 +71,14 @@ impl HostPattern {
             HostPattern::Any => true,
             HostPattern::Exact(name) => name.as_str() == host,
             HostPattern::Suffix(name) => {
-                host.strip_suffix(name.as_str()).is_some_and(|rest| rest.len() > 1 && rest.ends_with('.'))
+                let Some(subdomain) = host.strip_suffix(name.as_str()) else { return false };
+                // The wildcard stands for at least one character before the dot.
+                subdomain.len() > 1 && subdomain.ends_with('.')
             }
         }
     }
 
-    /// Whether some host matches both.
+    /// Whether some host matches both patterns.
     #[must_use]
     pub fn intersects(&self, other: &HostPattern) -> bool {
         use HostPattern::{Any, Exact, Suffix};
@@ -84,31 +89,37 @@ impl HostPattern {
         }
     }
 
-    /// The intersection of two patterns, which is the narrower one.
+    /// The intersection of two patterns, which is the narrower one. `None` if no host matches both.
     #[must_use]
     pub fn meet<'p>(&'p self, other: &'p HostPattern) -> Option<&'p HostPattern> {
-        self.intersects(other).then(|| if self.rank() >= other.rank() { self } else { other })
+        if !self.intersects(other) {
+            return None;
+        }
+        Some(if self.rank() >= other.rank() { self } else { other })
     }
 
-    /// The patterns that match all hosts of this one: itself, then ever broader ones.
+    /// The patterns that match every host of this one, from the narrowest. For `a.example.com`, these are
+    /// `a.example.com`, `*.example.com`, `*.com` and `*`.
     pub fn covering(&self) -> impl Iterator<Item = HostPattern> {
-        let (itself, name) = match self {
+        let (itself, parent) = match self {
             HostPattern::Any => (None, None),
-            HostPattern::Suffix(name) | HostPattern::Exact(name) => (Some(self.clone()), Some(name.as_str())),
+            HostPattern::Suffix(name) | HostPattern::Exact(name) => {
+                (Some(self.clone()), parent_domain(name.as_str()))
+            }
         };
-        let parents =
-            std::iter::successors(name, |name| name.split_once('.').map(|(_, parent)| parent)).skip(1);
-        let parents = parents.filter_map(Hostname::new).map(HostPattern::Suffix);
-        itself.into_iter().chain(parents).chain([HostPattern::Any])
+        let ancestors = std::iter::successors(parent, |domain| parent_domain(domain));
+        let wildcards = ancestors.filter_map(Hostname::new).map(HostPattern::Suffix);
+        itself.into_iter().chain(wildcards).chain([HostPattern::Any])
     }
 
-    /// The entry of the most specific pattern that matches a host.
+    /// Looks up a host in a map: returns the value of the most specific pattern that matches it.
     #[must_use]
     pub fn find_in<'m, T>(map: &'m BTreeMap<HostPattern, T>, host: &str) -> Option<&'m T> {
         if map.is_empty() {
             return None;
         }
-        HostPattern::Exact(Hostname::new(host)?).covering().find_map(|pattern| map.get(&pattern))
+        let exact = HostPattern::Exact(Hostname::new(host)?);
+        exact.covering().find_map(|pattern| map.get(&pattern))
     }
 
     /// How specific the pattern is.
@@ -117,7 +128,8 @@ impl HostPattern {
         match self {
             HostPattern::Any => HostRank::Any,
             HostPattern::Suffix(name) => {
-                HostRank::Suffix(name.as_str().split('.').count(), name.as_str().len())
+                let label_count = name.as_str().split('.').count();
+                HostRank::Suffix(label_count, name.as_str().len())
             }
             HostPattern::Exact(_) => HostRank::Exact,
         }
@@ -130,6 +142,11 @@ impl HostPattern {
     }
 }
 
+/// A name without its first label. `None` if it has only one.
+#[inline]
+fn parent_domain(name: &str) -> Option<&str> {
+    name.split_once('.').map(|(_, parent)| parent)
+}
 impl fmt::Display for HostPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,4 +1,5 @@
-//! What nginx does around the matching of paths, and so what both engines do for the rules of Ingresses.
+//! How nginx treats a request before and after it matches the path. Both engines do the same for the rules of
+//! Ingresses, so that these behave as under ingress-nginx.
 
 use crate::path::without_dot_segments;
 use crate::path_variants::with_merged_slashes;
@@ -20,20 +21,22 @@ pub fn ingress_path(path: &str) -> Option<String> {
     Some(without_dot_segments(&merged).unwrap_or(merged))
 }
 
-/// What an engine does for a rule, beside its matches and filters.
+/// What an engine does with a rule's requests, besides applying its matches and filters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RequestHandling {
-    /// A request goes to the rule for its [merged path](ingress_path), if that is another.
+    /// Whether a request is matched again by its [merged path](ingress_path), and goes to the rule that matches that.
     pub merges_slashes: bool,
-    /// Its listener responds to [`INGRESS_PROBE_PATH`] if no rule does.
+    /// Whether the rule's listener responds to [`INGRESS_PROBE_PATH`] if no rule does.
     pub responds_to_probes: bool,
-    /// It has a body limit even if nobody has asked for one, so that is no protection.
+    /// Whether the rule has a body limit even if nobody configured one. Its limit then does not count as a protection.
     pub(crate) limits_bodies_by_default: bool,
+    /// Whether TRACE requests are kept from the backend.
     withholds_trace: bool,
 }
 
 impl RequestHandling {
+    /// The handling for the rules of Ingresses.
     const NGINX: RequestHandling = RequestHandling {
         merges_slashes: true,
         responds_to_probes: true,
@@ -43,14 +46,17 @@ impl RequestHandling {
 }
 
 impl Rule {
-    /// How its requests are handled. In the format that released proxies read, only a path rank says that.
+    /// How the rule's requests are handled.
+    ///
+    /// The wire format that released proxies read has no field for this. It follows from the path rank, which only the
+    /// rules of Ingresses have.
     #[inline]
     #[must_use]
     pub fn handling(&self) -> RequestHandling {
         if self.path_rank().is_some() { RequestHandling::NGINX } else { RequestHandling::default() }
     }
 
-    /// Whether it comes from an Ingress.
+    /// Whether the rule comes from an Ingress.
     #[deprecated(note = "use `handling` or `path_rank`")]
     #[must_use]
     pub fn is_of_ingress(&self) -> bool {
@@ -65,13 +71,13 @@ impl Rule {
 }
 
 impl Route {
-    /// That of its rules, which all have the same.
+    /// How the route's requests are handled. All its rules have the same handling.
     #[must_use]
     pub fn handling(&self) -> RequestHandling {
         self.rules.first().map(|rule| rule.handling()).unwrap_or_default()
     }
 
-    /// Whether it comes from an Ingress.
+    /// Whether the route comes from an Ingress.
     #[deprecated(note = "use `handling`")]
     #[must_use]
     pub fn is_of_ingress(&self) -> bool {

@@ -1,18 +1,20 @@
-//! Compiled expressions, shared by their text: ten thousand routes with the same one hold one automaton.
+//! Compiled expressions, shared by their text: ten thousand routes with the same expression hold one automaton.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+/// The expressions by their text. The references are weak, so that an expression is freed with its last user.
 type Entries<T> = BTreeMap<Arc<str>, Weak<InternerEntry<T>>>;
 
-/// Every expression of one type that is in use. Locked when one is compiled or dropped, never to match.
+/// Every expression of one type that is in use. The lock is taken to create or drop an expression, never to match.
 pub(crate) struct Interner<T: 'static>(Mutex<Entries<T>>);
 
-/// An expression and its compiled form. Two are equal if their text is.
+/// An expression and its compiled form. Two entries are equal if their texts are.
 pub(crate) struct InternerEntry<T: 'static> {
     pub(crate) text: Arc<str>,
     pub(crate) compiled: T,
+    /// The interner from which the entry removes itself when it is dropped.
     interner: &'static Interner<T>,
 }
 
@@ -21,7 +23,8 @@ impl<T> Interner<T> {
         Self(Mutex::new(BTreeMap::new()))
     }
 
-    /// The expression that is in use, or else a new one, which is shared for as long as it is referenced.
+    /// Returns the expression with this text if one is in use. Otherwise compiles a new one, which is shared for as
+    /// long as it is referenced.
     pub(crate) fn get_or_compile<E>(
         &'static self,
         text: &str,
@@ -30,8 +33,10 @@ impl<T> Interner<T> {
         if let Some(interned) = self.entries().get(text).and_then(Weak::upgrade) {
             return Ok(interned);
         }
-        let interned =
-            Arc::new(InternerEntry { compiled: compile(text)?, text: text.into(), interner: self });
+
+        // The lock is not held while compiling. Two threads may thus compile the same text, and the later one is kept.
+        let compiled = compile(text)?;
+        let interned = Arc::new(InternerEntry { compiled, text: text.into(), interner: self });
         self.entries().insert(Arc::clone(&interned.text), Arc::downgrade(&interned));
         Ok(interned)
     }
@@ -44,7 +49,7 @@ impl<T> Interner<T> {
 impl<T> Drop for InternerEntry<T> {
     fn drop(&mut self) {
         let mut entries = self.interner.entries();
-        // Another thread may have compiled the same text meanwhile.
+        // Another thread may have compiled the same text meanwhile, and its live entry must stay.
         if entries.get(&self.text).is_some_and(|entry| entry.strong_count() == 0) {
             entries.remove(&self.text);
         }

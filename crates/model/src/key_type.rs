@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{SignatureScheme, TlsOptions, TlsVersion};
+use crate::{CipherSuite, SignatureScheme, TlsOptions, TlsVersion};
 
 /// The kind of a certificate's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,23 +20,39 @@ pub enum KeyType {
 }
 
 impl KeyType {
-    /// Whether a server with such a key and these options can complete a handshake with any client.
+    /// Whether a server with such a key and these options can complete a handshake with at least some client.
     #[must_use]
     pub fn can_serve(self, options: &TlsOptions) -> bool {
-        let allows = |version| (options.min_version..=options.max_version).contains(&version);
-        let schemes = || options.signature_schemes.iter().filter(|scheme| key_type_of(**scheme) == self);
-        let suites =
-            || options.cipher_suites.iter().filter(|suite| suite.needs_rsa_key() == (self == KeyType::Rsa));
-        let in_tls_1_3 = schemes().any(|scheme| !is_pkcs1(*scheme));
-        let in_tls_1_2 = suites().any(|suite| suite.has_rsa_key_exchange() || schemes().next().is_some());
-        // Earlier versions negotiate no signature scheme, and have no Ed25519.
-        let below_tls_1_2 = self != KeyType::Ed25519 && suites().any(|suite| suite.is_cbc());
-        allows(TlsVersion::V1_3) && in_tls_1_3
-            || allows(TlsVersion::V1_2) && in_tls_1_2
-            || options.min_version < TlsVersion::V1_2 && below_tls_1_2
+        let versions = options.min_version..=options.max_version;
+        (versions.contains(&TlsVersion::V1_3) && self.works_in_tls_1_3(options))
+            || (versions.contains(&TlsVersion::V1_2) && self.works_in_tls_1_2(options))
+            || (options.min_version < TlsVersion::V1_2 && self.works_below_tls_1_2(options))
+    }
+
+    /// TLS 1.3 needs a signature scheme for the key. Its cipher suites do not depend on the key.
+    fn works_in_tls_1_3(self, options: &TlsOptions) -> bool {
+        options.signature_schemes.iter().any(|&scheme| key_type_of(scheme) == self && !is_pkcs1(scheme))
+    }
+
+    /// TLS 1.2 needs a cipher suite for the key, and also a signature scheme unless the suite uses RSA key exchange.
+    fn works_in_tls_1_2(self, options: &TlsOptions) -> bool {
+        let can_sign = options.signature_schemes.iter().any(|&scheme| key_type_of(scheme) == self);
+        self.usable_suites(options).any(|suite| can_sign || suite.has_rsa_key_exchange())
+    }
+
+    /// Earlier versions need a CBC suite for the key. They negotiate no signature scheme, and have no Ed25519.
+    fn works_below_tls_1_2(self, options: &TlsOptions) -> bool {
+        self != KeyType::Ed25519 && self.usable_suites(options).any(|suite| suite.is_cbc())
+    }
+
+    /// The allowed cipher suites that work with this kind of key.
+    fn usable_suites(self, options: &TlsOptions) -> impl Iterator<Item = &CipherSuite> {
+        let is_rsa = self == KeyType::Rsa;
+        options.cipher_suites.iter().filter(move |suite| suite.needs_rsa_key() == is_rsa)
     }
 }
 
+/// The kind of key that signs with a scheme.
 fn key_type_of(scheme: SignatureScheme) -> KeyType {
     use SignatureScheme as Scheme;
     match scheme {
@@ -53,7 +69,7 @@ fn key_type_of(scheme: SignatureScheme) -> KeyType {
     }
 }
 
-/// TLS 1.3 has no PKCS #1 signatures in the handshake (RFC 8446 §4.2.3).
+/// Whether a scheme is PKCS #1, which TLS 1.3 does not allow in the handshake (RFC 8446 §4.2.3).
 fn is_pkcs1(scheme: SignatureScheme) -> bool {
     use SignatureScheme::{RsaPkcs1Sha256, RsaPkcs1Sha384, RsaPkcs1Sha512};
     matches!(scheme, RsaPkcs1Sha256 | RsaPkcs1Sha384 | RsaPkcs1Sha512)

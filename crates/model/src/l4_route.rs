@@ -40,21 +40,21 @@ impl fmt::Display for Transport {
 pub struct L4Route {
     /// The route object.
     pub origin: Origin,
-    /// When it was created.
+    /// When the route was created.
     pub age: Age,
     /// The route's own SNI hostnames, not their intersection with the listener's. `[Any]` for kinds without
     /// hostnames.
     pub hostnames: Vec<HostPattern>,
-    /// In the order of `backendRefs`, without filters. If all weights are 0, connections are closed and datagrams
-    /// dropped.
+    /// The backends, in the order of `backendRefs` and without filters. If all weights are 0, connections are closed
+    /// and datagrams dropped.
     pub backends: Vec<WeightedBackend>,
-    /// Which clients may connect. Its rules have no conditions but networks.
+    /// Which clients may connect. The rules have no conditions but networks. `None` allows every client.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authorization: Option<Arc<AuthorizationRules>>,
-    /// Which policies the settings of its clusters came from.
+    /// Which policies the settings of the route's clusters came from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
-    /// Which policies its authorization came from.
+    /// Which policies the route's authorization came from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_policy: Option<Arc<EffectivePolicy>>,
 }
@@ -63,27 +63,28 @@ pub struct L4Route {
 pub type L4Routes = Vec<Arc<L4Route>>;
 
 impl L4Route {
-    /// The policies in effect on it, one entry for each kind.
+    /// The policies in effect on the route, one entry for each kind of policy.
     pub fn effective_policies(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
         self.security_policy.iter().chain(&self.effective_policy)
     }
 
-    /// The clusters that it forwards to, possibly with duplicates.
+    /// The clusters that the route forwards to, possibly with duplicates.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         self.backends.iter().filter_map(WeightedBackend::cluster)
     }
 
-    /// Whether its authorization rules, if it has any, allow a client.
+    /// Whether a client may connect. Without authorization rules, every client may.
     #[must_use]
     pub fn allows(&self, client: IpAddr) -> bool {
-        self.authorization.iter().all(|rules| rules.action_for_client(client) == AuthorizationAction::Allow)
+        let Some(rules) = &self.authorization else { return true };
+        rules.action_for_client(client) == AuthorizationAction::Allow
     }
 
-    /// Which of two routes serves a hostname that both name: the older, then the first by `namespace/name`.
+    /// Orders two routes that name the same hostname, so that the one that serves it comes first: the older route,
+    /// then the first by `namespace/name`.
     #[must_use]
     pub fn seniority(&self, other: &L4Route) -> Ordering {
-        let by_name =
-            |one: &L4Route, other: &L4Route| one.origin.qualified_name().cmp(&other.origin.qualified_name());
-        self.age.cmp(&other.age).then_with(|| by_name(self, other))
+        let by_name = || self.origin.qualified_name().cmp(&other.origin.qualified_name());
+        self.age.cmp(&other.age).then_with(by_name)
     }
 }

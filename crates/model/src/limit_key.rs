@@ -13,24 +13,24 @@ pub struct LimitKey {
     pub zone: Origin,
     /// The `set` and `if` directives that define the variables of `value`.
     pub directives: Vec<Directive>,
-    /// A request for which this text is empty is not limited.
+    /// The text that selects a request's bucket. A request for which it is empty is not limited.
     pub value: Template,
 }
 
 impl LimitKey {
-    /// Whether each client has buckets of its own, whatever the request is.
+    /// Whether the key includes the client's address, so that two clients never share a bucket.
     #[must_use]
     pub fn has_client(&self) -> bool {
         self.value.0.contains(&TemplatePart::ClientIp)
     }
 
-    /// Whether each host has buckets of its own, whatever the request is.
+    /// Whether the key includes the host, so that two hosts never share a bucket.
     #[must_use]
     pub fn has_host(&self) -> bool {
         self.value.0.contains(&TemplatePart::Host)
     }
 
-    /// Whether it reads nothing but the client's address and the host.
+    /// Whether the key consists of nothing but fixed text, the client's address and the host.
     #[must_use]
     pub fn is_basic(&self) -> bool {
         self.value.0.iter().all(is_always_present)
@@ -42,6 +42,7 @@ impl LimitKey {
     }
 }
 
+/// Whether a part of a key has a value for every request.
 fn is_always_present(part: &TemplatePart) -> bool {
     matches!(part, TemplatePart::Text(_) | TemplatePart::ClientIp | TemplatePart::Host)
 }

@@ -15,28 +15,29 @@ use crate::{
 /// The ALPN protocol of the TLS-ALPN-01 challenge (RFC 8737 §6.2).
 pub const ACME_TLS_ALPN: &str = "acme-tls/1";
 
-/// The listeners that share one address, port and transport. They differ in protocol or hostname, or in the mesh in
-/// their consumer namespace.
+/// The listeners that share one address, port and transport. They differ in protocol or hostname. In the service
+/// mesh, they differ in their consumer namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Port {
-    /// All accepted listeners of the port, in merged order. A UDP port with an
-    /// HTTP/3 listener also has the listeners of the TCP port with that number, so that broader listeners cannot
-    /// take over their hosts.
+    /// All accepted listeners of the port, in the order in which Gateways and ListenerSets are merged.
+    ///
+    /// A UDP port with an HTTP/3 listener also has the listeners of the TCP port with that number, so that broader
+    /// listeners cannot take over their hosts.
     pub listeners: SharedList<Listener>,
 }
 
 /// A listener that was added, changed or removed.
 #[derive(Debug)]
 pub struct ListenerChange {
-    /// Its previous version.
+    /// The listener's previous version. `None` if it was added.
     pub old: Option<Arc<Listener>>,
-    /// Its current version.
+    /// The listener's current version. `None` if it was removed.
     pub new: Option<Arc<Listener>>,
 }
 
 impl ListenerChange {
-    /// Which listener it is.
+    /// The ID of the listener. `None` only if the change has neither version.
     #[must_use]
     pub fn id(&self) -> Option<&ListenerId> {
         self.new.as_ref().or(self.old.as_ref()).map(|listener| &listener.id)
@@ -44,20 +45,25 @@ impl ListenerChange {
 }
 
 impl Port {
-    /// The listeners that differ, by pointer, from an earlier version of the port.
+    /// The listeners that differ, by pointer, from an earlier version of the port. They are sorted by ID.
     #[must_use]
     pub fn since(&self, earlier: &Port) -> Vec<ListenerChange> {
-        let Difference { mut gone, mut new } = self.listeners.since(&earlier.listeners);
-        for listeners in [&mut gone, &mut new] {
-            listeners.sort_by(|one, other| one.id.cmp(&other.id));
+        let Difference { gone: mut old_listeners, new: mut new_listeners } =
+            self.listeners.since(&earlier.listeners);
+        old_listeners.sort_by(|one, other| one.id.cmp(&other.id));
+        new_listeners.sort_by(|one, other| one.id.cmp(&other.id));
+
+        // Merge the sorted lists. An ID that is in both belongs to a listener that has changed.
+        let mut old_listeners = old_listeners.into_iter().peekable();
+        let mut changes = Vec::new();
+        for new in new_listeners {
+            while let Some(removed) = old_listeners.next_if(|old| old.id < new.id) {
+                changes.push(ListenerChange { old: Some(removed), new: None });
+            }
+            let old = old_listeners.next_if(|old| old.id == new.id);
+            changes.push(ListenerChange { old, new: Some(new) });
         }
-        let (mut gone, mut changes) = (gone.into_iter().peekable(), Vec::new());
-        let removal = |old| ListenerChange { old: Some(old), new: None };
-        for new in new {
-            changes.extend(std::iter::from_fn(|| gone.next_if(|old| old.id < new.id)).map(removal));
-            changes.push(ListenerChange { old: gone.next_if(|old| old.id == new.id), new: Some(new) });
-        }
-        changes.extend(gone.map(removal));
+        changes.extend(old_listeners.map(|removed| ListenerChange { old: Some(removed), new: None }));
         changes
     }
 
@@ -75,24 +81,23 @@ impl Port {
         self.listeners.iter().find_map(|listener| listener.client.proxy_protocol_peers.as_ref())
     }
 
-    /// The settings of the port's plaintext HTTP connections, which may carry requests for any of its HTTP listeners: those
-    /// of the first.
+    /// The settings of the port's plaintext HTTP connections. Such a connection may carry requests for any of the
+    /// port's HTTP listeners, so the first one's settings apply. `None` if the port has no HTTP listener.
     #[must_use]
     pub fn plaintext_options(&self) -> Option<&Arc<ClientOptions>> {
-        let mut listeners = self.listeners.iter();
-        listeners
-            .find(|listener| matches!(listener.protocol, ListenerProtocol::Http))
-            .map(|listener| &listener.client)
+        let first =
+            self.listeners.iter().find(|listener| matches!(listener.protocol, ListenerProtocol::Http))?;
+        Some(&first.client)
     }
 
-    /// In the mesh, the listener for the pods of a namespace: that of its consumer routes, or else that of the producer
-    /// routes (GEP-1294).
+    /// In the mesh, the listener that serves the pods of a namespace: the one with that namespace's consumer routes,
+    /// or else the one with the Service's producer routes (GEP-1294).
     #[must_use]
     pub fn mesh_listener(&self, namespace: &str) -> Option<&Arc<Listener>> {
-        let is_for_namespace = |listener: &&Arc<Listener>| {
+        let consumer_listener = self.listeners.iter().find(|listener| {
             listener.consumer_namespace.as_ref().is_some_and(|consumer| consumer.as_str() == namespace)
-        };
-        self.listeners.iter().find(is_for_namespace).or_else(|| self.producer_listener())
+        });
+        consumer_listener.or_else(|| self.producer_listener())
     }
 
     /// In the mesh, the listener with the routes of the Service's own namespace.
@@ -117,36 +122,41 @@ pub struct Listener {
     pub id: ListenerId,
     /// The configured port, before any port offset. Redirects use it.
     pub port: u16,
-    /// The hosts that it matches.
+    /// The hosts that the listener matches.
     pub hostname: HostPattern,
-    /// In the mesh, the namespace whose pods it serves. `None` for a Service's producer routes, and outside the mesh.
+    /// In the mesh, the namespace whose pods the listener serves. `None` for a Service's producer routes, and outside
+    /// the mesh.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer_namespace: Option<ConsumerNamespace>,
-    /// For Envoy, whether it must copy the received forwarding headers for the rules of Ingresses. It follows from the
-    /// IngressClasses and not from the routes, since a change makes Envoy drain the listener's connections.
+    /// Whether Envoy must copy the received forwarding headers, which the rules of Ingresses read.
+    ///
+    /// This follows from the IngressClasses and not from the attached routes, because each change makes Envoy drain
+    /// the listener's connections.
     #[serde(skip)]
     pub copies_forwarding_headers: bool,
-    /// Its protocol.
+    /// The listener's protocol, with its TLS settings and L4 routes.
     pub protocol: ListenerProtocol,
-    /// The certificate of a pending TLS-ALPN-01 challenge, for TCP clients that offer the ALPN protocol [`ACME_TLS_ALPN`].
-    /// They get the handshake and nothing else. Only for HTTPS from files, so remote proxies never have one.
+    /// The certificate of a pending TLS-ALPN-01 challenge. TCP clients that offer the ALPN protocol [`ACME_TLS_ALPN`]
+    /// get a handshake with it, and nothing else.
+    ///
+    /// Only HTTPS listeners that are configured from files have one, so remote proxies never do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acme_challenge: Option<Arc<Certificate>>,
     /// Filters that run before route matching. Only for HTTP protocols.
     pub filters: ListenerFilters,
-    /// Its Gateway's client certificate for TLS to backends.
+    /// The Gateway's client certificate for TLS to backends.
     pub client_certificate: Option<Arc<Certificate>>,
-    /// Its Gateway's defaults for TLS to backends.
+    /// The Gateway's defaults for TLS to backends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_tls: Option<Arc<BackendTlsDefaults>>,
     /// The precedence between rules that match the same request.
     pub route_order: RouteOrder,
-    /// Its access logs.
+    /// The listener's access logs.
     pub access_logs: Arc<[AccessLog]>,
     /// Filter order, metrics and tracing.
     #[serde(skip_serializing_if = "ListenerOptions::is_default")]
     pub tuning: Arc<ListenerOptions>,
-    /// Settings for its clients' connections and requests.
+    /// Settings for client connections and requests.
     #[serde(skip_serializing_if = "is_default")]
     pub client: Arc<ClientOptions>,
     /// The attached HTTPRoutes, in no particular order. L4 routes are in `protocol`.
@@ -157,8 +167,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// The value of `hostname` in the wire format and in `translate`'s JSON, where readers of 0.2.0 expect a consumer
-    /// namespace.
+    /// What the wire format and `translate`'s JSON write as `hostname`. In the mesh, that is the consumer namespace,
+    /// because readers of release 0.2.0 expect it there.
     #[must_use]
     pub fn hostname_or_consumer(&self) -> HostPattern {
         match &self.consumer_namespace {
@@ -167,17 +177,11 @@ impl Listener {
         }
     }
 
-    /// A copy without its routes and without the TLS settings of their hosts. Its size does not grow with the
-    /// configuration, so a connection may keep it.
+    /// A copy of the listener without its routes and without the TLS settings of their hosts. The copy's size does
+    /// not grow with the configuration, so a connection may keep it.
     #[must_use]
     pub fn without_routes(&self) -> Listener {
-        let without_hosts = |server: &Arc<TlsServer>| {
-            if server.by_host.is_empty() {
-                return Arc::clone(server);
-            }
-            Arc::new(TlsServer { by_host: Arc::default(), ..TlsServer::clone(server) })
-        };
-        let server = self.protocol.tls().map(without_hosts);
+        let server = self.protocol.tls().map(without_host_settings);
         let protocol = match self.protocol {
             ListenerProtocol::Http => ListenerProtocol::Http,
             ListenerProtocol::Https(_) => ListenerProtocol::Https(server),
@@ -191,7 +195,15 @@ impl Listener {
     }
 }
 
-/// A namespace that has routes for a Service of another namespace. They serve only its own pods (GEP-1294).
+/// The TLS settings without those for single hosts. Shares the original if it has none.
+fn without_host_settings(server: &Arc<TlsServer>) -> Arc<TlsServer> {
+    if server.by_host.is_empty() {
+        return Arc::clone(server);
+    }
+    Arc::new(TlsServer { by_host: Arc::default(), ..TlsServer::clone(server) })
+}
+/// In the mesh, a namespace that has routes for a Service of another namespace. These *consumer routes* serve only
+/// the namespace's own pods (GEP-1294).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct ConsumerNamespace(Arc<str>);
 
@@ -202,7 +214,7 @@ impl ConsumerNamespace {
         ConsumerNamespace(name.into())
     }
 
-    /// Its name.
+    /// The namespace's name.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -213,35 +225,38 @@ impl ConsumerNamespace {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RouteOrder {
-    /// The more specific one, then the older route, its name, and the order within it.
+    /// The more specific match wins. Ties go to the older route, then by the route's name, then by the order within it.
     #[default]
     BySpecificity,
-    /// Only the older route, its name, and the order within it.
+    /// Specificity does not count. The older route wins, and ties go by the route's name, then by the order within it.
     AsWritten,
 }
 
-/// Names a listener.
+/// Identifies a listener.
+///
+/// A *listed host* is a hostname that the host owners setting reserves for certain namespaces. It is served by a copy
+/// of the listener, which has an ID of its own.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ListenerId {
-    /// The Gateway it belongs to, by itself or through a ListenerSet.
+    /// The Gateway that the listener belongs to, directly or through a ListenerSet.
     pub gateway: Origin,
-    /// The Gateway or ListenerSet that defines it.
+    /// The Gateway or ListenerSet that defines the listener.
     pub owner: Origin,
-    /// Its name there. The copy that serves a name with host owners has that name appended, as in `web@shop.example`.
+    /// The listener's name in its owner. The copy for a listed host has that host appended, as in `web@shop.example`.
     pub name: Arc<str>,
 }
 
-/// No name that an object declares can contain it.
+/// Separates a listener's name from a listed host. No name that an object declares can contain this character.
 const LISTED_HOST_SEPARATOR: char = '@';
 
 impl ListenerId {
-    /// The ID of the copy of this listener that serves a name with host owners.
+    /// The ID of the copy of this listener that serves a listed host: a hostname reserved for certain namespaces.
     #[must_use]
     pub fn for_listed_host(&self, hostname: &HostPattern) -> ListenerId {
         ListenerId { name: format!("{}{LISTED_HOST_SEPARATOR}{hostname}", self.name).into(), ..self.clone() }
     }
 
-    /// The name with host owners that this copy of a listener serves. `None` for a listener that an object declares.
+    /// The listed host that this copy of a listener serves. `None` for a listener that an object declares.
     #[must_use]
     pub fn listed_host(&self) -> Option<&str> {
         self.name.split_once(LISTED_HOST_SEPARATOR).map(|(_, hostname)| hostname)
@@ -285,7 +300,7 @@ pub enum ListenerProtocol {
 }
 
 impl ListenerProtocol {
-    /// Its name in a listener's `protocol` field.
+    /// The protocol's name in a listener's `protocol` field.
     #[must_use]
     pub fn as_str(&self) -> &'static str {
         match self {
@@ -298,7 +313,7 @@ impl ListenerProtocol {
         }
     }
 
-    /// The transports that it binds.
+    /// The transports on which a listener with this protocol binds its port.
     #[must_use]
     pub fn transports(&self) -> &'static [Transport] {
         match self {
@@ -320,7 +335,7 @@ impl ListenerProtocol {
         }
     }
 
-    /// The TLS termination settings, if it terminates TLS and has a usable certificate.
+    /// The TLS termination settings. `None` if the listener does not terminate TLS, or has no usable certificate.
     #[must_use]
     pub fn tls(&self) -> Option<&Arc<TlsServer>> {
         match self {

@@ -17,7 +17,7 @@ pub use xds_patch::{XdsPatch, XdsPatchSet};
 use crate::{AccessLog, ClusterKey, ContentCoding, FilterMove};
 
 /// Filter order, metrics and tracing of a listener, as far as its engine supports them. All listeners of a port
-/// have the same.
+/// have the same options, except for `patches`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ListenerOptions {
@@ -34,7 +34,8 @@ pub struct ListenerOptions {
     pub tracing: Option<Tracing>,
     /// How the request ID interacts with tracing.
     pub request_id: RequestIdUse,
-    /// The patches of its Gateway. Only Envoy has any, and they may differ between the listeners of a port.
+    /// The xDS patches of the listener's Gateway. Only Envoy has any, and they may differ between the listeners of a
+    /// port.
     #[serde(skip)]
     pub patches: Vec<Arc<XdsPatchSet>>,
 }
@@ -46,11 +47,12 @@ impl ListenerOptions {
         *self == ListenerOptions::default()
     }
 
-    /// The clusters that its telemetry, and these logs, are sent to.
+    /// The clusters that receive the listener's telemetry: its access `logs`, its metrics and its traces.
     pub fn collectors<'t>(&'t self, logs: &'t [AccessLog]) -> impl Iterator<Item = &'t ClusterKey> {
-        let logs = logs.iter().flat_map(|log| &log.services).map(|service| &service.cluster);
-        let metrics = self.metric_sinks.iter().map(|sink| &sink.cluster);
-        logs.chain(metrics).chain(self.tracing.iter().map(|tracing| &tracing.collector))
+        let log_clusters = logs.iter().flat_map(|log| &log.services).map(|service| &service.cluster);
+        let metric_clusters = self.metric_sinks.iter().map(|sink| &sink.cluster);
+        let trace_cluster = self.tracing.as_ref().map(|tracing| &tracing.collector);
+        log_clusters.chain(metric_clusters).chain(trace_cluster)
     }
 }
 
@@ -58,18 +60,19 @@ impl ListenerOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Exposition {
-    /// They are not exposed.
+    /// The metrics are not exposed.
     Hidden,
-    /// Compressed with gzip for clients that accept it, from this many bytes.
+    /// Responses of at least this many bytes are compressed with gzip, for clients that accept it.
     Gzip(u64),
-    /// The same with Brotli.
+    /// Responses of at least this many bytes are compressed with Brotli, for clients that accept it.
     Brotli(u64),
-    /// The same with Zstandard.
+    /// Responses of at least this many bytes are compressed with Zstandard, for clients that accept it.
     Zstd(u64),
 }
 
 impl Exposition {
-    /// The coding of compressed responses, and the size in bytes from which they are compressed.
+    /// The coding of compressed responses, and the size in bytes from which they are compressed. `None` if the metrics
+    /// are not exposed.
     #[must_use]
     pub fn compression(self) -> Option<(ContentCoding, u64)> {
         match self {
@@ -81,7 +84,7 @@ impl Exposition {
     }
 }
 
-/// Optional metrics.
+/// Which of the optional metrics are collected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Statistics {

@@ -14,12 +14,12 @@ use crate::{HeaderName, Pattern, canonical_path};
 pub struct Match {
     /// The path; an absent `path` is `Prefix("/")`.
     pub path: PathMatch,
-    /// The method, compared exactly; none means any.
+    /// The method, compared exactly. `None` matches any method.
     pub method: Option<Arc<str>>,
-    /// Headers, one entry per name. Of repeated names only the first counts.
+    /// Conditions on headers, one for each name. If the route repeats a name, only its first condition counts.
     #[serde(default)]
     pub headers: Vec<HeaderMatch>,
-    /// Query parameters, one entry per name. Of repeated names only the first counts.
+    /// Conditions on query parameters, one for each name. If the route repeats a name, only its first condition counts.
     #[serde(default)]
     pub query: Vec<QueryMatch>,
     /// Cookies, from an HTTPRouteFilter. For precedence they count after headers and before query parameters.
@@ -44,7 +44,8 @@ pub enum PathMatch {
 }
 
 impl PathMatch {
-    /// Whether a canonical path matches. This follows the field documentation, independently of route tables' indexes.
+    /// Whether a canonical path matches. This states the specification's rule directly, without the indexes that route
+    /// tables use.
     #[must_use]
     pub fn matches(&self, path: &str) -> bool {
         // An invalid path, which admission rejects, is kept unchanged and matches no request.
@@ -52,10 +53,13 @@ impl PathMatch {
         match self {
             PathMatch::Exact(expected) => canonical(expected) == path,
             PathMatch::Prefix(prefix) => {
-                let prefix = canonical(prefix);
-                let prefix = prefix.strip_suffix('/').unwrap_or(&prefix);
-                let rest = path.strip_prefix(prefix);
-                rest.is_some_and(|rest| prefix.is_empty() || rest.is_empty() || rest.starts_with('/'))
+                let canonical_prefix = canonical(prefix);
+                let prefix = canonical_prefix.strip_suffix('/').unwrap_or(&canonical_prefix);
+                let Some(rest) = path.strip_prefix(prefix) else { return false };
+
+                let is_root = prefix.is_empty();
+                let ends_at_segment = rest.is_empty() || rest.starts_with('/');
+                is_root || ends_at_segment
             }
             PathMatch::Regex(pattern) => pattern.matches(path.as_bytes()),
             PathMatch::Call(call) => call.matches(path),
@@ -69,14 +73,14 @@ impl PathMatch {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CallMatch {
-    /// The service with its package; none means any.
+    /// The condition on the service's name, which includes its package. `None` matches any service.
     pub service: Option<ValueMatch>,
-    /// The method; none means any.
+    /// The condition on the method's name. `None` matches any method.
     pub method: Option<ValueMatch>,
 }
 
 impl fmt::Display for CallMatch {
-    /// Like the path, with `*` for any name and `~` before a regular expression.
+    /// Writes the condition like a call's path, with `*` for any name and `~` before a regular expression.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for name in [&self.service, &self.method] {
             match name {
@@ -96,7 +100,10 @@ impl CallMatch {
     #[must_use]
     pub fn split(path: &str) -> Option<(&str, &str)> {
         let (service, method) = path.strip_prefix('/')?.rsplit_once('/')?;
-        (!service.is_empty() && !method.is_empty()).then_some((service, method))
+        if service.is_empty() || method.is_empty() {
+            return None;
+        }
+        Some((service, method))
     }
 
     /// Whether a canonical path matches. Without a service and a method, every path does.
@@ -105,12 +112,10 @@ impl CallMatch {
         if self.service.is_none() && self.method.is_none() {
             return true;
         }
-        let name_matches = |condition: &Option<ValueMatch>, name: &str| {
-            condition.as_ref().is_none_or(|condition| condition.matches(name.as_bytes()))
-        };
-        CallMatch::split(path).is_some_and(|(service, method)| {
-            name_matches(&self.service, service) && name_matches(&self.method, method)
-        })
+        let Some((service, method)) = CallMatch::split(path) else { return false };
+
+        self.service.as_ref().is_none_or(|condition| condition.matches(service.as_bytes()))
+            && self.method.as_ref().is_none_or(|condition| condition.matches(method.as_bytes()))
     }
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::Origin;
 use crate::serial::is_default;
 
-/// The labels of a rule that its route's name and namespace do not give.
+/// The metric labels of a rule, besides those that follow from its route's name and namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NginxMetricLabels {
@@ -17,19 +17,19 @@ pub struct NginxMetricLabels {
     pub host: Arc<str>,
     /// The path as the Ingress has it.
     pub path: Arc<str>,
-    /// The name of the path's Service, also for requests that go to a canary. Empty without one.
+    /// The name of the path's Service, also for requests that go to a canary. Empty if the path has no Service.
     pub service: Arc<str>,
     /// The canaries of the path.
     #[serde(default, skip_serializing_if = "is_default")]
     pub canaries: Vec<CanaryLabel>,
 }
 
-/// The label `canary` of the requests that go to a Service.
+/// The value of the label `canary` for the requests that go to one canary Service.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CanaryLabel {
     /// The Service of the canary.
     pub service: Origin,
-    /// `NAMESPACE-SERVICE-PORT`.
+    /// The label's value: `NAMESPACE-SERVICE-PORT`.
     pub value: Arc<str>,
 }

@@ -28,7 +28,7 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
-    /// The object's name among those of its kind.
+    /// The object's `namespace/name`, which identifies it among those of its kind.
     #[must_use]
     pub fn qualified_name(&self) -> QualifiedName<'_> {
         QualifiedName::new(&self.namespace, &self.name)
@@ -51,6 +51,7 @@ impl<'a> QualifiedName<'a> {
         QualifiedName { namespace, name }
     }
 
+    /// The bytes of `namespace/name`, without allocating that text.
     fn bytes(self) -> impl Iterator<Item = u8> + 'a {
         self.namespace.bytes().chain([b'/']).chain(self.name.bytes())
     }
@@ -89,10 +90,10 @@ pub struct RuleId {
     pub name: Option<Arc<str>>,
 }
 
-/// An object's creation time for the purpose of precedence, in seconds since the epoch.
+/// An object's creation time for the purpose of precedence, in seconds since the epoch. The older object sorts first.
 ///
-/// Objects without a creation time (from files) are equally old among themselves and younger than any
-/// that has one, so their names decide.
+/// Objects without a creation time, such as those from files, count as younger than all others. They are equally old
+/// among themselves, so their names decide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Age(i64);
 
@@ -100,13 +101,13 @@ impl Age {
     /// The age of an object without a creation time.
     pub const UNKNOWN: Age = Age(i64::MAX);
 
-    /// Created at this second of the Unix epoch.
+    /// The age of an object that was created at this second of the Unix epoch.
     #[must_use]
     pub const fn created_at(epoch_seconds: i64) -> Age {
         Age(epoch_seconds)
     }
 
-    /// The second of the Unix epoch, if the object has a creation time.
+    /// The creation time, in seconds since the Unix epoch. `None` if the object has none.
     #[must_use]
     pub fn seconds(self) -> Option<i64> {
         (self != Age::UNKNOWN).then_some(self.0)

@@ -8,13 +8,13 @@ use serde::Serialize;
 /// Why a path has no canonical form. The response is 400.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
-    /// It does not begin with a slash.
+    /// The path does not begin with a slash.
     #[error("the path does not begin with a slash")]
     NotAbsolute,
     /// A percent sign is not followed by two hexadecimal digits.
     #[error("the path contains a malformed percent-escape")]
     MalformedEscape,
-    /// A control character, a space or a `#`: none of them is in a request's path (RFC 9112 §3.2).
+    /// The path has a control character, a space or a `#`, which no request's path may have (RFC 9112 §3.2).
     #[error("the path contains a byte that is not allowed")]
     Byte,
 }
@@ -22,11 +22,13 @@ pub enum PathError {
 /// The canonical form of a path without its query. A path that is already canonical is borrowed, and detected
 /// without decoding.
 ///
-/// Escapes of unreserved characters are decoded once. Other escapes are kept, with upper-case digits (RFC 3986
-/// §6.2.2), so `%2F` never becomes a separator. Non-ASCII bytes are escaped, and so is the backslash, which is
-/// invalid in a URI and which some backends treat as a slash. Then dot segments are resolved (RFC 3986 §5.2.4).
-/// Repeated slashes are kept, because backends may distinguish them. An empty path is `/`, and the `*` of `OPTIONS
-/// *` is unchanged.
+/// - Escapes of unreserved characters are decoded once.
+/// - Other escapes are kept, with upper-case digits (RFC 3986 §6.2.2). So `%2F` never becomes a separator.
+/// - Non-ASCII bytes are escaped. So is the backslash, which is invalid in a URI and which some backends treat as a
+///   slash.
+/// - Then dot segments are resolved (RFC 3986 §5.2.4).
+/// - Repeated slashes are kept, because backends may distinguish them.
+/// - An empty path is `/`, and the `*` of `OPTIONS *` is unchanged.
 ///
 /// # Errors
 /// When the path is not absolute, or contains a malformed escape or a forbidden byte.
@@ -37,34 +39,37 @@ pub fn canonical_path(path: &str) -> Result<Cow<'_, str>, PathError> {
         _ if !path.starts_with('/') => return Err(PathError::NotAbsolute),
         _ => {}
     }
+
     if is_plain(path.as_bytes()) {
         return Ok(without_dot_segments(path).map_or(Cow::Borrowed(path), Cow::Owned));
     }
+
     let decoded = normalise_escapes(path.as_bytes())?;
     Ok(Cow::Owned(without_dot_segments(&decoded).unwrap_or(decoded)))
 }
 
-/// Whether no byte needs normalizing. A fold without early exit compiles to vector instructions.
+/// Whether the path has only visible ASCII characters that need neither escaping nor decoding.
 fn is_plain(path: &[u8]) -> bool {
-    !path
-        .iter()
-        .fold(false, |found, byte| found | (byte.wrapping_sub(b'!') > b'~' - b'!') | is_special(*byte))
+    // Every request's path is checked. A fold with `|` has no branch, and so compiles to vector instructions.
+    let has_special_byte = path.iter().fold(false, |any, &byte| any | is_special(byte));
+    !has_special_byte
 }
 
+/// Whether a byte has to be decoded, escaped or rejected.
 fn is_special(byte: u8) -> bool {
-    (byte == b'%') | (byte == b'#') | (byte == b'\\')
+    // One comparison tests both ends of the range from `!` to `~`.
+    let is_outside_visible_ascii = byte.wrapping_sub(b'!') > b'~' - b'!';
+    is_outside_visible_ascii | (byte == b'%') | (byte == b'#') | (byte == b'\\')
 }
 
+/// Decodes needless escapes, writes the others in upper case, and escapes the bytes that need it.
 fn normalise_escapes(path: &[u8]) -> Result<String, PathError> {
     let mut out = String::with_capacity(path.len());
     let mut bytes = path.iter().copied();
     while let Some(byte) = bytes.next() {
         match byte {
             b'%' => {
-                let mut digit = || bytes.next().and_then(|byte| (byte as char).to_digit(16));
-                let (high, low) = (digit(), digit());
-                let value = high.zip(low).and_then(|(high, low)| u8::try_from(high * 16 + low).ok());
-                let value = value.ok_or(PathError::MalformedEscape)?;
+                let value = read_hex_byte(&mut bytes).ok_or(PathError::MalformedEscape)?;
                 if is_unreserved(value) { out.push(value as char) } else { push_escape(&mut out, value) }
             }
             b'#' | 0..=b' ' | 0x7f => return Err(PathError::Byte),
@@ -75,38 +80,54 @@ fn normalise_escapes(path: &[u8]) -> Result<String, PathError> {
     Ok(out)
 }
 
-/// RFC 3986 §2.3.
+/// Reads the two hexadecimal digits of an escape. `None` if they are missing or invalid.
+fn read_hex_byte(bytes: &mut impl Iterator<Item = u8>) -> Option<u8> {
+    let high = char::from(bytes.next()?).to_digit(16)?;
+    let low = char::from(bytes.next()?).to_digit(16)?;
+    u8::try_from(high * 16 + low).ok()
+}
+
+/// Whether a byte means the same with and without escaping (RFC 3986 §2.3).
 fn is_unreserved(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)
 }
 
+/// Appends a byte as a percent-escape with upper-case digits, such as `%5C`.
 pub(crate) fn push_escape(out: &mut String, byte: u8) {
     let digit = |value: u8| char::from_digit(u32::from(value), 16).unwrap_or('0').to_ascii_uppercase();
     out.extend(['%', digit(byte >> 4), digit(byte & 15)]);
 }
 
-/// The path with its dot segments resolved. `None` if it has none.
+/// The path with its dot segments (`.` and `..`) resolved. `None` if it has none.
 pub(crate) fn without_dot_segments(path: &str) -> Option<String> {
+    // Most paths have no `/.`. A fold with `|` and `&` has no branch, and so compiles to vector instructions.
     let bytes = path.as_bytes();
     let pairs = bytes.iter().zip(bytes.iter().skip(1));
-    if !pairs.fold(false, |found, (one, two)| found | ((*one == b'/') & (*two == b'.'))) {
+    let has_slash_dot =
+        pairs.fold(false, |any, (&first, &second)| any | ((first == b'/') & (second == b'.')));
+    if !has_slash_dot {
         return None;
     }
     let segments = || path.split('/').skip(1);
     if !segments().any(is_dot_segment) {
         return None; // such as /.well-known
     }
+
     let mut out = String::with_capacity(path.len());
     for segment in segments() {
         match segment {
             "." => {}
-            ".." => out.truncate(out.rfind('/').unwrap_or(0)),
+            ".." => {
+                let last_segment_start = out.rfind('/').unwrap_or(0);
+                out.truncate(last_segment_start);
+            }
             _ => {
                 out.push('/');
                 out.push_str(segment);
             }
         }
     }
+
     if path.rsplit('/').next().is_some_and(is_dot_segment) {
         out.push('/'); // a final dot segment names a folder
     }
@@ -133,7 +154,8 @@ impl ReplacementPath {
         }
         let absolute =
             if text.starts_with('/') { Cow::Borrowed(text) } else { Cow::Owned(format!("/{text}")) };
-        canonical_path(&absolute).ok().map(|path| ReplacementPath(path.into()))
+        let path = canonical_path(&absolute).ok()?;
+        Some(ReplacementPath(path.into()))
     }
 
     /// The path's text, which begins with a slash.

@@ -12,8 +12,9 @@ use crate::path::{push_escape, without_dot_segments};
 /// embedded, escaped URL and a `;parameter` has 11.
 pub const MAX_PATH_VARIANTS: usize = 16;
 
-/// The limits of [`many_path_variants`]: their number, and their bytes together.
+/// The most variants that [`many_path_variants`] returns.
 const MAX_MANY_VARIANTS: usize = 256;
+/// The most bytes that those variants may have together, which lowers their number for a long path.
 const MAX_MANY_VARIANTS_BYTES: usize = 256 << 10;
 
 /// A path has more than [`MAX_PATH_VARIANTS`] variants.
@@ -23,9 +24,9 @@ pub struct TooManyVariants;
 
 /// The normalizations that backends apply to paths. Each returns `None` if it changes nothing.
 const NORMALIZATIONS: [fn(&str) -> Option<String>; 7] = [
-    |path| decoded(path, "%2F", "/"),
-    |path| decoded(path, "%5C", "/"),
-    |path| decoded(path, "%3B", ";"),
+    |path| with_escape_decoded(path, "%2F", "/"),
+    |path| with_escape_decoded(path, "%5C", "/"),
+    |path| with_escape_decoded(path, "%3B", ";"),
     without_parameters,
     with_merged_slashes,
     without_dot_segments,
@@ -38,10 +39,16 @@ const PLAIN_IN_RULES: &[u8] = b"!$&'()*+,:=@";
 /// Characters that clients may send unescaped, but that a rule's path can only contain as escapes.
 const ESCAPED_IN_RULES: &[u8] = b"\"<>[]^`{|}";
 
-/// Every other path that results from a [canonical](crate::canonical_path) one by decoding `%2F`, `%5C` (as a slash) and
-/// `%3B`, dropping `;parameters`, merging slashes, resolving dot segments, and spelling other punctuation as rules do
-/// (`%40` as `@`, `|` as `%7C`). Backends differ in which of these steps they apply and in their order, so all combinations
-/// count. An ordinary path has none, and costs no allocation.
+/// The variants of a [canonical](crate::canonical_path) path: every other path that a backend may take it for. An
+/// ordinary path has none, and costs no allocation.
+///
+/// Backends differ in which of these steps they apply, and in their order, so all combinations count:
+///
+/// - decoding `%2F`, `%5C` (as a slash) and `%3B`
+/// - dropping `;parameters`
+/// - merging slashes
+/// - resolving dot segments
+/// - spelling other punctuation as rules do (`%40` as `@`, `|` as `%7C`)
 ///
 /// # Errors
 /// When there are more than [`MAX_PATH_VARIANTS`].
@@ -49,23 +56,29 @@ pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
     variants_up_to(path, || MAX_PATH_VARIANTS)
 }
 
-/// Like [`path_variants`], for an engine that needs no filter for each. An image proxy's URL can have dozens.
+/// The variants of a path like [`path_variants`], but with a higher limit: an image proxy's URL can have dozens. This
+/// is for an engine that does not need a filter for each variant.
 ///
 /// # Errors
-/// When there are more than 256. A path beyond 1 KiB may have fewer, down to [`MAX_PATH_VARIANTS`] at 16 KiB.
+/// When there are more than 256 variants. For a path beyond 1 KiB the limit is lower, down to [`MAX_PATH_VARIANTS`] at
+/// 16 KiB.
 pub fn many_path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
     variants_up_to(path, || {
-        (MAX_MANY_VARIANTS_BYTES / path.len().max(1)).clamp(MAX_PATH_VARIANTS, MAX_MANY_VARIANTS)
+        let variants_within_bytes = MAX_MANY_VARIANTS_BYTES / path.len().max(1);
+        variants_within_bytes.clamp(MAX_PATH_VARIANTS, MAX_MANY_VARIANTS)
     })
 }
 
+/// Finds the variants of a path. `limit` is a function so that an ordinary path does not pay for computing it.
 fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, TooManyVariants> {
     let mut variants: Vec<String> = Vec::new();
     if is_ordinary(path.as_bytes()) {
         return Ok(variants);
     }
+
     // Breadth-first search: the first `expanded` variants have had every normalization applied to them.
-    let (mut results, mut expanded) = (NORMALIZATIONS.map(|step| step(path)), 0);
+    let mut expanded = 0;
+    let mut results = NORMALIZATIONS.map(|normalize| normalize(path));
     loop {
         for result in results.into_iter().flatten() {
             if !variants.contains(&result) {
@@ -75,55 +88,85 @@ fn variants_up_to(path: &str, limit: impl Fn() -> usize) -> Result<Vec<String>, 
         if variants.len() > limit() {
             return Err(TooManyVariants);
         }
+
         let Some(next) = variants.get(expanded) else { return Ok(variants) };
-        (results, expanded) = (NORMALIZATIONS.map(|step| step(next)), expanded + 1);
+        results = NORMALIZATIONS.map(|normalize| normalize(next));
+        expanded += 1;
     }
 }
 
-/// Whether none of `NORMALIZATIONS` can change the path. A fold without early exit compiles to vector instructions.
+/// Whether none of `NORMALIZATIONS` can change a canonical path.
 fn is_ordinary(path: &[u8]) -> bool {
+    // Every request's path is checked. Folds with `|` and `&` have no branch, and so compile to vector instructions.
+    // The first byte is only ever `previous`, which suffices because it is the leading slash.
     let pairs = path.iter().zip(path.iter().skip(1));
-    !pairs.fold(false, |found, (one, two)| {
-        let is_escaped_in_rules = ESCAPED_IN_RULES.iter().fold(false, |is, byte| is | (byte == two));
-        found | (*two == b'%') | (*two == b';') | ((*one == b'/') & (*two == b'/')) | is_escaped_in_rules
-    })
+    let may_change = pairs.fold(false, |any, (&previous, &byte)| {
+        let is_escaped_in_rules = ESCAPED_IN_RULES.iter().fold(false, |any, &listed| any | (listed == byte));
+        let is_repeated_slash = (previous == b'/') & (byte == b'/');
+        any | (byte == b'%') | (byte == b';') | is_repeated_slash | is_escaped_in_rules
+    });
+    !may_change
 }
 
-fn decoded(path: &str, escape: &str, character: &str) -> Option<String> {
+/// The path with each `escape` replaced by `character`. `None` if it has no such escape.
+fn with_escape_decoded(path: &str, escape: &str, character: &str) -> Option<String> {
     path.contains(escape).then(|| path.replace(escape, character))
 }
 
-/// Escapes and unescapes punctuation the way that a rule's path has it. A backend that decodes the path cannot tell
-/// `%40` from `@`, whereas route matching can.
+/// The path with its punctuation escaped and unescaped as in a rule's path. `None` if that changes nothing.
+///
+/// A backend that decodes the path cannot tell `%40` from `@`, whereas route matching can.
 fn in_rule_spelling(path: &str) -> Option<String> {
     let mut spelled = String::with_capacity(path.len());
     let mut rest = path;
     while let Some(character) = rest.chars().next() {
-        let escaped = rest.strip_prefix('%').and_then(|digits| u8::from_str_radix(digits.get(..2)?, 16).ok());
-        let mut length = character.len_utf8();
-        match (escaped, u8::try_from(character)) {
-            (Some(byte), _) if PLAIN_IN_RULES.contains(&byte) => {
-                spelled.push(char::from(byte));
-                length = 3;
-            }
-            (_, Ok(byte)) if ESCAPED_IN_RULES.contains(&byte) => push_escape(&mut spelled, byte),
+        if let Some(byte) = leading_escape(rest)
+            && PLAIN_IN_RULES.contains(&byte)
+        {
+            spelled.push(char::from(byte));
+            rest = rest.get("%XX".len()..)?;
+            continue;
+        }
+
+        match u8::try_from(character) {
+            Ok(byte) if ESCAPED_IN_RULES.contains(&byte) => push_escape(&mut spelled, byte),
             _ => spelled.push(character),
         }
-        rest = rest.get(length..)?;
+        rest = rest.get(character.len_utf8()..)?;
     }
     (spelled != path).then_some(spelled)
 }
 
-fn without_parameters(path: &str) -> Option<String> {
-    let segments = path.split('/').map(|segment| segment.split_once(';').map_or(segment, |(name, _)| name));
-    path.contains(';').then(|| segments.collect::<Vec<_>>().join("/"))
+/// The byte that a percent-escape at the start of the text stands for.
+fn leading_escape(text: &str) -> Option<u8> {
+    let digits = text.strip_prefix('%')?.get(..2)?;
+    u8::from_str_radix(digits, 16).ok()
 }
 
+/// The path without the `;parameters` of its segments. `None` if it has none.
+fn without_parameters(path: &str) -> Option<String> {
+    if !path.contains(';') {
+        return None;
+    }
+    let names: Vec<_> =
+        path.split('/').map(|segment| segment.split_once(';').map_or(segment, |(name, _)| name)).collect();
+    Some(names.join("/"))
+}
+
+/// The path with each run of slashes merged into one. `None` if it has no such run.
 pub(crate) fn with_merged_slashes(path: &str) -> Option<String> {
-    path.contains("//").then(|| {
-        let mut previous = None;
-        path.chars().filter(|c| previous.replace(*c) != Some('/') || *c != '/').collect()
-    })
+    if !path.contains("//") {
+        return None;
+    }
+
+    let mut merged = String::with_capacity(path.len());
+    for character in path.chars() {
+        let is_repeated_slash = character == '/' && merged.ends_with('/');
+        if !is_repeated_slash {
+            merged.push(character);
+        }
+    }
+    Some(merged)
 }
 
 #[cfg(test)]

@@ -18,8 +18,8 @@ pub use substitution::Substitution;
 
 /// A regular expression that matches a whole text, in time linear in the text.
 ///
-/// The common subset of RE2 and Rust's regex: no look-around, no back-references, ASCII classes (`\d`, `\w`,
-/// `\s`, `\b`), no Unicode properties and no Rust-only class operations.
+/// The syntax is the common subset of RE2, which Envoy uses, and Rust's regex. It has no look-around, no
+/// back-references, no Unicode properties and no class operations. `\d`, `\w`, `\s` and `\b` know only ASCII.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern(Arc<InternerEntry<Automaton>>);
 
@@ -28,6 +28,7 @@ pub struct Pattern(Arc<InternerEntry<Automaton>>);
 #[error(transparent)]
 pub struct PatternError(Reason);
 
+/// The cause of a `PatternError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum Reason {
     #[error("{0}")]
@@ -46,6 +47,14 @@ impl PatternError {
     fn syntax(message: impl Into<String>) -> Self {
         Self(Reason::Syntax(message.into()))
     }
+
+    /// Converts a compiler's error. `exceeded_limit` is the size limit that was exceeded, if that was the cause.
+    fn from_compiler(exceeded_limit: Option<usize>, error: &dyn std::error::Error) -> Self {
+        match exceeded_limit {
+            Some(_) => Self(Reason::TooLarge),
+            None => Self::syntax(error.to_string()),
+        }
+    }
 }
 
 impl Pattern {
@@ -56,16 +65,16 @@ impl Pattern {
     /// one without repetitions. It is enough for two UUIDs.
     pub const FREE_REPETITION_BYTES: usize = 6 * 1024;
 
-    /// The states that any pattern may keep on each thread between matches, in bytes.
+    /// The bytes of cached DFA states that any pattern may keep on each thread between matches.
     pub const FREE_CACHE_BYTES: usize = 16 * 1024;
 
-    /// The states that all patterns of a process may keep beyond that, in bytes.
+    /// The bytes of cached DFA states that all patterns of a process may keep together, beyond their free bytes.
     pub const CACHE_BUDGET_BYTES: usize = 128 << 20;
 
     /// Compiles an expression, or shares the automaton of an equal one that is in use.
     ///
     /// # Errors
-    /// When it does not parse, is not in the common subset, or compiles to more than the size limit.
+    /// When the expression does not parse, is not in the common subset, or compiles to more than the size limit.
     pub fn new(text: &str) -> Result<Pattern, PatternError> {
         static IN_USE: Interner<Automaton> = Interner::new();
         IN_USE.get_or_compile(text, |text| Automaton::new(translate(text)?)).map(Pattern)
@@ -78,15 +87,18 @@ impl Pattern {
         repetition::added_bytes(text)
     }
 
-    /// A pattern that matches everything the expression matches, and possibly more, within
-    /// [`Self::FREE_REPETITION_BYTES`]. Its text is at least as long, so its precedence is no lower.
+    /// A cheap pattern that matches everything that the expression matches, and possibly more. Its repetitions are
+    /// relaxed to fit within [`Self::FREE_REPETITION_BYTES`].
+    ///
+    /// The pattern's text is at least as long as the expression's, so its precedence is no lower.
     ///
     /// # Errors
     /// As [`Pattern::new`], except for the size of repetitions.
     pub fn superset(text: &str) -> Result<Pattern, PatternError> {
-        /// Minimum counts are first lowered only to this, so that shorter texts still go to other rules. If the
+        /// Minimum counts are first lowered only to this number, so that shorter texts still go to other rules. If the
         /// result is too large, they are lowered to 1.
         const MIN_REPETITIONS: u32 = 32;
+
         let ast = parse(text)?;
         let relaxed = repetition::relaxed(text, &ast, MIN_REPETITIONS);
         if Self::repetition_bytes(&relaxed) <= Self::FREE_REPETITION_BYTES {
@@ -101,10 +113,14 @@ impl Pattern {
     /// # Errors
     /// As [`Pattern::new`], with the size estimated.
     pub fn validate(text: &str) -> Result<(), PatternError> {
+        // The superset is cheap to compile, and has the same errors as the expression, except for its size.
         Self::superset(text)?;
+
         // The estimate includes unused allocated capacity, and the limit does not.
-        let fits = Self::repetition_bytes(text) <= 2 * Self::MAX_BYTES;
-        if fits { Ok(()) } else { Err(PatternError(Reason::TooLarge)) }
+        if Self::repetition_bytes(text) > 2 * Self::MAX_BYTES {
+            return Err(PatternError(Reason::TooLarge));
+        }
+        Ok(())
     }
 
     /// The expression as written.
@@ -120,10 +136,11 @@ impl Pattern {
     }
 }
 
-/// Parses an expression of the common subset into one over bytes.
+/// Parses an expression of the common subset, and translates it to one that matches bytes instead of Unicode.
 fn translate(text: &str) -> Result<Hir, PatternError> {
-    let hir = TranslatorBuilder::new().unicode(false).utf8(false).build().translate(text, &parse(text)?);
-    hir.map_err(|error| PatternError::syntax(error.kind().to_string()))
+    let ast = parse(text)?;
+    let mut translator = TranslatorBuilder::new().unicode(false).utf8(false).build();
+    translator.translate(text, &ast).map_err(|error| PatternError::syntax(error.kind().to_string()))
 }
 
 /// Parses an expression of the common subset.
@@ -133,43 +150,52 @@ fn parse(text: &str) -> Result<Ast, PatternError> {
     Ok(ast)
 }
 
-/// A one-line message, because conditions and diagnostics quote it. The parser's own message spans several lines.
+/// Converts a parser's error to a one-line message, because conditions and diagnostics quote it. The parser's own
+/// message spans several lines.
 fn parse_error(error: &ast::Error) -> PatternError {
     PatternError::syntax(format!("{} at character {}", error.kind(), error.span().start.column))
 }
 
 /// Rejects syntax that Rust accepts and RE2 does not: class operations (`[a&&b]`), nested classes and the `x` flag.
 fn reject_rust_only(ast: &Ast) -> Result<(), PatternError> {
-    struct Check;
-    impl ast::Visitor for Check {
-        type Output = ();
-        type Err = &'static str;
-        fn finish(self) -> Result<(), Self::Err> {
-            Ok(())
-        }
-        fn visit_pre(&mut self, node: &Ast) -> Result<(), Self::Err> {
-            match node {
-                Ast::ClassUnicode(_) => Err("Unicode classes (\\p{…}) are not in the common subset"),
-                Ast::Flags(flags) => check_flags(&flags.flags),
-                Ast::Group(group) => group.flags().map_or(Ok(()), check_flags),
-                Ast::Assertion(assertion) => check_assertion(&assertion.kind),
-                _ => Ok(()),
-            }
-        }
-        fn visit_class_set_item_pre(&mut self, item: &ast::ClassSetItem) -> Result<(), Self::Err> {
-            match item {
-                ast::ClassSetItem::Bracketed(_) => Err("nested classes are not in the common subset"),
-                ast::ClassSetItem::Unicode(_) => Err("Unicode classes (\\p{…}) are not in the common subset"),
-                _ => Ok(()),
-            }
-        }
-        fn visit_class_set_binary_op_pre(&mut self, _: &ast::ClassSetBinaryOp) -> Result<(), Self::Err> {
-            Err("class operations (&&, --, ~~) are not in the common subset")
-        }
-    }
-    ast::visit(ast, Check).map_err(PatternError::syntax)
+    ast::visit(ast, CommonSubsetCheck).map_err(PatternError::syntax)
 }
 
+/// Visits an expression, and fails with a message at the first syntax outside the common subset.
+struct CommonSubsetCheck;
+
+impl ast::Visitor for CommonSubsetCheck {
+    type Output = ();
+    type Err = &'static str;
+
+    fn finish(self) -> Result<(), Self::Err> {
+        Ok(())
+    }
+
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), Self::Err> {
+        match node {
+            Ast::ClassUnicode(_) => Err("Unicode classes (\\p{…}) are not in the common subset"),
+            Ast::Flags(flags) => check_flags(&flags.flags),
+            Ast::Group(group) => group.flags().map_or(Ok(()), check_flags),
+            Ast::Assertion(assertion) => check_assertion(&assertion.kind),
+            _ => Ok(()),
+        }
+    }
+
+    fn visit_class_set_item_pre(&mut self, item: &ast::ClassSetItem) -> Result<(), Self::Err> {
+        match item {
+            ast::ClassSetItem::Bracketed(_) => Err("nested classes are not in the common subset"),
+            ast::ClassSetItem::Unicode(_) => Err("Unicode classes (\\p{…}) are not in the common subset"),
+            _ => Ok(()),
+        }
+    }
+
+    fn visit_class_set_binary_op_pre(&mut self, _: &ast::ClassSetBinaryOp) -> Result<(), Self::Err> {
+        Err("class operations (&&, --, ~~) are not in the common subset")
+    }
+}
+
+/// Rejects the flags that RE2 lacks.
 fn check_flags(flags: &ast::Flags) -> Result<(), &'static str> {
     use regex_syntax::ast::{Flag, FlagsItemKind};
     let has_rust_only_flag = flags.items.iter().any(|item| {
@@ -178,6 +204,7 @@ fn check_flags(flags: &ast::Flags) -> Result<(), &'static str> {
     if has_rust_only_flag { Err("the flags u, x and R are not in the common subset") } else { Ok(()) }
 }
 
+/// Rejects the assertions that RE2 lacks.
 fn check_assertion(kind: &ast::AssertionKind) -> Result<(), &'static str> {
     use regex_syntax::ast::AssertionKind::{
         EndLine, EndText, NotWordBoundary, StartLine, StartText, WordBoundary,

@@ -15,9 +15,9 @@ pub const RATE_LIMIT_DOMAIN: &str = "portcullis";
 /// One entry of a rule's descriptor. A request has the descriptor only if it has all its entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescriptorEntry<'r> {
-    /// Its key.
+    /// The entry's key.
     pub key: String,
-    /// What it is derived from.
+    /// What the entry is derived from.
     pub source: EntrySource<'r>,
 }
 
@@ -41,7 +41,16 @@ pub enum EntrySource<'r> {
 }
 
 impl<'r> DescriptorEntry<'r> {
-    /// Its value. `None` if that is taken from the request, with a counter for each value.
+    /// The entry at `index` of a descriptor. The index makes the keys of conditions unique.
+    fn new(index: usize, source: EntrySource<'r>) -> DescriptorEntry<'r> {
+        let key = match source {
+            EntrySource::Name(_) => "rule".to_owned(),
+            EntrySource::ClientAddress => "remote_address".to_owned(), // Envoy allows no other key
+            _ => format!("condition-{index}"),
+        };
+        DescriptorEntry { key, source }
+    }
+    /// The entry's fixed value. `None` if the value is taken from the request, with a counter for each value.
     #[must_use]
     pub fn value(&self) -> Option<&'r str> {
         match self.source {
@@ -59,40 +68,46 @@ impl<'r> DescriptorEntry<'r> {
 }
 
 impl ClientSelector {
-    /// The descriptor of the rule with this name: the name, then headers, query parameters, methods, path and address.
+    /// The descriptor of the rule that has this selector and `name`. Its entries are the name, then headers, query
+    /// parameters, methods, path and address.
     #[must_use]
     pub fn descriptor<'r>(&'r self, name: &'r str) -> Vec<DescriptorEntry<'r>> {
         let mut sources = vec![EntrySource::Name(name)];
         sources.extend(self.headers.iter().map(|(name, value)| EntrySource::Header(name, value)));
         sources.extend(self.query.iter().map(|(name, value)| EntrySource::Query(name, value)));
-        sources.extend((!self.methods.is_empty()).then_some(EntrySource::Methods(&self.methods)));
-        sources.extend(self.path.as_ref().map(EntrySource::Path));
-        sources.extend(self.source.as_ref().map(EntrySource::Network));
-        sources.extend(self.source.filter(|source| source.distinct).map(|_| EntrySource::ClientAddress));
-        let entry = |(index, source)| {
-            let key = match source {
-                EntrySource::Name(_) => "rule".to_owned(),
-                EntrySource::ClientAddress => "remote_address".to_owned(), // Envoy allows no other key
-                _ => format!("condition-{index}"),
-            };
-            DescriptorEntry { key, source }
-        };
-        sources.into_iter().enumerate().map(entry).collect()
+        if !self.methods.is_empty() {
+            sources.push(EntrySource::Methods(&self.methods));
+        }
+        if let Some(path) = &self.path {
+            sources.push(EntrySource::Path(path));
+        }
+        if let Some(source) = &self.source {
+            sources.push(EntrySource::Network(source));
+            if source.distinct {
+                sources.push(EntrySource::ClientAddress);
+            }
+        }
+
+        sources.into_iter().enumerate().map(|(index, source)| DescriptorEntry::new(index, source)).collect()
     }
 }
 
 impl GlobalRateLimitRule {
-    /// The name in its descriptor, for the requests of a listener and a route rule. A `shared` rule has the same everywhere.
+    /// The name in the rule's descriptor, for the requests of one listener and route rule. A `shared` rule has the
+    /// same name everywhere, so that all routes count together.
     #[must_use]
     pub fn counter_name(&self, listener: &ListenerId, route_rule: Option<&RuleId>) -> String {
-        let own = format!("{}/{}", self.limit.policy, self.limit.index);
+        let base = format!("{}/{}", self.limit.policy, self.limit.index);
+        if self.shared {
+            return base;
+        }
+
         let listener = listener.declared();
         match route_rule {
-            _ if self.shared => own,
             // A rule with a name keeps its counters when other rules are inserted before it.
-            Some(RuleId { route, name: Some(name), .. }) => format!("{own}/{listener}/{route}/name/{name}"),
-            Some(RuleId { route, index, .. }) => format!("{own}/{listener}/{route}/{index}"),
-            None => format!("{own}/{listener}"),
+            Some(RuleId { route, name: Some(name), .. }) => format!("{base}/{listener}/{route}/name/{name}"),
+            Some(RuleId { route, index, .. }) => format!("{base}/{listener}/{route}/{index}"),
+            None => format!("{base}/{listener}"),
         }
     }
 }

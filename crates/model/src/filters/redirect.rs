@@ -1,4 +1,7 @@
 //! The RequestRedirect filter.
+//!
+//! An engine may bind each listener at its configured port plus a *port offset*. A redirect that leads back to one of
+//! these listeners must add that offset too.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -30,9 +33,9 @@ pub struct Redirect {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RedirectHost {
-    /// A route or a listener of this configuration names it.
+    /// A route or a listener of this configuration names the host, so the offset applies.
     Own,
-    /// No route of this configuration can match it.
+    /// No route of this configuration can match the host, so the offset does not apply.
     Foreign,
 }
 
@@ -45,16 +48,20 @@ pub struct RedirectTarget {
     pub port: Option<u16>,
 }
 
-/// The port of a scheme (RFC 9110 §4.2).
-fn well_known(scheme: &str) -> u16 {
+/// The default port of a scheme (RFC 9110 §4.2).
+fn scheme_port(scheme: &str) -> u16 {
     if scheme == "https" { 443 } else { 80 }
+}
+
+fn add_port_offset(port: u16, offset: u16) -> Result<u16, RedirectPortTooHigh> {
+    port.checked_add(offset).ok_or(RedirectPortTooHigh { port, offset })
 }
 
 impl RedirectTarget {
     /// The scheme's default port.
     #[must_use]
     pub fn well_known_port(&self) -> u16 {
-        well_known(&self.scheme)
+        scheme_port(&self.scheme)
     }
 }
 
@@ -69,8 +76,10 @@ pub struct RedirectPortTooHigh {
 }
 
 impl Redirect {
-    /// The redirect of `rule` with the port that its [`RedirectHost`] calls for, on a listener at `port` to which the
-    /// engine adds `offset`. [`target`](Redirect::target) leaves that port as it is.
+    /// This redirect with an explicit port, which includes `offset` only if the [`RedirectHost`] of `rule` says that
+    /// we serve the target. [`target`](Redirect::target) leaves that port as it is. `port` is the listener's.
+    ///
+    /// If the rule has no `RedirectHost`, the redirect is returned unchanged.
     ///
     /// # Errors
     /// When the resulting port exceeds 65535.
@@ -83,12 +92,13 @@ impl Redirect {
         let Some(host) = rule.options.as_ref().and_then(|options| options.redirect_host) else {
             return Ok(Cow::Borrowed(self));
         };
-        let port = self.port.or(self.scheme.as_deref().map(well_known)).unwrap_or(port);
-        let port = match host {
-            RedirectHost::Own => port.checked_add(offset).ok_or(RedirectPortTooHigh { port, offset })?,
-            RedirectHost::Foreign => port,
+
+        let base_port = self.port_without_offset(port);
+        let target_port = match host {
+            RedirectHost::Own => add_port_offset(base_port, offset)?,
+            RedirectHost::Foreign => base_port,
         };
-        Ok(Cow::Owned(Redirect { port: Some(port), ..self.clone() }))
+        Ok(Cow::Owned(Redirect { port: Some(target_port), ..self.clone() }))
     }
 
     /// The target for a listener with the scheme `listener_scheme` on `port`, to which the engine adds `offset`.
@@ -105,15 +115,24 @@ impl Redirect {
         offset: u16,
     ) -> Result<RedirectTarget, RedirectPortTooHigh> {
         let scheme = self.scheme.clone().unwrap_or_else(|| listener_scheme.into());
-        let well_known = well_known(&scheme);
-        let with_offset = |port: u16| port.checked_add(offset).ok_or(RedirectPortTooHigh { port, offset });
-        let port = match (self.port, &self.scheme) {
-            (None, None) => with_offset(port)?,
-            (Some(port), _) if self.hostname.is_none() => with_offset(port)?,
+        let points_to_listener_port = self.port.is_none() && self.scheme.is_none();
+        let keeps_host = self.hostname.is_none();
+
+        let mut target_port = self.port_without_offset(port);
+        if points_to_listener_port || keeps_host {
+            target_port = add_port_offset(target_port, offset)?;
+        }
+
+        let is_default_port = target_port == scheme_port(&scheme);
+        Ok(RedirectTarget { scheme, port: if is_default_port { None } else { Some(target_port) } })
+    }
+
+    /// The redirect's own port, or else the default port of its own scheme, or else the listener's port.
+    fn port_without_offset(&self, listener_port: u16) -> u16 {
+        match (self.port, &self.scheme) {
             (Some(port), _) => port,
-            (None, Some(_)) if self.hostname.is_none() => with_offset(well_known)?,
-            (None, Some(_)) => well_known,
-        };
-        Ok(RedirectTarget { scheme, port: (port != well_known).then_some(port) })
+            (None, Some(scheme)) => scheme_port(scheme),
+            (None, None) => listener_port,
+        }
     }
 }

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::HeaderName;
 
-/// Sends a client's requests to the endpoint that served its first one, while that is available. It may be on a rule or on
-/// a backend, never on both.
+/// Sends a client's requests to the endpoint that served its first one, while that endpoint is available. The filter
+/// may be on a rule or on a backend, never on both.
 ///
 /// Source: the Gateway API's `SessionPersistence`, GEP-1619.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -27,13 +27,13 @@ pub struct SessionPersistence {
 pub enum SessionCarrier {
     /// In a cookie.
     Cookie {
-        /// Its name.
+        /// The cookie's name.
         name: Arc<str>,
-        /// Its `Path` attribute.
+        /// The cookie's `Path` attribute.
         path: Arc<str>,
-        /// Whether it has the absolute timeout as its `Max-Age`. Otherwise it is a session cookie.
+        /// Whether the cookie has the absolute timeout as its `Max-Age`. Otherwise it is a session cookie.
         permanent: bool,
     },
-    /// In this header, which it copies from responses to requests.
+    /// In this header, which the client copies from responses to requests.
     Header(HeaderName),
 }

@@ -1,13 +1,16 @@
-//! `filter_table!`: what the other crates need to know about every filter.
+//! The macro `filter_table!`, which turns the table in `filters.rs` into the types `Filter` and `FilterKind`. With one
+//! row for each filter, a new filter cannot omit anything that the other crates need to know about it.
 
 /// Defines `Filter` and `FilterKind` from one row for each filter. Every column is mandatory:
 ///
-/// - `name`: its name on the wire, in a proxy's announcement and in output. It never changes.
-/// - `stage`: `router()` for the router's step, or else `chain(rank, "name")`. By default, filters run in ascending rank.
-///   The name is that of Envoy's filter, after `envoy.filters.http.`.
-/// - `policy_field`: the common prefix of the paths of the policy fields that configure it.
-/// - `protection`: its [`ProtectionCategory`](crate::ProtectionCategory), if it restricts which requests reach the backend.
-/// - `optional`: whether a proxy that lacks it may serve the rule without it. If not, that proxy responds with 500.
+/// - `name`: the filter's name on the wire, in a proxy's announcement and in output. It never changes.
+/// - `stage`: `router()` if the router applies the filter, after all others, or else `chain(rank, "name")`. By default,
+///   filters run in ascending rank. The name is that of Envoy's filter, after `envoy.filters.http.`.
+/// - `policy_field`: the common prefix of the paths of the policy fields that configure the filter.
+/// - `protection`: the filter's [`ProtectionCategory`](crate::ProtectionCategory), if it restricts which requests reach
+///   the backend.
+/// - `optional`: whether a proxy that lacks the filter may serve the rule without it. If not, that proxy responds
+///   with 500.
 macro_rules! filter_table {
     ($(
         $(#[$doc:meta])*
@@ -16,8 +19,10 @@ macro_rules! filter_table {
             protection: $protection:expr, optional: $optional:literal,
         }
     )+) => {
-        /// A filter of a rule or of a backend. A rule has at most one of each kind that comes from a policy, except that
-        /// merged policies each add a global rate limit, and that extensions are lists.
+        /// A filter of a rule or of a backend.
+        ///
+        /// A rule has at most one filter of each kind that comes from a policy. The exceptions are global rate limits,
+        /// of which each merged policy adds one, and extensions, of which a policy has lists.
         #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
         pub enum Filter {
             $($(#[$doc])* #[serde(rename = $name)] $kind($config),)+
@@ -30,7 +35,7 @@ macro_rules! filter_table {
         }
 
         impl Filter {
-            /// Its kind.
+            /// The filter's kind.
             #[must_use]
             pub const fn kind(&self) -> FilterKind {
                 match self {
@@ -51,7 +56,7 @@ macro_rules! filter_table {
                 }
             }
 
-            /// The name that `EnvoyProxy.filterOrder` uses for it. `None` for header modifiers, rewrites and mirrors, which
+            /// The kind's name in `EnvoyProxy.filterOrder`. `None` for header modifiers, rewrites and mirrors, which
             /// are applied by the router and so always run last.
             #[must_use]
             pub const fn envoy_name(self) -> Option<&'static str> {
@@ -60,7 +65,7 @@ macro_rules! filter_table {
                 }
             }
 
-            /// Its category, if it can restrict which requests reach the backend.
+            /// The category of protection, if filters of this kind can restrict which requests reach the backend.
             #[inline]
             #[must_use]
             pub const fn protection_category(self) -> Option<ProtectionCategory> {
@@ -70,7 +75,8 @@ macro_rules! filter_table {
                 }
             }
 
-            /// Whether a rule may be served without it: it neither authorizes nor modifies requests.
+            /// Whether a rule may be served without a filter of this kind, which neither authorizes nor modifies
+            /// requests.
             #[must_use]
             pub const fn is_optional(self) -> bool {
                 match self {
@@ -78,12 +84,14 @@ macro_rules! filter_table {
                 }
             }
 
+            /// The kind's place in the default order, where lower ranks run first. `None` if the router applies it.
             const fn rank(self) -> Option<u16> {
                 match self {
                     $(Self::$kind => filter_table!(@rank $stage $place),)+
                 }
             }
 
+            /// The common prefix of the paths of the policy fields that configure this kind, if there are any.
             pub(crate) const fn policy_field(self) -> Option<&'static str> {
                 match self {
                     $(Self::$kind => $policy_field,)+
@@ -96,6 +104,7 @@ macro_rules! filter_table {
             "access control cannot be optional"
         );)+
     };
+    // These helper rules read the `stage` column.
     (@rank router()) => { None };
     (@rank chain($rank:literal, $name:literal)) => { Some($rank) };
     (@envoy_name router()) => { None };

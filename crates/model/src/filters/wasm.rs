@@ -12,9 +12,9 @@ use crate::{ModuleCode, Origin};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WasmModule {
-    /// The policy that configures it.
+    /// The policy that configures the module.
     pub policy: Origin,
-    /// Its name in logs.
+    /// The module's name in logs.
     pub name: Arc<str>,
     /// The root context to use, or empty for the module's default.
     pub root_id: Arc<str>,
@@ -23,8 +23,8 @@ pub struct WasmModule {
     /// The module's absolute path in Envoy's file system, if it is not downloaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<Arc<str>>,
-    /// Whether it shares a VM with the modules of its policy's namespace that also do, and have the same code and
-    /// environment.
+    /// Whether the module may share its VM. It shares one with the other modules of its policy's namespace that allow
+    /// sharing, and have the same code and environment.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_vm: bool,
     /// The plugin configuration, as JSON. May be empty.

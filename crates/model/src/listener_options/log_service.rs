@@ -11,11 +11,11 @@ use crate::{ClusterKey, FormatString, HeaderName};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LogService {
-    /// Its cluster.
+    /// The service's cluster.
     pub cluster: ClusterKey,
     /// The log's name.
     pub name: Arc<str>,
-    /// Its protocol and content.
+    /// The service's protocol, and what its entries hold.
     pub kind: LogServiceKind,
 }
 
@@ -42,7 +42,7 @@ pub enum LogServiceKind {
         resource: BTreeMap<Arc<str>, Arc<str>>,
         /// The body of a log record.
         body: Option<FormatString>,
-        /// Its attributes.
+        /// The attributes of a log record.
         attributes: BTreeMap<Arc<str>, FormatString>,
     },
 }

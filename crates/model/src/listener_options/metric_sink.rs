@@ -11,13 +11,13 @@ use crate::{ClusterKey, HeaderName};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricSink {
-    /// Its cluster.
+    /// The service's cluster.
     pub cluster: ClusterKey,
     /// Headers of the export requests.
     pub headers: Vec<(HeaderName, Arc<str>)>,
     /// Resource attributes.
     pub attributes: BTreeMap<Arc<str>, Arc<str>>,
-    /// What precedes the name of each metric, with a dot between them.
+    /// A prefix for the name of each metric, which is joined to it by a dot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<Arc<str>>,
     /// Whether counters use delta temporality.

@@ -17,11 +17,11 @@ pub struct Tracing {
     pub tracer: Tracer,
     /// The proxy's service name.
     pub service_name: Arc<str>,
-    /// The sampled fraction of requests for which the client asks for a trace.
+    /// The fraction that is sampled of the requests whose client asks for a trace.
     pub client_share: SamplingFraction,
-    /// The sampled fraction of requests without a sampling decision.
+    /// The fraction that is sampled of the requests that come without a sampling decision.
     pub random_share: SamplingFraction,
-    /// The fraction that is kept of all requests sampled otherwise.
+    /// The fraction that is kept of all requests that were sampled for any reason.
     pub overall_share: SamplingFraction,
     /// Custom span tags.
     pub tags: BTreeMap<Arc<str>, Tag>,
@@ -74,24 +74,29 @@ pub struct SamplingFraction {
 }
 
 impl SamplingFraction {
-    /// All.
+    /// The fraction 1, which samples everything.
     pub const ALL: SamplingFraction = SamplingFraction { numerator: 1, denominator: 1 };
-    /// None.
+    /// The fraction 0, which samples nothing.
     pub const NONE: SamplingFraction = SamplingFraction { numerator: 0, denominator: 1 };
 
-    /// `None` if the fraction exceeds 1 or the denominator is 0.
+    /// The fraction `numerator / denominator`. `None` if it exceeds 1 or the denominator is 0.
     #[must_use]
     pub fn new(numerator: u32, denominator: u32) -> Option<SamplingFraction> {
-        (denominator > 0 && numerator <= denominator).then_some(SamplingFraction { numerator, denominator })
+        if denominator == 0 || numerator > denominator {
+            return None;
+        }
+        Some(SamplingFraction { numerator, denominator })
     }
 
     /// Whether a uniformly distributed number falls within the fraction.
     #[must_use]
     pub fn samples(self, random: u64) -> bool {
-        (u128::from(random) * u128::from(self.denominator)) >> 64 < u128::from(self.numerator)
+        // Scales `random` from the range of `u64` to `0..denominator`, without a division.
+        let scaled = (u128::from(random) * u128::from(self.denominator)) >> 64;
+        scaled < u128::from(self.numerator)
     }
 
-    /// In percent.
+    /// The fraction in percent.
     #[must_use]
     pub fn percent(self) -> f64 {
         f64::from(self.numerator) * 100.0 / f64::from(self.denominator)
@@ -116,9 +121,9 @@ pub enum Tag {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SpanNames {
-    /// For requests.
+    /// The name of a request's span.
     pub request: FormatString,
-    /// For upstream attempts.
+    /// The name of an upstream attempt's span.
     pub attempt: FormatString,
 }
 

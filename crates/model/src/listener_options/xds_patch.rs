@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use crate::{Age, Origin};
 
-/// The patches of one policy. They apply all together, or not at all.
+/// The patches of one policy. Either all of them apply, or none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct XdsPatchSet {
     /// The policy.
     pub origin: Origin,
-    /// Sets apply by priority, the lowest first, then by age and name.
+    /// The policy's priority. Sets of patches apply by priority, the lowest first, then by age and name.
     pub priority: i32,
     /// The policy's age.
     pub age: Age,
@@ -22,14 +22,14 @@ pub struct XdsPatchSet {
 pub struct XdsPatch {
     /// The resource's type URL.
     pub type_url: Arc<str>,
-    /// Its name here or in Envoy Gateway.
+    /// The resource's name, as either Portcullis or Envoy Gateway gives it.
     pub name: Arc<str>,
     /// The operation as JSON text, with the fields of Envoy Gateway's `JSONPatchOperation`.
     pub operation: Arc<str>,
 }
 
 impl std::fmt::Debug for XdsPatch {
-    /// Without the operation, which may hold a key.
+    /// Leaves out the operation, which may hold a key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} {}", self.type_url, self.name)
     }

@@ -10,20 +10,23 @@ use regex_automata::{Anchored, Input};
 use regex_syntax::hir::{Hir, Look};
 
 use super::cache::{AVAILABLE_BYTES, StateCache};
-use super::{Pattern, PatternError, Reason};
+use super::{Pattern, PatternError};
 use crate::CpuLimit;
 
 /// The bytes that the DFA reads in one step of a [`CpuLimit`], where it has its transitions cached.
 const BYTES_PER_STEP: usize = 4;
 /// The steps for allocating and indexing a DFA state, which is most of the cost when the NFA is small.
 const STEPS_PER_NEW_STATE: usize = 150;
-/// The cache misses of a search that are exempt from those, so that a large table of cold expressions stays within the limit.
+/// The number of cache misses in a search that are not charged `STEPS_PER_NEW_STATE`. This keeps a large table of
+/// expressions with cold caches within the limit.
 const WARM_UP_MISSES: usize = 64;
 
+/// A compiled expression. Its DFA is lazy: it builds each state when a text first leads there, and caches it.
 #[derive(Debug)]
 pub(super) struct Automaton {
     dfa: DFA,
-    /// The DFA's states so far, for each thread that has matched.
+    /// The DFA's states so far, for each thread that has matched. `None` before a thread's first match, and after its
+    /// cache has outgrown the budget.
     caches: Pool<Option<Box<StateCache>>>,
 }
 
@@ -31,55 +34,72 @@ impl Automaton {
     /// Compiles an expression, anchored at both ends.
     pub(super) fn new(hir: Hir) -> Result<Self, PatternError> {
         let anchored = Hir::concat(vec![Hir::look(Look::Start), hir, Hir::look(Look::End)]);
-        let config = thompson::Config::new()
+        let nfa_config = thompson::Config::new()
             .utf8(false)
             .which_captures(WhichCaptures::None)
             .nfa_size_limit(Some(Pattern::MAX_BYTES));
-        let nfa = thompson::Compiler::new().configure(config).build_from_hir(&anchored).map_err(|error| {
-            error
-                .size_limit()
-                .map_or_else(|| PatternError::syntax(error.to_string()), |_| PatternError(Reason::TooLarge))
-        })?;
-        let config = DFA::config().skip_cache_capacity_check(true);
-        let dfa = DFA::builder().configure(config).build_from_nfa(nfa);
-        let dfa = dfa.map_err(|error| PatternError::syntax(error.to_string()))?;
+        let nfa = thompson::Compiler::new()
+            .configure(nfa_config)
+            .build_from_hir(&anchored)
+            .map_err(|error| PatternError::from_compiler(error.size_limit(), &error))?;
+
+        let dfa_config = DFA::config().skip_cache_capacity_check(true);
+        let dfa = DFA::builder()
+            .configure(dfa_config)
+            .build_from_nfa(nfa)
+            .map_err(|error| PatternError::syntax(error.to_string()))?;
         Ok(Self { dfa, caches: Pool::new(|| None) })
     }
 
+    /// Whether the whole text matches. False if the search exceeds the thread's `CpuLimit`.
     pub(super) fn matches(&self, text: &[u8]) -> bool {
         let mut slot = self.caches.get();
         let cache =
             slot.get_or_insert_with(|| Box::new(StateCache::new(self.dfa.create_cache(), &AVAILABLE_BYTES)));
         let is_match = self.search(&mut cache.states, text).unwrap_or(false);
+
+        // A cache that has outgrown the budget is dropped, and the next search starts a new one.
         if !cache.reserve_growth() {
             *slot = None;
         }
         is_match
     }
 
-    /// Runs the DFA byte by byte, since the library's search cannot be interrupted. `None` only beyond the
-    /// [`CpuLimit`]: the DFA is configured never to give up.
+    /// Whether the whole text matches. `None` if the search exceeds the [`CpuLimit`], and for no other reason: the DFA
+    /// is configured never to give up.
+    ///
+    /// The DFA is run byte by byte, because the library's own search cannot be interrupted.
     fn search(&self, cache: &mut Cache, text: &[u8]) -> Option<bool> {
-        CpuLimit::charge(1 + text.len() / BYTES_PER_STEP).then_some(())?;
-        let mut state =
-            self.dfa.start_state_forward(cache, &Input::new(text).anchored(Anchored::Yes)).ok()?;
+        if !CpuLimit::charge(1 + text.len() / BYTES_PER_STEP) {
+            return None;
+        }
+        let input = Input::new(text).anchored(Anchored::Yes);
+        let mut state = self.dfa.start_state_forward(cache, &input).ok()?;
         let mut misses = 0;
+
         for &byte in text {
-            // Nothing matches before the end, so the only tagged state is the dead one.
+            // The library tags special states, such as matches. Nothing matches before the end of the text, so this is
+            // the dead state.
             if state.is_tagged() {
                 return Some(false);
             }
+
             let cached = self.dfa.next_state_untagged(cache, state, byte);
             state = if cached.is_unknown() {
+                // Building the missing state may visit every state of the NFA.
                 misses += 1;
                 let overhead = if misses > WARM_UP_MISSES { STEPS_PER_NEW_STATE } else { 0 };
-                CpuLimit::charge(self.dfa.get_nfa().states().len() + overhead).then_some(())?;
+                if !CpuLimit::charge(self.dfa.get_nfa().states().len() + overhead) {
+                    return None;
+                }
                 self.dfa.next_state(cache, state, byte).ok()?
             } else {
                 cached
             };
         }
-        Some(self.dfa.next_eoi_state(cache, state).ok()?.is_match())
+
+        let final_state = self.dfa.next_eoi_state(cache, state).ok()?;
+        Some(final_state.is_match())
     }
 
     #[cfg(test)]

@@ -12,12 +12,13 @@ use super::Pattern;
 /// What is left of [`Pattern::CACHE_BUDGET_BYTES`].
 pub(super) static AVAILABLE_BYTES: AtomicUsize = AtomicUsize::new(Pattern::CACHE_BUDGET_BYTES);
 
-/// The states of one expression on one thread.
+/// The DFA states of one expression on one thread, with their share of the budget.
 #[derive(Debug)]
 pub(super) struct StateCache {
     pub(super) states: Cache,
-    /// The size up to which it needs nothing more from the budget.
+    /// The size up to which the cache needs nothing more from the budget: its free bytes plus `reserved_bytes`.
     allowed_bytes: usize,
+    /// The bytes taken from the budget, which are returned when the cache is dropped.
     reserved_bytes: usize,
     budget: &'static AtomicUsize,
 }
@@ -28,13 +29,14 @@ impl StateCache {
         Self { states, allowed_bytes, reserved_bytes: 0, budget }
     }
 
-    /// Reserves what it has grown by. Returns false if the budget has too little left.
+    /// Takes from the budget what the cache has grown by. Returns false if the budget has too little left.
     #[inline]
     pub(super) fn reserve_growth(&mut self) -> bool {
         let growth = self.states.memory_usage().saturating_sub(self.allowed_bytes);
         growth == 0 || self.reserve(growth)
     }
 
+    /// Takes `bytes` from the budget. Returns false, and takes nothing, if fewer are left.
     #[cold]
     fn reserve(&mut self, bytes: usize) -> bool {
         let fits =

@@ -12,7 +12,7 @@ use regex_syntax::utf8::Utf8Sequences;
 /// Bytes per NFA state: twice its size, because the list of states grows by doubling.
 const STATE_BYTES: usize = 48;
 
-/// Bytes of one further transition of a state, likewise.
+/// Bytes for each further transition of a state, doubled for the same reason.
 const TRANSITION_BYTES: usize = 16;
 
 /// The estimated bytes that counted repetitions add to a compiled expression; 0 if it does not parse.
@@ -20,61 +20,83 @@ pub(super) fn added_bytes(text: &str) -> usize {
     if !text.contains('{') {
         return 0;
     }
-    let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(text);
-    parsed.map_or(0, |hir| size(&hir, u32::MAX).saturating_sub(size(&hir, 1)))
+    let Ok(hir) = ParserBuilder::new().unicode(false).utf8(false).build().parse(text) else { return 0 };
+    let with_all_copies = estimated_bytes(&hir, u32::MAX);
+    let with_one_copy = estimated_bytes(&hir, 1);
+    with_all_copies.saturating_sub(with_one_copy)
 }
 
-/// The estimated bytes of a whole expression whose classes are Unicode's, in which `\w` alone has a thousand states; 0 if
-/// it does not parse.
+/// The estimated bytes of a whole compiled expression that has Unicode classes, where `\w` alone takes a thousand
+/// states. Returns 0 if the expression does not parse.
 pub(crate) fn unicode_bytes(text: &str) -> usize {
-    regex_syntax::parse(text).map_or(0, |hir| size(&hir, u32::MAX))
+    regex_syntax::parse(text).map_or(0, |hir| estimated_bytes(&hir, u32::MAX))
 }
 
-/// The estimated bytes of an automaton in which no repetition has more than `max_copies` copies.
-fn size(hir: &Hir, max_copies: u32) -> usize {
-    let sum = |parts: &[Hir]| parts.iter().map(|part| size(part, max_copies)).fold(0, usize::saturating_add);
-    let branching = |ways: usize| STATE_BYTES + if ways > 1 { (ways + 2) * TRANSITION_BYTES } else { 0 };
+/// The estimated bytes of an expression's automaton, if no repetition has more than `max_copies` copies.
+fn estimated_bytes(hir: &Hir, max_copies: u32) -> usize {
     match hir.kind() {
         HirKind::Empty | HirKind::Look(_) => STATE_BYTES,
         HirKind::Literal(literal) => literal.0.len() * STATE_BYTES,
-        HirKind::Class(Class::Bytes(class)) => branching(class.ranges().len()),
-        HirKind::Class(Class::Unicode(class)) if class.is_ascii() => branching(class.ranges().len()),
+        HirKind::Class(Class::Bytes(class)) => branch_bytes(class.ranges().len()),
+        HirKind::Class(Class::Unicode(class)) if class.is_ascii() => branch_bytes(class.ranges().len()),
         HirKind::Class(Class::Unicode(class)) => {
-            class.iter().flat_map(|range| Utf8Sequences::new(range.start(), range.end())).count()
-                * STATE_BYTES
+            let sequences = class.iter().flat_map(|range| Utf8Sequences::new(range.start(), range.end()));
+            sequences.count() * STATE_BYTES
         }
-        HirKind::Capture(capture) => size(&capture.sub, max_copies),
-        HirKind::Concat(parts) => sum(parts),
-        HirKind::Alternation(choices) => sum(choices).saturating_add(branching(choices.len())),
+        HirKind::Capture(capture) => estimated_bytes(&capture.sub, max_copies),
+        HirKind::Concat(parts) => total_bytes(parts, max_copies),
+        HirKind::Alternation(choices) => {
+            total_bytes(choices, max_copies).saturating_add(branch_bytes(choices.len()))
+        }
         HirKind::Repetition(repetition) => {
+            // The operand is compiled once for each repeat. An unbounded repetition loops on its last copy.
             let copies = repetition.max.unwrap_or(repetition.min).clamp(1, max_copies);
-            let optional = copies.saturating_sub(repetition.min).max(1);
-            let repeated = size(&repetition.sub, max_copies).saturating_mul(copies as usize);
-            repeated.saturating_add((optional as usize).saturating_mul(STATE_BYTES))
+            let copies_bytes = estimated_bytes(&repetition.sub, max_copies).saturating_mul(copies as usize);
+
+            // Each optional copy, or the loop, takes a state that chooses whether to go on.
+            let choice_states = copies.saturating_sub(repetition.min).max(1);
+            copies_bytes.saturating_add((choice_states as usize).saturating_mul(STATE_BYTES))
         }
     }
 }
 
-/// The expression with each `{min,max}` rewritten to `{min,}`, and `min` lowered to `max_min`: it matches all that the
-/// original matches. Empty groups keep it as long as the original, because length decides precedence.
-pub(super) fn relaxed(text: &str, ast: &Ast, max_min: u32) -> String {
+/// The sum of the `estimated_bytes` of several expressions.
+fn total_bytes(parts: &[Hir], max_copies: u32) -> usize {
+    parts.iter().map(|part| estimated_bytes(part, max_copies)).fold(0, usize::saturating_add)
+}
+
+/// The estimated bytes of a state with this many transitions. A single transition fits in the state itself.
+fn branch_bytes(transitions: usize) -> usize {
+    if transitions > 1 { STATE_BYTES + (transitions + 2) * TRANSITION_BYTES } else { STATE_BYTES }
+}
+
+/// The expression with each `{min,max}` rewritten to `{min,}`, and each `min` lowered to at most `highest_min`. The
+/// result matches all that the original matches, and is at least as long.
+pub(super) fn relaxed(text: &str, ast: &Ast, highest_min: u32) -> String {
     let Ok(repetitions) = ast::visit(ast, RepetitionCollector(Vec::new()));
+
+    // From the end, so that the offsets of the remaining operators stay valid.
     let mut relaxed = text.to_owned();
     for repetition in repetitions.iter().rev() {
         let lazy = if repetition.is_greedy { "" } else { "?" };
-        let operator = format!("{{{},}}{lazy}", repetition.min.min(max_min));
+        let operator = format!("{{{},}}{lazy}", repetition.min.min(highest_min));
         relaxed.replace_range(repetition.operator.clone(), &operator);
     }
-    if let Some(first) = repetitions.iter().map(|repetition| repetition.start).min() {
-        relaxed.insert_str(first, &"()".repeat(text.len().saturating_sub(relaxed.len()).div_ceil(2)));
+
+    // Length decides the precedence of expressions, so empty groups make up for what was lost. They go before the first
+    // repetition, whose offset has not changed.
+    if let Some(first_start) = repetitions.iter().map(|repetition| repetition.start).min() {
+        let lost_bytes = text.len().saturating_sub(relaxed.len());
+        relaxed.insert_str(first_start, &"()".repeat(lost_bytes.div_ceil(2)));
     }
     relaxed
 }
 
 /// A counted repetition, by byte offsets in its expression.
 struct Repetition {
-    /// Where its operand begins.
+    /// Where the repeated operand begins.
     start: usize,
+    /// Where the operator is, such as `{2,5}`.
     operator: std::ops::Range<usize>,
     min: u32,
     is_greedy: bool,

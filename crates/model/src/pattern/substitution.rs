@@ -2,25 +2,30 @@
 
 use std::sync::Arc;
 
+use regex_automata::Span;
 use regex_automata::meta::Regex;
 use regex_automata::nfa::thompson;
 use serde::{Deserialize, Serialize};
 
-use super::{Pattern, PatternError, Reason, translate};
+use super::{Pattern, PatternError, translate};
 use crate::CpuLimit;
 
-/// Replaces every match of a regular expression, as RE2's `GlobalReplace` does. The syntax is that of [`Pattern`], but the
-/// expression is not anchored. In the replacement, `\0` to `\9` are capture groups and `\\` is a backslash.
+/// Replaces every match of a regular expression, as RE2's `GlobalReplace` does.
+///
+/// The syntax is that of [`Pattern`], but the expression is not anchored. In the replacement, `\0` to `\9` are capture
+/// groups and `\\` is a backslash.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(try_from = "SubstitutionText", into = "SubstitutionText")]
 pub struct Substitution {
     text: SubstitutionText,
     regex: Arc<Regex>,
-    /// Gives the cost of a search.
+    /// The same expression as an NFA, which only serves to estimate the cost of a search.
     nfa: thompson::NFA,
+    /// The parsed replacement.
     pieces: Arc<[Piece]>,
 }
 
+/// A substitution as written, which is also its serialized form.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 struct SubstitutionText {
     pattern: Arc<str>,
@@ -44,20 +49,22 @@ impl Substitution {
     /// As [`Pattern::new`], and when the replacement has an unknown escape or names a group that does not exist.
     pub fn new(pattern: &str, replacement: &str) -> Result<Substitution, PatternError> {
         let hir = translate(pattern)?;
-        let to_error = |size_limit: Option<usize>, message: String| {
-            size_limit.map_or_else(|| PatternError::syntax(message), |_| PatternError(Reason::TooLarge))
-        };
-        let config = thompson::Config::new().utf8(false).nfa_size_limit(Some(Pattern::MAX_BYTES));
-        let nfa = thompson::Compiler::new().configure(config).build_from_hir(&hir);
-        let nfa = nfa.map_err(|error| to_error(error.size_limit(), error.to_string()))?;
-        // In proportion to its size, because even a short expression can have millions of DFA states.
+        let nfa_config = thompson::Config::new().utf8(false).nfa_size_limit(Some(Pattern::MAX_BYTES));
+        let nfa = thompson::Compiler::new()
+            .configure(nfa_config)
+            .build_from_hir(&hir)
+            .map_err(|error| PatternError::from_compiler(error.size_limit(), &error))?;
+
+        // Even a short expression can have millions of DFA states, so their cache is limited in proportion to the NFA.
         let cache_bytes = (32 * nfa.memory_usage()).min(2 << 20);
-        let config = Regex::config()
+        let regex_config = Regex::config()
             .utf8_empty(false)
             .nfa_size_limit(Some(Pattern::MAX_BYTES))
             .hybrid_cache_capacity(cache_bytes);
-        let regex = Regex::builder().configure(config).build_from_hir(&hir);
-        let regex = regex.map_err(|error| to_error(error.size_limit(), error.to_string()))?;
+        let regex = Regex::builder()
+            .configure(regex_config)
+            .build_from_hir(&hir)
+            .map_err(|error| PatternError::from_compiler(error.size_limit(), &error))?;
         let pieces = parse_replacement(replacement, regex.captures_len())?.into();
         let text = SubstitutionText { pattern: pattern.into(), replacement: replacement.into() };
         Ok(Substitution { text, regex: Arc::new(regex), nfa, pieces })
@@ -75,70 +82,86 @@ impl Substitution {
         &self.text.replacement
     }
 
-    /// The groups of the first match, from `\1` on. `None` without a match, or if the work exceeds a [`CpuLimit`].
+    /// The groups of the first match, from `\1` on. A group that took no part in the match is empty.
+    ///
+    /// `None` without a match, or if the work exceeds a [`CpuLimit`].
     #[must_use]
     pub fn groups<'t>(&self, text: &'t [u8]) -> Option<Vec<&'t [u8]>> {
-        CpuLimit::charge_search(&self.nfa, text).then_some(())?;
+        if !CpuLimit::charge_search(&self.nfa, text) {
+            return None;
+        }
         let captures = self.regex.captures_iter(text).next()?;
-        Some(
-            captures
-                .iter()
-                .skip(1)
-                .map(|span| span.and_then(|at| text.get(at.range())).unwrap_or_default())
-                .collect(),
-        )
+        Some(captures.iter().skip(1).map(|span| group_text(text, span)).collect())
     }
 
-    /// The text with every match replaced. `None` if the result would exceed `limit` bytes, or the work a [`CpuLimit`].
+    /// The text with every match replaced. `None` if the result would exceed `limit` bytes, or if the work exceeds a
+    /// [`CpuLimit`].
     #[must_use]
     pub fn apply(&self, text: &[u8], limit: usize) -> Option<Vec<u8>> {
-        let (mut result, mut copied) = (Vec::with_capacity(text.len()), 0);
-        let charge_search = |from: usize| {
-            (CpuLimit::charge_search(&self.nfa, text.get(from..)?) && CpuLimit::charge(self.pieces.len()))
-                .then_some(())
-        };
-        charge_search(0)?;
+        let mut result = Vec::with_capacity(text.len());
+        let mut copied_up_to = 0;
+
+        // Each turn of the loop starts a search that cannot be interrupted, so that search is charged beforehand.
+        if !self.charge_replacement(text) {
+            return None;
+        }
         for captures in self.regex.captures_iter(text) {
             let matched = captures.get_match()?;
-            result.extend_from_slice(text.get(copied..matched.start())?);
+            result.extend_from_slice(text.get(copied_up_to..matched.start())?);
             for piece in self.pieces.iter() {
                 match *piece {
                     Piece::Byte(byte) => result.push(byte),
                     Piece::Group(index) => {
-                        let group = captures.get_group(index).and_then(|span| text.get(span.range()));
-                        result.extend_from_slice(group.unwrap_or_default());
+                        result.extend_from_slice(group_text(text, captures.get_group(index)));
                     }
                 }
                 if result.len() > limit {
                     return None;
                 }
             }
-            copied = matched.end();
-            charge_search(copied)?;
+
+            copied_up_to = matched.end();
+            if !self.charge_replacement(text.get(copied_up_to..)?) {
+                return None;
+            }
         }
-        result.extend_from_slice(text.get(copied..)?);
+
+        result.extend_from_slice(text.get(copied_up_to..)?);
         (result.len() <= limit).then_some(result)
+    }
+
+    /// Charges the steps of finding and replacing the next match in `rest`. Returns false if the work has to stop.
+    fn charge_replacement(&self, rest: &[u8]) -> bool {
+        CpuLimit::charge_search(&self.nfa, rest) && CpuLimit::charge(self.pieces.len())
     }
 }
 
-fn parse_replacement(replacement: &str, groups: usize) -> Result<Vec<Piece>, PatternError> {
-    let (mut pieces, mut bytes) = (Vec::new(), replacement.bytes());
+/// The text that a capture group matched. Empty if the group took no part in the match.
+fn group_text(text: &[u8], span: Option<Span>) -> &[u8] {
+    span.and_then(|span| text.get(span.range())).unwrap_or_default()
+}
+
+/// Parses a replacement for an expression that has `group_count` groups, including group 0 for the whole match.
+fn parse_replacement(replacement: &str, group_count: usize) -> Result<Vec<Piece>, PatternError> {
+    let mut pieces = Vec::new();
+    let mut bytes = replacement.bytes();
     while let Some(byte) = bytes.next() {
-        // `None` is an ordinary byte. `Some` is a backslash, with the byte after it if there is one.
-        pieces.push(match (byte == b'\\').then(|| bytes.next()) {
-            None => Piece::Byte(byte),
-            Some(Some(b'\\')) => Piece::Byte(b'\\'),
-            Some(Some(digit @ b'0'..=b'9')) => {
+        if byte != b'\\' {
+            pieces.push(Piece::Byte(byte));
+            continue;
+        }
+
+        match bytes.next() {
+            Some(b'\\') => pieces.push(Piece::Byte(b'\\')),
+            Some(digit @ b'0'..=b'9') => {
                 let group = usize::from(digit - b'0');
-                if group >= groups {
+                if group >= group_count {
                     return Err(PatternError::syntax(format!("the expression has no group {group}")));
                 }
-                Piece::Group(group)
+                pieces.push(Piece::Group(group));
             }
-            Some(_) => {
-                return Err(PatternError::syntax("a backslash must be followed by a digit or a backslash"));
-            }
-        });
+            _ => return Err(PatternError::syntax("a backslash must be followed by a digit or a backslash")),
+        }
     }
     Ok(pieces)
 }
