@@ -72,9 +72,11 @@ impl Certificate {
     pub fn parse(origin: Origin, chain: &[u8], key: &[u8]) -> Result<Certificate, CertificateError> {
         let chain = parse_chain(chain)?;
         let key = match pem::private_key(key) {
-            Some(Some(key)) => key,
-            Some(None) => return Err(CertificateError::UnsupportedKey),
-            None => return Err(pem::diagnose(key).map_or(CertificateError::NoKey, CertificateError::NotKey)),
+            Ok(key) => key,
+            Err(pem::KeyError::Damaged) => return Err(CertificateError::UnsupportedKey),
+            Err(pem::KeyError::Missing) => {
+                return Err(pem::diagnose(key).map_or(CertificateError::NoKey, CertificateError::NotKey));
+            }
         };
         Certificate::from_der(origin, chain, key)
     }

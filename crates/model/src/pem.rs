@@ -1,8 +1,10 @@
 //! Lenient parsing of hand-assembled PEM (RFC 7468 §2, "lax" parsing).
 //!
-//! Tolerated: a byte order mark, blocks joined without a newline, indentation, CRLF, newlines that became spaces or `\n`,
-//! text between blocks. A block that is commented out with `#` is skipped. A damaged block is an error and is never
-//! skipped: a chain without its intermediate fails only at some clients.
+//! These mistakes are tolerated: a byte order mark, blocks joined without a newline, indentation, CRLF, newlines that
+//! became spaces or `\n`, and text between blocks. A block that is commented out with `#` is skipped.
+//!
+//! A damaged block is an error and is never skipped, because a chain without its intermediate certificate would fail
+//! only at some clients.
 
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -13,6 +15,8 @@ const DASHES: &str = "-----";
 /// `-----BEGIN` in Base64.
 const BEGIN_IN_BASE64: &[u8] = b"LS0tLS1CRUdJT";
 const CERTIFICATE: &str = "CERTIFICATE";
+/// The labels of the unencrypted forms of a private key: PKCS #8, PKCS #1 and SEC 1.
+const PRIVATE_KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
 
 /// What a Secret or ConfigMap entry holds instead of the expected PEM. No message contains key material.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,92 +47,140 @@ pub enum PemError {
     Encrypted,
 }
 
-/// One block; `body` is `None` if its BEGIN or END line is damaged or missing.
+/// Why a PEM text yields no private key.
+pub(crate) enum KeyError {
+    /// No block holds an unencrypted private key.
+    Missing,
+    /// The first such block cannot be decoded.
+    Damaged,
+}
+
+/// One block of a PEM text.
 struct Block<'a> {
+    /// What follows `BEGIN`, such as `CERTIFICATE`.
     label: &'a str,
+    /// The text between the BEGIN and END lines. `None` if either line is damaged or missing.
     body: Option<&'a str>,
 }
 
-/// The certificates in order; an error is the index of the first that is damaged.
+/// Decodes the certificates, in order. The error is the index of the first certificate that is damaged.
 pub(crate) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, usize> {
     let text = cleaned_text(pem);
-    let is_certificate = |block: &Block<'_>| matches!(block.label, CERTIFICATE | "X509 CERTIFICATE");
-    let found = blocks(&text).into_iter().filter(is_certificate).enumerate();
-    found.map(|(index, block)| block.body.and_then(|body| decode(CERTIFICATE, body)).ok_or(index)).collect()
+    let mut certificates = Vec::new();
+    for block in blocks(&text) {
+        if !matches!(block.label, CERTIFICATE | "X509 CERTIFICATE") {
+            continue;
+        }
+        match block.body.and_then(|body| decode(CERTIFICATE, body)) {
+            Some(certificate) => certificates.push(certificate),
+            None => return Err(certificates.len()),
+        }
+    }
+    Ok(certificates)
 }
 
-/// The first private key that is not encrypted: `Some(None)` if it is damaged.
-pub(crate) fn private_key(pem: &[u8]) -> Option<Option<PrivateKeyDer<'static>>> {
+/// Decodes the first private key that is not encrypted.
+pub(crate) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, KeyError> {
     let text = cleaned_text(pem);
-    let is_key = |block: &Block<'_>| {
-        matches!(block.label, "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY") && !is_encrypted(block)
-    };
-    let block = blocks(&text).into_iter().find(is_key)?;
-    Some(block.body.and_then(|body| decode(block.label, body)))
+    let block = blocks(&text)
+        .into_iter()
+        .find(|block| PRIVATE_KEY_LABELS.contains(&block.label) && !is_encrypted(block))
+        .ok_or(KeyError::Missing)?;
+
+    let body = block.body.ok_or(KeyError::Damaged)?;
+    decode(block.label, body).ok_or(KeyError::Damaged)
 }
 
-/// What an entry contains instead of the expected block, if that can be determined.
+/// Finds out what an entry holds instead of the expected block, for an error message. `None` if that is unknown.
 pub(crate) fn diagnose(pem: &[u8]) -> Option<PemError> {
     match pem {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => return Some(PemError::Utf16),
-        [0x30, 0x81 | 0x82, ..] | [0x30, _, 0x02, 0x01, ..] => return Some(PemError::Binary),
-        _ if pem.trim_ascii_start().starts_with(BEGIN_IN_BASE64) => return Some(PemError::EncodedTwice),
-        _ => {}
+        // The byte order marks of UTF-16.
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(PemError::Utf16),
+        // A DER sequence that is long, or that begins with a version number.
+        [0x30, 0x81 | 0x82, ..] | [0x30, _, 0x02, 0x01, ..] => Some(PemError::Binary),
+        _ if pem.trim_ascii_start().starts_with(BEGIN_IN_BASE64) => Some(PemError::EncodedTwice),
+        _ => blocks(&cleaned_text(pem)).iter().find_map(diagnose_block),
     }
-    blocks(&cleaned_text(pem)).iter().find_map(|block| match block.label {
-        _ if is_encrypted(block) => Some(PemError::Encrypted),
-        "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => Some(PemError::PrivateKey),
+}
+
+/// What a block holds. `None` if its label is unknown.
+fn diagnose_block(block: &Block<'_>) -> Option<PemError> {
+    if is_encrypted(block) {
+        return Some(PemError::Encrypted);
+    }
+    match block.label {
+        label if PRIVATE_KEY_LABELS.contains(&label) => Some(PemError::PrivateKey),
         CERTIFICATE => Some(PemError::Certificate),
         "CERTIFICATE REQUEST" | "NEW CERTIFICATE REQUEST" => Some(PemError::SigningRequest),
         "PKCS7" | "TRUSTED CERTIFICATE" => Some(PemError::OtherContainer),
         _ => None,
-    })
+    }
 }
 
-/// PKCS #8 marks encryption in the label, OpenSSL's traditional format in a header (RFC 1421 §4.6.1.1).
+/// Whether a block is an encrypted key. PKCS #8 says so in the label, and OpenSSL's traditional format in a header
+/// (RFC 1421 §4.6.1.1).
 fn is_encrypted(block: &Block<'_>) -> bool {
     block.label == "ENCRYPTED PRIVATE KEY" || block.body.is_some_and(|body| body.contains("4,ENCRYPTED"))
 }
 
-/// The text without byte order marks, escaped line ends and comment lines.
+/// The text without byte order marks and comment lines, and with escaped line ends (`\n`, `\r`) made real.
 fn cleaned_text(pem: &[u8]) -> String {
     let text = String::from_utf8_lossy(pem).replace('\u{feff}', "").replace("\\n", "\n").replace("\\r", "\n");
     let lines = text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#'));
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// Splits a text into its blocks, including damaged ones.
 fn blocks(text: &str) -> Vec<Block<'_>> {
     let mut blocks = Vec::new();
     let mut parts = text.split(BEGIN);
-    let mut between = parts.next().unwrap_or_default();
+    // The text since the end of the previous block.
+    let mut gap = parts.next().unwrap_or_default();
+
     for part in parts {
-        blocks.extend(blocks_without_begin(between));
-        // Other text before BEGIN may be meant to disable the block, so such a CA must not be trusted.
-        let before = between.rsplit('\n').next().unwrap_or_default();
-        let starts_line = before.chars().all(|c| c.is_whitespace() || matches!(c, '"' | '\''));
+        blocks.extend(blocks_without_begin(gap));
+
         let (label, rest) = split_label(part);
-        let (body, after) = rest.split_once(&format!("{END}{label}{DASHES}")).unzip();
-        blocks.push(Block { label, body: body.filter(|_| starts_line) });
-        between = after.unwrap_or_default();
+        let (body, after_end) = match rest.split_once(&format!("{END}{label}{DASHES}")) {
+            // Other text before BEGIN may be meant to disable the block, so such a CA must not be trusted.
+            Some((_, after_end)) if !is_last_line_blank(gap) => (None, after_end),
+            Some((body, after_end)) => (Some(body), after_end),
+            None => (None, ""),
+        };
+        blocks.push(Block { label, body });
+        gap = after_end;
     }
-    blocks.extend(blocks_without_begin(between));
+
+    blocks.extend(blocks_without_begin(gap));
     blocks
 }
 
-/// Blocks of which only the END line is left.
-fn blocks_without_begin(text: &str) -> impl Iterator<Item = Block<'_>> {
-    text.split(END).skip(1).map(|part| Block { label: split_label(part).0, body: None })
+/// Whether the last line of a text has nothing but whitespace and quotes.
+fn is_last_line_blank(text: &str) -> bool {
+    let last_line = text.rsplit('\n').next().unwrap_or_default();
+    last_line.chars().all(|c| c.is_whitespace() || matches!(c, '"' | '\''))
 }
 
-/// The label that a text starts with, and what follows its dashes.
+/// The damaged blocks in the text between whole blocks: those of which only the END line is left.
+fn blocks_without_begin(text: &str) -> impl Iterator<Item = Block<'_>> {
+    text.split(END).skip(1).map(|part| {
+        let (label, _) = split_label(part);
+        Block { label, body: None }
+    })
+}
+
+/// Splits the text after `BEGIN` or `END` into the label, and what follows the label's dashes.
 fn split_label(text: &str) -> (&str, &str) {
-    let (label, rest) = text.split_at(text.find(['-', '\n']).unwrap_or(text.len()));
+    let label_end = text.find(['-', '\n']).unwrap_or(text.len());
+    let (label, rest) = text.split_at(label_end);
     (label, rest.trim_start_matches('-'))
 }
 
+/// Decodes a block's body, by writing it as well-formed PEM for rustls's strict parser.
 fn decode<T: PemObject>(label: &str, body: &str) -> Option<T> {
     let base64: String = body.split_whitespace().collect();
-    T::from_pem_slice(format!("{BEGIN}{label}{DASHES}\n{base64}\n{END}{label}{DASHES}\n").as_bytes()).ok()
+    let well_formed = format!("{BEGIN}{label}{DASHES}\n{base64}\n{END}{label}{DASHES}\n");
+    T::from_pem_slice(well_formed.as_bytes()).ok()
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
-//! What protects a backend, and whether one protection is weaker than another. Every crate asks here.
+//! What protects a backend, and whether one protection is weaker than another. All other crates rely on this module
+//! for these questions.
 //!
-//! The table of filters gives each a [`ProtectionCategory`], or none. The questions, from the widest to the narrowest:
+//! A *protection* is anything that keeps some requests from a backend, such as authentication or a rate limit. The
+//! table of filters gives each filter a [`ProtectionCategory`], or none. Callers ask different questions about a
+//! filter, listed here from the one that most filters pass to the one that fewest do:
 //!
 //! | question | answer | for |
 //! |---|---|---|
@@ -10,8 +13,9 @@
 //! | Does it decide who has access? | [`Filter::is_guard`], [`Protections::access`] | `protectedBy`, exposed backends |
 //! | Does it hold even if its service fails? | [`Rule::guaranteed_categories`] | [`Requirements`] |
 //!
-//! A protection is *weaker* if it clearly lets a request pass that it used to stop, or lets a client choose a header that
-//! the backend trusts: see [`ProtectionComparer`]. A further user, key or CA, or a higher limit, is not.
+//! A protection is *weaker* if it clearly lets a request pass that it used to stop, or lets a client choose a header
+//! that the backend trusts: see [`ProtectionComparer`]. A further user, key or CA, or a higher limit, does not count
+//! as weaker.
 //!
 //! [`Filter::protection_category`]: crate::Filter::protection_category
 //! [`Filter::enforced_category`]: crate::Filter::enforced_category

@@ -1,4 +1,8 @@
 //! What authorization rules decide, and whether new rules allow a request that old ones deny.
+//!
+//! To compare two versions of the rules, `allows_more` tries *probes*: one imagined request for each class of requests
+//! that the rules can tell apart. Conditions on networks and methods are evaluated for a probe. All *other conditions*
+//! (locations, tokens, headers, paths and expressions) cannot be enumerated, so they are only compared with each other.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -10,78 +14,77 @@ use crate::AuthorizationAction::{self, Allow, Deny};
 use crate::{AuthorizationRule, AuthorizationRules, ClientNetworks, JwtPrincipal};
 
 impl AuthorizationRules {
-    /// The same decisions without the rules' names, and without the rules that make no difference.
+    /// Equivalent rules in a form that can be compared: without names, and without the rules that make no difference.
     #[must_use]
     pub fn normalized(&self) -> AuthorizationRules {
-        let default_action = self.last_action();
-        let normalized = |rule: &AuthorizationRule| AuthorizationRule {
-            name: "".into(),
-            client_networks: rule.client_networks.clone().filter(|networks| !networks.is_everyone()),
-            ..rule.clone()
-        };
-        let mut rules: Vec<_> = self.reachable_rules().map(normalized).collect();
-        let last_exception = rules.iter().rposition(|rule| rule.action != default_action);
-        rules.truncate(last_exception.map_or(0, |index| index + 1));
+        let default_action = self.effective_default();
+        let mut rules: Vec<_> = self.reachable_rules().map(AuthorizationRule::normalized).collect();
+
+        // Rules at the end that do what the default does make no difference.
+        while rules.last().is_some_and(|rule| rule.action == default_action) {
+            rules.pop();
+        }
         AuthorizationRules { rules, default_action, geo_ip: self.geo_ip.clone() }
     }
 
-    /// The rules before the first without conditions.
+    /// The rules before the first one that matches every request.
     fn reachable_rules(&self) -> impl Iterator<Item = &AuthorizationRule> {
         self.rules.iter().take_while(|rule| !rule.matches_all())
     }
 
-    /// A rule without conditions takes the place of the default action.
-    fn last_action(&self) -> AuthorizationAction {
-        self.rules.iter().find(|rule| rule.matches_all()).map_or(self.default_action, |rule| rule.action)
+    /// The action for requests that match none of the `reachable_rules`. A rule that matches every request takes the
+    /// place of the default action.
+    fn effective_default(&self) -> AuthorizationAction {
+        let catch_all = self.rules.iter().find(|rule| rule.matches_all());
+        catch_all.map_or(self.default_action, |rule| rule.action)
     }
 
+    /// Whether a request is denied unless some rule's conditions allow it.
     pub(super) fn denies_by_default(&self) -> bool {
-        self.last_action() == Deny
+        self.effective_default() == Deny
     }
 
-    /// Like [`restricts_access`](Self::restricts_access), but a rule that allows everyone ends the list.
+    /// Whether the rules deny some client. Unlike [`restricts_access`](Self::restricts_access), this ignores whatever
+    /// follows a rule that matches everyone.
     pub(super) fn denies_some_client(&self) -> bool {
-        self.denies_by_default()
-            || self.reachable_rules().any(|rule| rule.action == Deny && rule.header_pattern.is_none())
+        self.denies_by_default() || self.reachable_rules().any(AuthorizationRule::is_unavoidable_denial)
     }
 
-    /// Like [`denies_some_client`](Self::denies_some_client), but `0.0.0.0/0` stands for everyone, as its author means it to.
+    /// Whether the rules keep some client out. Unlike [`denies_some_client`](Self::denies_some_client), this takes an
+    /// Allow rule for `0.0.0.0/0` to admit everyone, as its author intends, although it leaves out IPv6.
     pub(super) fn keeps_clients_out(&self) -> bool {
-        let is_public = |rule: &AuthorizationRule| {
-            let has_all_ipv4 =
-                rule.client_networks.iter().all(|networks| networks.contains_network(IpNet::default()));
-            rule.action == Allow && has_all_ipv4 && rule.methods.is_empty() && !rule.has_other_conditions()
-        };
-        let is_denial = |rule: &AuthorizationRule| rule.action == Deny && rule.header_pattern.is_none();
-        let deciding = self.rules.iter().find(|rule| is_public(rule) || is_denial(rule));
-        deciding.map_or(self.default_action, |rule| rule.action) == Deny
+        for rule in &self.rules {
+            if rule.allows_all_of_ipv4() {
+                return false;
+            }
+            if rule.is_unavoidable_denial() {
+                return true;
+            }
+        }
+        self.default_action == Deny
     }
 
-    /// Whether every request that it allows has met a condition on its sender.
+    /// Whether every request that the rules allow has met a condition on who sends it.
     pub(super) fn allows_only_known_clients(&self) -> bool {
-        let names_clients = |rule: &AuthorizationRule| {
-            let mut networks = rule.client_networks.iter().flat_map(ClientNetworks::as_slice);
-            let has_whole_family = networks.any(|network| network.prefix_len() == 0);
-            (rule.client_networks.is_some() && !has_whole_family)
-                || !rule.locations.is_empty()
-                || rule.jwt.is_some()
-                || !rule.headers.is_empty()
-                || rule.cel.is_some()
-        };
-        self.denies_by_default()
-            && self.reachable_rules().filter(|rule| rule.action == Allow).all(names_clients)
+        let mut allow_rules = self.reachable_rules().filter(|rule| rule.action == Allow);
+        self.denies_by_default() && allow_rules.all(AuthorizationRule::selects_clients)
     }
 
+    /// Whether any decision depends on the client's address.
     pub(super) fn reads_client_address(&self) -> bool {
         self.reachable_rules().any(AuthorizationRule::reads_client_address)
     }
 }
 
 impl AuthorizationRule {
-    /// Its conditions other than networks and methods, as a rule that has nothing else. `None` if it has none.
+    /// The rule's conditions other than networks and methods, as a rule that has nothing else. `None` if it has no such
+    /// conditions.
     #[must_use]
     pub fn other_conditions(&self) -> Option<AuthorizationRule> {
-        self.has_other_conditions().then(|| AuthorizationRule {
+        if !self.has_other_conditions() {
+            return None;
+        }
+        Some(AuthorizationRule {
             locations: self.locations.clone(),
             jwt: self.jwt.clone(),
             headers: self.headers.clone(),
@@ -95,11 +98,47 @@ impl AuthorizationRule {
         })
     }
 
+    /// The rule without its name, and without a list of networks that holds every address.
+    fn normalized(&self) -> AuthorizationRule {
+        AuthorizationRule {
+            name: "".into(),
+            client_networks: self.client_networks.clone().filter(|networks| !networks.is_everyone()),
+            ..self.clone()
+        }
+    }
+
+    /// Whether this is a Deny rule without a `header_pattern`, which a client could avoid by changing the header.
+    fn is_unavoidable_denial(&self) -> bool {
+        self.action == Deny && self.header_pattern.is_none()
+    }
+
+    /// Whether this is an Allow rule that every request from an IPv4 address matches.
+    fn allows_all_of_ipv4(&self) -> bool {
+        let all_of_ipv4 = IpNet::default();
+        let has_all_of_ipv4 =
+            self.client_networks.as_ref().is_none_or(|networks| networks.contains_network(all_of_ipv4));
+        self.action == Allow && has_all_of_ipv4 && self.methods.is_empty() && !self.has_other_conditions()
+    }
+
+    /// Whether the rule matches only certain clients. Networks do not count if they hold all of IPv4 or of IPv6.
+    fn selects_clients(&self) -> bool {
+        let selects_networks = self
+            .client_networks
+            .as_ref()
+            .is_some_and(|networks| networks.as_slice().iter().all(|network| network.prefix_len() != 0));
+        selects_networks
+            || !self.locations.is_empty()
+            || self.jwt.is_some()
+            || !self.headers.is_empty()
+            || self.cel.is_some()
+    }
+
+    /// Whether the rule has any condition but networks and methods.
     fn has_other_conditions(&self) -> bool {
         self.path.is_some() || self.has_conditions_on_sender()
     }
 
-    /// Whether it has any condition but networks, methods and the path.
+    /// Whether the rule has any condition but networks, methods and the path.
     pub(super) fn has_conditions_on_sender(&self) -> bool {
         !self.locations.is_empty()
             || self.jwt.is_some()
@@ -108,8 +147,10 @@ impl AuthorizationRule {
             || self.cel.is_some()
     }
 
-    /// Whether each of its other conditions is also one of `stricter`.
+    /// Whether `stricter` has each of this rule's other conditions too, so that a request that meets its conditions
+    /// meets these.
     fn has_only_conditions_of(&self, stricter: &AuthorizationRule) -> bool {
+        // Every field is named, so that a new kind of condition cannot be forgotten here.
         let AuthorizationRule {
             locations,
             jwt,
@@ -122,23 +163,26 @@ impl AuthorizationRule {
             client_networks: _,
             methods: _,
         } = self;
-        let is_part_of = |own: &JwtPrincipal, other: &JwtPrincipal| {
-            own.provider == other.provider
-                && own.claims.iter().all(|claim| other.claims.contains(claim))
-                && own.scopes.iter().all(|scope| other.scopes.contains(scope))
+
+        let has_same_jwt_conditions = match (jwt, &stricter.jwt) {
+            (None, _) => true,
+            (Some(_), None) => false,
+            (Some(jwt), Some(stricter_jwt)) => jwt.has_only_conditions_of(stricter_jwt),
         };
         (locations.is_empty() || *locations == stricter.locations)
-            && jwt.iter().all(|own| stricter.jwt.iter().any(|other| is_part_of(own, other)))
+            && has_same_jwt_conditions
             && headers.iter().all(|header| stricter.headers.contains(header))
             && (header_pattern.is_none() || *header_pattern == stricter.header_pattern)
             && (path.is_none() || *path == stricter.path)
             && (cel.is_none() || *cel == stricter.cel)
     }
 
+    /// Whether the rule has a condition on networks that leaves out some address.
     fn has_networks(&self) -> bool {
         self.client_networks.as_ref().is_some_and(|networks| !networks.is_everyone())
     }
 
+    /// Whether every request matches the rule.
     fn matches_all(&self) -> bool {
         !self.has_networks() && self.methods.is_empty() && !self.has_other_conditions()
     }
@@ -148,110 +192,163 @@ impl AuthorizationRule {
     }
 }
 
-/// Normalized rules, each with its [`other_conditions`](AuthorizationRule::other_conditions).
+impl JwtPrincipal {
+    /// Whether `stricter` is about the same provider's token, and requires all of these claims and scopes too.
+    fn has_only_conditions_of(&self, stricter: &JwtPrincipal) -> bool {
+        self.provider == stricter.provider
+            && self.claims.iter().all(|claim| stricter.claims.contains(claim))
+            && self.scopes.iter().all(|scope| stricter.scopes.contains(scope))
+    }
+}
+
+/// The normalized rules of one authorization filter, prepared for probing.
 struct RuleSet {
-    rules: Vec<(AuthorizationRule, Option<AuthorizationRule>)>,
+    rules: Vec<PreparedRule>,
     default_action: AuthorizationAction,
+}
+
+/// A rule with its [`other_conditions`](AuthorizationRule::other_conditions), which are extracted only once.
+struct PreparedRule {
+    rule: AuthorizationRule,
+    other_conditions: Option<AuthorizationRule>,
 }
 
 impl RuleSet {
     fn new(written: &AuthorizationRules) -> RuleSet {
         let AuthorizationRules { rules, default_action, geo_ip: _ } = written.normalized();
-        let with_others = |rule: AuthorizationRule| {
-            let others = rule.other_conditions();
-            (rule, others)
-        };
-        RuleSet { rules: rules.into_iter().map(with_others).collect(), default_action }
+        let rules =
+            rules.into_iter().map(|rule| PreparedRule { other_conditions: rule.other_conditions(), rule });
+        RuleSet { rules: rules.collect(), default_action }
     }
 }
 
-/// A request, as far as authorization rules can tell it from others.
+/// An imagined request, with as much detail as authorization rules need to tell it from others.
 struct Probe<'r> {
     client: IpAddr,
-    /// `None` for one that no rule names.
+    /// The request's method. `None` stands for any method that no rule names.
     method: Option<&'r str>,
-    /// The other conditions that it meets. They are not evaluated, only compared.
-    meets: Option<&'r AuthorizationRule>,
-    /// Those that both sides have. It meets none of them but `meets`.
-    unchanged: &'r [&'r AuthorizationRule],
+    /// The other conditions that the request is assumed to meet, if any.
+    met_conditions: Option<&'r AuthorizationRule>,
+    /// The other conditions that both the old and the new rules have. The request is assumed to meet none of them,
+    /// unless `met_conditions` implies it.
+    unchanged_conditions: &'r [&'r AuthorizationRule],
 }
 
-/// Whether there is a request that the old rules certainly deny, and the new ones certainly allow.
+/// Whether there is a request that the old rules certainly deny, and the new ones certainly allow. Each list has the
+/// rules of several filters, all of which must allow a request.
 pub(super) fn allows_more(old: &[Arc<AuthorizationRules>], new: &[Arc<AuthorizationRules>]) -> bool {
-    let old: Vec<_> = old.iter().map(|rules| RuleSet::new(rules)).collect();
-    let new: Vec<_> = new.iter().map(|rules| RuleSet::new(rules)).collect();
-    let old_conditions = other_conditions(&old);
-    let new_conditions = other_conditions(&new);
-    let unchanged: Vec<_> = old_conditions.iter().copied().filter(|it| new_conditions.contains(it)).collect();
+    let old_sets: Vec<_> = old.iter().map(|rules| RuleSet::new(rules)).collect();
+    let new_sets: Vec<_> = new.iter().map(|rules| RuleSet::new(rules)).collect();
 
-    let rules = || old.iter().chain(&new).flat_map(|set| &set.rules).map(|(rule, _)| rule);
-    let named_methods = rules().flat_map(|rule| &rule.methods).map(|method| Some(&**method));
+    // A probe meets no other conditions, or those of exactly one rule.
+    let old_conditions = other_conditions(&old_sets);
+    let new_conditions = other_conditions(&new_sets);
+    let unchanged: Vec<_> =
+        old_conditions.iter().copied().filter(|conditions| new_conditions.contains(conditions)).collect();
+    let rule_conditions = old_conditions.iter().chain(&new_conditions).copied().map(Some);
+
+    // Its method is one that a rule names, or else any other. Its address stands for a range that all rules treat alike.
+    let all_rules =
+        old_sets.iter().chain(&new_sets).flat_map(|set| &set.rules).map(|prepared| &prepared.rule);
+    let named_methods = all_rules.clone().flat_map(|rule| &rule.methods).map(|method| Some(&**method));
     let methods: BTreeSet<_> = named_methods.chain([None]).collect();
-    let clients = range_starts(rules().flat_map(|rule| &rule.client_networks));
+    let clients = range_starts(all_rules.filter_map(|rule| rule.client_networks.as_ref()));
 
-    let is_let_in = |probe: Probe<'_>| {
-        old.iter().any(|set| probe.action(set) == Some(Deny))
-            && new.iter().all(|set| probe.action(set) == Some(Allow))
-    };
-    let conditions = old_conditions.iter().chain(&new_conditions).copied().map(Some);
-    [None].into_iter().chain(conditions).any(|meets| {
-        let mut requests = clients.iter().flat_map(|client| methods.iter().map(|method| (*client, *method)));
-        requests.any(|(client, method)| is_let_in(Probe { client, method, meets, unchanged: &unchanged }))
-    })
+    for met_conditions in [None].into_iter().chain(rule_conditions) {
+        for &client in &clients {
+            for &method in &methods {
+                let probe = Probe { client, method, met_conditions, unchanged_conditions: &unchanged };
+                if probe.is_denied_by(&old_sets) && probe.is_allowed_by(&new_sets) {
+                    return true;
+                }
+            }
+        }
+    }
+    false
 }
 
+/// The other conditions of each rule that has any.
 fn other_conditions(sets: &[RuleSet]) -> Vec<&AuthorizationRule> {
-    sets.iter().flat_map(|set| &set.rules).filter_map(|(_, others)| others.as_ref()).collect()
+    sets.iter().flat_map(|set| &set.rules).filter_map(|prepared| prepared.other_conditions.as_ref()).collect()
 }
 
 impl Probe<'_> {
-    /// `None` if it depends on a condition that has changed, and so may overlap with the one that it meets.
+    /// Whether one of the filters certainly denies the request.
+    fn is_denied_by(&self, sets: &[RuleSet]) -> bool {
+        sets.iter().any(|set| self.action(set) == Some(Deny))
+    }
+
+    /// Whether all of the filters certainly allow the request.
+    fn is_allowed_by(&self, sets: &[RuleSet]) -> bool {
+        sets.iter().all(|set| self.action(set) == Some(Allow))
+    }
+
+    /// What the rules do with the request. `None` if that depends on a rule which may or may not match it.
     fn action(&self, set: &RuleSet) -> Option<AuthorizationAction> {
-        let mut possible = Vec::new();
-        let mut last = set.default_action;
-        for (rule, others) in &set.rules {
+        // The action of the first rule that certainly matches, and those of earlier rules that may match.
+        let mut certain_action = set.default_action;
+        let mut possible_actions = Vec::new();
+
+        for PreparedRule { rule, other_conditions } in &set.rules {
             if !rule.matches_client(self.client) || !self.has_method_of(rule) {
                 continue;
             }
-            match self.meets_conditions(others.as_ref()) {
+            match self.meets(other_conditions.as_ref()) {
                 Some(true) => {
-                    last = rule.action;
+                    certain_action = rule.action;
                     break;
                 }
                 Some(false) => {}
-                None => possible.push(rule.action),
+                None => possible_actions.push(rule.action),
             }
         }
-        possible.iter().all(|action| *action == last).then_some(last)
+
+        let all_agree = possible_actions.iter().all(|action| *action == certain_action);
+        all_agree.then_some(certain_action)
     }
 
+    /// Whether the request meets a rule's condition on the method.
     fn has_method_of(&self, rule: &AuthorizationRule) -> bool {
-        let is_named = |method: &str| rule.methods.iter().any(|own| own.eq_ignore_ascii_case(method));
-        rule.methods.is_empty() || self.method.is_some_and(is_named)
+        if rule.methods.is_empty() {
+            return true;
+        }
+        let Some(method) = self.method else { return false };
+        rule.methods.iter().any(|listed| listed.eq_ignore_ascii_case(method))
     }
 
-    /// `None` if that is unknown.
-    fn meets_conditions(&self, conditions: Option<&AuthorizationRule>) -> Option<bool> {
+    /// Whether the request meets a rule's other conditions. `None` if that is unknown.
+    fn meets(&self, conditions: Option<&AuthorizationRule>) -> Option<bool> {
         let Some(conditions) = conditions else { return Some(true) };
-        let Some(met) = self.meets else { return Some(false) };
+        let Some(met) = self.met_conditions else { return Some(false) };
+
         if conditions.has_only_conditions_of(met) {
             Some(true)
-        } else if met.has_only_conditions_of(conditions) || self.unchanged.contains(&conditions) {
+        } else if met.has_only_conditions_of(conditions) || self.unchanged_conditions.contains(&conditions) {
+            // The request can be chosen to miss conditions that are stricter than its own, or that have not changed.
             Some(false)
         } else {
+            // An edited condition may overlap with its other version.
             None
         }
     }
 }
 
-/// The first address of each range within which no network begins or ends.
+/// Cuts the address space wherever one of the networks begins or ends, and returns the first address of each range.
 fn range_starts<'n>(networks: impl Iterator<Item = &'n ClientNetworks>) -> BTreeSet<IpAddr> {
-    let next = |address: IpAddr| match address {
-        IpAddr::V4(address) => Some(IpAddr::from(Ipv4Addr::from_bits(address.to_bits().checked_add(1)?))),
-        IpAddr::V6(address) => Some(Ipv6Addr::from_bits(address.to_bits().checked_add(1)?).into()),
-    };
-    let bounds = networks
-        .flat_map(ClientNetworks::as_slice)
-        .flat_map(|network| [Some(network.network()), next(network.broadcast())]);
-    bounds.flatten().chain([Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()]).collect()
+    let mut starts: Vec<IpAddr> = vec![Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
+    for network in networks.flat_map(ClientNetworks::as_slice) {
+        starts.push(network.network());
+        if let Some(after_network) = next_address(network.broadcast()) {
+            starts.push(after_network);
+        }
+    }
+    starts.into_iter().collect()
+}
+
+/// The address that follows this one. `None` for the last address of its family.
+fn next_address(address: IpAddr) -> Option<IpAddr> {
+    Some(match address {
+        IpAddr::V4(address) => Ipv4Addr::from_bits(address.to_bits().checked_add(1)?).into(),
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits().checked_add(1)?).into(),
+    })
 }

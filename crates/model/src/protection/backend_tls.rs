@@ -1,28 +1,28 @@
-//! TLS to backends as a protection.
+//! TLS to backends as a protection: whether a change leaves a backend's connections unencrypted or unverified.
 
 use serde::Serialize;
 
 use crate::{ListenerProtocol, Model, Origin, Trust, UpstreamTls, WeightedBackend};
 
-/// How the backends of a rule or route are reached.
+/// How well the connections to the backends of a rule or route are encrypted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BackendConnections {
     stream: ClientStream,
     /// The backends that get traffic.
     backends: Vec<(Origin, Encryption)>,
-    /// The endpoint pickers of those, by their pools. They see all that a backend does.
+    /// The endpoint pickers of those backends, each under the name of its pool. A picker sees all that a backend sees.
     pickers: Vec<(Origin, Encryption)>,
 }
 
 /// What the proxy does with a client's bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum ClientStream {
-    /// It decrypts or parses them.
+    /// The proxy decrypts or parses the bytes.
     #[default]
     Read,
-    /// It forwards them unchanged, whether they are TLS or not.
+    /// The proxy forwards the bytes unchanged, whether they are TLS or not.
     Unchanged,
-    /// They are TLS, which the backend terminates.
+    /// The bytes are TLS, which the backend terminates.
     TlsPassthrough,
 }
 
@@ -30,16 +30,16 @@ pub(super) enum ClientStream {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Encryption {
-    /// Not at all.
+    /// Without TLS.
     Plaintext,
-    /// By TLS, with any certificate.
+    /// By TLS, but any certificate is accepted.
     Unverified,
     /// By TLS, with a certificate that is verified.
     Verified,
 }
 
 impl Encryption {
-    /// That of a cluster with these TLS settings.
+    /// The encryption of a cluster that has these TLS settings.
     #[must_use]
     pub fn of(tls: Option<&UpstreamTls>) -> Encryption {
         match tls {
@@ -51,7 +51,7 @@ impl Encryption {
 }
 
 impl ClientStream {
-    pub(super) fn of(protocol: &ListenerProtocol) -> ClientStream {
+    pub(super) fn for_protocol(protocol: &ListenerProtocol) -> ClientStream {
         match protocol {
             ListenerProtocol::Http
             | ListenerProtocol::Https(_)
@@ -68,7 +68,8 @@ impl BackendConnections {
         BackendConnections { stream, ..BackendConnections::default() }
     }
 
-    pub(super) fn read(&mut self, backends: &[WeightedBackend], model: &Model) {
+    /// Records the encryption of each backend that gets traffic, and of its endpoint picker.
+    pub(super) fn add_backends(&mut self, backends: &[WeightedBackend], model: &Model) {
         for backend in backends.iter().filter(|backend| backend.weight > 0) {
             let Some(cluster) = backend.cluster().and_then(|key| model.clusters.get(key)) else { continue };
             let encryption = match self.stream {
@@ -77,51 +78,60 @@ impl BackendConnections {
                 ClientStream::Read | ClientStream::Unchanged => Encryption::of(cluster.tls.as_deref()),
             };
             self.backends.push((backend.origin.clone(), encryption));
+
             if let Some(picker) = backend.picker().and_then(|picker| model.clusters.get(&picker.cluster)) {
                 self.pickers.push((backend.origin.clone(), Encryption::of(picker.tls.as_deref())));
             }
         }
     }
 
+    /// Whether there are backends, and all have TLS.
     pub(super) fn are_encrypted(&self) -> bool {
         !self.backends.is_empty() && !self.any_is(Encryption::Plaintext)
     }
 
-    /// Whether all backends had TLS and no longer have, or one that stays has lost it.
+    /// Whether TLS is lost compared with `old`: either all backends had it and now not all have, or a backend that
+    /// stays has lost it.
     pub(super) fn lose_tls_of(&self, old: &BackendConnections) -> bool {
+        // Plain TCP forwarding passes the client's TLS through just as well.
         if old.stream == ClientStream::TlsPassthrough && self.stream == ClientStream::Unchanged {
             return false;
         }
-        (old.are_encrypted() && !self.are_encrypted()) || self.has_become(Encryption::Plaintext, old)
+        (old.are_encrypted() && !self.are_encrypted()) || self.is_downgraded_to(Encryption::Plaintext, old)
     }
 
-    /// Whether a backend is not verified although all were, or although it was.
+    /// Whether verification is lost compared with `old`: either all backends were verified and now one is not, or a
+    /// backend that stays is no longer verified.
     pub(super) fn verify_less_than(&self, old: &BackendConnections) -> bool {
         let all_were_verified = old.are_encrypted() && !old.any_is(Encryption::Unverified);
         (all_were_verified && self.any_is(Encryption::Unverified))
-            || self.has_become(Encryption::Unverified, old)
+            || self.is_downgraded_to(Encryption::Unverified, old)
     }
 
+    /// Whether any backend has exactly this encryption.
     fn any_is(&self, encryption: Encryption) -> bool {
-        self.backends.iter().any(|(_, own)| *own == encryption)
+        self.backends.iter().any(|(_, actual)| *actual == encryption)
     }
 
-    /// Whether a backend, or its picker, has this encryption that had a better one.
-    fn has_become(&self, encryption: Encryption, old: &BackendConnections) -> bool {
-        any_has_become(encryption, &old.backends, &self.backends)
-            || any_has_become(encryption, &old.pickers, &self.pickers)
+    /// Whether a backend, or its picker, had a better encryption in `old` and now has this one.
+    fn is_downgraded_to(&self, encryption: Encryption, old: &BackendConnections) -> bool {
+        any_is_downgraded_to(encryption, &old.backends, &self.backends)
+            || any_is_downgraded_to(encryption, &old.pickers, &self.pickers)
     }
 }
 
-/// Whether one of `new` has this encryption that had a better one on all its ports.
-fn any_has_become(
+/// Whether a backend in `new` has this encryption, and had a better one in `old`.
+fn any_is_downgraded_to(
     encryption: Encryption,
     old: &[(Origin, Encryption)],
     new: &[(Origin, Encryption)],
 ) -> bool {
-    let was_better = |origin: &Origin| {
-        let mut earlier = old.iter().filter(|(other, _)| other == origin).peekable();
-        earlier.peek().is_some() && earlier.all(|(_, before)| *before > encryption)
-    };
-    new.iter().any(|(origin, own)| *own == encryption && was_better(origin))
+    new.iter().any(|(backend, current)| {
+        *current == encryption && worst_encryption(old, backend).is_some_and(|previous| previous > encryption)
+    })
+}
+
+/// The worst encryption among a backend's entries, of which it may have one for each port. `None` if it has none.
+fn worst_encryption(entries: &[(Origin, Encryption)], backend: &Origin) -> Option<Encryption> {
+    entries.iter().filter(|(origin, _)| origin == backend).map(|(_, encryption)| *encryption).min()
 }

@@ -6,9 +6,9 @@ use serde::{Serialize, Serializer};
 
 use crate::{FilterKind, ProtectionKind};
 
-/// What a protection does. One can take the place of another of its category, as OIDC can that of a password.
+/// What a protection does. A protection can take the place of another of its category, as OIDC can replace a password.
 ///
-/// Categories sort by their names.
+/// The variants are in the order of their names in output, so that categories sort by those names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum ProtectionCategory {
@@ -37,15 +37,15 @@ pub enum ProtectionCategory {
     RateLimit,
     /// What a route or its parent [requires](crate::Requirements). Only a comparison of configurations reports it.
     Requirement,
-    /// Browsers keep other sites from reading responses to a user's credentials, unless CORS allows that for any origin. Only a
-    /// comparison reports it.
+    /// Browsers keep other sites from reading the responses to a user's credentials. This is lost if CORS allows that
+    /// for any origin. Only a comparison reports it.
     SameOriginPolicy,
     /// Directives of nginx that may keep a request or a header from the backend.
     Snippet,
 }
 
 impl ProtectionCategory {
-    /// Its name in the output of `diff` and on the dashboard. It never changes.
+    /// The category's name in the output of `diff` and on the dashboard. It never changes.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -66,7 +66,8 @@ impl ProtectionCategory {
         }
     }
 
-    /// Whether it decides who has access. Any client can pass the others, by sending the right request slowly enough.
+    /// Whether protections of this category decide who has access. Any client can pass those of the other categories,
+    /// by sending the right request slowly enough.
     #[must_use]
     pub const fn decides_access(self) -> bool {
         match self {
@@ -108,13 +109,15 @@ impl FilterKind {
         matches!(self, FilterKind::Auth | FilterKind::BasicAuth | FilterKind::Oidc | FilterKind::ForwardAuth)
     }
 
-    /// How it restricts which requests reach the backend, if it does. This is its category, as metrics group it.
+    /// How filters of this kind restrict which requests reach the backend. `None` if they do not. This is a coarser
+    /// form of the kind's category, by which metrics are grouped.
     #[inline]
     #[must_use]
     pub const fn protection(self) -> Option<ProtectionKind> {
         match self.protection_category() {
             None => None,
             Some(ProtectionCategory::Extension) => Some(ProtectionKind::Extension),
+            // Only a policy's rate limits are optional. The others count as checks of the request.
             Some(ProtectionCategory::RateLimit) if self.is_optional() => Some(ProtectionKind::RateLimit),
             Some(category) if category.decides_access() => Some(ProtectionKind::Auth),
             Some(_) => Some(ProtectionKind::RequestCheck),

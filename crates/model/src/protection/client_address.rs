@@ -1,25 +1,29 @@
-//! Who may say what the client's address is. Whoever may can get past every protection that goes by it.
+//! Whether a change lets more senders say what the client's address is, by a PROXY header or a request header.
+//!
+//! Whoever may name the address can get past every protection that depends on it, such as an allow list.
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::{ProtectionCategory, Protections, rate_limits, snippets};
 use crate::{ClientIpSource, ClientNetworks, ClientOptions, Filter};
 
-/// The categories that go by the client's address on both sides, if more senders are trusted to name it.
+/// The categories whose protections have become easier to evade with a forged address: those that depend on the
+/// client's address before and after the change, if more senders are now trusted to name it.
 pub(super) fn easier_to_forge(old: &Protections, new: &Protections) -> Vec<ProtectionCategory> {
-    let Some((old_options, new_options)) = old.client.as_ref().zip(new.client.as_ref()) else {
-        return Vec::new();
-    };
+    let (Some(old_options), Some(new_options)) = (&old.client, &new.client) else { return Vec::new() };
     let old_source = source_in_effect(old, old_options);
     let new_source = source_in_effect(new, new_options);
-    if !trusts_more_proxy_headers(old_options, new_options) && !trusts_more_headers(&old_source, &new_source)
-    {
+    let trusts_more =
+        trusts_more_proxy_headers(old_options, new_options) || trusts_more_headers(&old_source, &new_source);
+    if !trusts_more {
         return Vec::new();
     }
-    let before: Vec<_> = categories_by_address(old).collect();
-    categories_by_address(new).filter(|category| before.contains(category)).collect()
+
+    let old_categories: Vec<_> = categories_by_address(old).collect();
+    categories_by_address(new).filter(|category| old_categories.contains(category)).collect()
 }
 
+/// Where the client's address is read: in the rule's own header if it has one, or else where the listener says.
 fn source_in_effect(protections: &Protections, options: &ClientOptions) -> ClientIpSource {
     match &protections.client_header {
         Some(header) => header.as_source(),
@@ -27,36 +31,51 @@ fn source_in_effect(protections: &Protections, options: &ClientOptions) -> Clien
     }
 }
 
+/// The categories of the enforced protections that depend on the client's address.
 fn categories_by_address(protections: &Protections) -> impl Iterator<Item = ProtectionCategory> {
-    let reads_address = |filter: &&Filter| match filter {
+    let filters = protections.filters.iter().filter(|filter| reads_address(filter));
+    // Authentication depends on the address if the clients of some networks skip it.
+    let skippable = protections.skipping.is_some().then_some(ProtectionCategory::Authentication);
+    filters.filter_map(Filter::enforced_category).chain(skippable)
+}
+
+/// Whether a filter's decision depends on the client's address.
+fn reads_address(filter: &Filter) -> bool {
+    match filter {
         Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.reads_client_address(),
         Filter::Directives(directives) => snippets::denies_by_address(directives),
         _ => rate_limits::goes_by_address(filter),
-    };
-    let skipped = protections.skipping.is_some().then_some(ProtectionCategory::Authentication);
-    protections.filters.iter().filter(reads_address).filter_map(Filter::enforced_category).chain(skipped)
+    }
 }
 
+/// Whether the PROXY header of some peer is trusted that was not before.
 fn trusts_more_proxy_headers(old: &ClientOptions, new: &ClientOptions) -> bool {
-    let peers = |options: &ClientOptions| match (options.socket.proxy_protocol, &options.proxy_protocol_peers)
-    {
-        (None, _) => Vec::new(),
-        (Some(_), None) => everyone(),
-        (Some(_), Some(peers)) => peers.as_slice().to_vec(),
-    };
-    !covers(&peers(old), &peers(new))
+    !covers(&proxy_protocol_peers(old), &proxy_protocol_peers(new))
 }
 
+/// The peers whose PROXY header is trusted.
+fn proxy_protocol_peers(options: &ClientOptions) -> Vec<IpNet> {
+    if options.socket.proxy_protocol.is_none() {
+        return Vec::new();
+    }
+    match &options.proxy_protocol_peers {
+        Some(peers) => peers.as_slice().to_vec(),
+        None => everyone(),
+    }
+}
+
+/// Whether the new source takes the address from more peers, or from a place that a client is more likely to control.
 fn trusts_more_headers(old: &ClientIpSource, new: &ClientIpSource) -> bool {
     use ClientIpSource::{Header, TrustedCidrs, TrustedHeader, TrustedHops};
     if old == new {
         return false;
     }
+
     let trusts_more_entries = match (old, new) {
         (TrustedHops(old), TrustedHops(new)) => new > old,
-        // If every address is a proxy's, the entry that the client wrote counts.
+        // If every address counts as a proxy's, the leftmost entry is used, which the client wrote.
         (TrustedHops(_), TrustedCidrs(networks)) => networks.iter().any(|network| network.prefix_len() == 0),
-        // The proxies in front may not replace a header that was not in use.
+        // The proxies in front may pass on a client's value of a header that was not in use before.
         (_, Header { .. } | TrustedHeader { .. }) if old.header_name() != new.header_name() => true,
         (Header { fail_closed: true, .. }, Header { fail_closed: false, .. }) => true,
         _ => false,
@@ -64,6 +83,7 @@ fn trusts_more_headers(old: &ClientIpSource, new: &ClientIpSource) -> bool {
     trusts_more_entries || !covers(&trusted_peers(old), &trusted_peers(new))
 }
 
+/// The peers that may name the client's address in a header.
 fn trusted_peers(source: &ClientIpSource) -> Vec<IpNet> {
     match source {
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) => Vec::new(),
@@ -74,6 +94,7 @@ fn trusted_peers(source: &ClientIpSource) -> Vec<IpNet> {
     }
 }
 
+/// All of IPv4 and IPv6.
 fn everyone() -> Vec<IpNet> {
     vec![Ipv4Net::default().into(), Ipv6Net::default().into()]
 }
@@ -83,12 +104,14 @@ pub(super) fn covers(outer: &[IpNet], inner: &[IpNet]) -> bool {
     if inner.is_empty() || outer == inner {
         return true;
     }
+
+    // Adjacent networks are merged first, because several of them may cover one of `inner` together.
     let merged = ClientNetworks::from(IpNet::aggregate(&outer.to_vec()));
     inner.iter().all(|network| merged.contains_network(network.trunc()))
 }
 
 impl ClientNetworks {
-    /// Whether it is `0.0.0.0/0` and `::/0`.
+    /// Whether the networks are `0.0.0.0/0` and `::/0`.
     pub(super) fn is_everyone(&self) -> bool {
         matches!(self.as_slice(), [ipv4, ipv6] if ipv4.prefix_len() == 0 && ipv6.prefix_len() == 0)
     }

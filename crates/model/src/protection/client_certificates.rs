@@ -1,70 +1,89 @@
-//! What is checked of a client's certificate, by the listener or by a filter.
+//! What is checked of a client's certificate, by the listener or by a filter, and whether a change drops a check.
 
 use std::collections::BTreeSet;
 
 use super::Protections;
-use crate::{CertificateChecks, ClientCertificateCheck, ClientMode, Filter, SanMatch};
+use crate::{CertificateChecks, ClientCertificateCheck, ClientMode, Filter, Pattern, SanMatch};
 
-/// Subjects that have nothing in common but a common name. An expression that matches them all selects no client.
-const ANY_SUBJECTS: [&str; 3] = ["CN=x", "CN=7.invalid", "CN=Any Client,OU=0,O=Q"];
-/// The same for subject alternative names.
-const ANY_NAMES: [&str; 3] = ["x", "7.invalid", "spiffe://q/Any"];
+/// Sample subjects that have nothing in common but a common name. An expression that matches all of them is taken to
+/// match every client.
+const SAMPLE_SUBJECTS: [&str; 3] = ["CN=x", "CN=7.invalid", "CN=Any Client,OU=0,O=Q"];
+/// Sample subject alternative names. A condition that matches all of them is taken to match every client.
+const SAMPLE_NAMES: [&str; 3] = ["x", "7.invalid", "spiffe://q/Any"];
 
+/// One thing that is checked of a client's certificate.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Check {
+    /// The client sends a certificate.
     Presence,
+    /// The certificate leads to a trusted CA.
     Chain,
+    /// The subject, or a subject alternative name, is an allowed one.
     Name,
+    /// The hash of the certificate, or of its key, is an allowed one.
     Hash,
+    /// The certificate has not expired.
     Expiry,
+    /// The certificate is not revoked.
     Revocation,
+    /// The CAs in its chain are not revoked.
     RevocationOfIssuers,
 }
 
-/// Whether a client needs a valid certificate to pass the filter. Without a certificate, the subject is empty.
+/// Whether a client needs a valid certificate to pass the filter.
 pub(super) fn is_required(check: &ClientCertificateCheck) -> bool {
-    let needs_subject = || check.subject.as_ref().is_some_and(|pattern| !pattern.matches(b""));
-    check.mode == ClientMode::AllowValidOnly || (check.mode == ClientMode::VerifyIfGiven && needs_subject())
+    match check.mode {
+        ClientMode::AllowValidOnly => true,
+        // Without a certificate the subject is empty, which the pattern for the subject may reject.
+        ClientMode::VerifyIfGiven => check.subject.as_ref().is_some_and(|pattern| !pattern.matches(b"")),
+        ClientMode::RequireAny | ClientMode::AllowInsecureFallback => false,
+    }
 }
 
-/// Whether certificates are still asked for, and one of the checks is gone.
+/// Whether certificates are still asked for, but one of the checks is gone.
 pub(super) fn checks_less(old: &Protections, new: &Protections) -> bool {
-    let asks = new.validation.is_some() || filters(new).next().is_some();
-    asks && !checks(old).is_subset(&checks(new))
+    let asks_for_certificate = new.validation.is_some() || certificate_filters(new).next().is_some();
+    asks_for_certificate && !checks(old).is_subset(&checks(new))
 }
 
-fn filters(protections: &Protections) -> impl Iterator<Item = &ClientCertificateCheck> {
+fn certificate_filters(protections: &Protections) -> impl Iterator<Item = &ClientCertificateCheck> {
     protections.filters.iter().filter_map(|filter| match filter {
         Filter::ClientCertificate(check) => Some(&**check),
         _ => None,
     })
 }
 
+/// All that the listener and the filters check of a client's certificate.
 fn checks(protections: &Protections) -> BTreeSet<Check> {
     let mut checks = BTreeSet::new();
     if let Some(validation) = &protections.validation {
-        checks.extend(of_mode(validation.mode));
-        checks.extend(of_validation(&validation.checks));
+        checks.extend(mode_checks(validation.mode));
+        add_validation_checks(&mut checks, &validation.checks);
     }
-    for filter in filters(protections) {
+
+    for filter in certificate_filters(protections) {
+        // Every field is named, so that a new one cannot be forgotten here.
         let ClientCertificateCheck { mode, subject, secret: _, error_page: _, passes_certificate: _ } =
             filter;
-        checks.extend(of_mode(*mode));
+        checks.extend(mode_checks(*mode));
         if is_required(filter) {
             checks.insert(Check::Presence);
         }
-        if subject.as_ref().is_some_and(|it| !ANY_SUBJECTS.iter().all(|any| it.matches(any.as_bytes()))) {
+        if subject.as_ref().is_some_and(|pattern| !matches_every_subject(pattern)) {
             checks.insert(Check::Name);
         }
+
+        // A filter relies on the validation that the handshake did for the request's host.
         match &protections.host_validation {
-            Some(validation) => checks.extend(of_validation(&validation.checks)),
-            None => checks.extend(of_validation(&CertificateChecks::default())),
+            Some(validation) => add_validation_checks(&mut checks, &validation.checks),
+            None => add_validation_checks(&mut checks, &CertificateChecks::default()),
         }
     }
     checks
 }
 
-fn of_mode(mode: ClientMode) -> &'static [Check] {
+/// The checks that a mode of validation implies.
+fn mode_checks(mode: ClientMode) -> &'static [Check] {
     match mode {
         ClientMode::AllowValidOnly => &[Check::Presence, Check::Chain],
         ClientMode::VerifyIfGiven => &[Check::Chain],
@@ -73,7 +92,8 @@ fn of_mode(mode: ClientMode) -> &'static [Check] {
     }
 }
 
-fn of_validation(checks: &CertificateChecks) -> impl Iterator<Item = Check> + use<> {
+/// Adds the checks that a validation's further `settings` call for.
+fn add_validation_checks(checks: &mut BTreeSet<Check>, settings: &CertificateChecks) {
     let CertificateChecks {
         subject_alt_names,
         certificate_hashes,
@@ -81,14 +101,29 @@ fn of_validation(checks: &CertificateChecks) -> impl Iterator<Item = Check> + us
         crls,
         crl_leaf_only,
         allow_expired,
-    } = checks;
-    let matches_any = |name: &SanMatch| ANY_NAMES.iter().all(|any| name.value.matches(any.as_bytes()));
-    let all = [
-        (Check::Name, !subject_alt_names.is_empty() && !subject_alt_names.iter().any(matches_any)),
-        (Check::Hash, !certificate_hashes.is_empty() || !spki_hashes.is_empty()),
-        (Check::Expiry, !allow_expired),
-        (Check::Revocation, !crls.is_empty()),
-        (Check::RevocationOfIssuers, !crls.is_empty() && !crl_leaf_only),
-    ];
-    all.into_iter().filter(|(_, is_made)| *is_made).map(|(check, _)| check)
+    } = settings;
+
+    if !subject_alt_names.is_empty() && !subject_alt_names.iter().any(matches_every_name) {
+        checks.insert(Check::Name);
+    }
+    if !certificate_hashes.is_empty() || !spki_hashes.is_empty() {
+        checks.insert(Check::Hash);
+    }
+    if !allow_expired {
+        checks.insert(Check::Expiry);
+    }
+    if !crls.is_empty() {
+        checks.insert(Check::Revocation);
+        if !crl_leaf_only {
+            checks.insert(Check::RevocationOfIssuers);
+        }
+    }
+}
+
+fn matches_every_subject(pattern: &Pattern) -> bool {
+    SAMPLE_SUBJECTS.iter().all(|subject| pattern.matches(subject.as_bytes()))
+}
+
+fn matches_every_name(condition: &SanMatch) -> bool {
+    SAMPLE_NAMES.iter().all(|name| condition.value.matches(name.as_bytes()))
 }

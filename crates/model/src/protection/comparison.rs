@@ -1,4 +1,4 @@
-//! What one set of protections lacks of another.
+//! Comparing the protections that a request had to pass before a change with those that it has to pass afterwards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use crate::{AuthorizationRules, Filter, FilterKind};
 /// What a request no longer has to pass. Both lists are sorted, and no category is in both.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProtectionLoss {
-    /// The categories of which it meets no protection any more.
+    /// The categories in which the request meets no protection any more.
     pub lost: Vec<ProtectionCategory>,
-    /// Those that stay, but clearly let more pass.
+    /// The categories whose protections stay, but clearly let more requests pass.
     pub weakened: Vec<ProtectionCategory>,
 }
 
@@ -27,13 +27,16 @@ impl ProtectionLoss {
     }
 }
 
-/// Compares sets of protections. Use one for many comparisons: a policy may cover thousands of routes, and its rules are
-/// then compared once.
+/// Compares sets of protections.
+///
+/// Use one comparer for many comparisons. It remembers the last authorization rules that it compared, because one
+/// policy may cover thousands of routes.
 #[derive(Debug, Default)]
 pub struct ProtectionComparer {
     last: Option<ComparedRules>,
 }
 
+/// The cached result of comparing two versions of authorization rules.
 #[derive(Debug)]
 struct ComparedRules {
     old: Vec<Arc<AuthorizationRules>>,
@@ -42,52 +45,67 @@ struct ComparedRules {
 }
 
 impl ProtectionComparer {
-    /// What a request loses that had to pass `old`, and now has to pass `new`. Nothing, if it now reaches nothing.
+    /// What a request loses that had to pass `old`, and now has to pass `new`. A request that now reaches nothing needs
+    /// no protection, and so loses none.
     pub fn compare(&mut self, old: &Protections, new: &Protections) -> ProtectionLoss {
         if new.reach == Reach::Nothing {
             return ProtectionLoss::default();
         }
+
         let lost = lost_categories(old, new);
         let mut weakened = weakened_categories(old, new);
         if self.allows_more(old, new) {
             weakened.insert(ProtectionCategory::Authorization);
         }
-        // That says it already.
+
+        // A loss is reported once: not also as a weakening of the same protection.
         if lost.contains(&ProtectionCategory::DenialByDefault) {
             weakened.remove(&ProtectionCategory::Authorization);
         }
-        let weakened = weakened.difference(&lost).copied().collect();
-        ProtectionLoss { lost: lost.into_iter().collect(), weakened }
+        let only_weakened = weakened.difference(&lost).copied().collect();
+        ProtectionLoss { lost: lost.into_iter().collect(), weakened: only_weakened }
     }
 
+    /// Whether the new authorization rules allow a request that the old ones deny.
     fn allows_more(&mut self, old: &Protections, new: &Protections) -> bool {
         if !old.authorization().any(|rules| rules.restricts_access()) {
             return false;
         }
-        let old: Vec<_> = old.authorization().cloned().collect();
-        let new: Vec<_> = new.authorization().cloned().collect();
-        if old == new {
+        let old_rules: Vec<_> = old.authorization().cloned().collect();
+        let new_rules: Vec<_> = new.authorization().cloned().collect();
+        if old_rules == new_rules {
             return false;
         }
-        if let Some(last) = self.last.as_ref().filter(|last| last.old == old && last.new == new) {
+
+        if let Some(last) = &self.last
+            && last.old == old_rules
+            && last.new == new_rules
+        {
             return last.allows_more;
         }
-        let allows_more = authorization::allows_more(&old, &new);
-        self.last = Some(ComparedRules { old, new, allows_more });
+        let allows_more = authorization::allows_more(&old_rules, &new_rules);
+        self.last = Some(ComparedRules { old: old_rules, new: new_rules, allows_more });
         allows_more
     }
 }
 
+/// The categories in which `new` has no protection any more.
 fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionCategory> {
     let mut lost = &old.categories() - &new.categories();
+
+    // A denial is lost only if the request now gets content, and nothing as strict has taken its place.
     if new.reach != Reach::Content || replaces_denial(old, new) {
         lost.remove(&ProtectionCategory::Denial);
     }
+
+    // TLS is compared backend by backend, which the difference of the categories cannot do.
     if new.reach == Reach::Content && new.backends.lose_tls_of(&old.backends) {
         lost.insert(ProtectionCategory::BackendTls);
     } else {
         lost.remove(&ProtectionCategory::BackendTls);
     }
+
+    // These two categories appear only in comparisons.
     if old.has_route_body_limit && new.forwards && !new.filters.iter().any(limits_body) {
         lost.insert(ProtectionCategory::BodyLimit);
     }
@@ -99,7 +117,7 @@ fn lost_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionC
 
 /// Whether any site's scripts may send requests with a user's cookies, and read the responses.
 fn is_open_to_any_site(protections: &Protections) -> bool {
-    // Every site can have the last, in a sandboxed frame.
+    // Sample origins that nobody lists on purpose. Every site can have the origin `null`, in a sandboxed frame.
     const FOREIGN_ORIGINS: [&[u8]; 3] = [b"https://foreign.invalid", b"http://foreign.invalid", b"null"];
 
     protections.filters.iter().any(|filter| match filter {
@@ -108,52 +126,68 @@ fn is_open_to_any_site(protections: &Protections) -> bool {
     })
 }
 
-/// Whether access control that admits only known clients has come in place of a denial. What was there anyway has not.
+/// Whether a denial was replaced by access control that admits only known clients. Access control that was there
+/// before does not count.
 fn replaces_denial(old: &Protections, new: &Protections) -> bool {
+    if new.listener_requires_certificate() && !old.listener_requires_certificate() {
+        return true;
+    }
+
     let old_controls = access_control_kinds(&old.filters);
-    let is_new = |kind: FilterKind| !old_controls.contains(kind) && !old.usual_controls.contains(kind);
-    let has_new_validation = new.listener_requires_certificate() && !old.listener_requires_certificate();
-    let mut strict_controls =
-        new.filters.iter().filter(|filter| access_through(filter) == Access::KnownClients);
-    has_new_validation || strict_controls.any(|filter| is_new(filter.kind()))
+    new.filters.iter().any(|filter| {
+        let was_there = old_controls.contains(filter.kind()) || old.usual_controls.contains(filter.kind());
+        access_through(filter) == Access::KnownClients && !was_there
+    })
 }
 
-/// All but the rules of authorization.
+/// The categories whose protections clearly let more pass. This leaves out changes to authorization rules, which the
+/// `ProtectionComparer` compares and caches.
 fn weakened_categories(old: &Protections, new: &Protections) -> BTreeSet<ProtectionCategory> {
     use ProtectionCategory::{Authentication, BackendTls, ClientCertificate, Extension, RateLimit, Snippet};
-    let checks = [
-        (Authentication, has_fewer(Authentication, &old.filters, &new.filters)),
-        (Authentication, skips_more_authentication(old, new)),
-        (Extension, has_fewer(Extension, &old.filters, &new.filters)),
-        (RateLimit, rate_limits::limit_less(&old.filters, &new.filters)),
-        (RateLimit, rate_limits::has_new_exemption(old, new)),
-        (Snippet, snippets::deny_less(&old.filters, &new.filters)),
-        (ClientCertificate, client_certificates::checks_less(old, new)),
-        (BackendTls, new.backends.verify_less_than(&old.backends)),
-    ];
-    let mut weakened: BTreeSet<_> =
-        checks.into_iter().filter(|(_, is_weaker)| *is_weaker).map(|(category, _)| category).collect();
+
+    let mut weakened = BTreeSet::new();
+    if has_fewer(Authentication, &old.filters, &new.filters) || skips_more_authentication(old, new) {
+        weakened.insert(Authentication);
+    }
+    if has_fewer(Extension, &old.filters, &new.filters) {
+        weakened.insert(Extension);
+    }
+    if rate_limits::limit_less(&old.filters, &new.filters) || rate_limits::has_new_exemption(old, new) {
+        weakened.insert(RateLimit);
+    }
+    if snippets::deny_less(&old.filters, &new.filters) {
+        weakened.insert(Snippet);
+    }
+    if client_certificates::checks_less(old, new) {
+        weakened.insert(ClientCertificate);
+    }
+    if new.backends.verify_less_than(&old.backends) {
+        weakened.insert(BackendTls);
+    }
+
     weakened.extend(with_weaker_settings(&old.filters, &new.filters));
     weakened.extend(identity_headers::left_to_clients(old, new));
     weakened.extend(client_address::easier_to_forge(old, new));
     weakened
 }
 
-/// Whether one of several filters that a request must all pass is gone. One that takes the place of another is not
-/// clearly weaker.
+/// Whether one of a category's filters, which a request must all pass, is gone. If a new kind of filter has appeared,
+/// it may have taken that filter's place, which is not clearly weaker.
 fn has_fewer(category: ProtectionCategory, old: &[Filter], new: &[Filter]) -> bool {
-    let kinds = |filters: &[Filter]| -> Vec<FilterKind> {
-        let enforced = filters.iter().filter(|filter| filter.enforced_category() == Some(category));
-        enforced.map(Filter::kind).collect()
-    };
-    let old = kinds(old);
-    let new = kinds(new);
-    new.len() < old.len() && new.iter().all(|kind| old.contains(kind))
+    let old_kinds = enforced_kinds(category, old);
+    let new_kinds = enforced_kinds(category, new);
+    new_kinds.len() < old_kinds.len() && new_kinds.iter().all(|kind| old_kinds.contains(kind))
+}
+
+/// The kind of each filter that enforces a protection of this category.
+fn enforced_kinds(category: ProtectionCategory, filters: &[Filter]) -> Vec<FilterKind> {
+    filters.iter().filter(|filter| filter.enforced_category() == Some(category)).map(Filter::kind).collect()
 }
 
 /// Whether a client in the networks that skip authentication passes fewer checks than it used to.
 fn skips_more_authentication(old: &Protections, new: &Protections) -> bool {
     let Some(now) = &new.skipping else { return false };
+    // If any of these clients did not skip authentication before, it had to pass all filters.
     let required_before = match &old.skipping {
         Some(before) if client_address::covers(before.networks.as_slice(), now.networks.as_slice()) => {
             &before.remaining
@@ -163,13 +197,22 @@ fn skips_more_authentication(old: &Protections, new: &Protections) -> bool {
     has_fewer(ProtectionCategory::Authentication, required_before, &now.remaining)
 }
 
-/// The categories of the edited filters whose successors are all weaker.
+/// The categories of the filters that were edited to have weaker settings.
 fn with_weaker_settings(old: &[Filter], new: &[Filter]) -> Vec<ProtectionCategory> {
-    let is_weakened = |filter: &&Filter| {
+    let mut categories = Vec::new();
+    for filter in old {
+        let Some(category) = filter.protection_category() else { continue };
+        if new.contains(filter) {
+            continue;
+        }
+
+        // Filters have no identity, so any added filter of the same kind may be the edited one. All must be weaker.
         let mut successors =
-            new.iter().filter(|it| it.kind() == filter.kind() && !old.contains(it)).peekable();
-        successors.peek().is_some() && successors.all(|successor| settings::is_weaker(filter, successor))
-    };
-    let edited = old.iter().filter(|filter| filter.protection_category().is_some() && !new.contains(filter));
-    edited.filter(is_weakened).filter_map(Filter::protection_category).collect()
+            new.iter().filter(|added| added.kind() == filter.kind() && !old.contains(added)).peekable();
+        let has_successor = successors.peek().is_some();
+        if has_successor && successors.all(|successor| settings::is_weaker(filter, successor)) {
+            categories.push(category);
+        }
+    }
+    categories
 }

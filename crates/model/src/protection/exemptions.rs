@@ -1,4 +1,5 @@
-//! The value of the annotation `portcullis.dev/require-except`, as in `www.example.com, *.public.example, HTTPRoute/shop/health`.
+//! The annotation `portcullis.dev/require-except`, which exempts hosts and routes from the protections that their
+//! parent requires. An example of its value: `www.example.com, *.public.example, HTTPRoute/shop/health`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,15 +16,15 @@ pub struct Exemptions {
 }
 
 impl Exemptions {
-    /// Reads a list. Also returns the items that are neither hosts nor routes, and so exempt nothing.
+    /// Parses the annotation's value. Also returns the items that are neither hosts nor routes, and so exempt nothing.
     #[must_use]
     pub fn parse(text: &str) -> (Exemptions, Vec<&str>) {
         let mut exemptions = Exemptions::default();
         let mut invalid = Vec::new();
         for item in list_items(text) {
-            if let Some(route) = route(item) {
+            if let Some(route) = parse_route(item) {
                 exemptions.routes.insert(route);
-            } else if is_name(item.strip_prefix("*.").unwrap_or(item)) {
+            } else if is_dns_name(item.strip_prefix("*.").unwrap_or(item)) {
                 exemptions.hosts.insert(HostPattern::parse(item));
             } else {
                 invalid.push(item);
@@ -32,19 +33,19 @@ impl Exemptions {
         (exemptions, invalid)
     }
 
-    /// Whether it has this route.
+    /// Whether this route is exempt.
     #[must_use]
     pub fn has_route(&self, route: &Origin) -> bool {
         self.routes.contains(route)
     }
 
-    /// Whether it has all hosts that a pattern matches.
+    /// Whether every host that a pattern matches is exempt.
     #[must_use]
     pub fn has_hosts(&self, hosts: &HostPattern) -> bool {
         hosts.covering().any(|pattern| self.hosts.contains(&pattern))
     }
 
-    /// What it has and `other` does not. `None` if that is nothing.
+    /// The hosts and routes that are exempt here, but not in `other`. `None` if there are none.
     #[must_use]
     pub fn beyond(&self, other: &Exemptions) -> Option<Exemptions> {
         let hosts = self.hosts.iter().filter(|hosts| !other.has_hosts(hosts)).cloned().collect();
@@ -61,23 +62,28 @@ impl fmt::Display for Exemptions {
     }
 }
 
-fn route(item: &str) -> Option<Origin> {
-    let (kind, rest) = item.split_once('/')?;
-    let kind = ROUTE_KINDS.into_iter().find(|known| known.eq_ignore_ascii_case(kind))?;
-    let (namespace, name) =
-        rest.split_once('/').filter(|(namespace, name)| is_name(namespace) && is_name(name))?;
+/// Parses `KIND/NAMESPACE/NAME`, where the kind's letter case does not matter. `None` if the item names no route.
+fn parse_route(item: &str) -> Option<Origin> {
+    let (written_kind, rest) = item.split_once('/')?;
+    let kind = ROUTE_KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(written_kind))?;
+    let (namespace, name) = rest.split_once('/')?;
+    if !is_dns_name(namespace) || !is_dns_name(name) {
+        return None;
+    }
     Some(Origin { kind: kind.into(), namespace: namespace.into(), name: name.into() })
 }
 
-fn is_name(text: &str) -> bool {
-    let is_label = |label: &str| {
-        !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-    };
-    text.strip_suffix('.').unwrap_or(text).split('.').all(is_label)
+/// Whether a text consists of DNS labels, with dots between them and optionally at the end.
+fn is_dns_name(text: &str) -> bool {
+    text.strip_suffix('.').unwrap_or(text).split('.').all(is_dns_label)
 }
 
-/// The items of a list in an annotation. Commas or spaces separate them, `#` starts a comment, and YAML's quotes, brackets
-/// and dashes make no difference.
+fn is_dns_label(label: &str) -> bool {
+    !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
+/// The items of a list in an annotation. Commas, semicolons or spaces separate them, and `#` starts a comment. YAML's
+/// quotes, brackets and dashes are ignored.
 pub fn list_items(text: &str) -> impl Iterator<Item = &str> {
     let is_separator = |c: char| c.is_whitespace() || matches!(c, ',' | ';' | '"' | '\'' | '[' | ']');
     uncommented_lines(text)
@@ -85,6 +91,7 @@ pub fn list_items(text: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !matches!(*item, "" | "-"))
 }
 
+/// The lines of a text, each without the comment that a `#` starts.
 pub(super) fn uncommented_lines(text: &str) -> impl Iterator<Item = &str> {
     text.split(['\n', '\r']).map(|line| line.split_once('#').map_or(line, |(content, _comment)| content))
 }

@@ -1,10 +1,10 @@
-//! How far one filter protects.
+//! Whether a single filter protects, in each of the senses that the parent module lists.
 
 use super::{ProtectionCategory, client_certificates, rate_limits};
 use crate::{Filter, JwtRequirement};
 
 impl Filter {
-    /// Its category if it is a protection, even an optional one or one in shadow mode.
+    /// The filter's category if it is a protection, even an optional one or one in shadow mode.
     #[must_use]
     pub fn protection_category(&self) -> Option<ProtectionCategory> {
         match self {
@@ -13,8 +13,8 @@ impl Filter {
         }
     }
 
-    /// Whether it is a protection that no proxy may go without. That includes optional authentication, which keeps a
-    /// client's own identity headers from the backend.
+    /// Whether the filter is a protection that no proxy may go without. That includes optional authentication, which
+    /// keeps a client's own identity headers from the backend.
     #[must_use]
     pub fn is_access_control(&self) -> bool {
         match self {
@@ -25,7 +25,7 @@ impl Filter {
         }
     }
 
-    /// Its category, unless its settings let every request pass.
+    /// The filter's category. `None` if it is no protection, or if its settings let every request pass.
     #[must_use]
     pub fn enforced_category(&self) -> Option<ProtectionCategory> {
         let is_enforced = match self {
@@ -67,10 +67,10 @@ impl Filter {
             | Filter::EndpointPicker(_)
             | Filter::ErrorPages(_) => false,
         };
-        self.kind().protection_category().filter(|_| is_enforced)
+        if is_enforced { self.kind().protection_category() } else { None }
     }
 
-    /// Whether it decides who has access: there are clients that cannot pass it.
+    /// Whether the filter decides who has access: there are clients that cannot pass it.
     #[must_use]
     pub fn is_guard(&self) -> bool {
         match self {

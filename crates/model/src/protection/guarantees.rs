@@ -1,4 +1,5 @@
-//! The protections that meet a [`Requirement`](super::Requirement): those that neither let everyone pass nor fail open.
+//! The protections that are *guaranteed*: they neither let everyone pass nor fail open. Only these meet a
+//! [`Requirement`](super::Requirement).
 
 use std::collections::BTreeSet;
 
@@ -8,16 +9,18 @@ use crate::{
     AuthorizationRules, ClientMode, ClientValidation, Filter, JwtRequirement, L4Route, ListenerFilters, Rule,
 };
 
-/// What a listener guarantees for all of its routes.
+/// The categories of protection that a listener guarantees for all of its routes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListenerGuards(BTreeSet<ProtectionCategory>);
 
 impl ListenerGuards {
-    /// Those of a listener with these filters, and this validation of client certificates.
+    /// The guarantees of a listener with these filters, and this validation of client certificates.
     #[must_use]
     pub fn new(filters: &ListenerFilters, clients: Option<&ClientValidation>) -> ListenerGuards {
         let mut categories = BTreeSet::new();
-        if matches!(filters, ListenerFilters::Ask(checks) if !checks.iter().all(settings::fails_open)) {
+        if let ListenerFilters::Ask(checks) = filters
+            && checks.iter().any(|check| !settings::fails_open(check))
+        {
             categories.insert(ProtectionCategory::Authentication);
         }
         if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) {
@@ -28,12 +31,12 @@ impl ListenerGuards {
 }
 
 impl Rule {
-    /// The categories that every request must pass, even while a service fails. Backend TLS is not among them, since it
-    /// belongs to clusters.
+    /// The categories of protection that every request to the rule must pass, even while a service fails. Backend TLS
+    /// is not among them, since it belongs to clusters.
     #[must_use]
     pub fn guaranteed_categories(&self, listener: &ListenerGuards) -> BTreeSet<ProtectionCategory> {
         let mut categories = listener.0.clone();
-        let is_public = match self.parse_extras() {
+        let anyone_skips = match self.parse_extras() {
             Ok(extras) => extras.authentication_skip.is_some_and(|skip| skip.clients.is_public()),
             // The rule responds 500, so nobody skips anything.
             Err(_) => false,
@@ -46,20 +49,25 @@ impl Rule {
                 Filter::BodyLimit(_) | Filter::RequestBuffer(_) => {
                     categories.insert(ProtectionCategory::BodyLimit);
                 }
-                _ if is_public && self.may_skip(filter) => {}
-                _ if self.can_be_bypassed(filter) => {}
-                _ => categories.extend(filter.enforced_category()),
+                _ => {
+                    let is_skipped = anyone_skips && self.may_skip(filter);
+                    if !is_skipped && !self.can_be_bypassed(filter) {
+                        categories.extend(filter.enforced_category());
+                    }
+                }
             }
         }
         categories
     }
 
+    /// Whether a request can pass one of the rule's filters unchecked: the filter fails open, or lets some requests by.
     fn can_be_bypassed(&self, filter: &Filter) -> bool {
-        let verifies_tokens =
-            |other: &Filter| matches!(other, Filter::Jwt(jwt) if jwt.requirement != JwtRequirement::FailOpen);
         match filter {
             Filter::Auth(auth) => settings::fails_open(auth),
-            Filter::Oidc(oidc) => !oidc.pass_through.is_empty() && !self.filters.iter().any(verifies_tokens),
+            // Requests that match `pass_through` are left to the JWT filter.
+            Filter::Oidc(oidc) => {
+                !oidc.pass_through.is_empty() && !self.filters.iter().any(rejects_invalid_tokens)
+            }
             Filter::ClientCertificate(_) => !filter.is_guard(),
             Filter::Csrf(csrf) => csrf.shadow_share.percent() > 0.0 || settings::allows_any_origin(csrf),
             Filter::ExtProc(processor) => processor.fail_open || processor.request.is_none(),
@@ -71,7 +79,8 @@ impl Rule {
 }
 
 impl L4Route {
-    /// Like [`Rule::guaranteed_categories`], for its connections.
+    /// The categories of protection that every connection to the route must pass, like
+    /// [`Rule::guaranteed_categories`].
     #[must_use]
     pub fn guaranteed_categories(&self, listener: &ListenerGuards) -> BTreeSet<ProtectionCategory> {
         let mut categories = listener.0.clone();
@@ -82,6 +91,11 @@ impl L4Route {
     }
 }
 
+fn rejects_invalid_tokens(filter: &Filter) -> bool {
+    matches!(filter, Filter::Jwt(jwt) if jwt.requirement != JwtRequirement::FailOpen)
+}
+
+/// Adds the categories that authorization rules guarantee.
 fn add_authorization(categories: &mut BTreeSet<ProtectionCategory>, rules: &AuthorizationRules) {
     if rules.keeps_clients_out() {
         categories.insert(ProtectionCategory::Authorization);

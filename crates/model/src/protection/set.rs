@@ -166,7 +166,7 @@ impl Protections {
         Protections {
             validation: listener.protocol.tls().and_then(|tls| tls.clients.clone()),
             client: Some(Arc::clone(&listener.client)),
-            backends: BackendConnections::new(ClientStream::of(&listener.protocol)),
+            backends: BackendConnections::new(ClientStream::for_protocol(&listener.protocol)),
             ..Protections::default()
         }
     }
@@ -174,7 +174,7 @@ impl Protections {
     /// With the TLS to the backends of the rule or route, whose clusters are in `model`.
     #[must_use]
     pub fn with_backend_tls(mut self, backends: &[WeightedBackend], model: &Model) -> Protections {
-        self.backends.read(backends, model);
+        self.backends.add_backends(backends, model);
         self
     }
 
