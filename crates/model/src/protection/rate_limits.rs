@@ -1,4 +1,7 @@
-//! Which requests rate limits count. How many they allow is not compared.
+//! Whether a change makes rate limits count fewer requests. How many requests they allow is not compared.
+//!
+//! In a local rate limit, the rule without a selector is the *default*: it counts only the requests that no other rule
+//! selects. Each other rule is thus an *exception* from the default.
 
 use std::slice;
 
@@ -9,31 +12,22 @@ use crate::{
     SourceSelector,
 };
 
+/// The selector of a limit that has none of its own.
 static EVERY_REQUEST: ClientSelector =
     ClientSelector { headers: Vec::new(), query: Vec::new(), methods: Vec::new(), path: None, source: None };
 
-/// One limit of a filter.
+/// One limit of a filter, reduced to which requests it counts.
 #[derive(Clone, Copy, PartialEq)]
 struct Limit<'f> {
     kind: FilterKind,
     selector: &'f ClientSelector,
+    /// Whether the limit may reject a request. One in shadow mode, for example, cannot.
     is_enforced: bool,
 }
 
-impl Limit<'_> {
-    /// Whether it takes its requests from the local rule without a selector, which counts all others.
-    fn is_local_exception(&self) -> bool {
-        self.kind == FilterKind::LocalRateLimit && !self.selector.is_empty()
-    }
-
-    fn is_local_default(&self) -> bool {
-        self.kind == FilterKind::LocalRateLimit && self.selector.is_empty()
-    }
-}
-
-fn limits<'f>(filter: &'f Filter) -> Vec<Limit<'f>> {
-    let kind = filter.kind();
-    let of_rule = |rule: &'f RateLimitRule| {
+impl<'f> Limit<'f> {
+    fn from_rule(kind: FilterKind, rule: &'f RateLimitRule) -> Limit<'f> {
+        // Every field is named, so that a new one cannot be forgotten here.
         let RateLimitRule {
             selector,
             shadow_mode,
@@ -44,24 +38,59 @@ fn limits<'f>(filter: &'f Filter) -> Vec<Limit<'f>> {
             response_headers: _,
         } = rule;
         Limit { kind, selector, is_enforced: !shadow_mode }
-    };
-    let of_global_rule = |rule: &'f GlobalRateLimitRule| {
+    }
+
+    fn from_global_rule(rule: &'f GlobalRateLimitRule) -> Limit<'f> {
         let GlobalRateLimitRule { limit, request_cost, response_cost, shared, limit_metadata: _ } = rule;
-        let is_free = |cost: &RateLimitCost| *cost == RateLimitCost::Number(0);
+        let is_free = *request_cost == RateLimitCost::Number(0)
+            && matches!(response_cost, None | Some(RateLimitCost::Number(0)));
         // Other routes may add to a shared counter.
-        let never_counts = !shared && is_free(request_cost) && response_cost.iter().all(is_free);
-        let limit = of_rule(limit);
+        let never_counts = is_free && !shared;
+
+        let limit = Limit::from_rule(FilterKind::GlobalRateLimit, limit);
         Limit { is_enforced: limit.is_enforced && !never_counts, ..limit }
-    };
-    let per_client = |exempt: &ClientNetworks| {
-        vec![Limit { kind, selector: &EVERY_REQUEST, is_enforced: !exempt.is_everyone() }]
-    };
+    }
+
+    /// The limit of a filter that counts every request of each client, unless the client is `exempt`.
+    fn per_client(kind: FilterKind, exempt: &ClientNetworks) -> Limit<'f> {
+        Limit { kind, selector: &EVERY_REQUEST, is_enforced: !exempt.is_everyone() }
+    }
+
+    /// Whether this is a local rule with a selector, whose requests the local default does not count.
+    fn is_local_exception(&self) -> bool {
+        self.kind == FilterKind::LocalRateLimit && !self.selector.is_empty()
+    }
+
+    /// Whether this is the local rule without a selector.
+    fn is_local_default(&self) -> bool {
+        self.kind == FilterKind::LocalRateLimit && self.selector.is_empty()
+    }
+}
+
+/// The limits of a filter. Empty if it is no rate limit.
+fn limits(filter: &Filter) -> Vec<Limit<'_>> {
+    let kind = filter.kind();
     match filter {
-        Filter::LocalRateLimit(local) => local.rules.iter().map(of_rule).collect(),
-        Filter::GlobalRateLimit(global) => global.rules.iter().map(of_global_rule).collect(),
-        Filter::ClientRateLimit(limit) => per_client(&limit.exempt),
-        Filter::ClientConcurrencyLimit(limit) => per_client(&limit.exempt),
+        Filter::LocalRateLimit(local) => {
+            local.rules.iter().map(|rule| Limit::from_rule(kind, rule)).collect()
+        }
+        Filter::GlobalRateLimit(global) => global.rules.iter().map(Limit::from_global_rule).collect(),
+        Filter::ClientRateLimit(limit) => vec![Limit::per_client(kind, &limit.exempt)],
+        Filter::ClientConcurrencyLimit(limit) => vec![Limit::per_client(kind, &limit.exempt)],
         _ => Vec::new(),
+    }
+}
+
+/// All limits of one version of a rule.
+struct Limits<'f> {
+    enforced: Vec<Limit<'f>>,
+    unenforced: Vec<Limit<'f>>,
+}
+
+impl<'f> Limits<'f> {
+    fn new(filters: &'f [Filter]) -> Limits<'f> {
+        let (enforced, unenforced) = filters.iter().flat_map(limits).partition(|limit| limit.is_enforced);
+        Limits { enforced, unenforced }
     }
 }
 
@@ -78,65 +107,97 @@ pub(super) fn goes_by_address(filter: &Filter) -> bool {
 
 /// Whether a limit is removed, is turned off, or counts only some of the requests that it did.
 pub(super) fn limit_less(old: &[Filter], new: &[Filter]) -> bool {
-    let (old, old_shadowed): (Vec<_>, Vec<_>) = old.iter().flat_map(limits).partition(|it| it.is_enforced);
-    let (new, new_shadowed): (Vec<_>, Vec<_>) = new.iter().flat_map(limits).partition(|it| it.is_enforced);
-    let is_turned_off = |shadowed: &Limit<'_>| {
-        let enforced = Limit { is_enforced: true, ..*shadowed };
-        let was_counted = old.contains(&enforced)
-            || (shadowed.is_local_exception() && old.iter().any(Limit::is_local_default));
-        was_counted && !old_shadowed.contains(shadowed) && !new.contains(&enforced)
-    };
-    new_shadowed.iter().any(is_turned_off) || has_fewer(&old, &new) || leaves_requests_out(&old, &new)
+    let old = Limits::new(old);
+    let new = Limits::new(new);
+    new.unenforced.iter().any(|limit| is_newly_turned_off(limit, &old, &new))
+        || has_fewer(&old.enforced, &new.enforced)
+        || leaves_requests_out(&old.enforced, &new.enforced)
 }
 
-/// Whether a limit for every request has given way to one whose key may be empty.
+/// Whether an unenforced limit of `new` selects requests that an enforced limit of `old` counted.
+fn is_newly_turned_off(unenforced: &Limit<'_>, old: &Limits<'_>, new: &Limits<'_>) -> bool {
+    let as_enforced = Limit { is_enforced: true, ..*unenforced };
+    if old.unenforced.contains(unenforced) || new.enforced.contains(&as_enforced) {
+        return false;
+    }
+
+    // Even an unenforced exception takes its requests away from the default.
+    let evades_default = unenforced.is_local_exception() && old.enforced.iter().any(Limit::is_local_default);
+    old.enforced.contains(&as_enforced) || evades_default
+}
+
+/// Whether a limit for every request has given way to one whose key may be empty, which exempts the request.
 pub(super) fn has_new_exemption(old: &Protections, new: &Protections) -> bool {
-    let conditional = |side: &Protections| side.limit_keys.iter().filter(|key| key.may_be_empty()).count();
-    let unconditional = |side: &Protections| {
-        let limits = side.filters.iter().filter(|filter| filter.kind() == FilterKind::ClientRateLimit);
-        limits.count().saturating_sub(conditional(side))
-    };
-    conditional(new) > conditional(old) && unconditional(new) < unconditional(old)
+    count_limits_with_exemptions(new) > count_limits_with_exemptions(old)
+        && count_limits_without_exemptions(new) < count_limits_without_exemptions(old)
 }
 
-/// Without a local exception its requests fall to the default, which may be stricter.
+/// The number of per-client rate limits whose key may be empty.
+fn count_limits_with_exemptions(protections: &Protections) -> usize {
+    protections.limit_keys.iter().filter(|key| key.may_be_empty()).count()
+}
+
+/// The number of per-client rate limits that have a key for every request.
+fn count_limits_without_exemptions(protections: &Protections) -> usize {
+    let limits = protections.filters.iter().filter(|filter| filter.kind() == FilterKind::ClientRateLimit);
+    limits.count().saturating_sub(count_limits_with_exemptions(protections))
+}
+
+/// Whether a limit was removed, and none was added or edited.
 fn has_fewer(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
+    // The requests of a removed exception fall to the default, which may be stricter. So exceptions count only if
+    // there is no default.
     let has_default = new.iter().any(Limit::is_local_default);
-    let count =
-        |limits: &[Limit<'_>]| limits.iter().filter(|it| !(has_default && it.is_local_exception())).count();
-    count(new) < count(old) && new.iter().all(|limit| old.contains(limit))
+    let counts = |limit: &&Limit<'_>| !has_default || !limit.is_local_exception();
+    let old_count = old.iter().filter(counts).count();
+    let new_count = new.iter().filter(counts).count();
+
+    new_count < old_count && new.iter().all(|limit| old.contains(limit))
 }
 
-/// Whether the requests of an old limit are no longer all counted, and no limit for others has come in its place.
+/// Whether the requests of an old limit are no longer all counted, and no limit for other requests has come in its
+/// place.
 fn leaves_requests_out(old: &[Limit<'_>], new: &[Limit<'_>]) -> bool {
-    let is_covered_by = |limit: &Limit<'_>, others: &[Limit<'_>]| {
-        others.iter().any(|it| selects_all_of(it.selector, limit.selector))
-    };
     old.iter().any(|limit| !is_covered_by(limit, new)) && new.iter().all(|limit| is_covered_by(limit, old))
+}
+
+/// Whether one of `others` selects every request that `limit` does.
+fn is_covered_by(limit: &Limit<'_>, others: &[Limit<'_>]) -> bool {
+    others.iter().any(|other| selects_all_of(other.selector, limit.selector))
 }
 
 /// Whether `wide` selects every request that `narrow` does.
 fn selects_all_of(wide: &ClientSelector, narrow: &ClientSelector) -> bool {
     let ClientSelector { headers, query, methods, path, source } = wide;
-    let has_methods = methods.is_empty()
+    // The methods are alternatives, so more of them select more requests. Every other condition narrows the selection.
+    let includes_methods = methods.is_empty()
         || (!narrow.methods.is_empty() && narrow.methods.iter().all(|method| methods.contains(method)));
+
     headers.iter().all(|header| narrow.headers.contains(header))
         && query.iter().all(|parameter| narrow.query.contains(parameter))
-        && has_methods
+        && includes_methods
         && (path.is_none() || *path == narrow.path)
         && source.is_none_or(|source| includes_clients(source, narrow.source))
 }
 
+/// Whether `wide` selects every client that `narrow` does. A `narrow` of `None` selects all clients.
 fn includes_clients(wide: SourceSelector, narrow: Option<SourceSelector>) -> bool {
-    // `0.0.0.0/0` is the usual way to count each client separately.
-    let Some(narrow) = narrow else { return !wide.invert && wide.network.prefix_len() == 0 };
-    let contains = |outer: &SourceSelector, inner: &SourceSelector| {
-        covers(slice::from_ref(&outer.network), slice::from_ref(&inner.network))
-    };
+    // `0.0.0.0/0` is the usual way to count each client separately, so it is taken to mean all clients.
+    let is_whole_family = wide.network.prefix_len() == 0;
+    let Some(narrow) = narrow else { return !wide.invert && is_whole_family };
+
     match (wide.invert, narrow.invert) {
-        (false, false) => contains(&wide, &narrow),
-        (true, true) => contains(&narrow, &wide),
-        (false, true) => wide.network.prefix_len() == 0,
-        (true, false) => !contains(&wide, &narrow) && !contains(&narrow, &wide),
+        (false, false) => network_contains(wide, narrow),
+        // Both exclude a network, and `wide` must exclude no more.
+        (true, true) => network_contains(narrow, wide),
+        // `narrow` selects almost everyone.
+        (false, true) => is_whole_family,
+        // The network that `wide` excludes must not overlap the one that `narrow` selects.
+        (true, false) => !network_contains(wide, narrow) && !network_contains(narrow, wide),
     }
+}
+
+/// Whether the network of `outer` contains that of `inner`, regardless of `invert`.
+fn network_contains(outer: SourceSelector, inner: SourceSelector) -> bool {
+    covers(slice::from_ref(&outer.network), slice::from_ref(&inner.network))
 }

@@ -1,4 +1,8 @@
-//! The value of the annotation `portcullis.dev/require`, as in `authorization; admin: authentication or client-certificate`.
+//! The annotation `portcullis.dev/require`, which lists the categories of protection that an object's traffic must have.
+//!
+//! An example of its value is `authorization; admin: authentication or client-certificate`. Semicolons or newlines
+//! separate *entries*. An entry has requirements with commas between them, and may begin with the sections (rules or
+//! listeners) that it applies to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,11 +11,12 @@ use std::sync::Arc;
 
 use super::{ProtectionCategory, list_items};
 
-/// The longest value, in bytes. Every rule is checked against all of it.
+/// The longest value, in bytes. It is limited because every rule is checked against all of it.
 const MAX_BYTES: usize = 8192;
 /// The most characters of a user's text that an error repeats.
 const MAX_QUOTED_CHARS: usize = 40;
 
+/// The categories that can be required, by their names in the annotation.
 const NAMES: [(&str, ProtectionCategory); 9] = [
     ("authentication", ProtectionCategory::Authentication),
     ("authorization", ProtectionCategory::Authorization),
@@ -24,11 +29,13 @@ const NAMES: [(&str, ProtectionCategory); 9] = [
     ("rate-limit", ProtectionCategory::RateLimit),
 ];
 
-/// Categories of protection, of which one must be there.
+/// Alternative categories of protection, of which traffic must have at least one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Requirement(BTreeSet<ProtectionCategory>);
 
-/// What an object requires, of all its traffic and of its *sections*: its named rules or listeners.
+/// What an object requires of all its traffic, and of its *sections*: its named rules or listeners.
+///
+/// The map's key is a section's name, or `None` for all traffic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requirements(BTreeMap<Option<Arc<str>>, BTreeSet<Requirement>>);
 
@@ -42,78 +49,82 @@ pub enum RequirementError {
     /// This is not the name of a category.
     #[error("{:?} is none of {}", .0, NAMES.map(|(name, _)| name).join(", "))]
     UnknownCategory(String),
-    /// It has over 8,192 bytes.
+    /// The text has over 8,192 bytes.
     #[error("it is longer than {MAX_BYTES} bytes")]
     TooLong,
 }
 
 impl Requirement {
-    /// That of one category. `None` if it cannot be required.
+    /// A requirement that only this category meets. `None` if the category cannot be required.
     #[must_use]
     pub fn of(category: ProtectionCategory) -> Option<Requirement> {
-        NAMES.iter().any(|(_, known)| *known == category).then(|| Requirement([category].into()))
+        let can_be_required = NAMES.iter().any(|(_, listed)| *listed == category);
+        can_be_required.then(|| Requirement([category].into()))
     }
 
-    /// Whether traffic with these protections meets it.
+    /// Whether traffic that has protections of these categories meets the requirement.
     #[must_use]
     pub fn is_met_by(&self, categories: &BTreeSet<ProtectionCategory>) -> bool {
         !self.0.is_disjoint(categories)
     }
 
-    /// Whether all that meets it meets `other` too.
+    /// Whether all traffic that meets this requirement meets `other` too.
     #[must_use]
     pub fn implies(&self, other: &Requirement) -> bool {
         self.0.is_subset(&other.0)
     }
 
-    /// A name may also be written as `diff` prints it, such as `backend TLS`.
+    /// Parses names of categories with `or` between them.
     fn parse(text: &str) -> Result<Requirement, RequirementError> {
         let words: Vec<&str> = list_items(text).collect();
-        let category = |words: &[&str]| {
-            let written = words.join("-");
-            let found = NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(&written));
-            let quoted = || words.join(" ").chars().take(MAX_QUOTED_CHARS).collect();
-            found.map(|(_, category)| *category).ok_or_else(|| RequirementError::UnknownCategory(quoted()))
-        };
-        words
-            .split(|word| word.eq_ignore_ascii_case("or"))
-            .map(category)
-            .collect::<Result<_, _>>()
-            .map(Requirement)
+        let alternatives = words.split(|word| word.eq_ignore_ascii_case("or"));
+        let categories = alternatives.map(parse_category).collect::<Result<_, _>>()?;
+        Ok(Requirement(categories))
     }
 }
 
+/// Parses a category's name. It has several words if it is written as `diff` prints it, such as `backend TLS`.
+fn parse_category(words: &[&str]) -> Result<ProtectionCategory, RequirementError> {
+    let written = words.join("-");
+    if let Some((_, category)) = NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(&written)) {
+        return Ok(*category);
+    }
+    let quoted = words.join(" ").chars().take(MAX_QUOTED_CHARS).collect();
+    Err(RequirementError::UnknownCategory(quoted))
+}
+
 impl Requirements {
-    /// Those of a section, which has no name if it is `None`.
+    /// The requirements that apply to a section: its own, and those for all traffic. `None` is a section without a name.
     pub fn of_section(&self, section: Option<&str>) -> impl Iterator<Item = &Requirement> {
-        let applying = self.0.iter().filter(move |(own, _)| own.is_none() || own.as_deref() == section);
-        applying.flat_map(|(_, requirements)| requirements)
+        let entries = self.0.iter().filter(move |(name, _)| name.is_none() || name.as_deref() == section);
+        entries.flat_map(|(_, requirements)| requirements)
     }
 
-    /// The sections that it names.
+    /// The names of the sections that have requirements of their own.
     pub fn sections(&self) -> impl Iterator<Item = &Arc<str>> {
         self.0.keys().flatten()
     }
 
-    /// Whether it requires nothing. That cannot be written.
+    /// Whether nothing is required. A parsed annotation is never empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Adds a requirement for one section, or for all if that is `None`.
+    /// Adds a requirement for one section, or for all traffic if `section` is `None`.
     pub fn insert(&mut self, section: Option<&str>, requirement: Requirement) {
         self.0.entry(section.map(Arc::from)).or_default().insert(requirement);
     }
 
     /// Removes a requirement from all sections.
     pub fn remove(&mut self, requirement: &Requirement) {
-        for of_section in self.0.values_mut() {
-            of_section.remove(requirement);
+        for requirements in self.0.values_mut() {
+            requirements.remove(requirement);
         }
-        self.0.retain(|_, of_section| !of_section.is_empty());
+        self.0.retain(|_, requirements| !requirements.is_empty());
     }
 
+    /// Parses and adds one entry: `[SECTIONS:] REQUIREMENT, REQUIREMENT`.
     fn add_entry(&mut self, entry: &str) -> Result<(), RequirementError> {
         let (sections, list) = match entry.split_once(':') {
             Some((sections, list)) => (list_items(sections).map(Some).collect(), list),
@@ -139,19 +150,25 @@ impl FromStr for Requirements {
         if text.len() > MAX_BYTES {
             return Err(RequirementError::TooLong);
         }
+
         let mut requirements = Requirements::default();
         let entries = super::exemptions::uncommented_lines(text).flat_map(|line| line.split(';'));
         for entry in entries.filter(|entry| !entry.trim().is_empty()) {
             requirements.add_entry(entry)?;
         }
-        if requirements.is_empty() { Err(RequirementError::Empty) } else { Ok(requirements) }
+
+        if requirements.is_empty() {
+            return Err(RequirementError::Empty);
+        }
+        Ok(requirements)
     }
 }
 
 impl fmt::Display for Requirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let own = NAMES.iter().filter(|(_, category)| self.0.contains(category));
-        f.write_str(&own.map(|(name, _)| *name).collect::<Vec<_>>().join(" or "))
+        let alternatives = NAMES.iter().filter(|(_, category)| self.0.contains(category));
+        let names: Vec<_> = alternatives.map(|(name, _)| *name).collect();
+        f.write_str(&names.join(" or "))
     }
 }
 

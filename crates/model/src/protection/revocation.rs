@@ -1,5 +1,6 @@
-//! Whether a request that is still open, such as a WebSocket, has lost its access. No filter runs again: what it has passed is
-//! compared with what it would have to pass now.
+//! Whether a change of the configuration takes access from a request that is still open, such as a WebSocket.
+//!
+//! No filter runs again. Instead, what the request has passed is compared with what it would have to pass now.
 
 use std::net::IpAddr;
 
@@ -12,59 +13,83 @@ pub trait OpenRequest {
     /// The client's address.
     fn client(&self) -> IpAddr;
 
-    /// Whether it meets the rule's conditions on the method and the path.
+    /// Whether the request meets the rule's conditions on the method and the path.
     fn has_target_of(&self, rule: &AuthorizationRule) -> bool;
 
-    /// Whether `new` still has the password or key with which it passed `old`, a filter of the same kind. True for other credentials.
+    /// Whether the filter `new` still accepts the password or key with which the request passed `old`, a filter of the
+    /// same kind. Always true for other kinds of credentials.
     fn keeps_credential(&self, old: &Filter, new: &Filter) -> bool;
 }
 
-/// What authorization rules do with a request whose claims, headers and location are unknown.
+/// What authorization rules do with a request whose claims, headers and location are unknown. The strictest verdict
+/// is the greatest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
+    /// The request does not depend on an Allow rule with unknown conditions.
     AllowedByDefault,
+    /// The request is denied unless it meets an Allow rule's unknown conditions.
     AllowedOnCondition,
+    /// The request is denied, whatever its claims, headers and location are.
     Denied,
 }
 
 impl Protections {
-    /// Whether a request that has `passed` other protections lacks one of these that decides on access. An extension does not
-    /// count, since most only change headers.
+    /// Whether these protections take access from an open request that has `passed` earlier ones.
+    ///
+    /// They do if they need a certificate or credential that the request has not shown, or if their authorization is
+    /// stricter for it. A new extension does not count, since most extensions only change headers.
     pub fn revokes(&self, passed: &Protections, request: &impl OpenRequest) -> bool {
-        let has_passed = |new: &Filter| {
-            let mut of_kind = passed.credential_checks().filter(|old| old.kind() == new.kind());
-            of_kind.any(|old| request.keeps_credential(old, new))
-        };
-        (self.listener_requires_certificate() && !passed.listener_requires_certificate())
-            || !self.credential_checks().all(has_passed)
-            || self.verdict(request) > passed.verdict(request)
+        if self.listener_requires_certificate() && !passed.listener_requires_certificate() {
+            return true;
+        }
+        if self.credential_checks().any(|check| !passed.vouches_for(check, request)) {
+            return true;
+        }
+        self.verdict(request) > passed.verdict(request)
     }
 
+    /// Whether a request that has passed these protections has shown a credential that the filter `new` accepts too.
+    fn vouches_for(&self, new: &Filter, request: &impl OpenRequest) -> bool {
+        self.credential_checks().any(|old| old.kind() == new.kind() && request.keeps_credential(old, new))
+    }
+
+    /// The filters that require authentication or a client certificate.
     fn credential_checks(&self) -> impl Iterator<Item = &Filter> {
         use ProtectionCategory::{Authentication, ClientCertificate};
-        let guards = self.filters.iter().filter(|filter| filter.is_guard());
-        guards
-            .filter(|filter| matches!(filter.protection_category(), Some(Authentication | ClientCertificate)))
+        self.filters.iter().filter(|filter| {
+            filter.is_guard()
+                && matches!(filter.protection_category(), Some(Authentication | ClientCertificate))
+        })
     }
 
+    /// The strictest verdict of all authorization filters.
     fn verdict(&self, request: &impl OpenRequest) -> Verdict {
         self.authorization().map(|rules| verdict(rules, request)).max().unwrap_or(Verdict::AllowedByDefault)
     }
 }
 
+/// The verdict of one authorization filter.
 fn verdict(rules: &AuthorizationRules, request: &impl OpenRequest) -> Verdict {
-    let mut if_denied = Verdict::Denied;
-    let mut action = rules.default_action;
-    for rule in
-        rules.rules.iter().filter(|rule| rule.matches_client(request.client()) && request.has_target_of(rule))
-    {
+    // The action of the first rule that certainly matches, and whether an earlier rule may allow the request.
+    let mut certain_action = rules.default_action;
+    let mut may_be_allowed = false;
+
+    for rule in &rules.rules {
+        if !rule.matches_client(request.client()) || !request.has_target_of(rule) {
+            continue;
+        }
         if !rule.has_conditions_on_sender() {
-            action = rule.action;
+            certain_action = rule.action;
             break;
         }
         if rule.action == Allow {
-            if_denied = Verdict::AllowedOnCondition;
+            may_be_allowed = true;
         }
     }
-    if action == Deny { if_denied } else { Verdict::AllowedByDefault }
+
+    match certain_action {
+        Allow => Verdict::AllowedByDefault,
+        Deny if may_be_allowed => Verdict::AllowedOnCondition,
+        Deny => Verdict::Denied,
+    }
 }

@@ -1,39 +1,44 @@
-//! The protections of a rule as the engines see them: all that may matter, without allocating.
+//! The protections of a rule as the engines see them: all that may matter, listed without allocating.
 //!
-//! This serves the check against path normalization bypasses: a request is rejected if a backend may read its path as
-//! that of a rule with a protection that the request's own rule lacks ([`Rule::lacks_protection_of`]), or as one
-//! that its own rule's authorization is stricter for ([`AuthorizationRules::is_stricter_for`]). The recovery
-//! from rules that Envoy rejects also asks whether they have access control.
+//! Engines use them to prevent path normalization bypasses. A backend may read a request's path as another path. The
+//! request is rejected in either of these cases:
+//!
+//! - The other path's rule has a protection that the request's own rule lacks ([`Rule::lacks_protection_of`]).
+//! - The request's own rule has authorization that is stricter for the other path
+//!   ([`AuthorizationRules::is_stricter_for`]).
+//!
+//! When Envoy rejects a rule, the recovery also asks here whether that rule has access control.
 
 use std::collections::BTreeSet;
 
 use crate::{
-    Action, AuthorizationRules, ClusterKey, ExternalAuth, FailureReason, Filter, FilterKind, Invertible,
-    Listener, PathMatch, ProtectionCategory, RateLimitRule, Rule, WeightedBackend,
+    Action, AuthorizationRules, ClusterKey, ExternalAuth, FailureReason, Filter, FilterKind,
+    GlobalRateLimitRule, Invertible, Listener, PathMatch, ProtectionCategory, RateLimitRule, Rule,
+    WeightedBackend,
 };
 
 /// Something that restricts which of a rule's requests reach its backends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection<'r> {
-    /// No request passes: the rule is invalid, a filter or policy of it cannot be enforced, or its direct response is an
-    /// error.
+    /// No request passes: the rule is invalid, one of its filters or policies cannot be enforced, or its direct
+    /// response is an error.
     Closed,
     /// This service authorizes each request. Filters that differ in any setting are different protections.
     ExternalAuth(&'r ExternalAuth),
-    /// A filter of a SecurityPolicy, or an extension, which may be a guard too. Filters that differ in any setting are
-    /// different protections.
+    /// A filter of a SecurityPolicy, or an extension, which may deny requests too. Filters that differ in any setting
+    /// are different protections.
     Filter(&'r Filter),
     /// A local or global rate limit that is enforced. It is the same protection on all rules under its policy.
     RateLimit {
         /// The limit.
         limit: &'r RateLimitRule,
-        /// A condition that the paths it counts must meet. A limit with several is listed once for each.
+        /// A condition that a path must meet to be counted. A limit with several conditions is listed once for each.
         paths: Option<Invertible<&'r PathMatch>>,
     },
 }
 
 impl Protection<'_> {
-    /// Whether it applies to requests with this canonical path.
+    /// Whether the protection applies to requests with this canonical path.
     fn covers(&self, path: &str) -> bool {
         match self {
             Protection::RateLimit { paths: Some(paths), .. } => paths.condition.matches(path) != paths.invert,
@@ -45,13 +50,14 @@ impl Protection<'_> {
     }
 }
 
-/// A protection that some clients may skip. It is another protection than the same filter with other such clients.
+/// A protection together with the clients that may skip it. The same filter counts as a different protection if other
+/// clients skip it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct ConditionalProtection<'r> {
     /// The protection.
     pub protection: Protection<'r>,
-    /// The networks whose clients skip it, as text that is equal for equal networks.
+    /// The networks whose clients skip the protection, as text that is equal for equal networks. `None` if nobody does.
     pub skipped_by: Option<&'r str>,
 }
 
@@ -72,100 +78,128 @@ impl Rule {
         self.conditional_access_controls().map(|control| control.protection)
     }
 
-    /// Its [`protections`](Rule::protections), each with the clients that skip it.
+    /// The rule's [`protections`](Rule::protections), each with the clients that skip it.
     #[doc(hidden)]
     pub fn conditional_protections(&self) -> impl Iterator<Item = ConditionalProtection<'_>> {
         let limits = self.filters.iter().flat_map(rate_limits).map(ConditionalProtection::for_everyone);
         self.conditional_access_controls().chain(limits)
     }
 
-    /// Its [`access_controls`](Rule::access_controls), each with the clients that skip it.
+    /// The rule's [`access_controls`](Rule::access_controls), each with the clients that skip it.
     #[doc(hidden)]
     pub fn conditional_access_controls(&self) -> impl Iterator<Item = ConditionalProtection<'_>> {
-        let backends = self.backends();
-        let filters = self.filters.iter().chain(backends.iter().flat_map(|backend| &backend.filters));
-        let from_filters = filters.filter_map(|filter| {
-            let protection = match filter {
-                _ if !filter.is_access_control() || self.is_skipped_by_all(filter) => return None,
-                Filter::Auth(auth) => Protection::ExternalAuth(auth),
-                _ => Protection::Filter(filter),
-            };
-            Some(ConditionalProtection { protection, skipped_by: self.skip_condition(filter) })
-        });
+        let backend_filters = self.backends().iter().flat_map(|backend| &backend.filters);
+        let filters = self.filters.iter().chain(backend_filters);
+        let from_filters = filters.filter_map(|filter| self.access_control(filter));
+
         let closed = self.denies_every_request().then_some(Protection::Closed);
         closed.into_iter().map(ConditionalProtection::for_everyone).chain(from_filters)
     }
 
-    /// The categories that its policies configure. A rule that fails every request has no filters, but gets these once it
-    /// is mended.
-    #[must_use]
-    pub fn configured_categories(&self) -> BTreeSet<ProtectionCategory> {
-        let policies = || self.options.iter().flat_map(|options| &options.filter_policies);
-        let is_configured = |kind: &FilterKind| {
-            let mut fields = policies().flat_map(|policy| &policy.fields);
-            kind.policy_field().is_some_and(|prefix| fields.any(|field| field.path.starts_with(prefix)))
-                && !self.always_skips(*kind)
+    /// One of the rule's filters as an access control. `None` if it is none, or if every client skips it.
+    #[inline]
+    fn access_control<'r>(&'r self, filter: &'r Filter) -> Option<ConditionalProtection<'r>> {
+        if !filter.is_access_control() || self.is_skipped_by_all(filter) {
+            return None;
+        }
+        let protection = match filter {
+            Filter::Auth(auth) => Protection::ExternalAuth(auth),
+            _ => Protection::Filter(filter),
         };
-        let kinds = FilterKind::VARIANTS.iter().copied().filter(is_configured);
-        kinds.filter_map(FilterKind::protection_category).collect()
+        Some(ConditionalProtection { protection, skipped_by: self.skip_condition(filter) })
     }
 
-    /// Whether it has any protection.
+    /// The categories of protection that the rule's policies configure.
+    ///
+    /// This reads the policies and not the filters. A rule that fails every request has no filters, but gets these
+    /// protections once it is mended.
+    #[must_use]
+    pub fn configured_categories(&self) -> BTreeSet<ProtectionCategory> {
+        let kinds = FilterKind::VARIANTS.iter().copied();
+        let configured = kinds.filter(|&kind| self.has_policy_field_for(kind) && !self.always_skips(kind));
+        configured.filter_map(FilterKind::protection_category).collect()
+    }
+
+    /// Whether one of the rule's policies sets a field that configures a filter of this kind.
+    fn has_policy_field_for(&self, kind: FilterKind) -> bool {
+        let (Some(prefix), Some(options)) = (kind.policy_field(), &self.options) else { return false };
+        let mut fields = options.filter_policies.iter().flat_map(|policy| &policy.fields);
+        fields.any(|field| field.path.starts_with(prefix))
+    }
+
+    /// Whether the rule has any protection.
     #[must_use]
     pub fn is_protected(&self) -> bool {
         self.protections().next().is_some()
     }
 
-    /// Whether it has any [`access_controls`](Rule::access_controls).
+    /// Whether the rule has any [`access_controls`](Rule::access_controls).
     #[must_use]
     pub fn has_access_control(&self) -> bool {
         self.access_controls().next().is_some()
     }
 
-    /// Whether a request for `path` on this rule lacks a protection that one for `other_path` has on the `other` rule,
-    /// which may be the same. Never true for a rule that denies every request. Only forwarded requests need a rate limit.
+    /// Whether a request for `path` on this rule lacks a protection that a request for `other_path` has on the `other`
+    /// rule. The two rules may be the same.
+    ///
+    /// A rule that denies every request lacks nothing. A rule that forwards nothing needs no rate limit.
     #[must_use]
     pub fn lacks_protection_of(&self, path: &str, other: &Rule, other_path: &str) -> bool {
         let forwards = matches!(self.action, Action::Forward(_));
-        let is_required = |ConditionalProtection { protection, .. }: &ConditionalProtection<'_>| {
-            (forwards || !matches!(protection, Protection::RateLimit { .. })) && protection.covers(other_path)
-        };
-        let is_present = |required: ConditionalProtection<'_>| {
-            required.protection.covers(path) && self.conditional_protections().any(|own| own == required)
-        };
-        let has_all = other.conditional_protections().filter(is_required).all(is_present)
+        let mut required = other
+            .conditional_protections()
+            .filter(|required| forwards || !matches!(required.protection, Protection::RateLimit { .. }))
+            .filter(|required| required.protection.covers(other_path));
+
+        let has_all = required.all(|required| self.has_protection(required, path))
             && self.has_authorized_backends_of(other);
         !self.denies_every_request() && !has_all
     }
 
-    /// Its backends, if its authorization service is told the path. That service may decode a path, and exempt it because
-    /// it seems to lead to another backend. So a path whose variants lead to different backends is ambiguous.
-    #[must_use]
-    pub fn backends_authorized_by_path(&self) -> Option<Vec<&ClusterKey>> {
-        let is_told_path =
-            |protection| matches!(protection, Protection::ExternalAuth(auth) if auth.gets_forwarded_uri());
-        let backends = || self.backends().iter().filter_map(WeightedBackend::cluster).collect();
-        self.access_controls().any(is_told_path).then(backends)
+    /// Whether a request for `path` on this rule has exactly this protection.
+    #[inline]
+    fn has_protection(&self, required: ConditionalProtection<'_>, path: &str) -> bool {
+        required.protection.covers(path) && self.conditional_protections().any(|present| present == required)
     }
 
+    /// The rule's backends, if its authorization service is told the request's path. Otherwise `None`.
+    ///
+    /// Such a service may decode a path, and exempt it because it seems to lead to another backend. So a path is
+    /// ambiguous if its variants lead to different backends.
+    #[must_use]
+    pub fn backends_authorized_by_path(&self) -> Option<Vec<&ClusterKey>> {
+        let service_is_told_path = self
+            .access_controls()
+            .any(|control| matches!(control, Protection::ExternalAuth(auth) if auth.gets_forwarded_uri()));
+        if !service_is_told_path {
+            return None;
+        }
+        Some(self.backends().iter().filter_map(WeightedBackend::cluster).collect())
+    }
+
+    /// Whether this rule has the same `backends_authorized_by_path` as `other`. True if `other` has none.
     fn has_authorized_backends_of(&self, other: &Rule) -> bool {
         let required = other.backends_authorized_by_path();
         required.is_none() || required == self.backends_authorized_by_path()
     }
 
-    /// Whether its protections are those of `other`, and the same for all paths. No reading of a path can then bypass one.
+    /// Whether the rule has the same protections as `other`, and they treat all paths alike. No reading of a path can
+    /// then bypass one.
     #[must_use]
     pub fn is_protected_like(&self, other: &Rule) -> bool {
-        let limits_paths =
-            self.protections().any(|own| matches!(own, Protection::RateLimit { paths: Some(_), .. }));
-        let authorizes_paths = self.authorization().is_some_and(AuthorizationRules::depends_on_path);
-        !limits_paths
-            && !authorizes_paths
-            && self.conditional_protections().eq(other.conditional_protections())
+        let limits_depend_on_path = self
+            .protections()
+            .any(|protection| matches!(protection, Protection::RateLimit { paths: Some(_), .. }));
+        let authorization_depends_on_path =
+            self.authorization().is_some_and(AuthorizationRules::depends_on_path);
+        if limits_depend_on_path || authorization_depends_on_path {
+            return false;
+        }
+        self.conditional_protections().eq(other.conditional_protections())
             && self.has_authorized_backends_of(other)
     }
 
-    /// Its authorization rules, which may treat the paths of this one rule differently.
+    /// The rule's authorization rules, which may treat its paths differently. `None` if it has none that deny anything.
     #[must_use]
     pub fn authorization(&self) -> Option<&AuthorizationRules> {
         self.filters.iter().find_map(|filter| match filter {
@@ -180,7 +214,8 @@ impl Rule {
         self.action.denies_every_request()
     }
 
-    /// Whether it denies every request on purpose, or in place of a protection. Mending an invalid rule loses nothing.
+    /// Whether the rule denies every request on purpose, or in place of a protection that cannot be enforced. An
+    /// invalid rule does not count, so that mending it is not reported as a loss.
     pub(super) fn is_denial(&self) -> bool {
         let is_invalid =
             matches!(&self.action, Action::Fail(failure) if failure.reason == FailureReason::RuleInvalid);
@@ -192,50 +227,64 @@ impl Action {
     /// Whether no request passes: see [`Protection::Closed`].
     #[must_use]
     pub fn denies_every_request(&self) -> bool {
-        let failure = match self {
-            Action::Fail(failure) => failure,
+        match self {
+            Action::Fail(failure) => closes_rule(failure.reason),
             // The usual way to block a path.
-            Action::Respond(response) => return response.status.is_some_and(|status| status >= 400),
-            Action::Forward(_) | Action::Redirect(_) => return false,
-        };
-        match failure.reason {
-            // A backend error fails the whole rule only if that backend is a filter's service, such as an
-            // authorization service. The filter is then missing from the rule.
-            FailureReason::RuleInvalid
-            | FailureReason::FilterUnresolved
-            | FailureReason::BackendInvalid
-            | FailureReason::BackendGuarded => true,
-            FailureReason::NoBackends | FailureReason::ZeroWeight | FailureReason::NoRule => false,
+            Action::Respond(response) => response.status.is_some_and(|status| status >= 400),
+            Action::Forward(_) | Action::Redirect(_) => false,
         }
     }
 }
 
-/// The enforced rate limits of a filter.
-fn rate_limits(filter: &Filter) -> impl Iterator<Item = Protection<'_>> {
-    let (local, global) = match filter {
-        Filter::LocalRateLimit(local) => (&local.rules[..], &[][..]),
-        Filter::GlobalRateLimit(global) => (&[][..], &global.rules[..]),
-        _ => Default::default(),
-    };
-    // The local rule without a selector does not count the paths that another rule selects.
-    let defaults = local.iter().filter(|limit| limit.selector.is_empty());
-    let remainders = defaults.flat_map(move |limit| {
-        let outside = |paths: Invertible<_>| Some(Invertible { invert: !paths.invert, ..paths });
-        local.iter().filter_map(selected_paths).map(move |paths| (limit, outside(paths)))
-    });
-    let limits = local.iter().chain(global.iter().map(|rule| &rule.limit));
-    (limits.map(|limit| (limit, selected_paths(limit))).chain(remainders))
-        .filter(|(limit, _)| !limit.shadow_mode)
-        .map(|(limit, paths)| Protection::RateLimit { limit, paths })
+/// Whether a rule that fails for this reason may lack a protection, so that its failure has to stand in for one.
+fn closes_rule(reason: FailureReason) -> bool {
+    match reason {
+        // A backend error fails the whole rule only if that backend is a filter's service, such as an
+        // authorization service. The filter is then missing from the rule.
+        FailureReason::RuleInvalid
+        | FailureReason::FilterUnresolved
+        | FailureReason::BackendInvalid
+        | FailureReason::BackendGuarded => true,
+        FailureReason::NoBackends | FailureReason::ZeroWeight | FailureReason::NoRule => false,
+    }
 }
 
+/// The enforced rate limits of a filter, each with a condition on the paths that it counts.
+fn rate_limits(filter: &Filter) -> impl Iterator<Item = Protection<'_>> {
+    let local_rules: &[RateLimitRule] =
+        if let Filter::LocalRateLimit(local) = filter { &local.rules } else { &[] };
+    let global_rules: &[GlobalRateLimitRule] =
+        if let Filter::GlobalRateLimit(global) = filter { &global.rules } else { &[] };
+
+    let all_rules = local_rules.iter().chain(global_rules.iter().map(|rule| &rule.limit));
+    let by_own_selector = all_rules
+        .filter(|limit| !limit.shadow_mode)
+        .map(|limit| Protection::RateLimit { limit, paths: selected_paths(limit) });
+
+    let defaults = local_rules.iter().filter(|limit| !limit.shadow_mode && limit.selector.is_empty());
+    by_own_selector.chain(defaults.flat_map(move |default| default_limit_by_path(default, local_rules)))
+}
+
+/// The local rule without a selector does not count the paths that another rule selects. This lists that `default`
+/// once more for each such rule, with the condition that the path is not that rule's.
+fn default_limit_by_path<'r>(
+    default: &'r RateLimitRule,
+    local_rules: &'r [RateLimitRule],
+) -> impl Iterator<Item = Protection<'r>> {
+    local_rules.iter().filter_map(selected_paths).map(move |selected| {
+        let other_paths = Invertible { invert: !selected.invert, ..selected };
+        Protection::RateLimit { limit: default, paths: Some(other_paths) }
+    })
+}
+
+/// The condition on the path in a limit's selector, if it has one.
 fn selected_paths(limit: &RateLimitRule) -> Option<Invertible<&PathMatch>> {
     let Invertible { condition, invert } = limit.selector.path.as_ref()?;
     Some(Invertible { condition, invert: *invert })
 }
 
 impl Listener {
-    /// Whether any rule of its HTTPRoutes and GRPCRoutes is protected. Visits every rule.
+    /// Whether any rule of the listener's HTTPRoutes and GRPCRoutes is protected. This may visit every rule.
     #[must_use]
     pub fn has_protected_rules(&self) -> bool {
         let routes = self.routes.iter().chain(&self.grpc_routes);

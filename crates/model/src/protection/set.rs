@@ -1,4 +1,4 @@
-//! All that a request or a connection must pass.
+//! The set of all protections that a request or a connection must pass, gathered from its listener and its rule.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,34 +12,42 @@ use crate::{
     ListenerProtocol, Model, Rule, RuleExtras, SkippingClients, WeightedBackend,
 };
 
-/// The protections that a request or a connection must pass. The default is that of a request which no rule takes.
+/// The protections that a request or a connection must pass. The default value is that of a request which matches no
+/// rule.
 ///
 /// [`ProtectionComparer`](super::ProtectionComparer) tells whether one set is weaker than another.
 #[derive(Clone, Debug, Default)]
 pub struct Protections {
-    /// Those of the listener and the rule, also the ones that protect nothing: they may replace a client's headers.
+    /// The filters of the listener and the rule. Those that protect nothing are included, because they may replace a
+    /// client's headers.
     pub(super) filters: Vec<Filter>,
     /// The rule's filters that the request skips. They are not among `filters`.
     pub(super) skipped: Vec<Filter>,
-    /// The clients that skip some of `filters`, if the set is not that of one client.
+    /// The networks whose clients skip some of `filters`. `None` if there are none, or if the set is for one client.
     pub(super) skipping: Option<SkippingNetworks>,
     /// The listener's validation of client certificates.
     pub(super) validation: Option<Arc<ClientValidation>>,
-    /// That of the request's host.
+    /// The validation of client certificates for the request's host.
     pub(super) host_validation: Option<Arc<ClientValidation>>,
+    /// The listener's settings for its clients.
     pub(super) client: Option<Arc<ClientOptions>>,
     /// The rule's header for the client's address, which replaces the detection in `client`.
     pub(super) client_header: Option<ClientHeader>,
     /// The keys of the rate limits among `filters`.
     pub(super) limit_keys: Vec<LimitKey>,
+    /// The encryption of the connections to the backends.
     pub(super) backends: BackendConnections,
+    /// What the request gets if it passes.
     pub(super) reach: Reach,
-    /// The access controls of the rule that a denial is an exception from.
+    /// If a denial is an exception from a rule that would otherwise take the request: that rule's access controls.
     pub(super) usual_controls: FilterKinds,
+    /// Whether the rule forwards to backends, instead of responding itself.
     pub(super) forwards: bool,
     /// Whether a route limits request bodies. The limit of an Ingress does not count: each has one by default.
     pub(super) has_route_body_limit: bool,
+    /// Whether no request passes, for whatever reason.
     is_closed: bool,
+    /// Whether no request passes on purpose, or in place of a protection. An invalid rule is closed, but is no denial.
     is_denial: bool,
     redirects_to_https: bool,
 }
@@ -55,10 +63,10 @@ pub(super) struct SkippingNetworks {
 /// What a request gets if it passes its protections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reach {
-    /// An error or a redirect. It needs no protection.
+    /// An error or a redirect, which needs no protection.
     #[default]
     Nothing,
-    /// An error, only because its backends are missing or unusable. A later change can mend that.
+    /// An error, but only because the rule's backends are missing or unusable. A later change can mend that.
     MissingBackend,
     /// A backend, or the content of a direct response.
     Content,
@@ -77,13 +85,20 @@ pub enum Access {
     Closed,
 }
 
+/// Whether a client skips those filters that its rule allows to be skipped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Authentication {
+    Required,
+    Skipped,
+}
 impl Protections {
-    /// Those of the requests that `rule` takes on `listener`, without [backend TLS](Self::with_backend_tls).
+    /// The protections of the requests that match `rule` on `listener`. They do not yet include
+    /// [backend TLS](Self::with_backend_tls).
     #[must_use]
     pub fn of_request(listener: &Listener, rule: &Rule) -> Protections {
         let Ok(extras) = rule.parse_extras() else { return Protections::for_unparsable_rule(listener, rule) };
-        let without_skip = || Protections::of_filters(listener, rule, &extras, |_| false);
-        let with_skip = || Protections::of_filters(listener, rule, &extras, |filter| rule.may_skip(filter));
+        let without_skip = || Protections::for_rule(listener, rule, &extras, Authentication::Required);
+        let with_skip = || Protections::for_rule(listener, rule, &extras, Authentication::Skipped);
 
         match extras.authentication_skip.as_ref().map(AuthenticationSkip::clients) {
             Some(clients) if clients.is_public() => with_skip(),
@@ -96,28 +111,32 @@ impl Protections {
         }
     }
 
-    /// Like [`of_request`](Self::of_request), for one client. `address` is `None` if the client's address cannot be read.
+    /// The protections as in [`of_request`](Self::of_request), but for one client. `address` is `None` if the client's
+    /// address cannot be read.
     #[must_use]
     #[doc(hidden)]
     pub fn of_client(listener: &Listener, rule: &Rule, address: Option<IpAddr>) -> Protections {
         let Ok(extras) = rule.parse_extras() else { return Protections::for_unparsable_rule(listener, rule) };
         let skips = extras.authentication_skip.as_ref().is_some_and(|skip| skip.clients.contains(address));
-        Protections::of_filters(listener, rule, &extras, |filter| skips && rule.may_skip(filter))
+        let authentication = if skips { Authentication::Skipped } else { Authentication::Required };
+        Protections::for_rule(listener, rule, &extras, authentication)
     }
 
     /// The protections of a rule whose extras cannot be parsed. Both engines respond 500 to all its requests.
     fn for_unparsable_rule(listener: &Listener, rule: &Rule) -> Protections {
-        let protections = Protections::of_filters(listener, rule, &RuleExtras::default(), |_| false);
+        let protections =
+            Protections::for_rule(listener, rule, &RuleExtras::default(), Authentication::Required);
         Protections { is_closed: true, forwards: false, reach: Reach::Nothing, ..protections }
     }
 
-    fn of_filters(
+    /// Gathers the protections of a listener and one of its rules.
+    fn for_rule(
         listener: &Listener,
         rule: &Rule,
         extras: &RuleExtras,
-        is_skipped: impl Fn(&Filter) -> bool,
+        authentication: Authentication,
     ) -> Protections {
-        let mut protections = Protections::of_listener(listener);
+        let mut protections = Protections::for_listener(listener);
         match &listener.filters {
             ListenerFilters::Ask(auths) => {
                 protections.filters.extend(auths.iter().cloned().map(Filter::Auth));
@@ -125,7 +144,7 @@ impl Protections {
             ListenerFilters::Fail(_) => protections.add_denial(),
         }
         for filter in rule.filters.iter().chain(common_filters(rule.backends())) {
-            if is_skipped(filter) {
+            if authentication == Authentication::Skipped && rule.may_skip(filter) {
                 protections.skipped.push(filter.clone());
             } else {
                 protections.filters.push(filter.clone());
@@ -140,9 +159,10 @@ impl Protections {
         protections.forwards = matches!(rule.action, Action::Forward(_));
         protections.has_route_body_limit =
             !rule.handling().limits_bodies_by_default && rule.filters.iter().any(limits_body);
+
         protections.reach = match &rule.action {
             _ if protections.is_closed => Reach::Nothing,
-            Action::Forward(forward) => reach_of(&forward.backends),
+            Action::Forward(forward) => reach_through(&forward.backends),
             Action::Respond(_) => Reach::Content,
             Action::Redirect(_) | Action::Fail(_) => Reach::Nothing,
         };
@@ -152,17 +172,21 @@ impl Protections {
         protections
     }
 
-    /// Those of the connections that `route` takes on `listener`, without [backend TLS](Self::with_backend_tls).
+    /// The protections of the connections that go to `route` on `listener`. They do not yet include
+    /// [backend TLS](Self::with_backend_tls).
     #[must_use]
     pub fn of_connection(listener: &Listener, route: &L4Route) -> Protections {
-        let mut protections = Protections::of_listener(listener);
-        protections.filters.extend(route.authorization.clone().map(Filter::Authorization));
+        let mut protections = Protections::for_listener(listener);
+        if let Some(rules) = &route.authorization {
+            protections.filters.push(Filter::Authorization(Arc::clone(rules)));
+        }
         protections.forwards = true;
-        protections.reach = reach_of(&route.backends);
+        protections.reach = reach_through(&route.backends);
         protections
     }
 
-    fn of_listener(listener: &Listener) -> Protections {
+    /// The protections that follow from a listener's TLS and client settings, without any filter.
+    fn for_listener(listener: &Listener) -> Protections {
         Protections {
             validation: listener.protocol.tls().and_then(|tls| tls.clients.clone()),
             client: Some(Arc::clone(&listener.client)),
@@ -171,14 +195,14 @@ impl Protections {
         }
     }
 
-    /// With the TLS to the backends of the rule or route, whose clusters are in `model`.
+    /// Adds the TLS to the `backends` of the rule or route, whose clusters are in `model`.
     #[must_use]
     pub fn with_backend_tls(mut self, backends: &[WeightedBackend], model: &Model) -> Protections {
         self.backends.add_backends(backends, model);
         self
     }
 
-    /// With the checks of client certificates that `listener` has for one host, such as its revocation lists.
+    /// Adds the checks of client certificates that `listener` has for one host, such as its revocation lists.
     #[must_use]
     pub fn with_host(mut self, listener: &Listener, host: &HostPattern) -> Protections {
         let Some(tls) = listener.protocol.tls() else { return self };
@@ -186,7 +210,7 @@ impl Protections {
         self
     }
 
-    /// Sets what one request gets, where tracing it tells more than its rule does.
+    /// Overrides what a request gets, for a caller that has traced one request and so knows more than its rule tells.
     pub fn set_reach(&mut self, reach: Reach) {
         self.reach = reach;
     }
@@ -202,13 +226,13 @@ impl Protections {
         self.is_denial = true;
     }
 
-    /// Records that the denial is an exception from `rule`, which would otherwise take the request. The access controls that this
-    /// rule has anyway do not make up for the denial.
+    /// Records that the denial is an exception from `rule`, which would otherwise take the request. If the denial is
+    /// removed, the access controls that `rule` has anyway do not make up for it.
     pub fn set_exception_from(&mut self, rule: &Rule) {
         self.usual_controls = access_control_kinds(&rule.filters);
     }
 
-    /// Whether it has a protection of this category that is enforced.
+    /// Whether a protection of this category is enforced.
     #[must_use]
     pub fn has(&self, category: ProtectionCategory) -> bool {
         self.categories().contains(&category)
@@ -217,21 +241,26 @@ impl Protections {
     /// The categories of the protections that are enforced.
     #[must_use]
     pub fn categories(&self) -> BTreeSet<ProtectionCategory> {
-        let others = [
-            (ProtectionCategory::ClientCertificate, self.listener_requires_certificate()),
-            (
-                ProtectionCategory::DenialByDefault,
-                self.authorization().any(|rules| rules.denies_by_default()),
-            ),
-            (ProtectionCategory::Denial, self.is_denial),
-            (ProtectionCategory::HttpsRedirect, self.redirects_to_https),
-            (ProtectionCategory::BackendTls, self.backends.are_encrypted()),
-        ];
-        let present = others.into_iter().filter(|(_, is_present)| *is_present).map(|(category, _)| category);
-        self.filters.iter().filter_map(Filter::enforced_category).chain(present).collect()
+        let mut categories: BTreeSet<_> = self.filters.iter().filter_map(Filter::enforced_category).collect();
+        if self.listener_requires_certificate() {
+            categories.insert(ProtectionCategory::ClientCertificate);
+        }
+        if self.authorization().any(|rules| rules.denies_by_default()) {
+            categories.insert(ProtectionCategory::DenialByDefault);
+        }
+        if self.is_denial {
+            categories.insert(ProtectionCategory::Denial);
+        }
+        if self.redirects_to_https {
+            categories.insert(ProtectionCategory::HttpsRedirect);
+        }
+        if self.backends.are_encrypted() {
+            categories.insert(ProtectionCategory::BackendTls);
+        }
+        categories
     }
 
-    /// Who has access.
+    /// Who has access. The strictest protection decides.
     #[must_use]
     pub fn access(&self) -> Access {
         if self.is_closed {
@@ -266,30 +295,39 @@ pub(super) fn limits_body(filter: &Filter) -> bool {
     matches!(filter, Filter::BodyLimit(_) | Filter::RequestBuffer(_))
 }
 
+/// The kinds of the filters that decide who has access.
 pub(super) fn access_control_kinds(filters: &[Filter]) -> FilterKinds {
     filters.iter().filter(|filter| filter.is_guard()).map(Filter::kind).collect()
 }
 
+/// Who can pass one filter.
 pub(super) fn access_through(filter: &Filter) -> Access {
-    match filter {
-        Filter::Directives(directives) if directives.has_denial() => Access::Filtered,
-        _ if !filter.is_guard() => Access::Open,
-        Filter::Authorization(rules) | Filter::AddressFilter(rules) if !rules.allows_only_known_clients() => {
-            Access::Filtered
-        }
-        _ if filter.protection_category() == Some(ProtectionCategory::Extension) => Access::Filtered,
-        _ => Access::KnownClients,
+    if let Filter::Directives(directives) = filter
+        && directives.has_denial()
+    {
+        return Access::Filtered;
     }
+    if !filter.is_guard() {
+        return Access::Open;
+    }
+
+    let admits_only_known_clients = match filter {
+        Filter::Authorization(rules) | Filter::AddressFilter(rules) => rules.allows_only_known_clients(),
+        // Whom a user's code admits is unknown.
+        _ => filter.protection_category() != Some(ProtectionCategory::Extension),
+    };
+    if admits_only_known_clients { Access::KnownClients } else { Access::Filtered }
 }
 
-fn reach_of(backends: &[WeightedBackend]) -> Reach {
-    let is_usable = |backend: &WeightedBackend| backend.weight > 0 && backend.cluster().is_some();
-    if backends.iter().any(is_usable) { Reach::Content } else { Reach::MissingBackend }
+/// What a request gets that is forwarded to these backends.
+fn reach_through(backends: &[WeightedBackend]) -> Reach {
+    let has_usable_backend = backends.iter().any(|backend| backend.weight > 0 && backend.cluster().is_some());
+    if has_usable_backend { Reach::Content } else { Reach::MissingBackend }
 }
 
-/// The filters that a request passes whichever backend it goes to.
+/// The filters that a request passes whichever backend it goes to: those that every backend with a weight has.
 pub(super) fn common_filters(backends: &[WeightedBackend]) -> impl Iterator<Item = &Filter> {
-    let serving = || backends.iter().filter(|backend| backend.weight > 0);
-    let of_first = serving().take(1).flat_map(|backend| &backend.filters);
-    of_first.filter(move |filter| serving().all(|backend| backend.filters.contains(filter)))
+    let weighted = backends.iter().filter(|backend| backend.weight > 0);
+    let candidates = weighted.clone().next().map(|first| first.filters.as_slice()).unwrap_or_default();
+    candidates.iter().filter(move |filter| weighted.clone().all(|backend| backend.filters.contains(filter)))
 }

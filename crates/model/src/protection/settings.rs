@@ -1,7 +1,7 @@
-//! Which settings of one filter make it weaker.
+//! Whether an edit of one filter's settings makes it weaker.
 //!
-//! Every field is named, so that a new one has to be decided. `_` marks one whose change is not clearly weaker, or that a
-//! sibling module compares.
+//! The patterns here name every field, so that the compiler demands a decision about each new one. `_` marks a field
+//! whose change is not clearly weaker, or that a sibling module compares.
 
 use super::client_address::covers;
 use crate::{
@@ -14,23 +14,27 @@ use crate::{
 pub(super) fn is_weaker(old: &Filter, new: &Filter) -> bool {
     match (old, new) {
         (Filter::Auth(old), Filter::Auth(new)) => fails_open(new) && !fails_open(old),
-        (Filter::Jwt(old), Filter::Jwt(new)) => jwt(old, new),
-        (Filter::Oidc(old), Filter::Oidc(new)) => oidc(old, new),
-        (Filter::Csrf(old), Filter::Csrf(new)) => csrf(old, new),
-        (Filter::ExtProc(old), Filter::ExtProc(new)) => processor(old, new),
-        (Filter::Wasm(old), Filter::Wasm(new)) => wasm(old, new),
+        (Filter::Jwt(old), Filter::Jwt(new)) => is_weaker_jwt(old, new),
+        (Filter::Oidc(old), Filter::Oidc(new)) => is_weaker_oidc(old, new),
+        (Filter::Csrf(old), Filter::Csrf(new)) => is_weaker_csrf(old, new),
+        (Filter::ExtProc(old), Filter::ExtProc(new)) => is_weaker_processor(old, new),
+        (Filter::Wasm(old), Filter::Wasm(new)) => is_weaker_wasm(old, new),
         (Filter::GlobalRateLimit(old), Filter::GlobalRateLimit(new)) => {
             let GlobalRateLimit { fail_closed, cluster: _, timeout: _, rules: _ } = &**new;
             old.fail_closed && !fail_closed
         }
         (Filter::ClientRateLimit(old), Filter::ClientRateLimit(new)) => {
             let ClientRateLimit { exempt, owner: _, requests: _, unit: _, burst: _, status: _ } = &**new;
+
+            // More clients are exempt.
             !covers(old.exempt.as_slice(), exempt.as_slice())
         }
         (Filter::ClientConcurrencyLimit(old), Filter::ClientConcurrencyLimit(new)) => {
             let ClientConcurrencyLimit { exempt, owner: _, requests: _, status: _ } = &**new;
             !covers(old.exempt.as_slice(), exempt.as_slice())
         }
+
+        // No setting makes these three kinds clearly weaker. Their arms exist only to name the fields.
         (_, Filter::BasicAuth(new)) => {
             let BasicAuthentication { secret: _, users: _, username_header: _ } = &**new;
             false
@@ -58,6 +62,7 @@ pub(super) fn is_weaker(old: &Filter, new: &Filter) -> bool {
     }
 }
 
+/// Whether requests pass when the authorization service fails.
 pub(super) fn fails_open(auth: &ExternalAuth) -> bool {
     let ExternalAuth {
         options,
@@ -68,6 +73,7 @@ pub(super) fn fails_open(auth: &ExternalAuth) -> bool {
         request_headers: _,
         body_limit: _,
     } = auth;
+
     let Some(options) = options else { return false };
     let ExtAuthOptions {
         fail_open,
@@ -84,22 +90,34 @@ pub(super) fn fails_open(auth: &ExternalAuth) -> bool {
     *fail_open
 }
 
-fn jwt(old: &JwtAuthentication, new: &JwtAuthentication) -> bool {
+/// Whether more requests pass without a valid token, or a provider checks less of its tokens.
+fn is_weaker_jwt(old: &JwtAuthentication, new: &JwtAuthentication) -> bool {
     let JwtAuthentication { providers, requirement, policy: _ } = new;
-    let leniency = |requirement| match requirement {
+    if leniency(*requirement) > leniency(old.requirement) {
+        return true;
+    }
+    providers.iter().any(|provider| {
+        earlier_version(provider, old).is_some_and(|earlier| is_weaker_provider(earlier, provider))
+    })
+}
+
+/// Ranks the requirements by how many requests pass without a valid token.
+fn leniency(requirement: JwtRequirement) -> u8 {
+    match requirement {
         JwtRequirement::Required => 0,
         JwtRequirement::Optional => 1,
         JwtRequirement::FailOpen => 2,
-    };
-    let checks_less = |provider: &JwtProvider| {
-        let named = old.providers.iter().find(|old| old.name == provider.name);
-        let earlier = named.or_else(|| old.providers.iter().find(|old| old.jwks == provider.jwks));
-        earlier.is_some_and(|earlier| jwt_provider(earlier, provider))
-    };
-    leniency(*requirement) > leniency(old.requirement) || providers.iter().any(checks_less)
+    }
 }
 
-fn jwt_provider(old: &JwtProvider, new: &JwtProvider) -> bool {
+/// The provider of `old` that has the same name or else, in case it was renamed, the same keys.
+fn earlier_version<'o>(provider: &JwtProvider, old: &'o JwtAuthentication) -> Option<&'o JwtProvider> {
+    let with_same_name = old.providers.iter().find(|earlier| earlier.name == provider.name);
+    with_same_name.or_else(|| old.providers.iter().find(|earlier| earlier.jwks == provider.jwks))
+}
+
+/// Whether a provider no longer checks the issuer or the audience.
+fn is_weaker_provider(old: &JwtProvider, new: &JwtProvider) -> bool {
     let JwtProvider {
         issuer,
         audiences,
@@ -114,7 +132,8 @@ fn jwt_provider(old: &JwtProvider, new: &JwtProvider) -> bool {
     ignores_issuer || ignores_audience
 }
 
-fn oidc(old: &OidcAuthentication, new: &OidcAuthentication) -> bool {
+/// Whether some requests now pass without a session, where none did.
+fn is_weaker_oidc(old: &OidcAuthentication, new: &OidcAuthentication) -> bool {
     let OidcAuthentication {
         pass_through,
         policy: _,
@@ -139,7 +158,8 @@ fn oidc(old: &OidcAuthentication, new: &OidcAuthentication) -> bool {
     old.pass_through.is_empty() && !pass_through.is_empty()
 }
 
-fn csrf(old: &CsrfProtection, new: &CsrfProtection) -> bool {
+/// Whether more requests pass in shadow mode, or every origin is now allowed.
+fn is_weaker_csrf(old: &CsrfProtection, new: &CsrfProtection) -> bool {
     let CsrfProtection { shadow_share, additional_origins: _ } = new;
     shadow_share.percent() > old.shadow_share.percent() || (allows_any_origin(new) && !allows_any_origin(old))
 }
@@ -148,7 +168,8 @@ pub(super) fn allows_any_origin(csrf: &CsrfProtection) -> bool {
     csrf.additional_origins.iter().any(|glob| glob.as_str() == "*")
 }
 
-fn processor(old: &ExternalProcessor, new: &ExternalProcessor) -> bool {
+/// Whether a processor now fails open, or sees less of the request. One that only observed protected nothing.
+fn is_weaker_processor(old: &ExternalProcessor, new: &ExternalProcessor) -> bool {
     let ExternalProcessor {
         fail_open,
         request: _,
@@ -163,11 +184,13 @@ fn processor(old: &ExternalProcessor, new: &ExternalProcessor) -> bool {
         accessible_namespaces: _,
         writable_namespaces: _,
     } = new;
-    let is_skipped_on_failure = *fail_open && !old.fail_open;
-    !old.shadow_mode && (is_skipped_on_failure || RequestPart::seen_by(new) < RequestPart::seen_by(old))
+
+    let now_fails_open = *fail_open && !old.fail_open;
+    let sees_less = RequestPart::seen_by(new) < RequestPart::seen_by(old);
+    !old.shadow_mode && (now_fails_open || sees_less)
 }
 
-/// How much of a request an external processor can check.
+/// How much of a request an external processor can check, from the least to the most.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum RequestPart {
     Nothing,
@@ -189,7 +212,8 @@ impl RequestPart {
     }
 }
 
-fn wasm(old: &WasmModule, new: &WasmModule) -> bool {
+/// Whether a module now fails open.
+fn is_weaker_wasm(old: &WasmModule, new: &WasmModule) -> bool {
     let WasmModule {
         fail_open,
         policy: _,

@@ -1,7 +1,9 @@
-//! The denials in snippets: each `return` with an error, and the conditions around it.
+//! The denials in an Ingress's nginx snippets, and whether a change weakens them. A *denial* is a `return` with an error
+//! status, together with the conditions of the `if` blocks around it.
 
 use crate::{Directive, Directives, Filter, Template, TemplatePart, ValueTest};
 
+/// The condition of one `if` block.
 #[derive(Clone, Copy, PartialEq)]
 struct Condition<'d> {
     value: &'d Template,
@@ -9,38 +11,51 @@ struct Condition<'d> {
     invert: bool,
 }
 
-/// The conditions under which a request is denied.
+/// The conditions that must all hold for a request to be denied. Without any, every request is denied.
 struct Denial<'d>(Vec<Condition<'d>>);
 
 impl Denial<'_> {
-    /// Whether it denies every request that the other does.
+    /// Whether this denies every request that `other` does, because `other` has all of its conditions.
     fn includes(&self, other: &Denial<'_>) -> bool {
         self.0.iter().all(|condition| other.0.contains(condition))
     }
 
+    /// Whether both denials test some same value, such as the user agent, in whatever way.
     fn tests_a_value_of(&self, other: &Denial<'_>) -> bool {
-        self.0.iter().any(|own| other.0.iter().any(|condition| condition.value == own.value))
+        self.0.iter().any(|condition| other.tests(condition.value))
+    }
+
+    fn tests(&self, value: &Template) -> bool {
+        self.0.iter().any(|condition| condition.value == value)
+    }
+
+    fn tests_client_address(&self) -> bool {
+        self.0.iter().any(|condition| condition.value.0.contains(&TemplatePart::ClientIp))
     }
 }
 
+/// The denials among one filter's directives.
 fn denials(directives: &Directives) -> Vec<Denial<'_>> {
-    let mut found = Vec::new();
-    collect(&directives.server, &[], &mut found);
-    collect(&directives.location, &[], &mut found);
-    found
+    let mut denials = Vec::new();
+    collect_denials(&directives.server, &[], &mut denials);
+    collect_denials(&directives.location, &[], &mut denials);
+    denials
 }
 
-fn collect<'d>(block: &'d [Directive], conditions: &[Condition<'d>], found: &mut Vec<Denial<'d>>) {
+/// Adds the denials in a block, which runs only under these `conditions`.
+fn collect_denials<'d>(block: &'d [Directive], conditions: &[Condition<'d>], denials: &mut Vec<Denial<'d>>) {
     for directive in block {
         match directive {
             Directive::If { value, test, invert, block } => {
                 let condition = Condition { value, test, invert: *invert };
-                collect(block, &[conditions, &[condition]].concat(), found);
+                let inner_conditions = [conditions, &[condition]].concat();
+                collect_denials(block, &inner_conditions, denials);
             }
             Directive::Return(status, _) => {
                 if *status >= 400 {
-                    found.push(Denial(conditions.to_vec()));
+                    denials.push(Denial(conditions.to_vec()));
                 }
+                // The rest of the block never runs.
                 return;
             }
             Directive::Set(..)
@@ -52,18 +67,20 @@ fn collect<'d>(block: &'d [Directive], conditions: &[Condition<'d>], found: &mut
     }
 }
 
-fn denials_of(filters: &[Filter]) -> Vec<Denial<'_>> {
-    let mut found = Vec::new();
+/// The denials of all of a rule's filters.
+fn all_denials(filters: &[Filter]) -> Vec<Denial<'_>> {
+    let mut all = Vec::new();
     for filter in filters {
         if let Filter::Directives(directives) = filter {
-            found.extend(denials(directives));
+            all.extend(denials(directives));
         }
     }
-    found
+    all
 }
 
 impl Directives {
-    /// Whether they respond to some requests with an error. That is narrower than [`may_protect`](Self::may_protect).
+    /// Whether the directives respond to some requests with an error. That is narrower than
+    /// [`may_protect`](Self::may_protect).
     #[must_use]
     pub fn has_denial(&self) -> bool {
         !denials(self).is_empty()
@@ -72,20 +89,27 @@ impl Directives {
 
 /// Whether a denial depends on the client's address, or may depend on its location.
 pub(super) fn denies_by_address(directives: &Directives) -> bool {
-    let mut all = directives.server.iter().chain(&directives.location);
-    let has_location = all.any(|directive| matches!(directive, Directive::GeoIp(_)));
-    let tests_address = |condition: &Condition<'_>| condition.value.0.contains(&TemplatePart::ClientIp);
-    denials(directives).iter().any(|denial| has_location || denial.0.iter().any(tests_address))
+    // Variables are not traced, so any denial may depend on one that holds the location.
+    let mut top_level = directives.server.iter().chain(&directives.location);
+    let looks_up_location = top_level.any(|directive| matches!(directive, Directive::GeoIp(_)));
+    denials(directives).iter().any(|denial| looks_up_location || denial.tests_client_address())
 }
 
-/// Whether a denial is gone or has a further condition. One whose test is edited is not clearly weaker.
+/// Whether a denial is gone or has a further condition. A denial whose test is edited is not clearly weaker.
 pub(super) fn deny_less(old: &[Filter], new: &[Filter]) -> bool {
-    let old = denials_of(old);
-    let new = denials_of(new);
-    let is_edit = |denial: &Denial<'_>| !old.iter().any(|earlier| earlier.includes(denial));
-    let has_successor = |earlier: &Denial<'_>| {
-        new.iter()
-            .any(|denial| denial.includes(earlier) || (is_edit(denial) && denial.tests_a_value_of(earlier)))
-    };
-    !old.iter().all(has_successor)
+    let old_denials = all_denials(old);
+    let new_denials = all_denials(new);
+    old_denials
+        .iter()
+        .any(|earlier| !new_denials.iter().any(|denial| is_successor(denial, earlier, &old_denials)))
+}
+
+/// Whether a new `denial` stands in for an `earlier` one: it denies at least as much, or is an edit of its test.
+fn is_successor(denial: &Denial<'_>, earlier: &Denial<'_>, old_denials: &[Denial<'_>]) -> bool {
+    if denial.includes(earlier) {
+        return true;
+    }
+    // A denial that an old one includes is no edit: it is unchanged, or only has further conditions.
+    let denies_something_new = !old_denials.iter().any(|old| old.includes(denial));
+    denies_something_new && denial.tests_a_value_of(earlier)
 }
