@@ -21,10 +21,10 @@ use crate::worker::Worker;
 /// How long accepting pauses at a limit, if the connections that this worker has evicted have made no room.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(5);
 
-/// How often a connection checks for room on a port that has its limit.
+/// How many times a new connection checks for room on a full port before it is refused.
 const PORT_ROOM_CHECKS: usize = 200;
 
-/// Accepts on one socket until `closing` is set.
+/// Accepts connections on one socket until `closing` is set, and then serves those that are left in the backlog.
 pub(crate) async fn accept(
     worker: Rc<Worker>,
     mut acceptor: Acceptor,
@@ -32,13 +32,15 @@ pub(crate) async fn accept(
     mut closing: watch::Receiver<bool>,
 ) {
     let mut closed = pin!(closing.wait_for(|closing| *closing));
-    let mut batch = 0;
+    let mut accepted_in_batch = 0;
+
     loop {
         let accepted = tokio::select! {
             biased;
             _ = &mut closed => break,
             accepted = accept_with_room(&worker, &mut acceptor) => accepted,
         };
+
         match accepted {
             Ok((stream, peer)) => {
                 let slot = wait_for_slot(&worker, &port).await;
@@ -46,20 +48,22 @@ pub(crate) async fn accept(
             }
             Err(error) => after_error(&worker, &error).await,
         }
-        batch = u32::saturating_add(batch, 1);
-        if max_batch(&worker, &port).is_some_and(|limit| batch >= limit) {
-            batch = 0;
+
+        accepted_in_batch = u32::saturating_add(accepted_in_batch, 1);
+        if max_batch(&worker, &port).is_some_and(|limit| accepted_in_batch >= limit) {
+            accepted_in_batch = 0;
             tokio::task::yield_now().await;
         }
     }
+
     let limit = worker.shared.options.limits.connections_per_port;
-    let start = |stream, peer| start(&worker, stream, peer, &port, port.admit(limit));
-    if let Err(error) = drain_backlog(&acceptor, start) {
+    let start_without_waiting = |stream, peer| start(&worker, stream, peer, &port, port.admit(limit));
+    if let Err(error) = drain_backlog(&acceptor, start_without_waiting) {
         tracing::warn!(address = %port.local, %error, "cannot drain the backlog of a closing port");
     }
 }
 
-/// Accepts a connection once the process has room for it. Cancelling it loses none.
+/// Accepts a connection once the process has room for it. Cancelling the future loses no connection.
 pub(crate) async fn accept_with_room(
     worker: &Worker,
     acceptor: &mut Acceptor,
@@ -70,6 +74,7 @@ pub(crate) async fn accept_with_room(
             tokio::time::sleep(OVERLOAD_PAUSE).await;
         }
     }
+
     let accepted = acceptor.accept().await?;
     worker.overload.replace_near_limit();
     Ok(accepted)
@@ -77,18 +82,23 @@ pub(crate) async fn accept_with_room(
 
 /// How many connections may be accepted before open ones get a turn. `None` leaves that to the runtime.
 fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
-    worker.config().port(&port.address)?.clients.socket.max_accepts_per_event.filter(|limit| *limit > 0)
+    let config = worker.config();
+    let limit = config.port(&port.address)?.clients.socket.max_accepts_per_event?;
+    if limit > 0 { Some(limit) } else { None }
 }
 
-/// A place within the port's limit. Near that, a connection without a request makes room.
+/// Waits for a slot within the port's connection limit. Near the limit, a connection without a request is evicted to
+/// make room. `None` if no room could be made.
 async fn wait_for_slot(worker: &Worker, port: &Arc<OpenPort>) -> Option<ConnectionSlot> {
     let limit = worker.shared.options.limits.connections_per_port;
     if port.is_nearly_full(limit) {
         worker.overload.replace_oldest_on(&port.address);
     }
+
     if let Some(slot) = port.admit(limit) {
         return Some(slot);
     }
+
     tokio::task::yield_now().await; // the evicted connections close
 
     // This worker has none to evict, or they are slow to close.
@@ -104,6 +114,7 @@ async fn wait_for_slot(worker: &Worker, port: &Arc<OpenPort>) -> Option<Connecti
     None
 }
 
+/// Assigns an accepted connection to this worker or to a less busy one. Without a `slot`, refuses the connection.
 fn start(
     worker: &Rc<Worker>,
     stream: TcpStream,
@@ -115,6 +126,7 @@ fn start(
         worker.count_outcome(OutcomeSource::Connection(port.address), Reason::ConnectionLimit);
         return worker.report_limit(ClosingLimit::ConnectionsPerPort, peer);
     };
+
     let Some(assignment) = worker.shared.balance.assign(worker.index) else { return };
     let accepted = AcceptedConnection { peer, slot, assignment, counted: CountedSocket::new() };
     if accepted.assignment.worker() == worker.index {
@@ -133,6 +145,7 @@ pub(crate) fn serve(
     let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
         return worker.refuse_connection(slot.port().address, Reason::OutOfDescriptors); // epoll registration failed
     };
+
     worker.overload.on_new_connection();
     let counts = Counts { slot, _assignment: assignment, _open: worker.open_connection(), _socket: counted };
     tokio::task::spawn_local(connection::serve(worker, stream, peer, counts));
@@ -159,8 +172,8 @@ async fn log_recovery(worker: Rc<Worker>) {
         match exhaustion.take_if_ended(Instant::now(), options.limits.accept_pause) {
             Err(later) => tokio::time::sleep_until(later.into()).await,
             Ok(period) => {
-                let (pauses, lasted) =
-                    period.map_or_else(Default::default, |period| (period.pauses, period.lasted()));
+                let pauses = period.as_ref().map_or(0, |period| period.pauses);
+                let lasted = period.map_or(Duration::ZERO, |period| period.lasted());
                 return tracing::info!(pauses, ?lasted, "accepting has resumed");
             }
         }

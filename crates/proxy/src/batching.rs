@@ -17,7 +17,8 @@ use tokio::task::yield_now;
 /// three times.
 pub(crate) const EVENT_INTERVAL: u32 = 3 * 61;
 
-/// With fewer recent steps, being polled again costs more than a batch saves. One request at a time never reaches it.
+/// A worker counts as busy from this many recent steps on. With fewer, being polled again costs more than a batch
+/// saves. A worker that serves one request at a time never reaches this number.
 const MIN_STEPS: u32 = 8;
 
 /// Bounds how long a worker keeps batching after a burst.
@@ -32,8 +33,8 @@ thread_local! {
     static IO_POLLS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Proves that the reactor has polled for I/O since a request was read. It then knows of the data that had arrived on
-/// other connections before that request, unless more than the 1,024 events of one poll were pending.
+/// Proves that the reactor has polled for I/O since a request was read. The reactor then knows of the data that had
+/// arrived on other connections before that request, unless more than the 1,024 events of one poll were pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IoPolled(());
 
@@ -41,14 +42,17 @@ pub(crate) struct IoPolled(());
 struct AfterIoPoll;
 
 impl AfterIoPoll {
+    /// Has `waker` woken after the runtime's next poll for I/O.
     fn enqueue(waker: &Waker) {
         let is_first = WAITING.with_borrow_mut(|waiting| {
             waiting.push(waker.clone());
             waiting.len() == 1
         });
         if is_first {
-            // Tokio wakes what has yielded after its next poll. A test of the pool fails if that changes.
-            let _ = pin!(yield_now()).poll(&mut Context::from_waker(&Waker::from(Arc::new(AfterIoPoll))));
+            // Tokio wakes a task that has yielded after its next poll for I/O, so one `yield_now` with our own waker
+            // reports that poll. A test of the pool fails if Tokio changes this.
+            let after_io_poll = Waker::from(Arc::new(AfterIoPoll));
+            let _ = pin!(yield_now()).poll(&mut Context::from_waker(&after_io_poll));
         }
     }
 }
@@ -83,23 +87,31 @@ pub(crate) fn requeue(cx: &Context<'_>) -> bool {
 
 /// Ends a step, and completes when it is this task's turn again.
 pub(crate) fn next_step() -> impl Future<Output = ()> {
-    let mut is_resumed = false;
+    let mut was_polled = false;
     poll_fn(move |cx| {
-        if !std::mem::replace(&mut is_resumed, true) && requeue(cx) { Poll::Pending } else { Poll::Ready(()) }
+        let is_first_poll = !std::mem::replace(&mut was_polled, true);
+        if is_first_poll && requeue(cx) { Poll::Pending } else { Poll::Ready(()) }
     })
 }
 
-/// Ends a step. If the worker is busy, waits for its next poll for I/O. `None` if it is not, or if something else, such
-/// as a timer, wakes the task first.
+/// Ends a step. If the worker is busy, waits for its next poll for I/O.
+///
+/// Returns `None` if the worker is not busy, or if something else, such as a timer, wakes the task first.
 pub(crate) fn next_io_poll() -> impl Future<Output = Option<IoPolled>> {
     let mut polls_before = None;
-    poll_fn(move |cx| match polls_before.replace(IO_POLLS.get()) {
-        Some(before) => Poll::Ready((IO_POLLS.get() > before).then_some(IoPolled(()))),
-        None if count_step() => {
-            AfterIoPoll::enqueue(cx.waker());
-            Poll::Pending
+    poll_fn(move |cx| {
+        let polls_now = IO_POLLS.get();
+        if let Some(before) = polls_before.replace(polls_now) {
+            // The task has waited, and has been woken.
+            return Poll::Ready((polls_now > before).then_some(IoPolled(())));
         }
-        None => Poll::Ready(None),
+
+        let is_busy = count_step();
+        if !is_busy {
+            return Poll::Ready(None);
+        }
+        AfterIoPoll::enqueue(cx.waker());
+        Poll::Pending
     })
 }
 

@@ -33,9 +33,10 @@ pub(crate) struct InBuf {
     buffers: Rc<Buffers>,
     /// Unallocated while the buffer is empty.
     data: Box<[u8]>,
+    /// The unconsumed bytes are `data[start..end]`.
     start: usize,
     end: usize,
-    /// The next read takes a large buffer.
+    /// Whether the next read takes a bulk buffer.
     large: bool,
 }
 
@@ -43,17 +44,19 @@ pub(crate) struct InBuf {
 pub(crate) struct OutBuf {
     buffers: Rc<Buffers>,
     data: Vec<u8>,
+    /// How many bytes at the front of `data` have been written already.
     written: usize,
 }
 
 impl Buffers {
-    /// Frees spare buffers, except for as many as `kept` returns for their number.
+    /// Frees spare buffers. `kept` is given the size of each pool, and returns how many of its buffers to keep.
     pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
         truncate(&self.read, &kept);
         truncate(&self.bulk, &kept);
         truncate(&self.write, &kept);
     }
 
+    /// Takes a read buffer from the pool, or allocates one. With `large`, it is a bulk buffer.
     fn take(&self, large: bool) -> Box<[u8]> {
         let (pool, size) =
             if large { (&self.bulk, BULK_BUFFER_BYTES) } else { (&self.read, READ_BUFFER_BYTES) };
@@ -75,7 +78,7 @@ impl Buffers {
     }
 }
 
-/// Shortens a pool to as many items as `kept` returns for their number.
+/// Shortens a pool. `kept` is given the number of its items, and returns how many to keep.
 pub(crate) fn truncate<T>(pool: &RefCell<Vec<T>>, kept: impl Fn(usize) -> usize) {
     let mut pool = pool.borrow_mut();
     let len = kept(pool.len());
@@ -92,7 +95,7 @@ impl InBuf {
         self.large = true;
     }
 
-    /// The memory that it takes, in bytes.
+    /// The memory that the buffer takes, in bytes.
     pub(crate) fn capacity(&self) -> usize {
         self.data.len()
     }
@@ -126,6 +129,8 @@ impl InBuf {
         let polled = Pin::new(stream).poll_read(cx, &mut free);
         let read = free.filled().len();
         self.end += read;
+
+        // An idle connection holds no buffer while it waits.
         if self.is_empty() {
             self.release();
         }
@@ -138,7 +143,8 @@ impl InBuf {
     pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
         self.large = true;
         self.reserve(BULK_BUFFER_BYTES);
-        source.read_exact(self.data.get_mut(self.end..self.end + len).ok_or(io::ErrorKind::OutOfMemory)?)?;
+        let free = self.data.get_mut(self.end..self.end + len).ok_or(io::ErrorKind::OutOfMemory)?;
+        source.read_exact(free)?;
         self.end += len;
         Ok(())
     }
@@ -159,22 +165,32 @@ impl InBuf {
         Poll::Ready(Ok(()))
     }
 
+    /// Makes room for a read: takes a buffer from the pool, moves the contents to the front, or grows towards `limit`.
     fn reserve(&mut self, limit: usize) {
-        let large = std::mem::take(&mut self.large);
-        if self.is_empty() && large != (self.data.len() == BULK_BUFFER_BYTES) {
+        let wants_bulk = std::mem::take(&mut self.large);
+        let has_bulk = self.data.len() == BULK_BUFFER_BYTES;
+        if self.is_empty() && wants_bulk != has_bulk {
             self.release();
         }
+
         if self.data.is_empty() {
-            self.data = self.buffers.take(large);
-        } else if self.end == self.data.len() {
-            if self.start > 0 {
-                self.data.copy_within(self.start..self.end, 0);
-                (self.start, self.end) = (0, self.end - self.start);
-            } else {
-                let mut larger = std::mem::take(&mut self.data).into_vec();
-                larger.resize((self.end * 2).min(limit.max(self.end + 1)), 0);
-                self.data = larger.into();
-            }
+            self.data = self.buffers.take(wants_bulk);
+            return;
+        }
+        if self.end != self.data.len() {
+            return; // there is room after the contents
+        }
+
+        if self.start > 0 {
+            self.data.copy_within(self.start..self.end, 0);
+            self.end -= self.start;
+            self.start = 0;
+        } else {
+            // The buffer grows by at least one byte, because a read without room would look like the end of the stream.
+            let max_len = limit.max(self.end + 1);
+            let mut larger = std::mem::take(&mut self.data).into_vec();
+            larger.resize((self.end * 2).min(max_len), 0);
+            self.data = larger.into();
         }
     }
 
@@ -212,17 +228,17 @@ impl OutBuf {
         OutBuf { buffers: Rc::clone(buffers), data: Vec::new(), written: 0 }
     }
 
-    /// The vector to append to.
+    /// The vector to append to. Takes one from the pool if this buffer holds no memory.
     pub(crate) fn tail(&mut self) -> &mut Vec<u8> {
         if self.data.capacity() == 0
-            && let Some(pool) = self.buffers.write.borrow_mut().pop()
+            && let Some(pooled) = self.buffers.write.borrow_mut().pop()
         {
-            self.data = pool;
+            self.data = pooled;
         }
         &mut self.data
     }
 
-    /// The memory that it takes, in bytes.
+    /// The memory that the buffer takes, in bytes.
     pub(crate) fn capacity(&self) -> usize {
         self.data.capacity()
     }
@@ -263,9 +279,13 @@ impl OutBuf {
                 Poll::Ready(written) => written,
                 Poll::Pending => break,
             };
-            data = data.get(written.saturating_sub(pending_bytes.len())..).unwrap_or_default();
+
+            // The buffered bytes went first, and the rest came from `data`.
+            let written_from_data = written.saturating_sub(pending_bytes.len());
+            data = data.get(written_from_data..).unwrap_or_default();
             self.written += written.min(pending_bytes.len());
         }
+
         self.append(data);
         Ok(())
     }
@@ -298,6 +318,7 @@ impl OutBuf {
         if self.data.capacity() == 0 {
             return;
         }
+
         self.clear();
         let data = std::mem::take(&mut self.data);
         let mut pool = self.buffers.write.borrow_mut();

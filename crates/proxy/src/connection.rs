@@ -49,9 +49,12 @@ const TLS_HANDSHAKE: u8 = 0x16;
 /// An HTTP connection from a client.
 pub(crate) struct Connection {
     pub(crate) worker: Rc<Worker>,
+    /// The client's addresses and what its TLS handshake has established.
     pub(crate) client: Client,
+    /// The port that accepted the connection.
     pub(crate) address: BindAddress,
     pub(crate) timer: Timer,
+    /// The listener's limits and options for this connection.
     pub(crate) policy: ConnectionPolicy,
 }
 
@@ -64,6 +67,7 @@ impl Connection {
         let timer = worker.timer();
         timer.identify_client(peer.ip(), &port.address);
         timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
+
         let client =
             Client { destination: port.local, ..Client::new(peer, worker.shared.options.trusts(peer.ip())) };
         Connection {
@@ -80,6 +84,10 @@ impl Connection {
         self.policy.limits(&self.worker)
     }
 
+    /// Reads as much as is needed to choose a protocol, and returns the future that serves it. An error is the reason
+    /// why the connection is refused.
+    ///
+    /// With `proxy_protocol`, a PROXY protocol header is required, unless the port's own options set another mode.
     async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<Serving, Reason> {
         let mut input = InBuf::new(&self.worker.buffers);
         if self.worker.shared.upstream.needs_local_addresses() {
@@ -89,37 +97,49 @@ impl Connection {
         let served = config.port(&self.address).ok_or(Reason::NoListener)?;
         let socket = &served.clients.socket;
         self.configure_socket(socket, &stream);
-        if let Some(mode) = socket.proxy_protocol.or(proxy_protocol.then_some(ProxyProtocolMode::Required)) {
+
+        if let Some(mode) = proxy_protocol_mode(socket, proxy_protocol) {
             let peers = served.clients.proxy_protocol_peers.as_deref();
-            self.proxy_header(mode, peers, &mut stream, &mut input).await?;
+            self.read_proxy_header(mode, peers, &mut stream, &mut input).await?;
         }
+
+        // A TCP listener takes all of its port's connections, whatever they send.
         if let Some(listener) = served.l4.catch_all() {
             self.admit(served, served.clients.listener(&listener.listener.id)).await?;
-            return Ok(Box::pin(tcp_route::serve(
-                self,
-                Stream::Plaintext(stream),
-                input,
-                Arc::clone(listener),
-            )));
+            let stream = Stream::Plaintext(stream);
+            return Ok(Box::pin(tcp_route::serve(self, stream, input, Arc::clone(listener))));
         }
+
+        // From here on, a failure also goes to the connection's access log.
         self.client.start_log(&self.worker, served);
         let log = self.client.log.clone();
-        let on_failure = |reason: &Reason| log.iter().for_each(|log| log.on_failure(*reason));
-        if self.uses_tls(served, &mut stream, &mut input).await.inspect_err(on_failure)? {
-            if (served.l4.has_tls_listeners() || !served.clients.is_empty())
-                && let Some(sni_match) = Box::pin(self.inspect_hello(served, &mut stream, &mut input))
-                    .await
-                    .inspect_err(on_failure)?
-            {
-                log.iter().for_each(|log| log.cancel());
-                return Ok(Box::pin(tls_route::serve(self, config, stream, input, sni_match)));
+        let on_failure = |reason: &Reason| {
+            if let Some(log) = &log {
+                log.on_failure(*reason);
             }
-            return Box::pin(self.start_tls(served, stream, input)).await.inspect_err(on_failure);
+        };
+
+        if !self.uses_tls(served, &mut stream, &mut input).await.inspect_err(on_failure)? {
+            self.admit(served, served.clients.plaintext()).await.inspect_err(on_failure)?;
+            let may_be_http2 = true;
+            return Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, may_be_http2)));
         }
-        self.admit(served, served.clients.plaintext()).await.inspect_err(on_failure)?;
-        Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, true)))
+
+        // The ClientHello is read ahead of the handshake only if SNI decides on a TLS listener or on client settings.
+        let needs_sni_first = served.l4.has_tls_listeners() || !served.clients.is_empty();
+        if needs_sni_first
+            && let Some(sni_match) =
+                Box::pin(self.inspect_hello(served, &mut stream, &mut input)).await.inspect_err(on_failure)?
+        {
+            if let Some(log) = &log {
+                log.cancel();
+            }
+            return Ok(Box::pin(tls_route::serve(self, config, stream, input, sni_match)));
+        }
+        Box::pin(self.start_tls(served, stream, input)).await.inspect_err(on_failure)
     }
 
+    /// Applies the port's socket options, and starts its timeout for inspecting the first bytes.
     fn configure_socket(&self, options: &SocketOptions, stream: &TcpStream) {
         if let Err(error) = socket_options::apply(options, &stream.into()) {
             tracing::debug!(client = %self.client.address, %error, "cannot set socket options");
@@ -142,7 +162,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Admits the connection to the listener that its SNI selects. Returns that listener, unless it serves HTTP.
+    /// Reads the ClientHello, and admits the connection to the listener that its SNI selects. Returns that listener if
+    /// it is a TLS listener, and `None` if it is an HTTPS listener.
     async fn inspect_hello(
         &mut self,
         served: &ServedPort,
@@ -156,9 +177,12 @@ impl Connection {
             if !served.l4.has_tls_listeners() {
                 let _ = stream.try_write(&tls::UNRECOGNIZED_NAME_ALERT);
             }
-            server_name.iter().for_each(|name| self.count_unknown_name(served, name));
+            if let Some(name) = &server_name {
+                self.count_unknown_name(served, name);
+            }
             return Err(tls::unknown_name(server_name.as_deref()));
         };
+
         self.admit(served, served.clients.listener(id)).await?;
         if let Some(options) = self.policy.options() {
             self.client.fingerprints = hello.fingerprints(&options.tls, self.address.transport).map(Arc::new);
@@ -166,21 +190,25 @@ impl Connection {
                 self.timer.set_for_client(ClientWait::Head, timeout);
             }
         }
+
         let listener = served.l4.listener(id).map(Arc::clone);
         Ok(listener.map(|listener| tls_route::SniMatch { listener, server_name }))
     }
 
-    /// The clients of an HTTPS site that was removed never get as far as a request, so a handshake stands for one.
+    /// Counts a server name that no listener serves as an unmatched request. The clients of an HTTPS site that was
+    /// removed never get as far as a request, so their handshake stands for one.
     #[cold]
     fn count_unknown_name(&self, served: &ServedPort, name: &str) {
         let host = name.trim_end_matches('.').to_ascii_lowercase();
         self.worker.shared.unmatched.count(served.sole_gateway(), &host, std::time::Instant::now(), || false);
     }
 
+    /// Counts how a TLS handshake for the server name `name` has ended.
     pub(crate) fn count_handshake(&self, name: String, outcome: Outcome) {
         self.worker.count_outcome(OutcomeSource::Handshake(self.address, name.into()), outcome);
     }
 
+    /// Terminates TLS for an HTTPS listener, and returns the future that serves HTTP on the connection.
     async fn start_tls(
         mut self,
         served: &ServedPort,
@@ -195,6 +223,7 @@ impl Connection {
         let established = with_timeout(&self.timer, self.worker.turns.handshake(handshake.as_mut())).await;
         drop(handshake);
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
+
         self.worker.metrics.tls_handshakes.add(1);
         self.timer.set_for_client(ClientWait::Head, self.worker.shared.options.limits.head_timeout);
         self.client.scheme = Scheme::Https;
@@ -203,12 +232,16 @@ impl Connection {
         self.client.server_name = established.server_name;
         self.client.cipher_suite = established.cipher_suite;
         self.client.log_handshake();
+
         let stream = Stream::Tls(established.stream);
         let Some(client_auth) = established.client_auth.map(Rc::new) else {
             return Ok(self.serve_tls(stream, established.alpn, input));
         };
+
+        // A connection with a client certificate is watched, because a new configuration may revoke the certificate.
         self.client.client_auth = Some(Rc::clone(&client_auth));
-        let (worker, address) = (Rc::clone(&self.worker), self.address);
+        let worker = Rc::clone(&self.worker);
+        let address = self.address;
         let serving = self.serve_tls(stream, established.alpn, input);
         Ok(Box::pin(async move {
             tokio::select! {
@@ -219,6 +252,7 @@ impl Connection {
         }))
     }
 
+    /// Serves the HTTP version that ALPN has selected. Without ALPN, the client may still send the HTTP/2 preface.
     fn serve_tls(self, stream: Stream, alpn: Option<Alpn>, input: InBuf) -> Serving {
         match alpn {
             Some(Alpn::H2) => Box::pin(http2::serve(self, stream, &[])),
@@ -226,10 +260,11 @@ impl Connection {
         }
     }
 
-    /// Reads the PROXY header and replaces the load balancer's address with the client's. If trusted proxies are
-    /// configured, only they may send it, because it sets the client's address. A sender that is not among
-    /// `peers` keeps its own address, as with nginx's `set_real_ip_from`.
-    async fn proxy_header(
+    /// Reads the PROXY protocol header and replaces the load balancer's address with the client's.
+    ///
+    /// If trusted proxies are configured, only they may send the header, because it sets the client's address. A
+    /// sender that is not among `peers` keeps its own address, as with nginx's `set_real_ip_from`.
+    async fn read_proxy_header(
         &mut self,
         mode: ProxyProtocolMode,
         peers: Option<&ClientNetworks>,
@@ -239,11 +274,13 @@ impl Connection {
         let ProxyOptions { trusted_proxies, .. } = &self.worker.shared.options;
         let is_untrusted = !trusted_proxies.is_empty() && !self.client.trusted;
         let is_required = mode == ProxyProtocolMode::Required;
+
         loop {
             let expects_header = is_required || proxy_protocol::has_signature(input.filled());
             if expects_header && is_untrusted {
                 return Err(Reason::UntrustedProxy);
             }
+
             match proxy_protocol::parse(input.filled()) {
                 Header::Complete { len, addresses } => {
                     input.consume(len);
@@ -258,7 +295,7 @@ impl Connection {
                     return Ok(());
                 }
                 Header::Invalid if expects_header => return Err(Reason::ProxyHeader),
-                Header::Invalid => return Ok(()),
+                Header::Invalid => return Ok(()), // the header is optional, and the client has sent none
                 Header::Partial => self.fill(stream, input).await?,
             }
         }
@@ -271,7 +308,8 @@ impl Connection {
         stream: &mut TcpStream,
         input: &mut InBuf,
     ) -> Result<bool, Reason> {
-        if !served.has_plaintext || served.tls.is_empty() {
+        let is_mixed = served.has_plaintext && !served.tls.is_empty();
+        if !is_mixed {
             return Ok(!served.has_plaintext);
         }
         while input.is_empty() {
@@ -280,6 +318,7 @@ impl Connection {
         Ok(input.filled().first() == Some(&TLS_HANDSHAKE))
     }
 
+    /// Reads more of the connection's first bytes. Fails if the client has closed, or the timer expires.
     async fn fill(&self, stream: &mut TcpStream, input: &mut InBuf) -> Result<(), Reason> {
         let filled = poll_fn(|cx| input.poll_fill(cx, stream, crate::buffers::READ_BUFFER_BYTES));
         match with_timeout(&self.timer, filled).await {
@@ -287,6 +326,14 @@ impl Connection {
             Some(_) => Err(Reason::ClientClosed),
             None => Err(Reason::ClientTimeout),
         }
+    }
+}
+
+/// Whether and how a port expects a PROXY protocol header. Its socket options take precedence over `is_required`.
+fn proxy_protocol_mode(socket: &SocketOptions, is_required: bool) -> Option<ProxyProtocolMode> {
+    match socket.proxy_protocol {
+        None if is_required => Some(ProxyProtocolMode::Required),
+        mode => mode,
     }
 }
 

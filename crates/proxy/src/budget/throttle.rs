@@ -8,7 +8,8 @@ use tokio::time::sleep;
 
 use crate::limits::TaskLimit;
 
-/// An operation holds one of its namespace's permits until it ends, but for at least the limit's period.
+/// A rate and concurrency limit for each namespace. An operation holds one of its namespace's permits until it ends,
+/// but for at least the limit's period.
 pub(crate) struct Throttle {
     limit: TaskLimit,
     permits: ByNamespace<Arc<Semaphore>>,
@@ -23,10 +24,13 @@ impl Throttle {
     pub(crate) async fn run<F: Future>(&self, namespace: &str, start: impl FnOnce() -> F) -> F::Output {
         let permits = self.permits.get_or_insert(namespace, || Arc::new(Semaphore::new(self.limit.count)));
         let permit = Arc::new(Arc::clone(&permits).acquire_owned().await); // the semaphore is never closed
-        let (period, held) = (sleep(self.limit.period), Arc::clone(&permit));
+
+        // The permit is released once both this function and the timer's task have dropped their references.
+        let period = sleep(self.limit.period);
+        let permit_for_period = Arc::clone(&permit);
         tokio::spawn(async move {
             period.await;
-            drop(held);
+            drop(permit_for_period);
         });
         start().await
     }

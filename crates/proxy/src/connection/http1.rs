@@ -43,7 +43,7 @@ const SMALL_BODY_BYTES: u64 = 2048;
 enum PausedStream {
     /// No request has arrived.
     Idle(Stream),
-    /// The HTTP/2 preface has, with whatever was read with it.
+    /// The HTTP/2 preface has arrived. The vector holds the preface and whatever was read with it.
     Http2(Stream, Vec<u8>),
 }
 
@@ -55,11 +55,12 @@ pub(super) fn serve(
     may_be_http2: bool,
 ) -> impl Future<Output = ()> {
     let mut wait = HeadWait::first(&connection, may_be_http2);
-    // Boxed, because it is rare and an idle connection would keep room for it.
+
+    // Boxed, because bytes are rarely read ahead, and an idle connection would otherwise keep room for the buffer.
     let mut read_ahead = (!input.is_empty()).then(|| Box::new(input));
     // An `async fn` would hold each argument twice.
     async move {
-        let switched = loop {
+        let http2_serving = loop {
             match Box::pin(serve_requests(&connection, stream, read_ahead.take(), &mut wait)).await {
                 Some(PausedStream::Idle(idle)) => stream = idle,
                 Some(PausedStream::Http2(stream, prefix)) => {
@@ -69,17 +70,21 @@ pub(super) fn serve(
             }
             next_wakeup().await; // the wait for a head has left its wakers with the socket and the timers
         };
-        switched.await;
+        http2_serving.await;
     }
 }
 
 /// Pending until the task is polled again, for whatever reason.
 fn next_wakeup() -> impl Future<Output = ()> {
-    let mut polled = false;
-    poll_fn(move |_| if std::mem::replace(&mut polled, true) { Poll::Ready(()) } else { Poll::Pending })
+    let mut was_polled = false;
+    poll_fn(move |_| {
+        let is_first_poll = !std::mem::replace(&mut was_polled, true);
+        if is_first_poll { Poll::Pending } else { Poll::Ready(()) }
+    })
 }
 
-/// Continues `wait`, and serves requests for as long as they keep arriving. `None` if the connection has ended.
+/// Continues to wait for a request head, and serves requests for as long as they keep arriving. `None` if the
+/// connection has ended.
 async fn serve_requests(
     connection: &Connection,
     stream: Stream,
@@ -89,6 +94,7 @@ async fn serve_requests(
     let active_permit = connection.worker.active_connections.try_acquire();
     let input = read_ahead.map_or_else(|| InBuf::new(&connection.worker.buffers), |input| *input);
     let mut http1 = Http1::new(connection, stream, input);
+
     loop {
         let mut scratch = match head::next(connection, &mut http1, wait).await {
             Next::Request(scratch) => scratch,
@@ -104,20 +110,23 @@ async fn serve_requests(
             }
             Next::End => return None,
         };
+
         let mut record = Record::new(connection.client.address, scratch.request.version());
         http1.input.release(); // or each request of a batch would hold a read buffer
         batching::next_step().await;
         http1.start(&scratch.request);
         let is_bodiless = scratch.request.framing() == Framing::None;
         let is_last = !scratch.request.keep_alive() && is_bodiless;
-        let ended = exchange(connection, &mut http1, &mut scratch, &mut record).await;
+
+        let outcome = exchange(connection, &mut http1, &mut scratch, &mut record).await;
         connection.worker.scratches.give_back(scratch);
-        if let Ok(ExchangeOutcome::Switched(endpoint, from_endpoint)) = ended {
+        if let Ok(ExchangeOutcome::Switched(endpoint, from_endpoint)) = outcome {
             drop(active_permit);
             Box::pin(run_tunnel(connection, http1, endpoint, from_endpoint, record)).await;
             return None;
         }
         log(connection, &record);
+
         if !http1.ended() {
             http1.abort();
             return None;
@@ -133,11 +142,13 @@ async fn serve_requests(
         }
         *wait = HeadWait::after_request(connection, active_permit.is_some());
     }
+
     let last_request = http1.last_request();
     linger::close(http1.into_stream(), connection, last_request).await;
     None
 }
 
+/// Routes one request, forwards it and relays the response.
 async fn exchange(
     connection: &Connection,
     http1: &mut Http1,
@@ -160,22 +171,28 @@ fn log(connection: &Connection, record: &Record) {
 /// Responds to an invalid request. The connection cannot be used afterwards.
 async fn reject(connection: &Connection, http1: &mut Http1, rejection: Rejection) {
     let mut record = Record::new(connection.client.address, Version::Http11);
-    (record.status, record.reason) = (rejection.status, rejection.reason);
+    record.status = rejection.status;
+    record.reason = rejection.reason;
     record.prepare_unparsed_log(&connection.worker, &connection.address);
+
+    // A load balancer that sends an unexpected PROXY protocol header is counted apart from other invalid requests.
     let has_proxy_header = proxy_protocol::has_signature(http1.input.filled());
     let outcome = if has_proxy_header { Outcome::UnexpectedProxyHeader } else { rejection.reason.into() };
     connection.worker.count_unrouted(connection.address, outcome);
+
     http1.start(&RequestHead::new());
     http1.close();
     let mut response = ResponseHead::new();
     response.start(Version::Http11, rejection.status);
     response.fields.push(b"date", http_date().as_bytes());
+
     let head_sent = http1.send_head(&response, Framing::Length(0), false);
     if head_sent.and_then(|()| http1.end(None)).is_ok() {
         connection.timer.set(connection.worker.shared.options.limits.body_timeout);
         // It does not matter if the client has disconnected.
         let _ = with_timeout(&connection.timer, poll_fn(|cx| http1.poll_flush(cx))).await;
     }
+
     record.count(&connection.worker.metrics);
     log(connection, &record);
 }

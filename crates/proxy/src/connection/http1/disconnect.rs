@@ -15,9 +15,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The state of a connection whose reads are paused.
 pub(super) struct ClientState<'s> {
     pub(super) stream: &'s Stream,
-    /// The end of its input has been read.
+    /// Whether the end of the client's input has been read.
     pub(super) is_half_closed: bool,
-    /// A part of the response waits for the client. One that has closed would have answered it with a reset.
+    /// Whether a part of the response waits for the client. A client that has closed would have answered it with a reset.
     pub(super) has_output: bool,
     /// The bytes sent and received so far.
     pub(super) progress: u64,
@@ -26,8 +26,9 @@ pub(super) struct ClientState<'s> {
 /// Watches the client of one exchange.
 pub(super) struct DisconnectWatch {
     timer: Timer,
-    /// Zero disables it.
+    /// How long a half-closed client may make no progress. Zero disables the timeout.
     half_close_timeout: Duration,
+    /// The client's `progress` at the last check.
     progress: u64,
     /// When the client was last seen open, or making progress.
     alive_at: Instant,
@@ -45,11 +46,13 @@ impl DisconnectWatch {
         loop {
             ready!(self.timer.poll_expired(cx));
             let now = Instant::now();
+
             let has_sent_fin = client.is_half_closed || client.stream.is_read_closed();
             if !has_sent_fin || client.has_output || client.progress != self.progress {
                 self.alive_at = now;
                 self.progress = client.progress;
             }
+
             let is_silent =
                 !self.half_close_timeout.is_zero() && now - self.alive_at >= self.half_close_timeout;
             if is_silent || client.stream.is_broken() {
