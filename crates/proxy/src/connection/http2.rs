@@ -34,26 +34,30 @@ struct SharedConnectionState {
     address: BindAddress,
     policy: ConnectionPolicy,
     connection: codec::Connection,
+    /// Counts the bytes of large request bodies, from which the receive windows are tuned.
     uploads: BodyMeter,
+    /// The connection's own cost, for which its requests hold overload permits.
     permits: Rc<SharedConnection>,
 }
 
-/// The state of a connection.
+/// The state of a connection's task, which moves frames, starts streams and enforces timeouts.
 struct Driver {
     transport: Transport<Stream>,
     shared: Rc<SharedConnectionState>,
     timer: Timer,
     keepalive: Option<Keepalive>,
+    /// Grows the receive windows. Created by the first large upload.
     tuner: Option<Box<WindowTuner>>,
     /// This connection's last read reached the worker's limit of unrouted requests, so all others read before it does again.
     skips_turn: bool,
-    /// It was evicted while it was idle.
+    /// The connection was evicted while it was idle.
     is_evicted: bool,
     /// The client's fault has been counted.
     is_reported: bool,
     /// A graceful GOAWAY was sent.
     draining: bool,
-    /// It was accepted during a drain and has had no request. A GOAWAY now would only make the client connect again.
+    /// The connection was accepted during a drain and has had no request. A GOAWAY now would only make the client
+    /// connect again.
     awaits_first_request: bool,
     /// What the timer was set for.
     timer_state: RunningTimeout,
@@ -72,7 +76,7 @@ enum RunningTimeout {
     Idle,
     /// The shorter idle timeout after a graceful GOAWAY.
     Draining,
-    /// None: streams have their own timeouts.
+    /// No timeout runs, because the open streams have their own.
     Streams,
 }
 
@@ -82,7 +86,7 @@ enum Ending {
     Graceful,
     /// With a GOAWAY that has an error.
     Rejected,
-    /// Nothing more is sent. It is counted if there is a reason.
+    /// Without sending anything more. With a reason, the connection is counted as refused.
     Dropped(Option<Reason>),
 }
 
@@ -95,22 +99,26 @@ pub(super) fn serve(
     let mut driver = Driver::new(connection, stream, prefix);
     async move {
         let ending = poll_fn(|cx| driver.poll(cx)).await;
-        // Boxed, so that an idle connection has no room for it.
+        // Boxed, so that an idle connection keeps no room for the state of closing.
         Box::pin(driver.close(ending)).await;
     }
 }
 
 /// The keepalive interval of one connection, lengthened at random by up to the listener's jitter.
 fn jittered(interval: Duration, policy: &ConnectionPolicy, random: u64) -> Duration {
-    let percent = policy.options().and_then(|options| options.http2.keepalive?.jitter_percent).unwrap_or(0);
-    let share = f64::from(percent.min(100)) / 100.0 * (random as f64 / u64::MAX as f64);
-    interval.saturating_add(Duration::try_from_secs_f64(interval.as_secs_f64() * share).unwrap_or_default())
+    let keepalive = policy.options().and_then(|options| options.http2.keepalive);
+    let max_percent = keepalive.and_then(|keepalive| keepalive.jitter_percent).unwrap_or(0);
+    let random_fraction = random as f64 / u64::MAX as f64;
+    let share = f64::from(max_percent.min(100)) / 100.0 * random_fraction;
+    let jitter = Duration::try_from_secs_f64(interval.as_secs_f64() * share).unwrap_or_default();
+    interval.saturating_add(jitter)
 }
 
 fn closes_on_invalid_message(policy: &ConnectionPolicy) -> bool {
     policy.options().is_some_and(|options| options.http2.close_on_invalid_message == Some(true))
 }
 
+/// The codec's settings for a connection, from its listener's limits and options.
 fn config(worker: &Worker, policy: &ConnectionPolicy) -> Config {
     let limits = policy.limits(worker);
     Config {
@@ -136,11 +144,13 @@ impl Driver {
         let now = Instant::now();
         let connection = codec::Connection::new(Role::Server, &config(&worker, &policy), now);
         connection.receive(prefix, now);
+
         let limits = policy.limits(&worker);
         let interval = jittered(limits.h2_ping, &policy, worker.random());
         let keepalive = Keepalive::new(interval, limits.h2_ping_timeout, timer.new_timer());
         let uploads = BodyMeter::default();
         let permits = SharedConnection::new(costs::http2_connection(matches!(stream, Stream::Tls(_))));
+
         Driver {
             awaits_first_request: worker.draining() && worker.is_accepting(),
             transport: Transport::new(connection.clone(), stream),
@@ -170,27 +180,31 @@ impl Driver {
         ready!(self.poll_turn(cx));
         let is_closed = self.transport.poll_receive_in_turns(cx).is_ready();
         self.start_streams();
+
         let mut has_failed = false;
         if self.shared.connection.error().is_some() {
             self.report_fault();
             has_failed = self.shared.connection.has_failed();
         }
         if is_closed && !has_failed {
-            let _ = self.transport.poll_send(cx); // it may have closed only its own side
+            let _ = self.transport.poll_send(cx); // the client may have closed only its sending side
             let reason = (!self.shared.connection.has_preface()).then_some(Reason::Http2Protocol);
             return Poll::Ready(Ending::Dropped(reason));
         }
+
         let SharedConnectionState { worker, client, policy, .. } = &*self.shared;
-        if (worker.draining() && !self.awaits_first_request)
+        let must_drain = (worker.draining() && !self.awaits_first_request)
             || client.is_revoked()
             || policy.retired_port().is_some()
-            || policy.poll_expired(cx).is_ready()
-        {
+            || policy.poll_expired(cx).is_ready();
+        if must_drain {
             self.start_draining();
         }
-        if self.poll_alive(cx).is_ready() {
+
+        if self.poll_keepalive_failed(cx).is_ready() {
             return Poll::Ready(Ending::Dropped(None));
         }
+
         if self.shared.uploads.total() > 0 {
             self.tune_windows(cx);
         }
@@ -198,18 +212,23 @@ impl Driver {
         if wanted_extension > 0 {
             self.extend_window(wanted_extension);
         }
+
         if let Poll::Ready(ending) = self.poll_timeout(cx) {
             return Poll::Ready(ending);
         }
-        Poll::Ready(match self.transport.poll_send(cx).map_err(drop) {
-            _ if has_failed => Ending::Rejected,
-            Poll::Ready(Err(())) => Ending::Dropped(None),
-            Poll::Ready(Ok(())) if self.shared.connection.is_finished() => Ending::Graceful,
-            _ => return Poll::Pending,
-        })
+
+        let sent = self.transport.poll_send(cx).map_err(drop);
+        if has_failed {
+            return Poll::Ready(Ending::Rejected);
+        }
+        match ready!(sent) {
+            Err(()) => Poll::Ready(Ending::Dropped(None)),
+            Ok(()) if self.shared.connection.is_finished() => Poll::Ready(Ending::Graceful),
+            Ok(()) => Poll::Pending,
+        }
     }
 
-    /// Ready when the connection may read.
+    /// Ready when the connection may read. It yields while the worker has too many requests that are not routed yet.
     fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<()> {
         if self.shared.worker.overload.is_short_of_memory() {
             self.transport.stream.shrink_receive_buffer();
@@ -227,6 +246,7 @@ impl Driver {
         if std::mem::replace(&mut self.is_reported, true) {
             return;
         }
+
         let SharedConnectionState { worker, client, connection, .. } = &*self.shared;
         let limit = match connection.exceeded_limit() {
             Some(ExceededLimit::Resets) => ClosingLimit::H2Resets,
@@ -237,6 +257,8 @@ impl Driver {
         worker.report_limit(limit, client.address);
     }
 
+    /// Ends the streams. Unless the connection is dropped, sends the remaining output and lingers, so that the client
+    /// can read it.
     async fn close(&mut self, ending: Ending) {
         let SharedConnectionState { worker, connection, policy, .. } = &*self.shared;
         connection.close();
@@ -246,10 +268,11 @@ impl Driver {
         if matches!(ending, Ending::Dropped(_)) {
             return;
         }
+
         self.timer.set(policy.limits(worker).drain_idle_timeout.max(linger::LINGER));
-        let is_shut = with_timeout(&self.timer, poll_fn(|cx| self.transport.poll_shutdown(cx))).await;
+        let shutdown = with_timeout(&self.timer, poll_fn(|cx| self.transport.poll_shutdown(cx))).await;
         let stream = &mut self.transport.stream;
-        match (ending, is_shut) {
+        match (ending, shutdown) {
             (Ending::Graceful, Some(Ok(()))) => linger::wait_for_close(stream, worker, &self.timer).await,
             // A client that is at fault cannot extend the wait by sending more.
             (_, Some(Ok(()))) => {
@@ -260,16 +283,16 @@ impl Driver {
         }
     }
 
+    /// Spawns a task for each stream that the client has opened.
     fn start_streams(&mut self) {
         while let Some(request) = self.shared.connection.accept() {
             let unrouted = UnroutedRequest::new(request.head.fields().text_len());
             self.skips_turn = UnroutedRequest::are_too_many();
+
             // Boxed, because spawning copies a future several times.
-            self.shared.worker.tasks.spawn(Box::pin(stream::serve(
-                Rc::clone(&self.shared),
-                request,
-                unrouted,
-            )));
+            let serving = Box::pin(stream::serve(Rc::clone(&self.shared), request, unrouted));
+            self.shared.worker.tasks.spawn(serving);
+
             self.awaits_first_request = false;
             self.shared.policy.count_request();
             if self.shared.policy.must_drain() {
@@ -278,7 +301,8 @@ impl Driver {
         }
     }
 
-    /// Grows the stream and connection windows by the same amount, and drains the connection once they are idle.
+    /// Grows the stream and connection windows by the same amount. A window cannot shrink, so the connection is drained
+    /// once its grown windows are idle.
     #[inline(never)]
     fn tune_windows(&mut self, cx: &mut Context<'_>) {
         let SharedConnectionState { worker, policy, uploads, connection, .. } = &*self.shared;
@@ -286,22 +310,27 @@ impl Driver {
         if !limits.growing_windows.h2 {
             return;
         }
-        let (budget, initial) = (&worker.window_budget, limits.h2_window_bytes.0);
+
+        let budget = &worker.window_budget;
+        let initial = limits.h2_window_bytes.0;
         let tuner = self.tuner.get_or_insert_with(|| {
             let window = GrowingWindow::new(budget, initial, Progress::now(uploads.total()));
             Box::new(WindowTuner::new(window, budget.idle_timeout, worker.timer()))
         });
+
         // The connection window bounds all streams together, so they count as one buffer.
         if let Some(size) = tuner.tune(connection, uploads, 1) {
             connection.grow_windows(size, limits.h2_connection_window_bytes.0 + (size - initial));
         }
-        // Not with open streams: some clients fail those on any GOAWAY.
+
+        // No GOAWAY is sent while streams are open, because some clients fail those on any GOAWAY.
         if !connection.has_streams() && tuner.is_idle(cx) {
             self.start_draining();
         }
     }
 
-    /// Keeps room in the connection window beside the bodies that are not read. Their routes hold the permits for those.
+    /// Extends the connection window, so that request bodies that are not being read do not block the other streams.
+    /// The routes of those requests hold the permits for that memory.
     #[cold]
     fn extend_window(&self, wanted: usize) {
         let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
@@ -310,12 +339,15 @@ impl Driver {
         }
     }
 
-    /// Ready when the client fails the keepalive. Unless the listener configures that, only clients with open
-    /// streams are checked.
-    fn poll_alive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    /// Ready when the client has not answered a keepalive PING. Only clients with open streams are checked, unless the
+    /// listener configures a keepalive.
+    fn poll_keepalive_failed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let SharedConnectionState { policy, connection, .. } = &*self.shared;
         let checks_idle = policy.options().is_some_and(|options| options.http2.keepalive.is_some());
-        self.keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, connection, checks_idle))
+        match &mut self.keepalive {
+            Some(keepalive) => keepalive.poll(cx, connection, checks_idle),
+            None => Poll::Pending,
+        }
     }
 
     /// Sends a graceful GOAWAY. Open streams continue.
@@ -324,6 +356,7 @@ impl Driver {
         self.shared.connection.shut_down();
     }
 
+    /// The timeout that applies to the connection's current state.
     fn running_timeout(&self) -> RunningTimeout {
         let connection = &self.shared.connection;
         match connection.head_since() {
@@ -335,9 +368,9 @@ impl Driver {
         }
     }
 
-    /// An idle connection gets a GOAWAY, and is closed if the client ignores it. One with an unfinished head is
-    /// ended.
+    /// Keeps the timer in step with the connection's state. Ready when a timeout ends the connection.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<Ending> {
+        // Under overload, a connection is not kept alive after its last stream.
         let has_had_streams = self.timer_state == RunningTimeout::Streams;
         if has_had_streams
             && self.shared.worker.overload.disables_keepalive()
@@ -345,58 +378,95 @@ impl Driver {
         {
             self.start_draining();
         }
+
         let running = self.running_timeout();
-        let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
-        let limits = policy.limits(worker);
-        let drain_timeout = if self.is_evicted { EVICTED_DRAIN_TIMEOUT } else { limits.drain_idle_timeout };
-        if std::mem::replace(&mut self.timer_state, running) != running {
-            self.drained_since = (running == RunningTimeout::Draining).then(Instant::now);
-            let or_no_timeout = |timeout: Duration| if timeout.is_zero() { NO_TIMEOUT } else { timeout };
-            let start = |wait, timeout| self.timer.set_for_client(wait, or_no_timeout(timeout));
-            // Never cleared: draining wakes connections through the timer wheel.
-            match running {
-                // Evicting it would end the requests of other routes.
-                RunningTimeout::Head(_) if connection.has_streams() => {
-                    self.timer.set(or_no_timeout(limits.head_timeout));
-                }
-                RunningTimeout::Preface | RunningTimeout::Head(_) => {
-                    worker.overload.on_memory_without_permit();
-                    start(ClientWait::Head, limits.head_timeout);
-                }
-                RunningTimeout::Idle => start(ClientWait::NextRequest, limits.idle_timeout),
-                RunningTimeout::Draining => start(ClientWait::NextRequest, drain_timeout),
-                RunningTimeout::Streams => self.timer.set_distant(),
-            }
+        if self.timer_state != running {
+            self.start_timeout(running);
         }
         ready!(self.timer.poll_expired(cx));
+
+        if let Some(ending) = self.on_timeout(running) {
+            return Poll::Ready(ending);
+        }
+        cx.waker().wake_by_ref(); // the next poll sends a GOAWAY, if there is one, and waits for the timer again
+        Poll::Pending
+    }
+
+    /// Sets the timer for the timeout that applies from now on.
+    ///
+    /// The timer is never cleared, because a drain wakes connections through the timer wheel.
+    #[inline]
+    fn start_timeout(&mut self, running: RunningTimeout) {
+        self.timer_state = running;
+        self.drained_since = (running == RunningTimeout::Draining).then(Instant::now);
+
+        let SharedConnectionState { worker, policy, connection, .. } = &*self.shared;
+        let limits = policy.limits(worker);
+        let or_no_timeout = |timeout: Duration| if timeout.is_zero() { NO_TIMEOUT } else { timeout };
         match running {
-            RunningTimeout::Preface => return Poll::Ready(Ending::Dropped(Some(Reason::ClientTimeout))),
-            // Its room is needed now, so it does not wait for the client to read a GOAWAY.
+            // Not a wait for the client, which could be evicted: that would end the requests of other routes.
+            RunningTimeout::Head(_) if connection.has_streams() => {
+                self.timer.set(or_no_timeout(limits.head_timeout));
+            }
+            RunningTimeout::Preface | RunningTimeout::Head(_) => {
+                worker.overload.on_memory_without_permit();
+                self.timer.set_for_client(ClientWait::Head, or_no_timeout(limits.head_timeout));
+            }
+            RunningTimeout::Idle => {
+                self.timer.set_for_client(ClientWait::NextRequest, or_no_timeout(limits.idle_timeout));
+            }
+            RunningTimeout::Draining => {
+                self.timer.set_for_client(ClientWait::NextRequest, or_no_timeout(self.drain_timeout()));
+            }
+            RunningTimeout::Streams => self.timer.set_distant(),
+        }
+    }
+
+    /// How long the client has to react to a graceful GOAWAY.
+    fn drain_timeout(&self) -> Duration {
+        let SharedConnectionState { worker, policy, .. } = &*self.shared;
+        if self.is_evicted { EVICTED_DRAIN_TIMEOUT } else { policy.limits(worker).drain_idle_timeout }
+    }
+
+    /// Acts on an expired timer, and returns how the connection ends, if it does.
+    ///
+    /// An idle connection gets a GOAWAY, and is closed if the client ignores it. One with an unfinished head is ended.
+    #[cold]
+    fn on_timeout(&mut self, expired: RunningTimeout) -> Option<Ending> {
+        let SharedConnectionState { worker, client, policy, connection, .. } = &*self.shared;
+        match expired {
+            RunningTimeout::Preface => Some(Ending::Dropped(Some(Reason::ClientTimeout))),
+            // The connection's room is needed now, so it does not wait for the client to read a GOAWAY.
             RunningTimeout::Head(_) if self.timer.is_evicted() => {
-                return Poll::Ready(Ending::Dropped(Some(Reason::ClientTimeout)));
+                Some(Ending::Dropped(Some(Reason::ClientTimeout)))
             }
             RunningTimeout::Head(_) => {
                 connection.fail(ConnectionError::ExcessiveLoad);
-                worker.report_limit(ClosingLimit::HeadTimeout, self.shared.client.address);
-                return Poll::Ready(Ending::Rejected);
+                worker.report_limit(ClosingLimit::HeadTimeout, client.address);
+                Some(Ending::Rejected)
             }
             RunningTimeout::Idle => {
                 self.is_evicted = self.timer.is_evicted();
                 self.start_draining();
+                None
             }
-            // The client may still be reading responses that are complete on our side.
-            RunningTimeout::Draining
-                if !self.timer.is_evicted()
+            RunningTimeout::Draining => {
+                // A client that still sends frames may be reading responses that are complete on our side.
+                let drain_timeout = self.drain_timeout();
+                let body_timeout = policy.limits(worker).body_timeout;
+                let may_be_reading = !self.timer.is_evicted()
                     && connection.last_received().elapsed() < drain_timeout
-                    && self.drained_since.is_some_and(|since| since.elapsed() < limits.body_timeout) =>
-            {
+                    && self.drained_since.is_some_and(|since| since.elapsed() < body_timeout);
+                if !may_be_reading {
+                    return Some(Ending::Dropped(None));
+                }
                 self.timer.set_for_client(ClientWait::NextRequest, drain_timeout);
+                None
             }
-            // The client does not even react to the GOAWAY.
-            RunningTimeout::Draining => return Poll::Ready(Ending::Dropped(None)),
-            RunningTimeout::Streams => self.timer.set_distant(),
+            RunningTimeout::Streams => {
+                self.timer.set_distant();
+                None
+            }
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
     }
 }

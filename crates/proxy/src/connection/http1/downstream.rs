@@ -28,7 +28,8 @@ use crate::worker::Worker;
 /// Backpressure: by default no more is read from the endpoint while this many bytes wait for the client.
 const HIGH_WATER: usize = 64 * 1024;
 
-/// A batch of larger writes would push their data out of the processor's cache.
+/// The largest write that is delayed to join a batch. A batch of larger writes would push their data out of the
+/// processor's cache.
 const SMALL_WRITE_BYTES: usize = 8 * 1024;
 
 /// A connection and the state of its current exchange.
@@ -48,7 +49,7 @@ pub(super) struct Http1 {
     disconnect_watch: Option<Box<DisconnectWatch>>,
     /// The connection ends with this exchange.
     closes: bool,
-    /// That is because its request was shed.
+    /// The connection closes because its request was shed under overload.
     was_shed: bool,
     /// The response's framing, once its head was sent.
     response_framing: Option<Framing>,
@@ -56,6 +57,7 @@ pub(super) struct Http1 {
     complete: bool,
     /// The whole response has been written to the socket.
     ended: bool,
+    /// The bytes read and written on the connection. Idle timeouts watch it for progress.
     bytes_transferred: u64,
 }
 
@@ -87,10 +89,13 @@ impl Http1 {
     /// Begins an exchange.
     pub(super) fn start(&mut self, head: &RequestHead) {
         self.decoder.start(head.framing());
-        (self.version, self.method) = (head.version(), head.method());
+        self.version = head.version();
+        self.method = head.method();
         self.closes = !head.keep_alive();
         self.disconnect_watch = None;
-        (self.response_framing, self.complete, self.ended) = (None, false, false);
+        self.response_framing = None;
+        self.complete = false;
+        self.ended = false;
     }
 
     /// Closes the connection after this exchange.
@@ -107,6 +112,7 @@ impl Http1 {
         self.was_shed
     }
 
+    /// How the last request ended, which decides how long the connection lingers.
     pub(super) fn last_request(&self) -> LastRequest {
         if self.was_shed {
             LastRequest::Shed
@@ -127,7 +133,7 @@ impl Http1 {
         self.input.is_empty() && matches!(self.stream, Stream::Plaintext(_))
     }
 
-    /// Whether a request has begun to arrive, and nothing of it was read.
+    /// Whether a request has begun to arrive in the socket, and none of its bytes has been read yet.
     pub(super) fn has_unread_request(&self) -> bool {
         self.input.is_empty() && self.stream.has_unread_data()
     }
@@ -148,6 +154,7 @@ impl Http1 {
         }
     }
 
+    /// Reads more from the client into `input`. 0 means that the client has half-closed.
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>, limit: usize) -> Poll<io::Result<usize>> {
         let filled = self.input.poll_fill(cx, &mut self.stream, limit);
         if let Poll::Ready(Ok(read)) = filled {
@@ -157,6 +164,8 @@ impl Http1 {
         filled
     }
 
+    /// Ready when the client counts as gone. For when no read can tell, because the client has half-closed or the
+    /// read buffer is full.
     #[cold]
     fn poll_disconnected_without_reading(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let client = ClientState {
@@ -166,8 +175,8 @@ impl Http1 {
             progress: self.bytes_transferred,
         };
         let timeout = self.worker.shared.options.limits.half_close_timeout;
-        let start = || Box::new(DisconnectWatch::new(self.worker.timer(), timeout, client.progress));
-        self.disconnect_watch.get_or_insert_with(start).poll(cx, &client)
+        let start_watch = || Box::new(DisconnectWatch::new(self.worker.timer(), timeout, client.progress));
+        self.disconnect_watch.get_or_insert_with(start_watch).poll(cx, &client)
     }
 
     /// The response's framing for this client (RFC 9112 §6.3). HTTP/1.0 has no chunked encoding.
@@ -185,10 +194,12 @@ impl Http1 {
         self.policy.options().is_none_or(|options| options.http1.trailers != Some(false))
     }
 
+    /// Ends the request body, with its trailers unless the listener drops them.
     fn end_request(&self, into: &mut Outgoing) {
         if self.forwards_trailers() { into.end(self.decoder.trailers()) } else { into.end(&Fields::new()) }
     }
 
+    /// The `Connection` header field of a response with this framing.
     fn connection_field(&self, framing: Framing) -> ConnectionField {
         match (framing, self.closes, self.version) {
             (Framing::Tunnel, ..) if self.method == Method::Connect => ConnectionField::Absent,
@@ -202,11 +213,12 @@ impl Http1 {
 
 impl Downstream for Http1 {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
-        let bad = ProxyError::downstream(Stage::ReceiveBody, Reason::BadRequest);
+        let bad_request = ProxyError::downstream(Stage::ReceiveBody, Reason::BadRequest);
         loop {
-            let (used, piece) = self.decoder.decode(self.input.filled()).map_err(|_| bad)?;
+            let (used, piece) = self.decoder.decode(self.input.filled()).map_err(|_| bad_request)?;
             match piece {
                 Piece::Data(data) => {
+                    // If the buffer holds only body data, it is handed over instead of copied.
                     let is_all_input = data.len() == self.input.filled().len();
                     if is_all_input && into.can_take_data(data.len()) {
                         into.take_data(&mut self.input)?;
@@ -215,6 +227,7 @@ impl Downstream for Http1 {
                         self.input.consume(used);
                         self.input.release();
                     }
+
                     if self.decoder.is_ended() {
                         self.end_request(into); // so that the end is sent with the last bytes
                     }
@@ -227,6 +240,7 @@ impl Downstream for Http1 {
                 }
                 Piece::More => self.input.consume(used),
             }
+
             if into.wants_bulk_reads() {
                 self.input.expect_bulk();
             }
@@ -239,6 +253,7 @@ impl Downstream for Http1 {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+        // A read notices a reset at once, so the client is read for as long as there is room.
         while !self.half_closed && self.input.filled().len() < READ_BUFFER_BYTES {
             match self.poll_fill(cx, READ_BUFFER_BYTES) {
                 Poll::Ready(Ok(_)) => {}
@@ -279,13 +294,14 @@ impl Downstream for Http1 {
         request_ended: bool,
     ) -> Result<(), ProxyError> {
         let framing = self.framing_for_client(body, head.status());
-        // An unread rest of the request body would be parsed as the next request.
         self.closes |= self.worker.draining()
-            || self.worker.overload.disables_keepalive()
-            || self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
-            || self.policy.must_drain()
-            || framing == Framing::UntilClose
-            || !(request_ended && self.decoder.is_ended());
+        || self.worker.overload.disables_keepalive()
+        || self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
+        || self.policy.must_drain()
+        || framing == Framing::UntilClose
+        // An unread rest of the request body would be parsed as the next request.
+        || !(request_ended && self.decoder.is_ended());
+
         let field = self.connection_field(framing);
         write_response(self.out.tail(), head, framing, field, b"");
         self.response_framing = Some(framing);
@@ -297,19 +313,20 @@ impl Downstream for Http1 {
         if self.out.pending() >= high_water {
             std::task::ready!(self.poll_flush(cx))?;
         }
-        Poll::Ready(Ok(if self.out.pending() < high_water / 2 {
-            BULK_BUFFER_BYTES
-        } else {
-            READ_BUFFER_BYTES
-        }))
+
+        let has_much_room = self.out.pending() < high_water / 2;
+        let capacity = if has_much_room { BULK_BUFFER_BYTES } else { READ_BUFFER_BYTES };
+        Poll::Ready(Ok(capacity))
     }
 
     fn write_through(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
-        if data.len() <= READ_BUFFER_BYTES
-            || !matches!(self.response_framing, Some(Framing::Length(_) | Framing::UntilClose))
-        {
+        // Only large data that needs no chunk framing bypasses the write buffer.
+        let needs_no_framing =
+            matches!(self.response_framing, Some(Framing::Length(_) | Framing::UntilClose));
+        if data.len() <= READ_BUFFER_BYTES || !needs_no_framing {
             return self.data(data);
         }
+
         let before = self.out.pending() + data.len();
         self.out
             .write_through(cx, &mut self.stream, data)
@@ -330,9 +347,10 @@ impl Downstream for Http1 {
 
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
         if self.response_framing == Some(Framing::Chunked) {
-            let none = Fields::new();
-            let trailers = trailers.filter(|_| self.forwards_trailers());
-            write_last_chunk(self.out.tail(), trailers.unwrap_or(&none));
+            match trailers {
+                Some(trailers) if self.forwards_trailers() => write_last_chunk(self.out.tail(), trailers),
+                _ => write_last_chunk(self.out.tail(), &Fields::new()),
+            }
         }
         self.complete = true;
         Ok(())
@@ -343,9 +361,11 @@ impl Downstream for Http1 {
         let written = self.out.poll_write(cx, &mut self.stream);
         self.bytes_transferred += (before - self.out.pending()) as u64;
         std::task::ready!(written).map_err(|_| client_closed(Stage::RelayResponse))?;
-        // Even if the buffer was empty: TLS may still hold records for which the socket had no room.
+
+        // Flush even if the buffer was empty: TLS may still hold records for which the socket had no room.
         let flushed = tokio::io::AsyncWrite::poll_flush(std::pin::Pin::new(&mut self.stream), cx);
         std::task::ready!(flushed).map_err(|_| client_closed(Stage::RelayResponse))?;
+
         self.out.release();
         self.ended = self.complete;
         Poll::Ready(Ok(()))

@@ -25,7 +25,7 @@ pub(super) enum Next {
     Http2(Vec<u8>),
     /// An invalid request, or one that arrived too slowly.
     Rejected(Rejection),
-    /// Part of a head, and the connection must make room for others.
+    /// Only part of a head has arrived, and the connection must close to make room for others.
     Evicted,
     /// Nothing yet. The task will be woken when the wait must be continued.
     Idle,
@@ -38,7 +38,9 @@ pub(super) enum Next {
 pub(super) struct HeadWait {
     /// Part of the head has arrived, so the head timeout is running.
     head_started: bool,
+    /// Everything received so far is a prefix of the HTTP/2 preface, and the connection may switch to HTTP/2.
     may_be_http2: bool,
+    /// The timer has been shortened to the idle timeout of a drain.
     noticed_drain: bool,
     /// The timer is set to [`ACTIVE_PERIOD`], the first part of the idle timeout.
     is_active: bool,
@@ -60,11 +62,8 @@ impl HeadWait {
     pub(super) fn after_request(connection: &Connection, may_stay_active: bool) -> HeadWait {
         let timeout = idle_timeout(connection);
         let is_active = may_stay_active && timeout > ACTIVE_PERIOD;
-        if is_active {
-            connection.timer.set_for_client(ClientWait::NextRequest, ACTIVE_PERIOD);
-        } else {
-            connection.timer.set_for_client(ClientWait::NextRequest, timeout);
-        }
+        let first_timeout = if is_active { ACTIVE_PERIOD } else { timeout };
+        connection.timer.set_for_client(ClientWait::NextRequest, first_timeout);
         HeadWait { is_active, ..HeadWait::default() }
     }
 }
@@ -93,22 +92,27 @@ fn idle_timeout(connection: &Connection) -> Duration {
     if timeout.is_zero() { NO_TIMEOUT } else { timeout }
 }
 
+/// Whether the listener configures a head timeout or an idle timeout of its own.
 fn has_own_timeouts(connection: &Connection) -> bool {
     let timeouts = connection.policy.options().map(|options| &options.timeouts);
     timeouts.is_some_and(|timeouts| timeouts.request_head.is_some() || timeouts.http_idle.is_some())
 }
 
 impl HeadReader<'_> {
+    /// Reads until a head is complete or invalid, or until no more data is available.
     fn poll(&mut self, cx: &mut Context<'_>, http1: &mut Http1) -> Poll<Next> {
         let limits = self.connection.limits();
         loop {
             if let Some(next) = self.parse(http1) {
                 return Poll::Ready(next);
             }
+
             if !http1.input.is_empty() && !self.wait.head_started {
-                (self.wait.head_started, self.wait.is_active) = (true, false);
+                self.wait.head_started = true;
+                self.wait.is_active = false;
                 self.connection.timer.set_for_client(ClientWait::Head, limits.head_timeout);
             }
+
             match http1.poll_fill(cx, limits.head_bytes.0) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
                 // A truncated head. The client may have only half-closed, so it gets a response.
@@ -121,11 +125,13 @@ impl HeadReader<'_> {
         }
     }
 
+    /// Parses the buffered input. `None` if more is needed.
     fn parse(&mut self, http1: &mut Http1) -> Option<Next> {
         let input = http1.input.filled();
         if input.is_empty() {
             return None;
         }
+
         if self.wait.may_be_http2 && input.starts_with(PREFACE) {
             return Some(Next::Http2(http1.input.take()));
         }
@@ -133,6 +139,7 @@ impl HeadReader<'_> {
         if self.wait.may_be_http2 {
             return None;
         }
+
         let mut scratch = self.scratch.take().unwrap_or_else(|| self.connection.worker.scratches.take());
         match self.parser.parse(input, &mut scratch.request) {
             Ok(Some(len)) => {
@@ -147,38 +154,47 @@ impl HeadReader<'_> {
         }
     }
 
+    /// Decides how the wait goes on when no data is available: the connection ends, becomes idle, or keeps waiting for
+    /// the rest of a head.
     fn poll_timeout(&mut self, cx: &mut Context<'_>, http1: &Http1) -> Poll<Next> {
-        let (limits, policy) = (&self.connection.worker.shared.options.limits, &self.connection.policy);
+        let Connection { worker, client, timer, policy, .. } = self.connection;
+        let wait = &mut *self.wait;
         let closes_when_old = policy.options().is_some_and(|options| options.http1.close_at_max_duration);
         if closes_when_old && http1.input.is_empty() && policy.poll_expired(cx).is_ready() {
             return Poll::Ready(Next::End);
         }
-        let must_drain = self.connection.worker.draining()
-            || self.connection.client.is_revoked()
-            || policy.retired_port().is_some();
-        let (wait, timer) = (&mut *self.wait, &self.connection.timer);
-        if !wait.head_started && !wait.noticed_drain && must_drain {
-            (wait.noticed_drain, wait.is_active) = (true, false);
-            timer.set(limits.drain_idle_timeout);
+
+        // A drain shortens the wait instead of closing at once, because a request may be on its way.
+        let must_drain = worker.draining() || client.is_revoked() || policy.retired_port().is_some();
+        if must_drain && !wait.head_started && !wait.noticed_drain {
+            wait.noticed_drain = true;
+            wait.is_active = false;
+            timer.set(worker.shared.options.limits.drain_idle_timeout);
         }
+
+        // An eviction is cancelled if a request has arrived in the meantime.
         if timer.is_evicted() && http1.has_unread_request() {
             timer.set_for_client(ClientWait::Head, self.connection.limits().head_timeout);
         }
+
+        // When the active period has passed, the rest of the idle timeout follows.
         if wait.is_active && !timer.is_evicted() {
             std::task::ready!(timer.poll_expired(cx));
             wait.is_active = false;
             let rest = idle_timeout(self.connection).saturating_sub(ACTIVE_PERIOD);
             timer.continue_for_client(ClientWait::NextRequest, ACTIVE_PERIOD, rest);
         }
-        match (timer.poll_expired(cx), http1.input.is_empty()) {
-            (Poll::Pending, true) => Poll::Ready(Next::Idle),
-            (Poll::Pending, false) => {
-                self.connection.worker.overload.on_memory_without_permit();
-                Poll::Pending
-            }
-            (Poll::Ready(()), true) => Poll::Ready(Next::End),
-            (Poll::Ready(()), false) if timer.is_evicted() => Poll::Ready(Next::Evicted),
-            (Poll::Ready(()), false) => Poll::Ready(Next::Rejected(Rejection::TIMED_OUT)),
+
+        let has_expired = timer.poll_expired(cx).is_ready();
+        if http1.input.is_empty() {
+            return Poll::Ready(if has_expired { Next::End } else { Next::Idle });
         }
+
+        // Part of a head has arrived.
+        if !has_expired {
+            worker.overload.on_memory_without_permit();
+            return Poll::Pending;
+        }
+        Poll::Ready(if timer.is_evicted() { Next::Evicted } else { Next::Rejected(Rejection::TIMED_OUT) })
     }
 }

@@ -17,8 +17,9 @@ use crate::overload::{Account, Amount, ClientConnection, Permit, Priority, Share
 use crate::reason::Reason;
 use crate::window::UNMEASURED_BYTES;
 
-/// What the sockets to an HTTP/1 endpoint take without it reading: 128 KiB on each side, and the packets that cross
-/// those limits. A large upload passes this in its third round trip, and [`UNMEASURED_BYTES`] only in its fourth.
+/// How many bytes the sockets to an HTTP/1 endpoint accept even if the endpoint reads nothing: 128 KiB on each side,
+/// and the packets that cross those limits. Only the bytes after these show how fast the endpoint reads. A large upload
+/// passes this size in its third round trip, and [`UNMEASURED_BYTES`] only in its fourth.
 const ENDPOINT_BUFFER_BYTES: u64 = 384 << 10;
 
 /// A stream and the state of its exchange.
@@ -36,12 +37,12 @@ pub(super) struct Http2<'c> {
     upload_bytes: u64,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
-    /// Waiting behind other streams of a client that reads is progress too.
+    /// How often the stream has waited behind other streams of a client that reads. That counts as progress too.
     rounds_waited: u32,
     /// The connection's count of large request bodies.
     uploads: &'c BodyMeter,
     connection_permits: &'c Rc<SharedConnection>,
-    /// For the part of the request body that has arrived and was not read.
+    /// The overload permit for the part of the request body that has arrived and was not read.
     unread_permit: Option<Permit>,
 }
 
@@ -85,12 +86,14 @@ impl<'c> Http2<'c> {
         self.ended && !self.status.is_some_and(is_success) && self.stream.is_receiving()
     }
 
-    /// What is left to send of a complete response.
+    /// Takes what is left to send of a complete response. `None` if nothing was deferred, or the response is incomplete.
     pub(super) fn take_deferred_end(&mut self) -> Option<Box<DeferredEnd>> {
-        self.deferred_end.take().filter(|_| self.ended)
+        let deferred_end = self.deferred_end.take();
+        if self.ended { deferred_end } else { None }
     }
 
-    /// Takes the permit for what the client has sent ahead. Its window allowed that before the request had a route.
+    /// Resizes the permit to the body bytes that the client has sent ahead. The stream's window allowed the client to
+    /// send them before the request had a route.
     #[inline]
     fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
         match &mut self.unread_permit {
@@ -99,6 +102,17 @@ impl<'c> Http2<'c> {
         }
     }
 
+    /// Counts received body bytes towards the connection's uploads, from which its receive windows are tuned.
+    #[inline]
+    fn count_upload(&self, len: usize) {
+        let is_large = self.upload_bytes > UNMEASURED_BYTES;
+        let unmeasured_bytes = if is_large { ENDPOINT_BUFFER_BYTES } else { UNMEASURED_BYTES };
+        if self.bytes_transferred > unmeasured_bytes {
+            self.uploads.count(len);
+        } else if is_large {
+            self.uploads.count_early(len);
+        }
+    }
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
     fn begin_tunnel(&mut self, head: &ResponseHead) -> Result<(), ProxyError> {
         let fields = http2::forwarded(&head.fields, KnownSet::EMPTY)
@@ -115,7 +129,7 @@ impl<'c> Http2<'c> {
     }
 
     /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the
-    /// response is truncated. False if the response is complete, or the stream has failed already.
+    /// response is truncated. Returns false, and does nothing, if the response is complete or the stream has failed.
     pub(super) fn abort(&mut self, code: Option<ErrorCode>) -> bool {
         let is_unfinished = !self.ended && self.stream.error().is_none();
         if is_unfinished {
@@ -127,7 +141,7 @@ impl<'c> Http2<'c> {
 
 impl Downstream for Http2<'_> {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
-        let failed = |error| match error {
+        let body_error = |error| match error {
             StreamError::Malformed => ProxyError::downstream(Stage::ReceiveBody, Reason::BadRequest),
             _ => ProxyError::downstream(Stage::ReceiveBody, Reason::ClientClosed),
         };
@@ -135,15 +149,11 @@ impl Downstream for Http2<'_> {
             self.hold_unread_body()?;
             return Poll::Pending;
         };
-        match body.map_err(failed)? {
+
+        match body.map_err(body_error)? {
             Body::Data(data) => {
                 self.bytes_transferred += data.len() as u64;
-                let is_large = self.upload_bytes > UNMEASURED_BYTES;
-                if self.bytes_transferred > if is_large { ENDPOINT_BUFFER_BYTES } else { UNMEASURED_BYTES } {
-                    self.uploads.count(data.len());
-                } else if is_large {
-                    self.uploads.count_early(data.len());
-                }
+                self.count_upload(data.len());
                 into.shared_data(data)?;
                 if self.stream.is_at_end() {
                     into.end(&Fields::new()); // so that the end is sent with the last bytes
@@ -190,26 +200,33 @@ impl Downstream for Http2<'_> {
     }
 
     fn send_head(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
-        match (self.connect, body) {
-            (_, Framing::Tunnel) => return self.begin_tunnel(head),
-            // The client would take any 2xx as an established tunnel.
-            (true, _) if is_success(head.status()) => {
-                let (stage, reason) = (Stage::ReceiveResponse, Reason::UpstreamProtocol);
-                return Err(ProxyError::upstream(stage, Replay::Never, reason));
-            }
-            _ => {}
+        if body == Framing::Tunnel {
+            return self.begin_tunnel(head);
         }
-        let empty = matches!(body, Framing::None | Framing::Length(0));
-        let ended = empty || !has_body(self.method, head.status());
+        // The client would take any 2xx as an established tunnel.
+        if self.connect && is_success(head.status()) {
+            return Err(ProxyError::upstream(
+                Stage::ReceiveResponse,
+                Replay::Never,
+                Reason::UpstreamProtocol,
+            ));
+        }
+
+        let is_empty = matches!(body, Framing::None | Framing::Length(0));
+        let ended = is_empty || !has_body(self.method, head.status());
         let status = if (100..1000).contains(&head.status()) { head.status() } else { 502 };
-        // An upload without a length may be a stream that ends only after its response.
+
+        // The end of a success waits for the end of the upload: see `early_response`. That applies only to an upload
+        // with a length, because one without may be a stream that ends only after its response.
         let is_upload_unfinished = self.bytes_transferred < self.upload_bytes;
         let defers_end = is_upload_unfinished && is_success(status) && self.stream.is_receiving();
         if defers_end {
             self.deferred_end =
-                Some(if ended { DeferredEnd::of_head(head) } else { DeferredEnd::of_body(body) });
+                Some(if ended { DeferredEnd::for_head(head) } else { DeferredEnd::for_body(body) });
         }
-        if !(defers_end && ended) {
+
+        let defers_head = defers_end && ended;
+        if !defers_head {
             let fields = http2::forwarded(&head.fields, KnownSet::EMPTY);
             self.stream.send_response(status, fields, ended).map_err(client_closed)?;
         }
@@ -233,27 +250,31 @@ impl Downstream for Http2<'_> {
         if self.ended {
             return Ok(());
         }
+
         self.bytes_transferred += data.len() as u64;
         let data = match &mut self.deferred_end {
             Some(end) if self.stream.is_receiving() => end.keep_last_byte(data),
             _ => data,
         };
-        match self.stream.send_data(data).map_err(client_closed)? {
-            sent if sent == data.len() => Ok(()),
-            _ => Err(ProxyError::internal(Stage::RelayResponse)), // more than there was room for
+        let sent = self.stream.send_data(data).map_err(client_closed)?;
+        if sent != data.len() {
+            return Err(ProxyError::internal(Stage::RelayResponse)); // more than there was room for
         }
+        Ok(())
     }
 
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
         if self.ended {
             return Ok(());
         }
+
         let trailers = trailers.filter(|trailers| !trailers.is_empty());
         if let Some(end) = &mut self.deferred_end {
             end.trailers = trailers.cloned();
             self.ended = true;
             return Ok(());
         }
+
         let sent = match trailers {
             Some(trailers) => self.stream.send_trailers(http2::forwarded(trailers, KnownSet::EMPTY)),
             None => self.stream.send_end(),
@@ -262,7 +283,7 @@ impl Downstream for Http2<'_> {
         sent.map_err(client_closed)
     }
 
-    /// The connection's task writes.
+    /// Always ready, because the connection's task does the writing.
     fn poll_flush(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         Poll::Ready(Ok(()))
     }

@@ -23,44 +23,52 @@ pub(super) struct DeferredEnd {
     head: Option<ResponseHead>,
     /// The bytes that are left of a body with a declared length.
     remaining: Option<u64>,
+    /// The withheld last byte of a body with a declared length.
     last_byte: Option<u8>,
     pub(super) trailers: Option<Fields>,
 }
 
 impl DeferredEnd {
+    /// Defers the head of a response without a body.
     #[cold]
-    pub(super) fn of_head(head: &ResponseHead) -> Box<DeferredEnd> {
+    pub(super) fn for_head(head: &ResponseHead) -> Box<DeferredEnd> {
         Box::new(DeferredEnd { head: Some(head.clone()), ..DeferredEnd::default() })
     }
 
+    /// Defers the end of a body with this framing.
     #[cold]
-    pub(super) fn of_body(body: Framing) -> Box<DeferredEnd> {
+    pub(super) fn for_body(body: Framing) -> Box<DeferredEnd> {
         let remaining = if let Framing::Length(length) = body { Some(length) } else { None };
         Box::new(DeferredEnd { remaining, ..DeferredEnd::default() })
     }
 
     /// Keeps the body's last byte, if `data` has it, and returns the rest.
     pub(super) fn keep_last_byte<'d>(&mut self, data: &'d [u8]) -> &'d [u8] {
-        self.remaining = self.remaining.map(|remaining| remaining.saturating_sub(data.len() as u64));
-        let (Some(0), Some((last, rest))) = (self.remaining, data.split_last()) else { return data };
+        let Some(remaining) = &mut self.remaining else { return data };
+        *remaining = remaining.saturating_sub(data.len() as u64);
+        if *remaining > 0 {
+            return data;
+        }
+
+        let Some((last, rest)) = data.split_last() else { return data };
         self.last_byte = Some(*last);
         rest
     }
 
-    /// Without room for the last byte the response does not end, so dropping the stream reports it as truncated.
+    /// Sends the deferred end. Without room for the last byte the response does not end, so dropping the stream reports
+    /// it as truncated.
     fn send(&self, stream: &mut Stream) -> Result<(), StreamError> {
         if let Some(head) = &self.head {
-            return stream.send_response(
-                head.status(),
-                http2::forwarded(&head.fields, KnownSet::EMPTY),
-                true,
-            );
+            let fields = http2::forwarded(&head.fields, KnownSet::EMPTY);
+            return stream.send_response(head.status(), fields, true);
         }
+
         if let Some(byte) = self.last_byte
             && stream.send_data(&[byte])? == 0
         {
             return Ok(());
         }
+
         match &self.trailers {
             Some(trailers) => stream.send_trailers(http2::forwarded(trailers, KnownSet::EMPTY)),
             None => stream.send_end(),
@@ -70,17 +78,19 @@ impl DeferredEnd {
 
 /// Discards the rest of the upload, and then sends `end`.
 ///
-/// Such a stream holds no permit. It therefore moves to a small task, which frees the
-/// request's, and does not wait for the upload while memory is short.
+/// The stream holds no overload permit any more. It therefore moves to a small task, so that the request's large task
+/// is freed, and it does not wait for the upload while memory is short.
 #[cold]
 pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<DeferredEnd>>, timer: Timer) {
     if end.is_none() && worker.overload.is_short_of_memory() {
         return;
     }
-    let own_worker = Rc::clone(worker);
+
+    let task_worker = Rc::clone(worker);
     worker.tasks.spawn(async move {
+        // Reading 0 bytes ends the discarding.
         let read = |cx: &mut Context<'_>| {
-            if own_worker.overload.is_short_of_memory() {
+            if task_worker.overload.is_short_of_memory() {
                 return Poll::Ready(0);
             }
             match ready!(stream.poll_body(cx, usize::MAX)) {
@@ -88,7 +98,7 @@ pub(super) fn finish(worker: &Rc<Worker>, mut stream: Stream, end: Option<Box<De
                 _ => Poll::Ready(0),
             }
         };
-        linger::discard_body(&own_worker, &timer, linger::UPLOAD_TIME, read).await;
+        linger::discard_body(&task_worker, &timer, linger::UPLOAD_TIME, read).await;
 
         let Some(end) = end else { return };
         if end.last_byte.is_some() {

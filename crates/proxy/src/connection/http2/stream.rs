@@ -27,39 +27,43 @@ pub(super) async fn serve(
     request: IncomingRequest,
     unrouted: UnroutedRequest,
 ) {
-    drop(unrouted);
+    drop(unrouted); // the request no longer waits for its task to start
     let worker = &shared.worker;
     let mut scratch = worker.scratches.take();
     let mut record = Record::new(shared.client.address, Version::Http2);
-    let read = read_head(&shared, request.head, request.is_ended, &mut scratch.request);
+    let validity = read_head(&shared, request.head, request.is_ended, &mut scratch.request);
     let mut http2 = Http2::new(request.stream, &scratch.request, &shared.uploads, &shared.permits);
-    if let Err(rejection) = read {
+    if let Err(rejection) = validity {
         return reject(&shared, &mut http2, rejection, &mut record);
     }
+
     let timer = worker.timer();
     let ctx = ConnectionContext::new(worker, &timer, &shared.client)
         .at(&shared.address, shared.policy.retired_port());
-    let ended = run(&ctx, &mut scratch, &mut http2, &mut record).await;
+    let outcome = run(&ctx, &mut scratch, &mut http2, &mut record).await;
     drop(ctx);
+
     // A gRPC client need not end its side of a call, and expects the reset.
     let awaits_upload = http2.is_uploading_after_rejection()
         && !scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
-    match ended {
-        Ok(ended) => {
+    match outcome {
+        Ok(outcome) => {
             worker.scratches.give_back(scratch);
-            if let ExchangeOutcome::Switched(endpoint, received) = ended {
+            if let ExchangeOutcome::Switched(endpoint, received) = outcome {
                 Box::pin(run_tunnel(worker, http2, endpoint, received, &mut record)).await;
                 return record.log(worker);
             }
         }
         Err(error) => {
-            // The codec has counted a stream that the client has reset, or that was malformed.
+            // A reset that the client has provoked counts towards its limit of resets. If `abort` does nothing, the
+            // codec has already counted the stream, because the client has reset it or it was malformed.
             if http2.abort(error.code) && error.is_client_violation() {
                 shared.connection.count_reset(Instant::now());
             }
         }
     }
     record.log(worker);
+
     let deferred_end = http2.take_deferred_end();
     if awaits_upload || deferred_end.is_some() {
         early_response::finish(worker, http2.into_stream(), deferred_end, timer);
@@ -76,9 +80,11 @@ fn read_head(
     if block.protocol().is_some_and(|protocol| protocol != WEBSOCKET.as_bytes()) {
         return Err(Rejection::UNKNOWN_PROTOCOL);
     }
+
     let limits = shared.policy.limits(&shared.worker);
     let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
     block.into_request(head, limits, is_ended)?;
+
     encode_target(head);
     if head.upgrade().is_some() {
         websocket::add_key(head, shared.worker.nonce());
@@ -89,12 +95,14 @@ fn read_head(
 /// Responds to an invalid request.
 #[cold]
 fn reject(shared: &SharedConnectionState, http2: &mut Http2<'_>, rejection: Rejection, record: &mut Record) {
-    (record.status, record.reason) = (rejection.status, rejection.reason);
+    record.status = rejection.status;
+    record.reason = rejection.reason;
     record.prepare_unparsed_log(&shared.worker, &shared.address);
     http2.reject(rejection.status);
     if rejection.reason == Reason::BadRequest && closes_on_invalid_message(&shared.policy) {
         shared.connection.fail(ConnectionError::Protocol(ErrorCode::PROTOCOL_ERROR));
     }
+
     record.count(&shared.worker.metrics);
     shared.worker.count_unrouted(shared.address, record.reason.into());
     record.log(&shared.worker);
