@@ -66,9 +66,11 @@ struct SharedConnectionState {
     /// Replaced when the client migrates to another address.
     client: RefCell<Rc<Client>>,
     policy: ConnectionPolicy,
-    /// What Ingresses had set for its server name at the handshake.
+    /// The TLS settings that Ingresses had for the connection's server name at the handshake.
     host_settings: Vec<HostTls>,
+    /// The number of open request streams.
     streams: Cell<usize>,
+    /// The connection's own cost, for which its requests hold overload permits.
     permits: Rc<SharedConnection>,
     /// Notified when a stream ends.
     changed: Notify,
@@ -80,7 +82,7 @@ struct SharedConnectionState {
     /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
     max_section_size: Cell<u64>,
     /// A bit for each type of unidirectional stream that the client has opened. These may be opened only once.
-    opened: Cell<u8>,
+    opened_stream_types: Cell<u8>,
 }
 
 impl SharedConnectionState {
@@ -94,6 +96,7 @@ impl SharedConnectionState {
         if self.quic.close_reason().is_some() {
             return;
         }
+
         if self.flood.is_exceeded() {
             self.worker.report_limit(ClosingLimit::H3ControlFrames, self.quic.remote_address());
         } else {
@@ -102,16 +105,18 @@ impl SharedConnectionState {
         self.quic.close(code.into(), b"");
     }
 
-    /// Records that the client opened a stream of this type. False if it is not the first.
+    /// Records that the client opened a unidirectional stream of this type. False if it had opened one before.
     fn record_stream_type(&self, stream_type: u64) -> bool {
-        let (opened, bit) = (self.opened.get(), 1 << stream_type);
-        self.opened.set(opened | bit);
-        opened & bit == 0
+        let opened_before = self.opened_stream_types.get();
+        let bit = 1 << stream_type;
+        self.opened_stream_types.set(opened_before | bit);
+        opened_before & bit == 0
     }
 
     /// The client, with its current address.
     fn client(&self) -> Rc<Client> {
-        let (address, mut client) = (self.quic.remote_address(), self.client.borrow_mut());
+        let address = self.quic.remote_address();
+        let mut client = self.client.borrow_mut();
         if client.address != address {
             *client = Rc::new(client.with_address(address, self.worker.shared.options.trusts(address.ip())));
         }
@@ -130,7 +135,8 @@ pub(crate) async fn serve(
     let timer = worker.timer();
     timer.identify_client(incoming.remote_address().ip(), &address);
     timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
-    // Accepting signs the handshake.
+
+    // Accepting computes the handshake's signature, so it waits for its turn like other handshakes.
     let accepted = worker.turns.handshake(pin!(async { incoming.accept_with(config) })).await;
     let established = match accepted {
         Ok(connecting) => with_timeout(&timer, establish(connecting, &timer))
@@ -139,22 +145,23 @@ pub(crate) async fn serve(
         Err(error) => Err(failure_reason(&error)),
     };
     drop(handshake_permit);
+
     match established {
-        Ok((quic, selection, client_auth)) => {
+        Ok(established) => {
             worker.metrics.tls_handshakes.add(1);
-            run(worker, address, timer, (quic, selection, client_auth)).await;
+            run(worker, address, timer, established).await;
         }
-        Err(reason) => {
-            let _ = reason.inspect(|reason| worker.refuse_connection(address, *reason));
-        }
+        Err(Some(reason)) => worker.refuse_connection(address, reason),
+        Err(None) => {} // the TLS layer has counted the failure
     }
 }
 
+/// Serves an established connection: admits it to its listener, opens the control stream and runs the driver.
 async fn run(
     worker: &Rc<Worker>,
     address: BindAddress,
     timer: Timer,
-    (quic, selection, client_auth): Established,
+    Established { quic, selection, client_auth }: Established,
 ) {
     let policy = match admit(worker, &address, &selection.listener.id).await {
         Ok(policy) => policy,
@@ -163,6 +170,7 @@ async fn run(
             return quic.close(Code::ExcessiveLoad.into(), b"");
         }
     };
+
     worker.count_outcome(OutcomeSource::Connection(address), Reason::Ok);
     let limits = &worker.shared.options.limits;
     // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
@@ -175,6 +183,7 @@ async fn run(
             return quic.close(Code::StreamCreation.into(), b"");
         }
     };
+
     let client = describe_client(worker, &address, &quic, &selection, client_auth.clone());
     let shared = Rc::new(SharedConnectionState {
         worker: Rc::clone(worker),
@@ -192,11 +201,13 @@ async fn run(
         send_window: SendWindow::default(),
         receive_window: ReceiveWindow::new(selection.grows_stream_windows),
         max_section_size: Cell::new(u64::MAX),
-        opened: Cell::new(0),
+        opened_stream_types: Cell::new(0),
     });
+
     let control = Control::new(control, shared.limits());
     let mut driver = Driver::new(Rc::clone(&shared), control, timer);
     drop((selection.tls, selection.config)); // a connection must not keep an old configuration alive
+
     tokio::select! {
         biased; // so that the connection sees a revocation in the same poll
         () = revoked(client_auth.as_deref(), worker, &address) => {}
@@ -207,6 +218,7 @@ async fn run(
     tokio::task::yield_now().await;
 }
 
+/// What requests need to know about the client of a new connection. Also starts the connection's access log.
 fn describe_client(
     worker: &Rc<Worker>,
     address: &BindAddress,
@@ -232,6 +244,7 @@ fn describe_client(
     client
 }
 
+/// Admits a connection to its listener. If the port has left the configuration since the handshake, defaults apply.
 async fn admit(
     worker: &Worker,
     address: &BindAddress,
@@ -242,7 +255,8 @@ async fn admit(
     ConnectionPolicy::admit(worker, &served.clients, served.clients.listener(listener)).await
 }
 
-/// Completes `revoked-client-time` after a new configuration stops accepting the client's certificate (mTLS).
+/// Completes once the limit `revoked-client-time` has passed since a new configuration stopped accepting the client's
+/// certificate (mTLS). Never completes for a client without a certificate.
 async fn revoked(client_auth: Option<&ClientAuth>, worker: &Worker, address: &BindAddress) {
     match client_auth {
         Some(client_auth) => worker.client_revoked(client_auth, address).await,

@@ -30,7 +30,8 @@ impl Control {
         // A GOAWAY must not wait behind responses. This only fails if the client has stopped the stream.
         let _ = stream.set_priority(i32::MAX);
 
-        let (mut out, settings) = (Vec::new(), settings::encode(limits));
+        let settings = settings::encode(limits);
+        let mut out = Vec::new();
         write_varint(&mut out, CONTROL);
         write_header(&mut out, kind::SETTINGS, settings.len());
         out.extend_from_slice(&settings);
@@ -53,8 +54,8 @@ impl Control {
         }
     }
 
-    /// Sends what is buffered. With an empty buffer it only resolves if the client stops the stream, which is an
-    /// error.
+    /// Sends what is buffered. With an empty buffer, it stays pending until the client stops the stream. That is an
+    /// error, because the control stream must stay open.
     pub(super) async fn send(&mut self) -> Result<(), Code> {
         poll_fn(|cx| {
             while !self.out.is_empty() {

@@ -31,8 +31,8 @@ use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::window::UNMEASURED_BYTES;
 
-/// How long an upload may go on after its response. The other versions allow 30 s, but here ending it makes Chromium repeat
-/// the request. Their bounds on its size and its pauses apply.
+/// How long an upload may go on after its response. HTTP/1 and HTTP/2 allow 30 s, but over HTTP/3 ending the upload
+/// makes Chromium repeat the request. The bounds on the upload's size and pauses are the same for all versions.
 const MAX_DISCARD_TIME: Duration = Duration::from_secs(3600);
 
 /// A stream and the state of its exchange.
@@ -62,11 +62,13 @@ pub(super) struct Http3<'s> {
     connection_error: Option<Code>,
     /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
-    /// Set while the request's body may be read. quinn does not say how much of it is unread.
+    /// The request's share of the connection's receive window, while its body may be read. It bounds the unread bytes,
+    /// which quinn does not report.
     window_claim: Option<WindowClaim<'s>>,
     /// The last read of the request body found no more data, or its end.
     is_drained: bool,
-    /// For a request body that is not read, and later for a complete response that has not been acknowledged.
+    /// The overload permit for a request body that is not read, and later for a complete response that has not been
+    /// acknowledged.
     permit: Option<Permit>,
 }
 
@@ -119,7 +121,10 @@ impl<'s> Http3<'s> {
     /// Responds to an invalid request.
     pub(super) fn reject(&mut self, status: u16) {
         match self.push_section(Some(status), &Fields::new()) {
-            Ok(()) => (self.response_started, self.ended) = (true, true),
+            Ok(()) => {
+                self.response_started = true;
+                self.ended = true;
+            }
             Err(_) => self.reset(Code::Internal),
         }
     }
@@ -150,11 +155,14 @@ impl<'s> Http3<'s> {
         self.reset(code);
     }
 
+    /// Stops the request, and resets the response unless it is complete.
     pub(super) fn reset(&mut self, code: Code) {
         self.receiver.stop(code);
         if !self.ended {
             self.writer.reset(code);
-            (self.ended, self.finished, self.was_reset) = (true, true, true);
+            self.ended = true;
+            self.finished = true;
+            self.was_reset = true;
         }
     }
 
@@ -165,13 +173,15 @@ impl<'s> Http3<'s> {
 
     /// Discards the rest of the upload, for up to [`MAX_DISCARD_TIME`].
     ///
-    /// RFC 9114 §4.1 allows stopping the upload at once. But Chromium then loses the response, and after a minute repeats the
-    /// request over HTTP/2.
+    /// RFC 9114 §4.1 allows stopping the upload at once. But Chromium then loses the response, and after a minute
+    /// repeats the request over HTTP/2.
     pub(super) async fn discard_upload(&mut self, timer: &Timer) {
         let worker = &Rc::clone(&self.shared.worker);
         let read = |cx: &mut Context<'_>| {
-            // The response to an invalid request has not been written yet. A client that has stopped it wants no more.
-            if matches!(self.poll_flush(cx), Poll::Ready(Err(_))) || worker.overload.is_short_of_memory() {
+            // Flush, because the response to an invalid request has not been written yet. If that fails, the client has
+            // stopped the response and wants no more. Reading 0 bytes ends the discarding.
+            let is_stopped = matches!(self.poll_flush(cx), Poll::Ready(Err(_)));
+            if is_stopped || worker.overload.is_short_of_memory() {
                 return Poll::Ready(0);
             }
             self.receiver.poll_discard(cx)
@@ -184,8 +194,11 @@ impl<'s> Http3<'s> {
     pub(super) async fn delivered(&mut self) {
         self.receiver.stop(Code::NoError);
         self.window_claim = None;
+
+        // quinn keeps the response until it is acknowledged. A small one needs no permit for that.
         let unacknowledged = self.most_unacknowledged_bytes();
-        if self.hold(if unacknowledged > READ_BUFFER_BYTES { unacknowledged } else { 0 }).is_err() {
+        let held_bytes = if unacknowledged > READ_BUFFER_BYTES { unacknowledged } else { 0 };
+        if self.hold(held_bytes).is_err() {
             self.writer.reset(Code::ExcessiveLoad);
             return;
         }
@@ -197,6 +210,7 @@ impl<'s> Http3<'s> {
         }
     }
 
+    /// Resizes the stream's overload permit to `bytes`. Fails if there is no room for them.
     fn hold(&mut self, bytes: usize) -> Result<(), ProxyError> {
         match &mut self.permit {
             Some(permit) => permit.resize(Amount::memory(bytes)),
@@ -204,7 +218,8 @@ impl<'s> Http3<'s> {
         }
     }
 
-    /// Takes the permit for what the client may have sent ahead. Its window allowed that before the request had a route.
+    /// Resizes the permit to the body bytes that the client may have sent ahead. The stream's window allowed the
+    /// client to send them before the request had a route.
     fn hold_unread_body(&mut self) -> Result<(), ProxyError> {
         self.hold(self.most_unread_bytes())
     }
@@ -227,17 +242,20 @@ impl<'s> Http3<'s> {
         part
     }
 
-    /// This stream's part of what quinn may keep for the connection until the client acknowledges it.
+    /// This stream's share of the bytes that quinn may keep for the connection until the client acknowledges them.
     fn most_unacknowledged_bytes(&self) -> usize {
-        let part = self.shared.send_window.size(&self.shared.worker) / self.shared.streams.get().max(1);
-        part.min(usize::try_from(self.bytes_transferred).unwrap_or(usize::MAX))
+        let open_streams = self.shared.streams.get().max(1);
+        let share = self.shared.send_window.size(&self.shared.worker) / open_streams;
+        share.min(usize::try_from(self.bytes_transferred).unwrap_or(usize::MAX))
     }
 
-    /// A section that exceeds the client's limit is not sent (RFC 9114 §4.2.2).
+    /// Queues a HEADERS frame: a head if there is a `status`, and otherwise trailers. Fails if the section exceeds the
+    /// client's limit (RFC 9114 §4.2.2).
     fn push_section(&mut self, status: Option<u16>, fields: &Fields) -> Result<(), ProxyError> {
         if section::size(status, fields) > self.shared.max_section_size.get() {
             return Err(ProxyError::downstream(Stage::RelayResponse, Reason::AnswerTooLarge));
         }
+
         let section = section::write(status, fields);
         let mut frame = Vec::with_capacity(section.len() + 16);
         write_header(&mut frame, kind::HEADERS, section.len());
@@ -260,6 +278,7 @@ impl<'s> Http3<'s> {
         self.writer.poll_write(cx, self.shared).map_err(|_| client_closed(Stage::RelayResponse))
     }
 
+    /// Passes on a piece of the request body. Fails if the body exceeds its Content-Length.
     fn accept_data(&mut self, data: Bytes, into: &mut Outgoing) -> Result<(), ProxyError> {
         let length = data.len() as u64;
         self.bytes_transferred += length;
@@ -269,6 +288,7 @@ impl<'s> Http3<'s> {
         into.shared_data(data)
     }
 
+    /// Converts an error of the request stream. A protocol violation is also recorded, so that the connection is closed.
     fn failed(&mut self, error: ReceiveError) -> ProxyError {
         match error {
             ReceiveError::Gone => client_closed(Stage::ReceiveBody),
@@ -306,6 +326,7 @@ impl Downstream for Http3<'_> {
                 None => break,
             }
         }
+
         if self.remaining_body.is_some_and(|remaining_body| remaining_body > 0) {
             return Poll::Ready(Err(malformed(Stage::ReceiveBody))); // RFC 9114 §4.1.2
         }
@@ -352,18 +373,23 @@ impl Downstream for Http3<'_> {
     fn send_head(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
         self.shared.resets.borrow_mut().note_response(head.status());
         self.shared.flood.note_response();
-        match (self.connect, body) {
-            (_, Framing::Tunnel) => return self.begin_tunnel(head),
-            // The client would take any 2xx as an established tunnel.
-            (true, _) if (200..300).contains(&head.status()) => {
-                let (stage, reason) = (Stage::ReceiveResponse, Reason::UpstreamProtocol);
-                return Err(ProxyError::upstream(stage, Replay::Never, reason));
-            }
-            _ => {}
+
+        if body == Framing::Tunnel {
+            return self.begin_tunnel(head);
         }
-        let empty = matches!(body, Framing::None | Framing::Length(0));
+        // The client would take any 2xx as an established tunnel.
+        if self.connect && (200..300).contains(&head.status()) {
+            return Err(ProxyError::upstream(
+                Stage::ReceiveResponse,
+                Replay::Never,
+                Reason::UpstreamProtocol,
+            ));
+        }
+
         self.push_section(Some(head.status()), &head.fields)?;
-        (self.response_started, self.ended) = (true, empty || !has_body(self.method, head.status()));
+        let is_empty = matches!(body, Framing::None | Framing::Length(0));
+        self.response_started = true;
+        self.ended = is_empty || !has_body(self.method, head.status());
         Ok(())
     }
 
@@ -382,6 +408,7 @@ impl Downstream for Http3<'_> {
             if self.bytes_transferred > UNMEASURED_BYTES {
                 self.shared.send_window.tune(&self.shared.quic, &self.shared.worker);
             }
+
             let mut header = Vec::with_capacity(8);
             write_header(&mut header, kind::DATA, data.len());
             self.writer.push(header.into());
@@ -394,6 +421,7 @@ impl Downstream for Http3<'_> {
         if self.ended {
             return Ok(());
         }
+
         if let Some(trailers) = trailers.filter(|trailers| !trailers.is_empty()) {
             self.push_section(None, trailers)?;
         }

@@ -4,6 +4,7 @@
 //! a few round trips later, tells it which were accepted. The connection ends when those have finished.
 
 use std::future::poll_fn;
+use std::ops::ControlFlow;
 use std::pin::pin;
 use std::rc::{self, Rc};
 use std::task::Poll;
@@ -45,18 +46,26 @@ pub(super) struct Driver {
     /// The configuration that was last checked. Weak, so that it is not kept alive.
     checked_config: rc::Weak<ConfigSnapshot>,
     phase: Phase,
-    /// It was accepted during a drain and has had no request. A GOAWAY now would only make the client connect again.
+    /// The connection was accepted during a drain and has had no request. A GOAWAY now would only make the client
+    /// connect again.
     awaits_first_request: bool,
     /// The first stream ID that has not been accepted.
     next_stream_id: u64,
-    /// What the timer was set for: the phase, and whether no stream was open.
-    timer_state: Option<(Phase, bool)>,
+    /// What the timer was set for. `None` if it must be set again.
+    timer_state: Option<TimerState>,
     /// A grown send window that was reset, and may still hold unacknowledged data.
     former_window: Option<Box<GrowingWindow>>,
     /// What the connection is closed with once it has drained.
     pub(super) close_code: Code,
 }
 
+/// What decides which timeout runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct TimerState {
+    phase: Phase,
+    /// No request stream is open.
+    is_idle: bool,
+}
 /// What wakes a connection.
 enum Event {
     Opened(SendStream, RecvStream),
@@ -86,8 +95,10 @@ impl Driver {
         }
     }
 
+    /// Accepts streams and applies timeouts, until the connection has ended or has drained.
     pub(super) async fn serve(&mut self) {
         loop {
+            // Registered before the checks, so that a configuration that arrives after them still wakes the loop.
             let shared = Rc::clone(&self.shared);
             let mut refreshed = pin!(shared.worker.refreshed.notified());
             refreshed.as_mut().enable();
@@ -97,6 +108,7 @@ impl Driver {
             self.enforce_limits();
             self.return_window_growth();
             self.set_timer();
+
             let heeds_drain = self.phase == Phase::Open && !self.awaits_first_request;
             let event = tokio::select! {
                 biased;
@@ -110,16 +122,22 @@ impl Driver {
                     streams.map_or(Event::Ended, |(send, receive)| Event::Opened(send, receive))
                 }
             };
+
             match event {
-                Event::Opened(send, receive) => self.start(send, receive),
+                Event::Opened(send, receive) => self.start_stream(send, receive),
                 Event::OpenedUnidirectional(stream) => {
                     tokio::task::spawn_local(unidirectional::receive(Rc::clone(&shared), stream));
                 }
-                Event::Timeout if self.expired() => return,
-                Event::Timeout | Event::Recheck => {}
+                Event::Timeout => {
+                    if self.on_timeout().is_break() {
+                        return;
+                    }
+                }
+                Event::Recheck => {}
                 Event::ReceiveError(code) => return shared.fail(code),
                 Event::Ended => return,
             }
+
             if self.phase == Phase::Closing && self.shared.streams.get() == 0 && self.control.is_sent() {
                 return;
             }
@@ -134,14 +152,17 @@ impl Driver {
         if heeds_drain || client.borrow().is_revoked() || policy.must_drain() {
             return true;
         }
-        let (config, client) = (worker.config(), client.borrow());
+
+        // The TLS settings are compared only once for each configuration.
+        let config = worker.config();
         if std::ptr::eq(Rc::as_ptr(&config), self.checked_config.as_ptr()) {
             return false;
         }
         self.checked_config = Rc::downgrade(&config);
-        let Some((served, listener)) = config.port(address).zip(client.tls_listener.as_ref()) else {
-            return true;
-        };
+
+        let client = client.borrow();
+        let Some(served) = config.port(address) else { return true };
+        let Some(listener) = &client.tls_listener else { return true };
         let host_settings = served.tls.host_settings(&listener.id, client.server_name.as_deref());
         !served.tls.is_unchanged(listener) || host_settings != self.shared.host_settings
     }
@@ -158,11 +179,11 @@ impl Driver {
         self.control.goaway(self.next_stream_id);
     }
 
-    /// After too many resets no further request is accepted. The open ones finish.
+    /// Stops accepting requests once the client has reset too many. The open ones finish.
     fn enforce_limits(&mut self) {
         let SharedConnectionState { resets, quic, worker, .. } = &*self.shared;
-        if self.close_code == Code::NoError && resets.borrow().is_exceeded() && quic.close_reason().is_none()
-        {
+        let is_limit_enforced = self.close_code != Code::NoError;
+        if !is_limit_enforced && resets.borrow().is_exceeded() && quic.close_reason().is_none() {
             worker.report_limit(ClosingLimit::H3Resets, quic.remote_address());
             self.close_code = Code::ExcessiveLoad;
             self.close();
@@ -175,6 +196,7 @@ impl Driver {
         if self.control.is_sent() {
             self.former_window = None;
         }
+
         let SharedConnectionState { streams, send_window, quic, worker, .. } = &*self.shared;
         if streams.get() == 0
             && let Some(window) = send_window.reset(quic, worker)
@@ -184,49 +206,60 @@ impl Driver {
         }
     }
 
-    fn start(&mut self, mut send: SendStream, mut receive: RecvStream) {
+    /// Starts the task of a request stream, or rejects the stream if it follows the final GOAWAY.
+    fn start_stream(&mut self, mut send: SendStream, mut receive: RecvStream) {
         if self.phase == Phase::Closing {
-            // This only fails if the client has reset the stream, which has the same effect.
-            let _ = (receive.stop(Code::RequestRejected.into()), send.reset(Code::RequestRejected.into()));
+            // These only fail if the client has reset the stream, which has the same effect.
+            let _ = receive.stop(Code::RequestRejected.into());
+            let _ = send.reset(Code::RequestRejected.into());
             if !self.shared.flood.count() {
                 self.shared.fail(Code::ExcessiveLoad);
             }
             return;
         }
-        self.next_stream_id = u64::from(send.id()).saturating_add(4); // RFC 9000 §2.1: client-initiated bidirectional IDs are 4 apart
+
+        // Client-initiated bidirectional stream IDs are 4 apart (RFC 9000 §2.1).
+        self.next_stream_id = u64::from(send.id()).saturating_add(4);
         self.awaits_first_request = false;
         self.shared.policy.count_request();
         stream::start(&self.shared, send, receive);
     }
 
+    /// Sets the timer for the connection's state, unless it already runs for that state.
     fn set_timer(&mut self) {
-        let idle = self.shared.streams.get() == 0;
-        if self.timer_state.replace((self.phase, idle)) == Some((self.phase, idle)) {
+        let is_idle = self.shared.streams.get() == 0;
+        let state = Some(TimerState { phase: self.phase, is_idle });
+        if self.timer_state == state {
             return;
         }
+        self.timer_state = state;
+
         let limits = self.shared.limits();
         let timeout = match self.phase {
-            Phase::Open if idle && self.shared.receive_window.is_extended() => {
+            // An extended receive window holds a reservation, so the shorter of the two idle timeouts applies.
+            Phase::Open if is_idle && self.shared.receive_window.is_extended() => {
                 let timeouts = [limits.idle_timeout, limits.window_idle_timeout];
                 timeouts.into_iter().filter(|timeout| !timeout.is_zero()).min().unwrap_or_default()
             }
-            Phase::Open if idle => limits.idle_timeout,
+            Phase::Open if is_idle => limits.idle_timeout,
             Phase::Open => limits.h3_ping,
             Phase::Draining => (self.shared.quic.rtt() * GOAWAY_ROUND_TRIPS).max(MIN_GOAWAY_DELAY),
-            Phase::Closing if idle => limits.drain_idle_timeout,
+            Phase::Closing if is_idle => limits.drain_idle_timeout,
             Phase::Closing => limits.h3_ping,
         };
-        // Never cleared: draining wakes connections through the timer wheel.
+
+        // The timer is never cleared, because a drain wakes connections through the timer wheel.
         let timeout = if timeout.is_zero() { NO_TIMEOUT } else { timeout };
-        if idle && self.phase == Phase::Open {
+        if is_idle && self.phase == Phase::Open {
             self.timer.set_for_client(ClientWait::NextRequest, timeout);
         } else {
             self.timer.set(timeout);
         }
     }
 
-    /// Handles an expired timer. True if the connection ends.
-    fn expired(&mut self) -> bool {
+    /// Handles an expired timer: advances the shutdown, or pings a client that has open requests. Breaks if the
+    /// connection ends.
+    fn on_timeout(&mut self) -> ControlFlow<()> {
         match self.phase {
             Phase::Draining => self.close(),
             Phase::Open | Phase::Closing if self.shared.streams.get() > 0 => {
@@ -234,9 +267,9 @@ impl Driver {
                 self.timer_state = None;
             }
             Phase::Open => self.start_draining(),
-            Phase::Closing => return true,
+            Phase::Closing => return ControlFlow::Break(()),
         }
-        false
+        ControlFlow::Continue(())
     }
 }
 

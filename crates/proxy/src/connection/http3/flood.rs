@@ -5,17 +5,19 @@ use std::time::Instant;
 
 use portcullis_http2::FloodCounter;
 
-/// The frames that each response makes free. Browsers send a PRIORITY_UPDATE or a reserved frame with a request.
+/// How many frames are exempt from the limit for each response. Browsers send a PRIORITY_UPDATE or a reserved frame
+/// with a request.
 const FREE_PER_RESPONSE: u64 = 2;
 
 /// Counts a connection's frames and streams that carry no request.
 pub(super) struct FloodLimit {
     counted: RefCell<FloodCounter>,
+    /// How many of the next frames are exempt from the limit.
     free: Cell<u64>,
 }
 
 impl FloodLimit {
-    /// `limit` is the number allowed in ten seconds.
+    /// Allows `limit` such frames and streams in ten seconds.
     pub(super) fn new(limit: usize) -> FloodLimit {
         FloodLimit { counted: RefCell::new(FloodCounter::new(limit)), free: Cell::new(0) }
     }

@@ -51,26 +51,31 @@ impl From<Code> for VarInt {
 
 /// The variable-length integer at the start of `bytes`, and its length. `None` if it is incomplete.
 pub(super) fn varint(bytes: &[u8]) -> Option<(u64, usize)> {
+    // The two high bits of the first byte give the length: 1, 2, 4 or 8 bytes.
     let first = *bytes.first()?;
     let length = 1 << (first >> 6);
-    let rest = bytes.get(1..length)?;
-    let value = rest.iter().fold(u64::from(first & 0x3f), |value, byte| value << 8 | u64::from(*byte));
+
+    let mut value = u64::from(first & 0x3f);
+    for byte in bytes.get(1..length)? {
+        value = value << 8 | u64::from(*byte);
+    }
     Some((value, length))
 }
 
 /// Writes a variable-length integer in its shortest form. It must be below 2⁶².
 pub(super) fn write_varint(into: &mut Vec<u8>, varint: u64) {
     let bytes = varint.to_be_bytes();
-    let (form, length) = match varint {
+    let (length_bits, length) = match varint {
         0..=0x3f => (0, 1),
         0x40..=0x3fff => (1, 2),
         0x4000..=0x3fff_ffff => (2, 4),
         _ => (3, 8),
     };
-    let at = into.len();
+
+    let start = into.len();
     into.extend(bytes.iter().skip(8 - length));
-    if let Some(first) = into.get_mut(at) {
-        *first = *first & 0x3f | form << 6;
+    if let Some(first) = into.get_mut(start) {
+        *first = *first & 0x3f | length_bits << 6;
     }
 }
 
@@ -91,10 +96,11 @@ impl Header {
     /// Consumes the header's bytes. Returns type and length once they are complete.
     pub(super) fn feed(&mut self, bytes: &mut Bytes) -> Option<(u64, u64)> {
         loop {
-            if let Some(found) = self.read() {
+            if let Some(header) = self.read() {
                 self.len = 0;
-                return Some(found);
+                return Some(header);
             }
+
             let next = *bytes.first()?;
             *self.bytes.get_mut(self.len)? = next;
             self.len += 1;
@@ -102,11 +108,12 @@ impl Header {
         }
     }
 
+    /// The frame's type and payload length, if the buffered bytes hold both.
     fn read(&self) -> Option<(u64, u64)> {
         let bytes = self.bytes.get(..self.len)?;
-        let (kind, length) = varint(bytes)?;
-        let (size, _) = varint(bytes.get(length..)?)?;
-        Some((kind, size))
+        let (kind, kind_len) = varint(bytes)?;
+        let (payload_len, _) = varint(bytes.get(kind_len..)?)?;
+        Some((kind, payload_len))
     }
 
     /// Whether part of a header has arrived.

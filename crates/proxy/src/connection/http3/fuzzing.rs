@@ -45,7 +45,8 @@ pub fn http3_parts(stream: &[u8], piece: usize) -> Vec<Http3Part> {
 /// Decodes a field section as a request head. `None` if it is invalid. `ended` says that no body follows.
 #[must_use]
 pub fn http3_head(section: &[u8], ended: bool) -> Option<RequestHead> {
-    let (mut head, limits) = (RequestHead::new(), Limits::default());
+    let limits = Limits::default();
+    let mut head = RequestHead::new();
     section::read(&mut head, section, &limits).ok()?;
     section::finish(&mut head, ended, &limits, || [0; 16]).ok()?;
     Some(head)

@@ -15,8 +15,14 @@ use crate::tls::{ClientAuth, Selection};
 /// `certificate_required`.
 const CERTIFICATE_ALERTS: [u8; 9] = [42, 43, 44, 45, 46, 48, 49, 51, 116];
 
-/// A connection, its listener, and the client's admission if the listener validates certificates.
-pub(super) type Established = (Connection, Selection, Option<Rc<ClientAuth>>);
+/// A connection whose handshake has succeeded.
+pub(super) struct Established {
+    pub(super) quic: Connection,
+    /// The listener and TLS settings that the client's server name has selected.
+    pub(super) selection: Selection,
+    /// The client's admission, if the listener validates client certificates.
+    pub(super) client_auth: Option<Rc<ClientAuth>>,
+}
 
 /// Completes the handshake, and moves `timer` to the listener's handshake timeout once the listener is known. The error
 /// is `None` if its reason has already been counted.
@@ -29,13 +35,23 @@ pub(super) async fn establish(
     if let Some(timeout) = selection.listener.client.timeouts.tls_handshake {
         timer.set(timeout);
     }
+
     let quic = connecting.await.map_err(|error| failure_reason(&error))?;
-    let identity =
-        quic.peer_identity().and_then(|chain| chain.downcast::<Vec<CertificateDer<'static>>>().ok());
-    let chain = identity.map(|chain| *chain).unwrap_or_default();
-    let client_auth = selection.tls.admit(&selection.listener.id, &chain).transpose();
-    let client_auth = client_auth.inspect_err(|_| quic.close(Code::Internal.into(), b""))?;
-    Ok((quic, selection, client_auth.map(Rc::new)))
+
+    let chain = client_certificates(&quic);
+    match selection.tls.admit(&selection.listener.id, &chain).transpose() {
+        Ok(client_auth) => Ok(Established { quic, selection, client_auth: client_auth.map(Rc::new) }),
+        Err(reason) => {
+            quic.close(Code::Internal.into(), b"");
+            Err(Some(reason))
+        }
+    }
+}
+
+/// The certificate chain that the client has presented. Empty if it has presented none.
+fn client_certificates(quic: &Connection) -> Vec<CertificateDer<'static>> {
+    let Some(identity) = quic.peer_identity() else { return Vec::new() };
+    identity.downcast::<Vec<CertificateDer<'static>>>().map(|chain| *chain).unwrap_or_default()
 }
 
 /// Why a handshake failed. `None` if the TLS layer has already counted it.

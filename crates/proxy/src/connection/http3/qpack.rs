@@ -1,7 +1,7 @@
 //! QPACK without a dynamic table (RFC 9204), in both directions.
 //!
-//! The existing crates only expose a processed result, in which repeated pseudo-headers are merged and can no
-//! longer be rejected.
+//! The existing QPACK crates are not used, because they only expose a processed result, in which repeated
+//! pseudo-headers are merged and can no longer be rejected.
 
 pub(super) mod instructions;
 mod table;
@@ -14,9 +14,9 @@ use portcullis_http2::hpack::{DecodingError, Reader};
 /// Why a section cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Error {
-    /// It is malformed, or refers to a dynamic table.
+    /// The section is malformed, or refers to a dynamic table.
     Malformed,
-    /// Its fields exceed the limit, counted as in RFC 9114 §4.2.2.
+    /// The section's fields exceed the limit, counted as in RFC 9114 §4.2.2.
     TooLarge,
 }
 
@@ -32,23 +32,26 @@ pub(super) const OVERHEAD: usize = 32;
 /// A section that was decoded: its fields, in order.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Section {
+    /// All names and values, one after another.
     text: Vec<u8>,
     /// Where each field's name and value end.
     ends: Vec<(usize, usize)>,
 }
 
 impl Section {
-    /// Decodes a section whose fields may have this many bytes in all.
+    /// Decodes a section whose fields may have `limit` bytes in all.
     pub(super) fn decode(section: &[u8], limit: usize) -> Result<Section, Error> {
+        // The prefix must not require any entries of a dynamic table (RFC 9204 §4.5.1).
         let mut reader = Reader::new(section);
         let (_, required_inserts) = reader.integer(8)?;
         let (_, _base) = reader.integer(7)?;
         if required_inserts != 0 {
             return Err(Error::Malformed);
         }
+
         let mut decoded = Section::default();
         while !reader.is_empty() {
-            decoded.field(&mut reader)?;
+            decoded.read_field(&mut reader)?;
             if decoded.text.len() + decoded.ends.len() * OVERHEAD > limit {
                 return Err(Error::TooLarge);
             }
@@ -57,11 +60,12 @@ impl Section {
     }
 
     /// Reads one field line (RFC 9204 §4.5).
-    fn field(&mut self, reader: &mut Reader<'_>) -> Result<(), Error> {
+    fn read_field(&mut self, reader: &mut Reader<'_>) -> Result<(), Error> {
         match reader.first() {
             // Indexed field line, in the static table.
             first if first & 0b1100_0000 == 0b1100_0000 => {
-                let (name, value) = table::field(reader.integer(6)?.1).ok_or(Error::Malformed)?;
+                let (_, index) = reader.integer(6)?;
+                let (name, value) = table::field(index).ok_or(Error::Malformed)?;
                 self.text.extend_from_slice(name);
                 let name_end = self.text.len();
                 self.text.extend_from_slice(value);
@@ -70,13 +74,15 @@ impl Section {
             }
             // Literal value with a name from the static table.
             first if first & 0b1101_0000 == 0b0101_0000 => {
-                let (name, _) = table::field(reader.integer(4)?.1).ok_or(Error::Malformed)?;
+                let (_, index) = reader.integer(4)?;
+                let (name, _) = table::field(index).ok_or(Error::Malformed)?;
                 self.text.extend_from_slice(name);
             }
             // Literal name and value.
             first if first & 0b1110_0000 == 0b0010_0000 => reader.string(3, &mut self.text)?,
             _ => return Err(Error::Malformed),
         }
+
         let name_end = self.text.len();
         reader.string(7, &mut self.text)?;
         self.ends.push((name_end, self.text.len()));
@@ -90,10 +96,13 @@ impl Section {
 
     /// Names and values.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let starts = std::iter::once(0).chain(self.ends.iter().map(|(_, end)| *end));
-        starts.zip(&self.ends).map(|(start, (name_end, end))| {
-            let part = |from, to| self.text.get(from..to).unwrap_or_default();
-            (part(start, *name_end), part(*name_end, *end))
+        // Each field starts where the previous one ends.
+        let mut next_start = 0;
+        self.ends.iter().map(move |&(name_end, value_end)| {
+            let start = std::mem::replace(&mut next_start, value_end);
+            let name = self.text.get(start..name_end).unwrap_or_default();
+            let value = self.text.get(name_end..value_end).unwrap_or_default();
+            (name, value)
         })
     }
 }

@@ -20,12 +20,12 @@ pub(in super::super) struct Tunnel<'h, 's> {
     buffered: Bytes,
 }
 
-fn broken() -> io::Error {
+fn connection_reset() -> io::Error {
     io::ErrorKind::ConnectionReset.into()
 }
 
 impl<'h, 's> Tunnel<'h, 's> {
-    /// `None` if the client has already sent frames that a tunnel does not allow.
+    /// Turns the stream into a tunnel. `None` if the client has already sent frames that a tunnel does not allow.
     pub(in super::super) fn new(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
         match http3.receiver.become_tunnel() {
             Ok(()) => {
@@ -64,8 +64,9 @@ impl AsyncRead for Tunnel<'_, '_> {
                 Err(error) => error,
             };
             this.http3.failed(error);
-            return Poll::Ready(Err(broken()));
+            return Poll::Ready(Err(connection_reset()));
         }
+
         let len = this.buffered.len().min(buf.remaining());
         buf.put_slice(this.buffered.get(..len).unwrap_or_default());
         this.buffered.advance(len);
@@ -76,28 +77,30 @@ impl AsyncRead for Tunnel<'_, '_> {
 impl AsyncWrite for Tunnel<'_, '_> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let http3 = &mut self.get_mut().http3;
-        ready!(http3.poll_out(cx)).map_err(|_| broken())?;
+        ready!(http3.poll_out(cx)).map_err(|_| connection_reset())?;
+
+        // One chunk is queued at a time, and only after the previous one was written, which gives backpressure.
         let chunk = buf.get(..buf.len().min(READ_BUFFER_BYTES)).unwrap_or_default();
-        http3.data(chunk).map_err(|_| broken())?;
+        http3.data(chunk).map_err(|_| connection_reset())?;
         match http3.poll_out(cx) {
-            Poll::Ready(Err(_)) => Poll::Ready(Err(broken())),
+            Poll::Ready(Err(_)) => Poll::Ready(Err(connection_reset())),
             _ => Poll::Ready(Ok(chunk.len())),
         }
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let http3 = &mut self.get_mut().http3;
-        ready!(http3.poll_out(cx)).map_err(|_| broken())?;
+        ready!(http3.poll_out(cx)).map_err(|_| connection_reset())?;
         // Nothing else would report that the client has stopped reading.
         match http3.poll_disconnected(cx) {
-            Poll::Ready(_) => Poll::Ready(Err(broken())),
+            Poll::Ready(_) => Poll::Ready(Err(connection_reset())),
             Poll::Pending => Poll::Ready(Ok(())),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let http3 = &mut self.get_mut().http3;
-        http3.end(None).map_err(|_| broken())?;
-        http3.poll_flush(cx).map_err(|_| broken())
+        http3.end(None).map_err(|_| connection_reset())?;
+        http3.poll_flush(cx).map_err(|_| connection_reset())
     }
 }

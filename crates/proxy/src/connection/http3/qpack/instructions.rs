@@ -22,13 +22,24 @@ pub(in super::super) struct DecoderStream {
 }
 
 impl DecoderStream {
+    /// Validates the next bytes of the stream. An instruction may continue in the next call.
     pub(in super::super) fn read(&mut self, bytes: &[u8]) -> Result<(), Error> {
         for byte in bytes {
             self.continuation_bytes_left = match self.continuation_bytes_left {
-                None if byte & 0b1100_0000 != 0b0100_0000 => return Err(Error::Malformed),
-                None => (byte & 0b0011_1111 == 0b0011_1111).then_some(MAX_CONTINUATION_BYTES),
+                // An instruction starts. Stream Cancellation is `01`, and a stream ID with a 6-bit prefix.
+                None => {
+                    let is_cancellation = byte & 0b1100_0000 == 0b0100_0000;
+                    if !is_cancellation {
+                        return Err(Error::Malformed);
+                    }
+                    let id_continues = byte & 0b0011_1111 == 0b0011_1111;
+                    id_continues.then_some(MAX_CONTINUATION_BYTES)
+                }
                 Some(0) => return Err(Error::Malformed),
-                Some(left) => (byte & 0x80 != 0).then_some(left - 1),
+                Some(left) => {
+                    let id_continues = byte & 0x80 != 0;
+                    id_continues.then_some(left - 1)
+                }
             };
         }
         Ok(())

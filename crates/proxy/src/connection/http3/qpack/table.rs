@@ -109,7 +109,7 @@ const TABLE: [(&str, &str); 99] = [
     ("x-frame-options", "sameorigin"),
 ];
 
-/// The field of an index.
+/// The name and value at an index of the static table.
 pub(super) fn field(index: u64) -> Option<(&'static [u8], &'static [u8])> {
     let (name, value) = TABLE.get(usize::try_from(index).ok()?)?;
     Some((name.as_bytes(), value.as_bytes()))
@@ -129,14 +129,19 @@ static NAMES: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
 /// Writes a field line (RFC 9204 §4.5.2, §4.5.4, §4.5.6), in its shortest form without Huffman coding. Names are lower case.
 pub(in super::super) fn write_field(into: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     let indexes = NAMES.get(name).map(Vec::as_slice).unwrap_or_default();
-    let is_whole = |index: &&usize| TABLE.get(**index).is_some_and(|(_, known)| known.as_bytes() == value);
-    match (indexes.iter().find(is_whole), indexes.first()) {
-        (Some(index), _) => return hpack::write_integer(into, 0b1100_0000, 6, *index),
-        (None, Some(index)) => hpack::write_integer(into, 0b0101_0000, 4, *index),
-        (None, None) => {
-            hpack::write_integer(into, 0b0010_0000, 3, name.len());
-            into.extend_from_slice(name);
-        }
+    let has_value = |index: usize| TABLE.get(index).is_some_and(|(_, listed)| listed.as_bytes() == value);
+    if let Some(index) = indexes.iter().copied().find(|index| has_value(*index)) {
+        // Indexed field line: the table has both the name and the value.
+        return hpack::write_integer(into, 0b1100_0000, 6, index);
+    }
+
+    if let Some(index) = indexes.first() {
+        // The name is from the table.
+        hpack::write_integer(into, 0b0101_0000, 4, *index);
+    } else {
+        // The name is a literal.
+        hpack::write_integer(into, 0b0010_0000, 3, name.len());
+        into.extend_from_slice(name);
     }
     hpack::write_integer(into, 0, 7, value.len());
     into.extend_from_slice(value);
