@@ -289,7 +289,7 @@ impl<'s> Http3<'s> {
     }
 
     /// Converts an error of the request stream. A protocol violation is also recorded, so that the connection is closed.
-    fn failed(&mut self, error: ReceiveError) -> ProxyError {
+    fn on_receive_error(&mut self, error: ReceiveError) -> ProxyError {
         match error {
             ReceiveError::Gone => client_closed(Stage::ReceiveBody),
             ReceiveError::TooLarge => ProxyError::downstream(Stage::ReceiveBody, Reason::HeadTooLarge),
@@ -304,7 +304,7 @@ impl<'s> Http3<'s> {
         let limits = self.shared.limits();
         section::read_trailers(section, limits).map_err(|error| match error {
             SectionError::Rejected(rejection) => ProxyError::downstream(Stage::ReceiveBody, rejection.reason),
-            SectionError::Connection(code) => self.failed(ReceiveError::Protocol(code)),
+            SectionError::Connection(code) => self.on_receive_error(ReceiveError::Protocol(code)),
         })
     }
 }
@@ -316,9 +316,9 @@ impl Downstream for Http3<'_> {
             if self.is_drained {
                 self.hold_unread_body()?;
             }
-            match ready!(part).map_err(|error| self.failed(error))? {
+            match ready!(part).map_err(|error| self.on_receive_error(error))? {
                 Some(Part::Data(data)) => {
-                    let data = self.receiver.gather(data).map_err(|error| self.failed(error))?;
+                    let data = self.receiver.gather(data).map_err(|error| self.on_receive_error(error))?;
                     return Poll::Ready(self.accept_data(data, into));
                 }
                 // The request only ends with its stream, because invalid frames may follow the trailers.

@@ -12,7 +12,7 @@ use super::flood::FloodLimit;
 use super::frame::{Code, Header, kind};
 use crate::buffers::READ_BUFFER_BYTES;
 
-/// A piece of data below this many bytes is copied.
+/// A piece of data below this many bytes is copied instead of shared: see `RequestReceiver::gather`.
 const SMALL_DATA_BYTES: usize = 1024;
 
 /// A part of a request.
@@ -35,11 +35,15 @@ pub(super) enum ReceiveError {
     Protocol(Code),
 }
 
-/// Where within a frame the stream is.
+/// Where within a frame the stream is. `left` counts the payload bytes that have not arrived.
 enum State {
+    /// Between two frames, or inside a frame's header.
     Between,
+    /// Inside a HEADERS frame, whose payload is collected.
     Fields { left: usize, section: Vec<u8> },
+    /// Inside a DATA frame.
     Data { left: u64 },
+    /// Inside a frame of an unknown type, which is skipped.
     Unknown { left: u64 },
 }
 
@@ -49,7 +53,7 @@ enum Position {
     BeforeHead,
     Body,
     AfterTrailers,
-    /// RFC 9114 §4.4: DATA, and no trailers.
+    /// The stream has become a tunnel, which allows DATA frames and no trailers (RFC 9114 §4.4).
     Tunnel,
 }
 
@@ -108,6 +112,7 @@ impl Frames {
         }
     }
 
+    /// Checks that a frame of this type may come at this position of the request, and prepares to read its payload.
     fn start_frame(&mut self, kind: u64, length: u64) -> Result<(), ReceiveError> {
         self.state = match (kind, self.position) {
             (kind::HEADERS, Position::BeforeHead | Position::Body) => {
@@ -116,25 +121,28 @@ impl Frames {
                 } else {
                     Position::AfterTrailers
                 };
-                let left = usize::try_from(length).ok().filter(|length| *length <= self.limit);
-                State::Fields { left: left.ok_or(ReceiveError::TooLarge)?, section: Vec::new() }
+                match usize::try_from(length) {
+                    Ok(left) if left <= self.limit => State::Fields { left, section: Vec::new() },
+                    _ => return Err(ReceiveError::TooLarge),
+                }
             }
             (kind::DATA, Position::Body | Position::Tunnel) => {
                 if length == 0 {
-                    self.count()?;
+                    self.count_useless_frame()?;
                 }
                 State::Data { left: length }
             }
             (kind, _) if is_known(kind) => return Err(ReceiveError::Protocol(Code::FrameUnexpected)),
             _ => {
-                self.count()?;
+                self.count_useless_frame()?;
                 State::Unknown { left: length }
             }
         };
         Ok(())
     }
 
-    fn count(&self) -> Result<(), ReceiveError> {
+    /// Counts an empty or unknown frame towards the connection's flood limit.
+    fn count_useless_frame(&self) -> Result<(), ReceiveError> {
         if self.flood.count() { Ok(()) } else { Err(ReceiveError::Protocol(Code::ExcessiveLoad)) }
     }
 
@@ -148,6 +156,7 @@ impl Frames {
     }
 }
 
+/// How many of `bytes` belong to a payload of which `left` bytes are still to come.
 fn available_len(bytes: &Bytes, left: u64) -> usize {
     bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX))
 }
@@ -171,6 +180,7 @@ fn is_known(kind: u64) -> bool {
 pub(super) struct RequestReceiver {
     stream: RecvStream,
     frames: Frames,
+    /// Bytes that were read from the stream and not parsed yet.
     bytes: Bytes,
     /// A part that was peeked at.
     peeked: Option<Part>,
@@ -191,7 +201,7 @@ impl RequestReceiver {
         }
     }
 
-    /// The request's next part; none at its end.
+    /// The request's next part, or `None` at its end.
     pub(super) fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, ReceiveError>> {
         if let Some(part) = self.peeked.take() {
             return Poll::Ready(Ok(Some(part)));
@@ -200,9 +210,13 @@ impl RequestReceiver {
             if let Some(part) = self.frames.next(&mut self.bytes)? {
                 return Poll::Ready(Ok(Some(part)));
             }
-            if !ready!(self.poll_bytes(cx))? {
-                let complete = self.frames.may_end();
-                return Poll::Ready(complete.then_some(None).ok_or(ReceiveError::Protocol(Code::Frame)));
+
+            let has_bytes = ready!(self.poll_bytes(cx))?;
+            if !has_bytes {
+                if !self.frames.may_end() {
+                    return Poll::Ready(Err(ReceiveError::Protocol(Code::Frame))); // a truncated frame
+                }
+                return Poll::Ready(Ok(None));
             }
         }
     }
@@ -213,6 +227,7 @@ impl RequestReceiver {
         if data.len() >= SMALL_DATA_BYTES {
             return Ok(data);
         }
+
         let mut gathered = Vec::from(data);
         while gathered.len() < SMALL_DATA_BYTES {
             match self.frames.next(&mut self.bytes)? {
@@ -232,7 +247,7 @@ impl RequestReceiver {
         Poll::Ready(Ok(self.peeked.is_some()))
     }
 
-    /// From now on, only DATA frames are allowed.
+    /// Allows only DATA frames from now on. Fails if the client has already sent trailers.
     pub(super) fn become_tunnel(&mut self) -> Result<(), ReceiveError> {
         let unexpected = self.frames.position != Position::Body;
         self.frames.position = Position::Tunnel;

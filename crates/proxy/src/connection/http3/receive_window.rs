@@ -22,11 +22,12 @@ pub(super) struct ReceiveWindow {
     extension: RefCell<Option<Box<WindowExtension>>>,
 }
 
-/// One request's part of the window, until it is dropped.
+/// One request's share of the connection's window, until it is dropped.
 pub(super) struct WindowClaim<'w> {
     shared: &'w SharedConnectionState,
     /// The length of the request's body, or `usize::MAX` if that is unknown.
     body_bytes: usize,
+    /// The bytes that are claimed.
     bytes: usize,
 }
 
@@ -39,14 +40,17 @@ impl ReceiveWindow {
         self.extension.borrow().as_ref().is_some_and(|extension| extension.size() > 0)
     }
 
-    /// Extends the window to what is claimed and a quarter of its initial size, as far as the budget allows.
+    /// Extends the window to what is claimed plus a quarter of its initial size, as far as the budget allows. A window
+    /// whose size the user has changed is not extended.
     fn cover_claims(&self, shared: &SharedConnectionState) {
         let initial = shared.limits().h3_connection_window_bytes;
-        // quinn holds back credit until it is an eighth of the window.
-        let wanted = (self.claimed.get().saturating_add(initial.0 / 4) / 7).saturating_mul(8);
+        let needed = self.claimed.get().saturating_add(initial.0 / 4);
+        // quinn holds back credit until it is an eighth of the window, so only seven eighths can be relied on.
+        let wanted = (needed / 7).saturating_mul(8);
         if wanted <= initial.0 || initial != H3_CONNECTION_WINDOW {
             return;
         }
+
         let mut extension = self.extension.borrow_mut();
         let extension =
             extension.get_or_insert_with(|| Box::new(WindowExtension::new(&shared.worker.window_budget)));
@@ -59,13 +63,14 @@ impl ReceiveWindow {
 }
 
 impl WindowClaim<'_> {
-    /// Makes room for the body of a request, if it has one.
+    /// Makes room for the body of a request. `None` if it has no body and is not a tunnel.
     pub(super) fn new<'w>(shared: &'w SharedConnectionState, head: &RequestHead) -> Option<WindowClaim<'w>> {
         let body_bytes = match head.framing() {
             Framing::None if head.upgrade().is_none() => return None,
             Framing::Length(length) => usize::try_from(length).unwrap_or(usize::MAX),
             _ => usize::MAX,
         };
+
         let mut claim = WindowClaim { shared, body_bytes, bytes: 0 };
         claim.grow_to(shared.limits().h3_window_bytes.0);
         Some(claim)
@@ -76,18 +81,20 @@ impl WindowClaim<'_> {
         self.bytes
     }
 
-    /// Follows the growth of the stream's window, once this many bytes of the stream have been read.
+    /// Follows the growth of the stream's window, given that `read_bytes` of the stream have been read.
     pub(super) fn note_read(&mut self, read_bytes: usize) {
         if self.shared.receive_window.grows_stream_windows && read_bytes >= H3_STREAM_GROWTH_THRESHOLD {
             self.grow_to(H3_GROWN_STREAM_WINDOW);
         }
     }
 
+    /// Raises the claim to what a stream with this window can hold of the body.
     fn grow_to(&mut self, stream_window: usize) {
         let bytes = stream_window.min(self.body_bytes);
         if bytes <= self.bytes {
             return;
         }
+
         let window = &self.shared.receive_window;
         window.claimed.set(window.claimed.get().saturating_add(bytes - self.bytes));
         self.bytes = bytes;

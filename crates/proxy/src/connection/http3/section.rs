@@ -50,6 +50,7 @@ pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> R
         }
         (_, Some(_)) => return Err(SectionError::Rejected(Rejection::UNKNOWN_PROTOCOL)),
     }
+
     for (name, value) in fields.iter().skip_while(|(name, _)| is_pseudo(name)) {
         head.fields.push(name, value);
     }
@@ -75,8 +76,9 @@ fn is_pseudo(name: &[u8]) -> bool {
     name.first() == Some(&b':')
 }
 
-/// RFC 9114 §4.3: pseudo-headers come first, appear once, are defined for requests and are not empty. Also returns
-/// the `:protocol` of an extended CONNECT (RFC 9220 §3).
+/// Reads the pseudo-headers, and separately the `:protocol` of an extended CONNECT (RFC 9220 §3).
+///
+/// They must come first, appear once, be defined for requests and not be empty (RFC 9114 §4.3).
 fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), HeadError> {
     let (mut method, mut scheme, mut authority, mut path, mut protocol) = (None, None, None, None, None);
     for (name, value) in fields.iter().take_while(|(name, _)| is_pseudo(name)) {
@@ -92,6 +94,7 @@ fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), 
             return Err(HeadError::PseudoField);
         }
     }
+
     let method = method.ok_or(HeadError::PseudoField)?;
     if protocol.is_some() && method != b"CONNECT" {
         return Err(HeadError::PseudoField);
@@ -105,6 +108,7 @@ pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, S
     if decoded.len() > limits.head_fields {
         return Err(HeadError::TooManyFields.into());
     }
+
     let mut trailers = Fields::new();
     for (name, value) in decoded.iter() {
         check_multiplexed_field(name, value)?;
@@ -116,9 +120,10 @@ pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, S
 
 /// The size of a section as clients count it, with 32 extra bytes per field (RFC 9114 §4.2.2).
 pub(super) fn size(status: Option<u16>, fields: &Fields) -> u64 {
-    let one = |name: usize, value: usize| (name + value + qpack::OVERHEAD) as u64;
-    let status = status.map_or(0, |_| one(":status".len(), 3));
-    status + fields.iter().map(|(name, value, _)| one(name.len(), value.len())).sum::<u64>()
+    let field_size = |name_len: usize, value_len: usize| (name_len + value_len + qpack::OVERHEAD) as u64;
+    let status_size = if status.is_some() { field_size(":status".len(), "200".len()) } else { 0 };
+    let fields_size: u64 = fields.iter().map(|(name, value, _)| field_size(name.len(), value.len())).sum();
+    status_size + fields_size
 }
 
 /// Encodes a status and fields, without the connection-specific ones that HTTP/3 forbids (RFC 9114 §4.2).

@@ -1,7 +1,8 @@
 //! The order in which a connection's responses are given to quinn.
 //!
-//! quinn has one send window for all streams, and gives free room to whichever stream asks first. So the streams that find
-//! no room wait in a queue, and one task writes for them: by their precedence, and equals in turns.
+//! quinn has one send window for all streams, and gives free room to whichever stream asks first. So the streams that
+//! find no room wait in a queue, and one task writes for them. It writes in the order of their *precedence*, a number
+//! derived from a response's priority (RFC 9218). Responses of equal precedence take turns.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -27,18 +28,20 @@ pub(super) struct StreamClosed;
 /// The sending side of a request stream.
 pub(super) struct ResponseWriter(Rc<RefCell<Response>>);
 
+/// A response's stream and unwritten frames, which its request's task shares with the queue's writing task.
 struct Response {
     stream: SendStream,
     /// The frames that quinn has not taken.
     frames: VecDeque<Bytes>,
     priority: Option<ResponsePriority>,
-    /// What quinn has for the stream. It sends what it has taken in this order too.
+    /// The precedence that was last set on quinn's stream. quinn also sends the data that it has taken in this order.
     precedence: Precedence,
     written_bytes: u64,
     /// How often another response was written while this one waited for the connection.
     turns_waited: u64,
     /// The connection has had room since this response last took any, so the client does not read this stream.
     is_unread: bool,
+    /// The client has stopped the stream, or the connection has ended.
     is_closed: bool,
     /// The task of the request, while the response is in the queue.
     waiting_task: Option<Waker>,
@@ -48,7 +51,8 @@ struct Response {
 #[derive(Default)]
 pub(super) struct SendQueue {
     waiting: RefCell<Vec<Weak<RefCell<Response>>>>,
-    /// The task that writes, unless it is about to run. It exists for as long as `waiting` is not empty.
+    /// The waker of the task that writes, unless that task is about to run. The task exists for as long as `waiting` is
+    /// not empty.
     writing_task: RefCell<Option<Waker>>,
     /// Stream IDs and their new priorities, oldest first.
     updates: RefCell<VecDeque<(u64, ResponsePriority)>>,
@@ -69,6 +73,7 @@ impl ResponseWriter {
         })))
     }
 
+    /// Queues bytes of a frame, without writing them.
     pub(super) fn push(&self, bytes: Bytes) {
         self.0.borrow_mut().frames.push_back(bytes);
     }
@@ -78,13 +83,15 @@ impl ResponseWriter {
         self.0.borrow().frames.iter().map(Bytes::len).sum()
     }
 
-    /// Changes whenever the client reads, unless it reads only other streams although this one has its turn.
+    /// A counter that idle timeouts watch. It changes whenever the client reads from the connection, unless the client
+    /// reads only other streams although this one has its turn.
     pub(super) fn progress(&self) -> u64 {
         let response = self.0.borrow();
         response.written_bytes + response.turns_waited
     }
 
-    /// Ready when quinn has taken all frames.
+    /// Writes the queued frames, or joins the connection's queue if there is no room. Ready when quinn has taken all
+    /// frames.
     pub(super) fn poll_write(
         &self,
         cx: &mut Context<'_>,
@@ -105,6 +112,8 @@ impl ResponseWriter {
         let queue = &shared.send_queue;
         let mut waiting = queue.waiting.borrow_mut();
         response.update_precedence(queue);
+
+        // While no other response waits, this one may write directly. The first to wait starts the writing task.
         if waiting.is_empty() {
             if let Poll::Ready(written) = response.poll_write(cx) {
                 return Poll::Ready(written);
@@ -149,6 +158,7 @@ impl Response {
         Poll::Ready(Ok(()))
     }
 
+    /// Applies a pending PRIORITY_UPDATE, recomputes the precedence, and tells quinn if that has changed.
     fn update_precedence(&mut self, queue: &SendQueue) {
         let id = self.stream.id();
         if let Some(priority) = queue.take_update(id.into()) {
@@ -167,7 +177,7 @@ impl Response {
 impl SendQueue {
     /// Applies a PRIORITY_UPDATE frame, which may arrive before its request (RFC 9218 §7).
     pub(super) fn update_priority(&self, stream_id: u64, priority: ResponsePriority) {
-        self.take_update(stream_id);
+        self.take_update(stream_id); // the new update replaces an older one
         let mut updates = self.updates.borrow_mut();
         if updates.len() == MAX_PRIORITY_UPDATES {
             updates.pop_front();
@@ -176,10 +186,11 @@ impl SendQueue {
         self.wake();
     }
 
+    /// Removes and returns the pending priority update of a stream.
     fn take_update(&self, stream_id: u64) -> Option<ResponsePriority> {
         let mut updates = self.updates.borrow_mut();
-        let place = updates.iter().position(|(id, _)| *id == stream_id)?;
-        updates.remove(place).map(|(_, priority)| priority)
+        let index = updates.iter().position(|(id, _)| *id == stream_id)?;
+        updates.remove(index).map(|(_, priority)| priority)
     }
 
     /// Makes the writing task look at the queue again, if there is one.
@@ -213,16 +224,17 @@ impl SendQueue {
     }
 }
 
-/// Gives quinn what it takes of each response. Returns the place of the last one of which it has taken something.
+/// Gives quinn what it takes of each response. Returns the index of the last response of which it has taken something.
 ///
-/// quinn does not say why it takes nothing. So every response is tried, which also has it wake this task for each.
+/// quinn does not say why it takes nothing. So every response is tried, which also makes quinn wake this task for each.
 fn write_in_order(responses: &[Rc<RefCell<Response>>], cx: &mut Context<'_>) -> Option<usize> {
     let mut last_to_write = None;
-    let mut completed = None;
-    for (place, response) in responses.iter().enumerate() {
+    let mut completed_precedence = None;
+    for (index, response) in responses.iter().enumerate() {
         let mut response = response.borrow_mut();
         // The task of a more urgent response was just woken, and may have more for the room that is left.
-        if completed.is_some_and(|completed| completed > response.precedence) {
+        if completed_precedence.is_some_and(|completed_precedence| completed_precedence > response.precedence)
+        {
             cx.waker().wake_by_ref();
             break;
         }
@@ -232,21 +244,23 @@ fn write_in_order(responses: &[Rc<RefCell<Response>>], cx: &mut Context<'_>) -> 
             && let Some(task) = response.waiting_task.take()
         {
             task.wake();
-            completed = Some(response.precedence);
+            completed_precedence = Some(response.precedence);
         }
         if response.written_bytes > written_before {
-            last_to_write = Some(place);
+            last_to_write = Some(index);
         }
     }
     last_to_write
 }
 
-/// Tells the responses that the client does not read from those that only wait for their turn. The connection had room up
-/// to the place `last_to_write`, so one that still waits before it is held up by its own stream's window.
+/// Distinguishes the responses that the client does not read from those that only wait for their turn.
+///
+/// The connection had room up to the index `last_to_write`. A response that still waits before that index is therefore
+/// held up by its own stream's window.
 fn note_turn(responses: &[Rc<RefCell<Response>>], last_to_write: usize) {
-    for (place, response) in responses.iter().enumerate() {
+    for (index, response) in responses.iter().enumerate() {
         let mut response = response.borrow_mut();
-        if place < last_to_write {
+        if index < last_to_write {
             response.is_unread = response.waiting_task.is_some();
         } else if !response.is_unread {
             response.turns_waited += 1;

@@ -21,17 +21,24 @@ impl SendWindow {
         if !limits.growing_windows.h3_send {
             return;
         }
-        // What was transmitted, not what was written: a larger window takes more writes at once, whatever the client does.
+
+        // Progress is what was transmitted, not what was written: a larger window takes more writes at once, whatever
+        // the client does.
         let stats = quic.stats();
         let progress = Progress::now(stats.udp_tx.bytes.saturating_sub(stats.path.lost_bytes));
-        let new = || Box::new(GrowingWindow::new(&worker.window_budget, limits.h3_send_bytes.0, progress));
-        self.0.borrow_mut().get_or_insert_with(new).update(progress, stats.path.min_rtt, 1, |size| {
+
+        let initial = limits.h3_send_bytes.0;
+        let mut window = self.0.borrow_mut();
+        let window = window
+            .get_or_insert_with(|| Box::new(GrowingWindow::new(&worker.window_budget, initial, progress)));
+        let buffers = 1; // all streams share the send window
+        window.update(progress, stats.path.min_rtt, buffers, |size| {
             quic.set_send_window(size as u64);
             true
         });
     }
 
-    /// In bytes.
+    /// The window's current size, in bytes.
     pub(super) fn size(&self, worker: &Worker) -> usize {
         self.0.borrow().as_ref().map_or(worker.shared.options.limits.h3_send_bytes.0, |window| window.size())
     }

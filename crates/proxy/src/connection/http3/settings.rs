@@ -26,14 +26,14 @@ pub(super) fn encode(limits: &Limits) -> Vec<u8> {
 /// Validates the client's settings, which must not repeat. Returns its maximum field section size, the only one
 /// that affects us.
 pub(super) fn read(mut payload: &[u8]) -> Result<Option<u64>, Code> {
-    let (mut max_section_size, mut seen) = (None, Vec::new());
+    let mut max_section_size = None;
+    let mut seen = Vec::new();
     while !payload.is_empty() {
-        let (setting, length) = varint(payload).ok_or(Code::Frame)?;
-        payload = payload.get(length..).unwrap_or_default();
-        let (value, length) = varint(payload).ok_or(Code::Frame)?;
-        payload = payload.get(length..).unwrap_or_default();
-        let invalid = setting == ENABLE_CONNECT_PROTOCOL && value > 1; // RFC 9220 §5
-        if invalid || RESERVED_FROM_HTTP2.contains(&setting) || seen.contains(&setting) {
+        let setting = take_varint(&mut payload)?;
+        let value = take_varint(&mut payload)?;
+
+        let is_invalid_value = setting == ENABLE_CONNECT_PROTOCOL && value > 1; // RFC 9220 §5
+        if is_invalid_value || RESERVED_FROM_HTTP2.contains(&setting) || seen.contains(&setting) {
             return Err(Code::Settings);
         }
         seen.push(setting);
@@ -42,6 +42,13 @@ pub(super) fn read(mut payload: &[u8]) -> Result<Option<u64>, Code> {
         }
     }
     Ok(max_section_size)
+}
+
+/// Reads the variable-length integer at the start of `payload`, and advances past it.
+fn take_varint(payload: &mut &[u8]) -> Result<u64, Code> {
+    let (value, length) = varint(payload).ok_or(Code::Frame)?;
+    *payload = payload.get(length..).unwrap_or_default();
+    Ok(value)
 }
 
 #[cfg(test)]

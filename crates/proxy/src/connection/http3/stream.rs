@@ -39,7 +39,7 @@ impl Drop for OpenStream {
     fn drop(&mut self) {
         self.0.streams.set(self.0.streams.get().saturating_sub(1));
         self.0.changed.notify_one();
-        self.0.send_queue.wake(); // its response may have been the last one in there
+        self.0.send_queue.wake(); // the stream's response may have been the last one in the queue
     }
 }
 
@@ -49,16 +49,19 @@ pub(super) fn start(shared: &Rc<SharedConnectionState>, send: SendStream, receiv
     tokio::task::spawn_local(async move { serve(&open.0, send, receive).await });
 }
 
+/// Reads a request's head, runs its exchange, and waits until the client has the response.
 async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: RecvStream) {
     let worker = &shared.worker;
     let limits = shared.limits();
     let opened = Instant::now();
     let timer = worker.timer();
     timer.set(limits.head_timeout);
+
     let mut scratch = worker.scratches.take();
     let mut receiver =
         RequestReceiver::new(receive, section::max_decoded_bytes(limits), Rc::clone(&shared.flood));
-    let head = with_timeout(&timer, read(shared, &mut receiver, &mut scratch)).await;
+    let head = with_timeout(&timer, read_head(shared, &mut receiver, &mut scratch)).await;
+
     let client = shared.client();
     let mut record = Record::new(client.address, Version::Http3);
     let mut http3 = Http3::new(send, receiver, &scratch.request, shared);
@@ -67,20 +70,21 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
         Some(Ok(())) => {
             http3.claim_window(&scratch.request);
             let ctx = ConnectionContext::new(worker, &timer, &client).at(&shared.address, None);
-            let ended = run(&ctx, &mut scratch, &mut http3, &mut record).await;
+            let outcome = run(&ctx, &mut scratch, &mut http3, &mut record).await;
             drop(ctx);
-            match ended {
-                Ok(ended) => {
+            match outcome {
+                Ok(outcome) => {
                     worker.scratches.give_back(scratch);
-                    if let ExchangeOutcome::Switched(endpoint, received) = ended {
+                    if let ExchangeOutcome::Switched(endpoint, received) = outcome {
                         Box::pin(run_tunnel(shared, &mut http3, endpoint, received, &mut record)).await;
                     }
                 }
-                Err(error) => fail(shared, &mut http3, &error, opened),
+                Err(error) => on_exchange_error(shared, &mut http3, &error, opened),
             }
         }
         Some(Err(HeadFailure::Rejected(Rejection { status, reason }))) => {
-            (record.status, record.reason) = (status, reason);
+            record.status = status;
+            record.reason = reason;
             record.prepare_unparsed_log(worker, &shared.address);
             http3.reject(status);
             record.count(&worker.metrics);
@@ -101,6 +105,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             return http3.reset(Code::RequestCancelled);
         }
     }
+
     record.log(worker);
     if awaits_upload && http3.is_uploading() {
         Box::pin(http3.discard_upload(&timer)).await;
@@ -108,14 +113,14 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
     deliver(&timer, limits.body_timeout, &mut http3).await;
 }
 
-/// Whether the client may finish its upload after an early response. That of a gRPC call or a tunnel need not end its side
-/// of the stream, and expects to be stopped.
+/// Whether the client may finish its upload after an early response. The client of a gRPC call or a tunnel need not
+/// end its side of the stream, and expects to be stopped.
 fn awaits_upload(head: &RequestHead) -> bool {
     head.upgrade().is_none() && !head.fields.known_value(Known::ContentType).is_some_and(is_grpc)
 }
 
-/// A stream stays open until its response is acknowledged, because closing the connection discards unacknowledged
-/// data.
+/// Waits until the response is acknowledged, and resets the stream after `timeout`. The stream must count as open until
+/// then, because closing the connection discards unacknowledged data.
 async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
     timer.set(timeout);
     if with_timeout(timer, http3.delivered()).await.is_none() {
@@ -135,7 +140,7 @@ async fn run_tunnel(
     let worker = &shared.worker;
     if let Some(mut tunnel) = Tunnel::new(http3) {
         let from_client = InBuf::new(&worker.buffers);
-        let moved = tunnel::upgraded(
+        let relaying = tunnel::upgraded(
             &worker.tunnels,
             &worker.metrics,
             &mut tunnel,
@@ -143,7 +148,7 @@ async fn run_tunnel(
             &mut endpoint,
             received,
         );
-        (record.received, record.sent) = moved.await;
+        (record.received, record.sent) = relaying.await;
     }
     match http3.connection_error() {
         Some(code) => shared.fail(code),
@@ -151,11 +156,20 @@ async fn run_tunnel(
     }
 }
 
-fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyError, opened: Instant) {
-    if !http3.ended() && error.reason == Reason::ClientClosed {
-        shared.resets.borrow_mut().count_cancel(opened, Instant::now());
-    } else if !http3.ended() && error.is_client_violation() {
-        shared.resets.borrow_mut().count_violation(Instant::now());
+/// Ends the stream of a failed exchange, or the whole connection after a protocol violation. A failure that the client
+/// has caused before the response was complete counts towards its limit of resets.
+fn on_exchange_error(
+    shared: &SharedConnectionState,
+    http3: &mut Http3<'_>,
+    error: &ProxyError,
+    opened: Instant,
+) {
+    if !http3.ended() {
+        if error.reason == Reason::ClientClosed {
+            shared.resets.borrow_mut().count_cancel(opened, Instant::now());
+        } else if error.is_client_violation() {
+            shared.resets.borrow_mut().count_violation(Instant::now());
+        }
     }
     match http3.connection_error() {
         Some(code) => shared.fail(code),
@@ -194,8 +208,8 @@ impl From<SectionError> for HeadFailure {
     }
 }
 
-/// Reads the head.
-async fn read(
+/// Reads and validates the request's head, and leaves it in `scratch`.
+async fn read_head(
     shared: &SharedConnectionState,
     receiver: &mut RequestReceiver,
     scratch: &mut Scratch,
@@ -207,6 +221,7 @@ async fn read(
         None => return Err(HeadFailure::Incomplete),
     };
     section::read(&mut scratch.request, &section, limits)?;
+
     let ended = has_no_body(receiver, &scratch.request).await?;
     let nonce = || shared.worker.nonce();
     Ok(section::finish(&mut scratch.request, ended, limits, nonce)?)
@@ -216,10 +231,11 @@ async fn read(
 /// has no body wait for it, so that backends see them as bodiless.
 async fn has_no_body(receiver: &mut RequestReceiver, head: &RequestHead) -> Result<bool, ReceiveError> {
     let method = head.method();
-    let bodiless = matches!(method, Method::Get | Method::Head | Method::Delete | Method::Options)
+    let waits_for_fin = matches!(method, Method::Get | Method::Head | Method::Delete | Method::Options)
         && head.upgrade().is_none();
+
     let has_more = poll_fn(|cx| match receiver.poll_more(cx) {
-        Poll::Pending if !bodiless => Poll::Ready(Ok(true)),
+        Poll::Pending if !waits_for_fin => Poll::Ready(Ok(true)),
         polled => polled,
     });
     Ok(!has_more.await?)

@@ -25,13 +25,14 @@ pub(super) async fn receive(shared: Rc<SharedConnectionState>, mut stream: RecvS
     if !shared.flood.count() {
         return shared.fail(Code::ExcessiveLoad);
     }
+
     let mut bytes = Bytes::new();
     let Some(stream_type) = read_stream_type(&mut stream, &mut bytes).await else { return };
-    let ended = match stream_type {
+    let result = match stream_type {
         CONTROL | QPACK_ENCODER | QPACK_DECODER if !shared.record_stream_type(stream_type) => {
             Err(Code::StreamCreation)
         }
-        CONTROL => control(&shared, &mut stream, bytes).await,
+        CONTROL => read_control_stream(&shared, &mut stream, bytes).await,
         QPACK_ENCODER => {
             let read = |bytes: &[u8]| instructions::read_encoder_stream(bytes);
             read_instructions(&mut stream, bytes, read).await.map_err(|_| Code::QpackEncoderStream)
@@ -43,15 +44,18 @@ pub(super) async fn receive(shared: Rc<SharedConnectionState>, mut stream: RecvS
         }
         PUSH => Err(Code::StreamCreation),
         _ => {
-            // This only fails if the client has already ended the stream.
+            // A stream of an unknown type is stopped, which is not an error (RFC 9114 §6.2).
+            // Stopping only fails if the client has already ended the stream.
             let _ = stream.stop(Code::StreamCreation.into());
             return;
         }
     };
+
     // These streams are critical: closing one is a connection error.
-    shared.fail(ended.err().unwrap_or(Code::ClosedCriticalStream));
+    shared.fail(result.err().unwrap_or(Code::ClosedCriticalStream));
 }
 
+/// The next bytes of a stream. `None` if it has ended or failed.
 async fn read_chunk(stream: &mut RecvStream) -> Option<Bytes> {
     stream.read_chunk(READ_BUFFER_BYTES, true).await.ok().flatten().map(|chunk| chunk.bytes)
 }
@@ -69,26 +73,30 @@ async fn read_stream_type(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u
     }
 }
 
-/// Reads the client's control stream: SETTINGS first, then the few frames that concern a server.
-async fn control(
+/// Reads the client's control stream: SETTINGS first, then the few frames that concern a server. `bytes` were read
+/// with the stream's type. `Ok` means that the stream has ended.
+async fn read_control_stream(
     shared: &SharedConnectionState,
     stream: &mut RecvStream,
     mut bytes: Bytes,
 ) -> Result<(), Code> {
-    let (mut header, mut has_settings, mut pushes) = (Header::default(), false, Pushes::default());
+    let mut header = Header::default();
+    let mut has_settings = false;
+    let mut pushes = Pushes::default();
     loop {
         let (frame_type, length) = loop {
-            match header.feed(&mut bytes) {
-                Some(found) => break found,
-                None => match read_chunk(stream).await {
-                    Some(next) => bytes = next,
-                    None => return Ok(()),
-                },
+            if let Some(type_and_length) = header.feed(&mut bytes) {
+                break type_and_length;
             }
+            let Some(next) = read_chunk(stream).await else { return Ok(()) };
+            bytes = next;
         };
+
         if !shared.flood.count() {
             return Err(Code::ExcessiveLoad);
         }
+
+        // Which frames are allowed is decided before their payload is read.
         match frame_type {
             kind::SETTINGS if !has_settings => has_settings = true,
             _ if !has_settings => return Err(Code::MissingSettings),
@@ -105,17 +113,19 @@ async fn control(
                 continue;
             }
         }
-        let Some(payload) = payload(stream, &mut bytes, length).await? else { return Ok(()) };
+
+        let Some(payload) = read_payload(stream, &mut bytes, length).await? else { return Ok(()) };
         match frame_type {
             kind::SETTINGS => shared.max_section_size.set(settings::read(&payload)?.unwrap_or(u64::MAX)),
             kind::PRIORITY_UPDATE => update_priority(shared, &payload)?,
             kind::GOAWAY => pushes.go_away(push_id(&payload)?)?,
-            _ => pushes.allow(push_id(&payload)?)?,
+            _ => pushes.allow(push_id(&payload)?)?, // MAX_PUSH_ID
         }
     }
 }
 
-/// RFC 9218 §7.2: the ID of a request stream, and the value of its `priority` header.
+/// Applies a PRIORITY_UPDATE frame. Its payload is the ID of a request stream, and then the value of a `priority`
+/// header (RFC 9218 §7.2).
 fn update_priority(shared: &SharedConnectionState, payload: &[u8]) -> Result<(), Code> {
     let (stream_id, id_length) = varint(payload).ok_or(Code::Frame)?;
     // RFC 9000 §2.1: the IDs of a client's bidirectional streams are multiples of 4.
@@ -128,13 +138,20 @@ fn update_priority(shared: &SharedConnectionState, payload: &[u8]) -> Result<(),
 }
 
 /// Reads a frame's payload. `None` if the stream ends first.
-async fn payload(stream: &mut RecvStream, bytes: &mut Bytes, length: u64) -> Result<Option<Vec<u8>>, Code> {
+async fn read_payload(
+    stream: &mut RecvStream,
+    bytes: &mut Bytes,
+    length: u64,
+) -> Result<Option<Vec<u8>>, Code> {
     if length > MAX_CONTROL_FRAME_BYTES {
         return Err(Code::ExcessiveLoad);
     }
-    let (mut payload, length) = (Vec::new(), usize::try_from(length).unwrap_or(usize::MAX));
+
+    let length = usize::try_from(length).unwrap_or(usize::MAX);
+    let mut payload = Vec::new();
     loop {
-        payload.extend_from_slice(&bytes.split_to(bytes.len().min(length - payload.len())));
+        let missing = length - payload.len();
+        payload.extend_from_slice(&bytes.split_to(bytes.len().min(missing)));
         if payload.len() == length {
             return Ok(Some(payload));
         }
@@ -161,7 +178,7 @@ async fn skip(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) -> bool
     }
 }
 
-/// The push ID of GOAWAY and MAX_PUSH_ID. We never push.
+/// Parses the payload of GOAWAY or MAX_PUSH_ID, which is one push ID. The proxy never pushes, and only validates it.
 fn push_id(payload: &[u8]) -> Result<u64, Code> {
     match varint(payload) {
         Some((push_id, length)) if length == payload.len() => Ok(push_id),

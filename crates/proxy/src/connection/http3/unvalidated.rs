@@ -15,6 +15,7 @@ impl UnvalidatedHandshakes {
         self.0.get()
     }
 
+    /// Counts one more handshake. It never fails: the caller compares `count` with its limit.
     pub(crate) fn acquire(self: &Rc<UnvalidatedHandshakes>) -> HandshakePermit {
         self.0.set(self.0.get() + 1);
         HandshakePermit(Rc::clone(self))
@@ -23,6 +24,7 @@ impl UnvalidatedHandshakes {
 
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
-        self.0.0.set(self.0.0.get().saturating_sub(1));
+        let UnvalidatedHandshakes(count) = &*self.0;
+        count.set(count.get().saturating_sub(1));
     }
 }

@@ -33,7 +33,7 @@ impl<'h, 's> Tunnel<'h, 's> {
                 Some(Tunnel { http3, buffered: Bytes::new() })
             }
             Err(error) => {
-                http3.failed(error);
+                http3.on_receive_error(error);
                 None
             }
         }
@@ -63,7 +63,7 @@ impl AsyncRead for Tunnel<'_, '_> {
                 Ok(Some(Part::Fields(_))) => ReceiveError::Protocol(Code::FrameUnexpected),
                 Err(error) => error,
             };
-            this.http3.failed(error);
+            this.http3.on_receive_error(error);
             return Poll::Ready(Err(connection_reset()));
         }
 
