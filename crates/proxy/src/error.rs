@@ -18,7 +18,7 @@ pub(crate) struct ProxyError {
     pub(crate) code: Option<ErrorCode>,
 }
 
-/// Whose fault it is.
+/// Whose fault an error is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Downstream,
@@ -27,7 +27,7 @@ pub(crate) enum Source {
     Internal,
 }
 
-/// Where it happened.
+/// The stage of the exchange at which an error happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     ReceiveHead,
@@ -42,17 +42,17 @@ pub(crate) enum Stage {
 /// Whether the request may be sent again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replay {
-    /// Nothing of it reached a backend.
+    /// Nothing of the request reached a backend.
     NothingSent,
-    /// The backend said that it did not process it (RFC 9113 §8.7).
+    /// The backend said that it did not process the request (RFC 9113 §8.7).
     Unprocessed,
     /// Like `Unprocessed`, but only because the connection had reached the backend's limit on concurrent or total
     /// requests. Another connection will do.
     ConnectionLimit,
-    /// It was sent on a reused connection, which closed before any response byte. A bodiless idempotent request may
-    /// be sent once more (RFC 9112 §9.3.1).
+    /// The request was sent on a reused connection, which closed before any response byte. A bodiless idempotent
+    /// request may be sent once more (RFC 9112 §9.3.1).
     ReusedClosed,
-    /// It may have been processed.
+    /// The request may have been processed.
     Never,
 }
 
@@ -104,9 +104,11 @@ impl ProxyError {
         self.is_client_fault() && !matches!(self.reason, Reason::ClientClosed | Reason::ClientTimeout)
     }
 
-    /// Whether it counts against the endpoint's health: connecting failed, or the connection ended without a
-    /// response. Any response, even a refusal, shows that the endpoint is alive. A timeout may just be a slow
-    /// request, and a reused connection may be closed at any time.
+    /// Whether the error counts against the endpoint's health: connecting failed, or the connection ended without a
+    /// response.
+    ///
+    /// Any response, even a refusal, shows that the endpoint is alive. A timeout may just be a slow request, and a
+    /// reused connection may be closed at any time.
     pub(crate) const fn is_endpoint_failure(&self) -> bool {
         match self.stage {
             Stage::Connect => matches!(
@@ -127,8 +129,8 @@ impl ProxyError {
         }
     }
 
-    /// Whether it is a reset, timeout or protocol error after connecting. Only a policy's outlier detection counts
-    /// those.
+    /// Whether the error is a reset, timeout or protocol error after connecting, which Envoy calls a locally
+    /// originated error. Only a policy's outlier detection counts those.
     pub(crate) const fn is_local_origin(&self) -> bool {
         use Reason::{BackendTimeout, RequestTimeout, SendTimeout, UpstreamProtocol, UpstreamReset};
         matches!((self.source_of_fault, self.replay), (Source::Upstream, Replay::Never))

@@ -22,6 +22,7 @@ pub(crate) fn start_new(worker: &Rc<Worker>) {
     if worker.index != 0 {
         return;
     }
+
     for FetchTask { fetch, backend, policy, stopped } in worker.shared.config().take_fetch_tasks() {
         let worker = Rc::clone(worker);
         tokio::task::spawn_local(async move {
@@ -46,6 +47,7 @@ async fn repeat(worker: &Rc<Worker>, fetch: &Arc<dyn BackgroundFetch>, route: (&
             None if last_failure.is_some() => tracing::info!(document, "fetches succeed again"),
             _ => {}
         }
+
         let pause = if failure.is_some() {
             fetch.on_failure();
             settings.failure_interval
@@ -53,10 +55,13 @@ async fn repeat(worker: &Rc<Worker>, fetch: &Arc<dyn BackgroundFetch>, route: (&
             settings.interval
         };
         last_failure = failure;
-        let _ = timeout(pause, fetch.wanted().notified()).await; // fetch in either case
+
+        // A filter that wants the document ends the pause early.
+        let _ = timeout(pause, fetch.wanted().notified()).await;
     }
 }
 
+/// Fetches the document and hands it to its filter. The error says why that failed.
 async fn fetch_once(
     worker: &Rc<Worker>,
     fetch: &Arc<dyn BackgroundFetch>,
@@ -67,11 +72,13 @@ async fn fetch_once(
     let cpu = worker.filter_budgets.cpu.share(fetch.namespace());
     let response =
         cpu.in_turns(pin!(exchange::send(worker, None, route, request, settings.max_bytes))).await?;
+
     match response.head.status() {
         200 if response.body.is_empty() => {
             Err(format!("the body is empty or over {} bytes", settings.max_bytes))
         }
         200 => {
+            // Parsing may take long, so it runs on a blocking thread.
             let receiver = Arc::clone(fetch);
             let parse = || spawn_blocking(move || receiver.on_success(&response.body));
             worker.parsers.run(fetch.namespace(), parse).await.map_err(|error| error.to_string())?

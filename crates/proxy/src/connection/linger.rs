@@ -16,21 +16,27 @@ use crate::worker::Worker;
 /// How long a client that is still sending gets to read the last response.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
 
-/// The same after shedding a request, or while the proxy is short of connections.
+/// The linger time after shedding a request, or while the proxy is short of connections.
 const SHORT_LINGER: Duration = Duration::from_millis(20);
 
-/// Many clients read their response only after their upload. They may send for this long, with pauses up to
-/// [`UPLOAD_PAUSE`], and at most [`UPLOAD_BYTES`]. The times are nginx's `lingering_time` and `lingering_timeout`.
+/// How long a client may go on with its upload after its response. Many clients read the response only after their
+/// upload. This is nginx's `lingering_time`.
 pub(super) const UPLOAD_TIME: Duration = Duration::from_secs(30);
+
+/// The longest pause in an upload that goes on after its response. This is nginx's `lingering_timeout`.
 pub(super) const UPLOAD_PAUSE: Duration = Duration::from_secs(5);
+
+/// The most bytes that are discarded of an upload that goes on after its response.
 const UPLOAD_BYTES: usize = 1 << 30;
 
 /// What became of the last request of an HTTP/1 connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LastRequest {
+    /// The request was shed under overload.
     Shed,
-    /// It has its response, but its body has not ended.
+    /// The request has its response, but its body has not ended.
     Uploading,
+    /// The request was read to its end.
     Other,
 }
 
@@ -39,11 +45,14 @@ pub(super) enum LastRequest {
 pub(super) async fn close(mut stream: Stream, connection: &Connection, last_request: LastRequest) {
     let is_short = last_request == LastRequest::Shed || connection.worker.overload.is_short_of_connections();
     connection.timer.set_for_client(ClientWait::NextRequest, if is_short { SHORT_LINGER } else { LINGER });
+
     let stream = &mut stream;
-    let shut = with_timeout(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;
-    if !matches!(shut, Some(Ok(()))) {
+    let shutdown =
+        with_timeout(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;
+    if !matches!(shutdown, Some(Ok(()))) {
         return;
     }
+
     let Connection { worker, timer, .. } = connection;
     if is_short || last_request != LastRequest::Uploading {
         return discard_input(stream, worker, timer).await;
@@ -57,8 +66,9 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection, last_requ
     Box::pin(discard_body(worker, timer, UPLOAD_TIME, read)).await;
 }
 
-/// Discards the rest of an upload, within its bounds and while the proxy has room. `read` yields the bytes that it has
-/// discarded, and zero at the end.
+/// Discards the rest of an upload, for at most `max_time` and only while the proxy is not short of connections.
+///
+/// `read` discards some bytes and returns their number, or zero at the end.
 pub(super) async fn discard_body(
     worker: &Worker,
     timer: &Timer,
@@ -91,7 +101,8 @@ pub(super) async fn discard_input(mut stream: impl AsyncRead + Unpin, worker: &W
 /// to the body timeout.
 pub(super) async fn wait_for_close(mut stream: impl AsyncRead + Unpin, worker: &Worker, timer: &Timer) {
     let limits = &worker.shared.options.limits;
-    let (mut discarded, since) = (InBuf::new(&worker.buffers), Instant::now());
+    let mut discarded = InBuf::new(&worker.buffers);
+    let since = Instant::now();
     while since.elapsed() < limits.body_timeout {
         timer.set_for_client(ClientWait::NextRequest, limits.drain_idle_timeout.max(LINGER));
         let read =

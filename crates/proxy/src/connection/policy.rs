@@ -1,6 +1,7 @@
 //! One connection's limits under its listener's ClientTrafficPolicy. A reload does not change them.
 //!
-//! In mesh mode there is no such policy, and a connection lasts only as long as its frontend.
+//! In mesh mode there is no such policy. A connection then lasts only as long as its *frontend*, the Service address and
+//! port that the client pod connected to.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -28,7 +29,9 @@ struct PolicyState {
     buffer_bytes: Option<usize>,
     /// When the connection reaches its maximum duration, and a timer for that instant.
     expiry: Option<(Instant, Timer)>,
+    /// `None` if the number of requests is not limited.
     requests_left: Cell<Option<u32>>,
+    /// Counts the connection towards its listener's connection limit.
     _slot: Option<ListenerSlot>,
     frontend: Option<Rc<Frontend>>,
 }
@@ -36,7 +39,7 @@ struct PolicyState {
 impl ConnectionPolicy {
     /// Admits a connection to the listener with these settings.
     ///
-    /// Fails, after the listener's close delay, if it has reached its connection limit.
+    /// Fails, after the listener's close delay, if the listener has reached its connection limit.
     pub(crate) async fn admit(
         worker: &Worker,
         port: &PortClients,
@@ -45,36 +48,29 @@ impl ConnectionPolicy {
         if port.is_empty() {
             return Ok(ConnectionPolicy(None));
         }
+
         let limits = settings.map(|settings| settings.options.connection).unwrap_or_default();
-        let limited = settings.zip(limits.max_connections);
-        let slot =
-            limited.map(|(settings, limit)| worker.shared.connection_counts.admit(&settings.listener, limit));
-        if let Some(None) = slot {
-            Box::pin(tokio::time::sleep(limits.close_delay.unwrap_or_default())).await;
-            return Err(Reason::ConnectionLimit);
+        let mut slot = None;
+        if let (Some(settings), Some(limit)) = (settings, limits.max_connections) {
+            slot = worker.shared.connection_counts.admit(&settings.listener, limit);
+            if slot.is_none() {
+                Box::pin(tokio::time::sleep(limits.close_delay.unwrap_or_default())).await;
+                return Err(Reason::ConnectionLimit);
+            }
         }
-        let max_duration = limits.max_duration.filter(|duration| !duration.is_zero()).map(|duration| {
-            limits
-                .max_duration_jitter_percent
-                .map_or(duration, |percent| with_jitter(duration, percent, worker.random()))
-        });
-        let expiry = max_duration.and_then(|duration| Instant::now().checked_add(duration)).map(|at| {
-            let timer = worker.timer();
-            timer.set_at(at);
-            (at, timer)
-        });
+
         Ok(ConnectionPolicy(Some(Rc::new(PolicyState {
             settings: settings.cloned(),
             buffer_bytes: port.socket.buffer_bytes.map(|bytes| (bytes as usize).max(READ_BUFFER_BYTES)),
-            expiry,
+            expiry: start_expiry(worker, limits.max_duration, limits.max_duration_jitter_percent),
             requests_left: Cell::new(limits.max_requests.filter(|requests| *requests > 0)),
-            _slot: slot.flatten(),
+            _slot: slot,
             frontend: None,
         }))))
     }
 
     /// The policy of a client pod's HTTP connection.
-    pub(crate) fn of_frontend(frontend: Rc<Frontend>) -> ConnectionPolicy {
+    pub(crate) fn for_frontend(frontend: Rc<Frontend>) -> ConnectionPolicy {
         ConnectionPolicy(Some(Rc::new(PolicyState { frontend: Some(frontend), ..PolicyState::default() })))
     }
 
@@ -105,19 +101,20 @@ impl ConnectionPolicy {
 
     /// Counts a request towards the connection's maximum.
     pub(crate) fn count_request(&self) {
-        if let Some(state) = &self.0 {
-            state.requests_left.update(|left| left.map(|left| left.saturating_sub(1)));
+        if let Some(state) = &self.0
+            && let Some(left) = state.requests_left.get()
+        {
+            state.requests_left.set(Some(left.saturating_sub(1)));
         }
     }
 
     /// Whether the connection has reached its maximum duration or number of requests, or its frontend was retired,
     /// and must be drained.
     pub(crate) fn must_drain(&self) -> bool {
-        self.0.as_ref().is_some_and(|state| {
-            state.requests_left.get() == Some(0)
-                || self.retired_port().is_some()
-                || state.expiry.as_ref().is_some_and(|(at, _)| *at <= Instant::now())
-        })
+        let Some(state) = &self.0 else { return false };
+        state.requests_left.get() == Some(0)
+            || self.retired_port().is_some()
+            || state.expiry.as_ref().is_some_and(|(at, _)| *at <= Instant::now())
     }
 
     /// Ready when the connection reaches its maximum duration.
@@ -127,6 +124,23 @@ impl ConnectionPolicy {
     }
 }
 
+/// When a new connection reaches its maximum duration, and a timer for that instant. `None` if it has no maximum.
+fn start_expiry(
+    worker: &Worker,
+    max_duration: Option<Duration>,
+    jitter_percent: Option<u32>,
+) -> Option<(Instant, Timer)> {
+    let max_duration = max_duration.filter(|duration| !duration.is_zero())?;
+    let lifetime = match jitter_percent {
+        Some(percent) => with_jitter(max_duration, percent, worker.random()),
+        None => max_duration,
+    };
+
+    let expires_at = Instant::now().checked_add(lifetime)?;
+    let timer = worker.timer();
+    timer.set_at(expires_at);
+    Some((expires_at, timer))
+}
 /// Extends a duration by less than `percent` of it, chosen by `random`.
 fn with_jitter(duration: Duration, percent: u32, random: u64) -> Duration {
     let span = duration.as_millis() * u128::from(percent) / 100;

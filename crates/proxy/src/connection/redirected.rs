@@ -1,4 +1,5 @@
-//! The connections of a client pod in mesh mode. Their original destination selects the frontend.
+//! The connections of a client pod in mesh mode, which are redirected to the proxy. Their original destination selects
+//! the frontend: the Service address and port whose routes apply.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -30,7 +31,8 @@ pub(crate) fn serve(
         timer: worker.timer(),
         policy: ConnectionPolicy::default(),
     };
-    let (stream, input) = (Stream::Plaintext(stream), InBuf::new(&worker.buffers));
+    let stream = Stream::Plaintext(stream);
+    let input = InBuf::new(&worker.buffers);
     let Some(frontend) = worker.connect_frontend(address) else {
         // The redirect and the configuration change at slightly different times.
         return Box::pin(tcp_route::pass_through(connection, stream, input));
@@ -38,8 +40,10 @@ pub(crate) fn serve(
     if let Some(listener) = worker.config().port(&address).and_then(|served| served.l4.catch_all()) {
         return Box::pin(tcp_route::serve(connection, stream, input, Arc::clone(listener)));
     }
-    connection.policy = ConnectionPolicy::of_frontend(frontend);
+
+    connection.policy = ConnectionPolicy::for_frontend(frontend);
     connection.timer.identify_client(peer.ip(), &address);
     connection.timer.set_for_client(ClientWait::Head, connection.limits().head_timeout);
-    Box::pin(http1::serve(connection, stream, input, true))
+    let may_be_http2 = true;
+    Box::pin(http1::serve(connection, stream, input, may_be_http2))
 }

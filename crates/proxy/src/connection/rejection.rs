@@ -4,6 +4,7 @@ use portcullis_http1::HeadError;
 
 use crate::reason::Reason;
 
+/// The status of the response, and the reason that is logged and counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rejection {
     pub(super) status: u16,

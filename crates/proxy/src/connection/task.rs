@@ -1,7 +1,7 @@
 //! The task of a client's TCP connection.
 //!
-//! Tokio rounds the size of a task up to a multiple of 128 bytes, and the smallest has room for a future of 24. An
-//! `async` block would be larger, so this future is written out.
+//! Tokio rounds the size of a task up to a multiple of 128 bytes, and the smallest has room for a future of 24 bytes.
+//! An `async` block would be larger, so this future is written by hand.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -26,6 +26,7 @@ pub(crate) struct Counts {
     pub(crate) _socket: CountedSocket,
 }
 
+/// The future of a connection. `S` is the future that detects its protocol.
 struct ConnectionTask<S> {
     phase: Phase<S>,
     context: Box<TaskContext>,
@@ -37,6 +38,7 @@ enum Phase<S> {
     Serving(Serving),
 }
 
+/// What a connection keeps in both phases. Boxed, so that the task's future stays small.
 struct TaskContext {
     worker: Rc<Worker>,
     counts: Counts,
@@ -66,6 +68,7 @@ impl<S: Future<Output = Result<Serving, Reason>>> Future for ConnectionTask<S> {
                 Phase::Starting(starting) => ready!(starting.as_mut().poll(cx)),
                 Phase::Serving(serving) => return serving.as_mut().poll(cx),
             };
+
             let TaskContext { worker, counts } = &*self.context;
             let address = counts.slot.port().address;
             match started {

@@ -20,28 +20,21 @@ pub(super) async fn serve(
     input: InBuf,
     listener: Arc<L4Listener>,
 ) {
-    let client = &connection.client;
+    let Connection { worker, client, address, timer, .. } = &connection;
     let mut record = client.session_record(L4Protocol::Tcp, Arc::clone(&listener.listener));
-    let worker = &connection.worker;
-    let client = L4Client::Tcp { address: &connection.address, is_tls: false };
-    record.reason = match select::backend(&listener, None, worker, client, &mut record) {
-        Ok(cluster) => {
-            drop(listener); // do not keep the configuration alive for the whole connection
-            match select::connect(
-                worker,
-                &cluster,
-                None,
-                (&connection.client, &connection.timer),
-                &mut record,
-            )
-            .await
-            {
-                Ok(endpoint) => {
-                    relay(&connection, &mut stream, input, endpoint, &mut record, pending()).await
-                }
-                Err(reason) => reason,
-            }
+
+    let l4_client = L4Client::Tcp { address, is_tls: false };
+    let cluster = match select::backend(&listener, None, worker, l4_client, &mut record) {
+        Ok(cluster) => cluster,
+        Err(reason) => {
+            record.reason = reason;
+            return record.end(worker);
         }
+    };
+    drop(listener); // do not keep the configuration alive for the whole connection
+
+    record.reason = match select::connect(worker, &cluster, None, (client, timer), &mut record).await {
+        Ok(endpoint) => relay(&connection, &mut stream, input, endpoint, &mut record, pending()).await,
         Err(reason) => reason,
     };
     record.end(worker);
@@ -57,16 +50,20 @@ pub(super) async fn pass_through(connection: Connection, mut stream: Stream, inp
             return worker.metrics.session(L4Protocol::Tcp, reason, 0, 0);
         }
     };
+
     let idle = Some((timer, connection.limits().tcp_idle_timeout));
     let upstream = (&mut endpoint, InBuf::new(&worker.buffers));
     let (transferred, end) =
         tunnel::run_until(&worker.tunnels, (&mut stream, input), upstream, idle, None, pending()).await;
+
     let reason = close(end, &mut stream, endpoint);
     worker.metrics.session(L4Protocol::Tcp, reason, transferred.received, transferred.sent);
 }
 
-/// Relays in both directions. If one side breaks, the other is reset, so that a failure does not look like a clean
-/// close. It ends early at the connection's maximum duration, or when `revoked` completes, which is after a new
+/// Relays in both directions, and returns why the connection ended. If one side breaks, the other is reset, so that a
+/// failure does not look like a clean close.
+///
+/// Relaying ends early at the connection's maximum duration, or when `revoked` completes. That happens after a new
 /// configuration has stopped accepting the client's certificate.
 pub(super) async fn relay(
     connection: &Connection,
@@ -86,6 +83,7 @@ pub(super) async fn relay(
             reason = revoked => reason,
         }
     };
+
     let (transferred, end) = tunnel::run_until(
         &worker.tunnels,
         (stream, input),
@@ -95,7 +93,8 @@ pub(super) async fn relay(
         interrupted,
     )
     .await;
-    (record.received, record.sent) = (transferred.received, transferred.sent);
+    record.received = transferred.received;
+    record.sent = transferred.sent;
     let reason = close(end, stream, endpoint);
     if reason == Reason::UpstreamReset {
         record.log_failure(reason, worker);

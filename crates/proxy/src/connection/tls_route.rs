@@ -34,6 +34,7 @@ pub(super) async fn read_hello(
             Ok(ClientHello::Part) if input.filled().len() < limit => {}
             _ => return Err(Reason::TlsHandshake),
         }
+
         match with_timeout(&connection.timer, poll_fn(|cx| input.poll_fill(cx, stream, limit))).await {
             Some(Ok(read)) if read > 0 => {}
             Some(_) => return Err(Reason::ClientClosed),
@@ -59,13 +60,19 @@ pub(super) async fn serve(
 ) {
     let SniMatch { listener, server_name } = sni_match;
     let client = &connection.client;
+
     let mut record = client.session_record(L4Protocol::Tls, Arc::clone(&listener.listener));
-    let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
-    record.reason = ended.await.unwrap_or_else(|reason| reason);
+
+    let forwarding =
+        forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
+    record.reason = forwarding.await.unwrap_or_else(|reason| reason);
     record.server_name = server_name;
     record.end(&connection.worker);
 }
 
+/// Selects a backend, terminates TLS unless the listener passes it through, connects, and relays.
+///
+/// `Ok` holds the reason why relaying ended, and `Err` the reason why it never started.
 async fn forward(
     connection: &Connection,
     config: Rc<ConfigSnapshot>,
@@ -76,30 +83,34 @@ async fn forward(
     record: &mut SessionRecord,
 ) -> Result<Reason, Reason> {
     let Connection { worker, timer, .. } = connection;
-    let is_tls = !matches!(listener.listener.protocol, ListenerProtocol::TlsPassthrough(_));
-    let client = L4Client::Tcp { address: &connection.address, is_tls };
+    let terminates_tls = !matches!(listener.listener.protocol, ListenerProtocol::TlsPassthrough(_));
+    let client = L4Client::Tcp { address: &connection.address, is_tls: terminates_tls };
     let cluster = select::backend(&listener, server_name, worker, client, record)?;
-    let (mut stream, client_auth) = match listener.listener.protocol {
-        ListenerProtocol::TlsPassthrough(_) => (Stream::Plaintext(stream), None),
-        _ => {
-            let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
-            let mut handshake = Box::pin(tls::accept(
-                &served.table,
-                &served.tls,
-                PrefixedStream::new(input.take(), stream),
-                |_| {},
-                |name, outcome| connection.count_handshake(name, outcome),
-            ));
-            let accepting = worker.turns.handshake(handshake.as_mut());
-            let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
-            worker.metrics.tls_handshakes.add(1);
-            (Stream::Tls(established.stream), established.client_auth)
-        }
+
+    let (mut stream, client_auth) = if terminates_tls {
+        let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
+        let mut handshake = Box::pin(tls::accept(
+            &served.table,
+            &served.tls,
+            PrefixedStream::new(input.take(), stream),
+            |_unknown_name| {},
+            |name, outcome| connection.count_handshake(name, outcome),
+        ));
+        let accepting = worker.turns.handshake(handshake.as_mut());
+        let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
+        worker.metrics.tls_handshakes.add(1);
+        (Stream::Tls(established.stream), established.client_auth)
+    } else {
+        (Stream::Plaintext(stream), None)
     };
+
     drop((config, listener)); // do not keep the configuration alive for the whole connection
-    let requested_host = server_name.filter(|_| matches!(stream, Stream::Plaintext(_)));
+
+    // Only passthrough hands the server name on, for a backend that dials the requested host.
+    let requested_host = if terminates_tls { None } else { server_name };
     let endpoint =
         select::connect(worker, &cluster, requested_host, (&connection.client, timer), record).await?;
+
     let revoked = async {
         match &client_auth {
             Some(client_auth) => worker.client_revoked(client_auth, &connection.address).await,

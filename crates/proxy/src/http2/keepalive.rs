@@ -9,8 +9,9 @@ use crate::timer::Timer;
 
 /// Sends a PING after a period of silence and waits for the reply.
 pub(crate) struct Keepalive {
-    /// Neither duration is zero.
+    /// The period of silence after which a PING is sent. Never zero.
     interval: Duration,
+    /// How long the reply may take. Never zero.
     timeout: Duration,
     timer: Timer,
     /// A PING is unacknowledged.
@@ -31,11 +32,13 @@ impl Keepalive {
 
     /// Sends a PING without waiting for the interval, unless one is unacknowledged.
     pub(crate) fn ping_now(&mut self, connection: &Connection) {
-        if !std::mem::replace(&mut self.ping_pending, true) {
-            connection.ping();
-            self.resumed_writes = connection.resumed_writes();
-            self.timer.set(self.timeout);
+        if self.ping_pending {
+            return;
         }
+        self.ping_pending = true;
+        connection.ping();
+        self.resumed_writes = connection.resumed_writes();
+        self.timer.set(self.timeout);
     }
 
     /// Ready when the peer is dead. A connection without streams is checked only if `checks_idle`.
@@ -51,15 +54,19 @@ impl Keepalive {
                 self.timer.set(self.interval);
             }
             ready!(self.timer.poll_expired(cx));
-            // A peer that reads a large body slowly is alive, and would find a PING only behind megabytes of it.
+
+            // A write that was blocked and has resumed shows that the peer reads. One that reads a large body slowly is
+            // alive, and would find a PING only behind megabytes of that body.
             let resumed_writes = connection.resumed_writes();
-            if std::mem::replace(&mut self.resumed_writes, resumed_writes) != resumed_writes {
+            if self.resumed_writes != resumed_writes {
+                self.resumed_writes = resumed_writes;
                 self.timer.set(self.interval.max(self.timeout));
                 continue;
             }
             if self.ping_pending {
                 return Poll::Ready(());
             }
+
             let is_checked = checks_idle || connection.has_streams();
             let silent_for = if is_checked { connection.last_received().elapsed() } else { Duration::ZERO };
             if silent_for < self.interval {

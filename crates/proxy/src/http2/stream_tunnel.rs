@@ -25,7 +25,7 @@ impl StreamTunnel {
     }
 }
 
-fn broken(_: StreamError) -> io::Error {
+fn connection_reset(_: StreamError) -> io::Error {
     io::ErrorKind::ConnectionReset.into()
 }
 
@@ -41,7 +41,9 @@ impl crate::tunnel::TunnelStream for StreamTunnel {
 
 impl AsyncRead for StreamTunnel {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if let Body::Data(data) = ready!(self.get_mut().0.poll_body(cx, buf.remaining())).map_err(broken)? {
+        if let Body::Data(data) =
+            ready!(self.get_mut().0.poll_body(cx, buf.remaining())).map_err(connection_reset)?
+        {
             buf.put_slice(&data);
         }
         Poll::Ready(Ok(()))
@@ -50,29 +52,31 @@ impl AsyncRead for StreamTunnel {
 
 impl AsyncWrite for StreamTunnel {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        // The peer reads no more, but has sent data that is still to be relayed. An error would lose that data, so
+        // what is written is discarded instead.
         if self.is_closed_cleanly() && !self.0.is_at_end() {
             return Poll::Ready(Ok(buf.len()));
         }
         let stream = &mut self.get_mut().0;
-        let capacity = ready!(stream.poll_capacity(cx)).map_err(broken)?;
-        Poll::Ready(stream.send_data(buf.get(..capacity).unwrap_or(buf)).map_err(broken))
+        let capacity = ready!(stream.poll_capacity(cx)).map_err(connection_reset)?;
+        let chunk = buf.get(..capacity).unwrap_or(buf);
+        Poll::Ready(stream.send_data(chunk).map_err(connection_reset))
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // This is the only place that notices a reset by the peer.
         let tunnel = self.get_mut();
         match tunnel.0.poll_error(cx) {
-            Poll::Ready(error) if !tunnel.is_closed_cleanly() => Poll::Ready(Err(broken(error))),
+            Poll::Ready(error) if !tunnel.is_closed_cleanly() => Poll::Ready(Err(connection_reset(error))),
             _ => Poll::Ready(Ok(())),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(if self.is_closed_cleanly() {
-            Ok(())
-        } else {
-            self.get_mut().0.send_end().map_err(broken)
-        })
+        if self.is_closed_cleanly() {
+            return Poll::Ready(Ok(()));
+        }
+        Poll::Ready(self.get_mut().0.send_end().map_err(connection_reset))
     }
 }
 

@@ -13,13 +13,14 @@ fn is_encoded_in_query(byte: u8) -> bool {
     matches!(byte, b'<' | b'>' | b'"' | 0x80..)
 }
 
-/// `None` if nothing is to be encoded.
+/// `part` with the bytes percent-encoded for which `is_encoded` holds. `None` if it has no such byte.
 fn encoded(part: &[u8], is_encoded: impl Fn(u8) -> bool) -> Option<Vec<u8>> {
-    part.iter().any(|byte| is_encoded(*byte)).then(|| {
-        let mut encoded = Vec::new();
-        percent_encode(&mut encoded, part, is_encoded);
-        encoded
-    })
+    if !part.iter().any(|byte| is_encoded(*byte)) {
+        return None;
+    }
+    let mut encoded = Vec::new();
+    percent_encode(&mut encoded, part, is_encoded);
+    Some(encoded)
 }
 
 /// Encodes the target of a request from an HTTP/2 client.
@@ -36,5 +37,7 @@ pub(crate) fn encode_target(head: &mut RequestHead) {
 pub(crate) fn encoded_target(head: &RequestHead) -> Cow<'_, [u8]> {
     let path = encoded(head.path(), is_encoded_in_path).map_or(Cow::Borrowed(head.path()), Cow::Owned);
     let Some(query) = head.query() else { return path };
-    [&path, &b"?"[..], encoded(query, is_encoded_in_query).as_deref().unwrap_or(query)].concat().into()
+    let encoded_query = encoded(query, is_encoded_in_query);
+    let query = encoded_query.as_deref().unwrap_or(query);
+    [&path, &b"?"[..], query].concat().into()
 }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const READ_BYTES: usize = 64 * 1024;
 
 thread_local! {
-    /// The codec consumes all that it is given, so all connections can share this.
+    /// The codec consumes all that it is given, so all connections of a worker can share one read buffer.
     static READ_BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
 }
 
@@ -24,7 +24,7 @@ thread_local! {
 pub(crate) struct Transport<S> {
     pub(crate) connection: Connection,
     pub(crate) stream: S,
-    /// Reading waits until more is written.
+    /// The codec takes no more input until more of its output is written.
     is_paused: bool,
 }
 
@@ -44,6 +44,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
         self.poll_read(cx, READ_BYTES)
     }
 
+    /// Feeds the codec until the socket has no more data, the codec pauses, or `bytes_per_turn` have been read.
     fn poll_read(&mut self, cx: &mut Context<'_>, bytes_per_turn: usize) -> Poll<()> {
         self.connection.resume();
         let mut received = 0;
@@ -53,11 +54,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
                 if self.is_paused {
                     return Poll::Pending;
                 }
+
                 let mut input = ReadBuf::new(buffer);
-                match (ready!(Pin::new(&mut self.stream).poll_read(cx, &mut input)), input.filled()) {
-                    (Err(_), _) | (_, []) => return Poll::Ready(()),
-                    (Ok(()), input) => self.connection.receive(input, Instant::now()),
+                let read = ready!(Pin::new(&mut self.stream).poll_read(cx, &mut input));
+                if read.is_err() || input.filled().is_empty() {
+                    return Poll::Ready(());
                 }
+                self.connection.receive(input.filled(), Instant::now());
 
                 received += input.filled().len();
                 if received >= bytes_per_turn {
@@ -76,9 +79,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
                 written => written,
             });
         self.connection.suspend(cx);
+
+        // Writing may have ended a pause in reading, and no socket event would report that.
         if self.is_paused && self.connection.wants_input() {
             cx.waker().wake_by_ref();
         }
+
         ready!(written)?;
         Pin::new(&mut self.stream).poll_flush(cx)
     }

@@ -20,12 +20,12 @@ const RTT_SAMPLES: u8 = 2;
 #[derive(Default)]
 pub(crate) struct BodyMeter {
     total: Cell<u64>,
-    /// A body has been passed on beyond what the buffers towards the next hop hold, so that one reads it.
+    /// A body has been passed on beyond what the buffers towards the next hop hold, which shows that the next hop reads.
     has_reader: Cell<bool>,
 }
 
 impl BodyMeter {
-    /// Counts a part of a body, beyond what those buffers hold.
+    /// Counts a part of a body that lies beyond what the buffers towards the next hop hold.
     pub(crate) fn count(&self, bytes: usize) {
         self.has_reader.set(true);
         self.count_early(bytes);
@@ -54,7 +54,8 @@ pub(crate) struct WindowTuner {
 
 impl WindowTuner {
     pub(crate) fn new(window: GrowingWindow, idle_timeout: Duration, idle_timer: Timer) -> WindowTuner {
-        let (rtt, bursts) = (RttProbe::default(), BurstEstimator::new(Progress::now(0)));
+        let rtt = RttProbe::default();
+        let bursts = BurstEstimator::new(Progress::now(0));
         WindowTuner { window, rtt, bursts, metered: 0, idle_timeout, idle_timer }
     }
 
@@ -67,17 +68,26 @@ impl WindowTuner {
         buffers: usize,
     ) -> Option<usize> {
         let rtt = self.rtt.measure(connection);
-        if std::mem::replace(&mut self.metered, meter.total()) == meter.total() {
-            return None;
+        if self.metered == meter.total() {
+            return None; // no large body has moved since the last call
         }
+        self.metered = meter.total();
         self.idle_timer.set(self.idle_timeout);
-        let (progress, before) = (Progress::now(meter.total()), self.window.size());
-        let wanted = self.bursts.wanted_window(progress, rtt, before);
-        self.window.update(progress, rtt?, buffers, |_| meter.has_reader.get());
-        if let Some(wanted) = wanted.filter(|_| meter.has_reader.get()) {
+
+        // The burst estimator sees every sample, even before the round trip is known.
+        let progress = Progress::now(meter.total());
+        let size_before = self.window.size();
+        let wanted = self.bursts.wanted_window(progress, rtt, size_before);
+        let rtt = rtt?;
+
+        let may_grow = meter.has_reader.get();
+        self.window.update(progress, rtt, buffers, |_| may_grow);
+        if may_grow && let Some(wanted) = wanted {
             self.window.grow_ahead(wanted, buffers);
         }
-        Some(self.window.size()).filter(|size| *size > before)
+
+        let size = self.window.size();
+        (size > size_before).then_some(size)
     }
 
     /// Whether the window has grown, and no large body has used it for the idle timeout. The task is woken for that.
@@ -91,12 +101,12 @@ impl WindowTuner {
 struct RttProbe {
     min: Option<Duration>,
     pings: u8,
-    /// When its outstanding PING was sent.
+    /// When the outstanding PING was sent.
     sent: Option<Instant>,
 }
 
 impl RttProbe {
-    /// The shortest round trip so far.
+    /// Takes a sample if a PING has been answered, and sends the next one. Returns the shortest round trip so far.
     fn measure(&mut self, connection: &Connection) -> Option<Duration> {
         if connection.is_ping_outstanding() {
             return self.min;
@@ -106,7 +116,8 @@ impl RttProbe {
         }
         if self.pings < RTT_SAMPLES {
             connection.ping();
-            (self.pings, self.sent) = (self.pings + 1, Some(Instant::now()));
+            self.pings += 1;
+            self.sent = Some(Instant::now());
         }
         self.min
     }
