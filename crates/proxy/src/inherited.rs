@@ -31,16 +31,17 @@ impl InheritedFds {
     /// Fails if a descriptor is neither.
     pub fn new(sockets: impl IntoIterator<Item = OwnedFd>) -> io::Result<InheritedFds> {
         let mut inherited = InheritedFds::default();
-        let mut known = HashSet::new();
+        let mut seen = HashSet::new();
         for socket in sockets {
-            if !known.insert(platform::socket_identity(&socket)?) {
+            if !seen.insert(platform::socket_identity(&socket)?) {
                 continue;
             }
-            let kind = SockRef::from(&socket);
-            kind.set_nonblocking(true)?;
-            match kind.r#type()? {
+
+            let socket_ref = SockRef::from(&socket);
+            socket_ref.set_nonblocking(true)?;
+            match socket_ref.r#type()? {
                 Type::STREAM => {
-                    kind.set_tcp_nodelay(true)?; // accepted connections inherit it
+                    socket_ref.set_tcp_nodelay(true)?; // accepted connections inherit it
                     let listener = TcpListener::from(socket);
                     inherited.listeners.entry(listener.local_addr()?).or_default().push(listener);
                 }
@@ -93,12 +94,15 @@ impl InheritedFds {
 /// Pairs worker indices with sockets so that every worker has a socket and every socket a worker. Connections to a
 /// socket without a worker would hang.
 pub(crate) fn distribute(sockets: Vec<TcpListener>, workers: usize) -> io::Result<Vec<(usize, TcpListener)>> {
-    let copies = (sockets.len()..workers).map(|index| match sockets.get(index % sockets.len().max(1)) {
-        Some(socket) => socket.try_clone(),
-        None => Err(io::ErrorKind::NotFound.into()),
-    });
-    let copies = copies.collect::<io::Result<Vec<_>>>()?;
-    let all = sockets.into_iter().chain(copies).enumerate();
+    // If there are fewer sockets than workers, the sockets are duplicated in turn.
+    let mut duplicates = Vec::new();
+    for index in sockets.len()..workers {
+        let socket = sockets.get(index % sockets.len().max(1)).ok_or(io::ErrorKind::NotFound)?;
+        duplicates.push(socket.try_clone()?);
+    }
+
+    // If there are more, some workers get several.
+    let all = sockets.into_iter().chain(duplicates).enumerate();
     Ok(all.map(|(index, socket)| (index % workers.max(1), socket)).collect())
 }
 

@@ -14,11 +14,13 @@ pub(crate) use self::fingerprint::fingerprints;
 const HANDSHAKE: u8 = 22;
 /// The handshake type of a ClientHello.
 const CLIENT_HELLO: u8 = 1;
-/// The SNI extension, and its only name type.
+/// The type of the SNI extension.
 const SERVER_NAME: u16 = 0;
+/// The only name type of the SNI extension.
 const HOST_NAME: u8 = 0;
-/// The header sizes of a record and of a handshake message, in bytes.
+/// The size of a record's header, in bytes.
 const RECORD_HEADER_BYTES: usize = 5;
+/// The size of a handshake message's header, in bytes.
 const MESSAGE_HEADER_BYTES: usize = 4;
 /// The maximum payload of a record, in bytes (RFC 8446 §5.1).
 const MAX_RECORD_BYTES: usize = 1 << 14;
@@ -57,12 +59,15 @@ impl ClientHelloReader {
             if *kind != HANDSHAKE {
                 return Err(NoClientHello);
             }
+
+            // A record's header is its type, two bytes of version and two of length.
             let Some((head, content)) = rest.split_at_checked(RECORD_HEADER_BYTES) else { break };
-            let &[_, major, _, high, low] = head else { break };
-            let length = usize::from(u16::from_be_bytes([high, low]));
-            if major != 3 || length == 0 || length > MAX_RECORD_BYTES {
+            let &[_, major_version, _, length_high, length_low] = head else { break };
+            let length = usize::from(u16::from_be_bytes([length_high, length_low]));
+            if major_version != 3 || length == 0 || length > MAX_RECORD_BYTES {
                 return Err(NoClientHello);
             }
+
             let Some(content) = content.get(..length) else { break };
             self.message.extend_from_slice(content);
             self.read += RECORD_HEADER_BYTES + length;
@@ -76,12 +81,15 @@ impl ClientHelloReader {
     /// The fingerprints that `options` ask for. `None` if they ask for none, or the message is incomplete or malformed.
     #[must_use]
     pub fn fingerprints(&self, options: &ClientTlsOptions, transport: Transport) -> Option<TlsFingerprints> {
-        fingerprints(self.body().ok()??, options, transport)
+        let Ok(Some(body)) = self.body() else { return None };
+        fingerprints(body, options, transport)
     }
 
-    /// The message body, once it is complete.
+    /// The message body, or `None` while it is incomplete. Fails if the message is not a ClientHello.
     fn body(&self) -> Result<Option<&[u8]>, NoClientHello> {
         let Some((head, rest)) = self.message.split_at_checked(MESSAGE_HEADER_BYTES) else { return Ok(None) };
+
+        // A message's header is its type and three bytes of length.
         match *head {
             [CLIENT_HELLO, a, b, c] => Ok(rest.get(..u32::from_be_bytes([0, a, b, c]) as usize)),
             _ => Err(NoClientHello),
@@ -107,19 +115,21 @@ impl<'a> Cursor<'a> {
         Some(u16::from_be_bytes(self.take(2)?.try_into().ok()?))
     }
 
-    /// A field with a one-byte length prefix; `u16_prefixed` reads one with two bytes.
+    /// Reads a field with a one-byte length prefix.
     fn u8_prefixed(&mut self) -> Option<&'a [u8]> {
         let length = self.byte()?;
         self.take(length.into())
     }
 
+    /// Reads a field with a two-byte length prefix.
     fn u16_prefixed(&mut self) -> Option<&'a [u8]> {
         let length = self.read_u16()?;
         self.take(length.into())
     }
 }
 
-/// The server name of a ClientHello. The outer `None` means that it is malformed.
+/// The server name of a ClientHello. The outer `None` means that the message is malformed, and the inner one that it
+/// has no name.
 fn server_name(body: &[u8]) -> Option<Option<String>> {
     let mut hello = Cursor(body);
     hello.take(2 + 32)?; // version and random
@@ -129,10 +139,12 @@ fn server_name(body: &[u8]) -> Option<Option<String>> {
     if hello.0.is_empty() {
         return Some(None); // before TLS 1.3 there may be no extensions
     }
+
     let mut extensions = Cursor(hello.u16_prefixed()?);
     let mut name = None;
     while !extensions.0.is_empty() {
-        let (kind, content) = (extensions.read_u16()?, extensions.u16_prefixed()?);
+        let kind = extensions.read_u16()?;
+        let content = extensions.u16_prefixed()?;
         if kind == SERVER_NAME {
             name = host_name(content)?;
         }
@@ -140,14 +152,17 @@ fn server_name(body: &[u8]) -> Option<Option<String>> {
     Some(name)
 }
 
-/// The canonical host name in an SNI extension.
+/// The canonical host name in an SNI extension. The outer `None` means that the extension is malformed, and the inner
+/// one that it has no name, an empty one or an IP address.
 fn host_name(content: &[u8]) -> Option<Option<String>> {
     let mut names = Cursor(Cursor(content).u16_prefixed()?);
     while !names.0.is_empty() {
-        let (kind, name) = (names.byte()?, names.u16_prefixed()?);
+        let kind = names.byte()?;
+        let name = names.u16_prefixed()?;
         if kind == HOST_NAME {
             let name = std::str::from_utf8(name).ok()?.trim_end_matches('.').to_ascii_lowercase();
-            return Some((!name.is_empty() && name.parse::<IpAddr>().is_err()).then_some(name));
+            let is_host_name = !name.is_empty() && name.parse::<IpAddr>().is_err();
+            return Some(is_host_name.then_some(name));
         }
     }
     Some(None)

@@ -22,7 +22,7 @@ use crate::worker::Worker;
 /// How a client has reached an L4 listener.
 #[derive(Clone, Copy)]
 pub(crate) enum L4Client<'a> {
-    /// `is_tls` if the proxy terminates TLS.
+    /// Over TCP, to the port at `address`. `is_tls` is set if the proxy terminates TLS.
     Tcp {
         address: &'a BindAddress,
         is_tls: bool,
@@ -39,18 +39,21 @@ fn admit(worker: &Worker, route: &Origin, client: L4Client<'_>) -> Result<Admiss
         client: ClientConnection::Own { is_tls },
         port,
     };
-    let L4Client::Tcp { address, is_tls } = client else {
-        // A flow's only socket is that to its endpoint. The proxy always reads it, so its buffer stays empty.
-        return Admission::new(account, &cost(false, None), Priority::Required);
-    };
 
-    let port = worker.limited_port(address);
-    let mut admission = Admission::new(account, &cost(is_tls, port.as_ref()), Priority::Required)?;
-    admission.use_own_endpoint(false, || ReceiveBuffer::Default)?;
-    Ok(admission)
+    match client {
+        // A flow's only socket is that to its endpoint. The proxy always reads it, so its buffer stays empty.
+        L4Client::Udp => Admission::new(account, &cost(false, None), Priority::Required),
+        L4Client::Tcp { address, is_tls } => {
+            let port = worker.limited_port(address);
+            let mut admission = Admission::new(account, &cost(is_tls, port.as_ref()), Priority::Required)?;
+            let is_endpoint_tls = false; // `connect` adds that cost once the endpoint is known
+            admission.use_own_endpoint(is_endpoint_tls, || ReceiveBuffer::Default)?;
+            Ok(admission)
+        }
+    }
 }
 
-/// Whether [`backend`] would refuse a client's UDP flow because its route may have no further one.
+/// Whether [`backend`] would refuse a client's UDP flow only because its route has no room for another flow.
 pub(crate) fn lacks_room_for_flow(listener: &L4Listener, client: SocketAddr, worker: &Worker) -> bool {
     let Some(entry) = listener.route(None) else { return false };
     let cost = costs::tcp_connection(false) + Amount::memory(costs::SESSION_BYTES);
@@ -71,11 +74,13 @@ pub(crate) fn backend(
     if !entry.route.allows(record.client.ip()) {
         return Err(Reason::AccessDenied);
     }
+
     record.admission = Some(admit(worker, &entry.route.origin, client).map_err(|error| error.reason)?);
-    let backend = entry.compiled.next(worker.index);
-    let no_backend_reason =
-        if entry.route.backends.is_empty() { Reason::NoBackends } else { Reason::ZeroWeight };
-    match &backend.ok_or(no_backend_reason)?.target {
+
+    let Some(backend) = entry.compiled.next(worker.index) else {
+        return Err(if entry.route.backends.is_empty() { Reason::NoBackends } else { Reason::ZeroWeight });
+    };
+    match &backend.target {
         CompiledTarget::Cluster(cluster) => {
             record.cluster = Some(Arc::clone(cluster));
             Ok(Arc::clone(cluster))
@@ -101,13 +106,16 @@ pub(crate) async fn datagrams(
         worker.pools.new_picker(cluster, BalancerInput::l4(&record.client)).map_err(|error| error.reason)?;
     let endpoint = &picker.endpoint().ok_or(Reason::NoEndpoint)?;
     start_attempt(&picker, endpoint, record);
+
     let timer = worker.timer();
     let timeout = worker.pools.connect_timeout(&picker);
-    let socket = worker.pools.datagrams(endpoint, &timer, timeout).await.map_err(|error| {
-        endpoint.target.health.note_failure(&error);
-        error.reason
-    })?;
-    Ok((socket, endpoint.target.id))
+    match worker.pools.datagrams(endpoint, &timer, timeout).await {
+        Ok(socket) => Ok((socket, endpoint.target.id)),
+        Err(error) => {
+            endpoint.target.health.note_failure(&error);
+            Err(error.reason)
+        }
+    }
 }
 
 /// Connects to an endpoint of the backend. As for HTTP, other endpoints are tried after a failure.
@@ -123,38 +131,46 @@ pub(crate) async fn connect(
     let picker =
         worker.pools.new_picker(cluster, BalancerInput::l4(&record.client)).map_err(|error| error.reason);
     let mut picker = picker.inspect_err(|reason| record.log_failure(*reason, worker))?;
-    let mut failed = Reason::NoEndpoint;
+
+    let mut last_failure = Reason::NoEndpoint;
     for _ in 0..picker.connect_tries() {
         let Some(endpoint) = &picker.endpoint() else { break };
-        let host = endpoint
-            .target
-            .is_dynamic_resolver()
-            .then(|| worker.pools.pool_for_server_name(endpoint, server_name));
-        let host = host.transpose().inspect_err(|reason| record.log_failure(*reason, worker))?;
-        let endpoint = host.as_ref().unwrap_or(endpoint);
+        let host_pool = if endpoint.target.is_dynamic_resolver() {
+            let pool = worker.pools.pool_for_server_name(endpoint, server_name);
+            Some(pool.inspect_err(|reason| record.log_failure(*reason, worker))?)
+        } else {
+            None
+        };
+        let endpoint = host_pool.as_ref().unwrap_or(endpoint);
+
         start_attempt(&picker, endpoint, record);
         if endpoint.target.is_secure()
             && let Some(admission) = &mut record.admission
         {
-            admission.use_own_endpoint(true, || ReceiveBuffer::Default).map_err(|error| error.reason)?;
+            let is_endpoint_tls = true;
+            admission
+                .use_own_endpoint(is_endpoint_tls, || ReceiveBuffer::Default)
+                .map_err(|error| error.reason)?;
         }
+
         worker.metrics.upstream_connects.add(1);
         match worker.pools.dial(&picker, endpoint, (client.address, client.destination), timer).await {
             Ok(stream) => {
                 endpoint.target.health.connected();
-                if host.is_none() {
+                if host_pool.is_none() {
                     worker.preconnect(&picker, endpoint, ProtocolRequirement::Any);
                 }
                 return Ok(stream);
             }
             Err(error) => {
                 endpoint.target.health.note_failure(&error);
-                failed = error.reason;
-                record.log_failure(failed, worker);
+                last_failure = error.reason;
+                record.log_failure(last_failure, worker);
             }
         }
+
         worker.metrics.upstream_connect_failures.add(1);
         picker.next(true);
     }
-    Err(failed)
+    Err(last_failure)
 }

@@ -69,7 +69,8 @@ pub(crate) async fn serve(
         buffer: RefCell::new(Buffer::new()),
         ended: Notify::new(),
     });
-    // A task of its own, so that receiving does not poll it. It ends with this function.
+
+    // Watching for a drain is a task of its own, so that receiving does not poll it. It ends with this function.
     let mut drain_watcher = JoinSet::new();
     drain_watcher.spawn_local(Rc::clone(&flows).shorten_timeouts_on_drain());
 
@@ -84,10 +85,13 @@ pub(crate) async fn serve(
         flows.receive();
         tokio::task::yield_now().await;
     }
+
     let handed_over = *handed_over.borrow();
     if handed_over {
         let _ = closing.wait_for(|closing| *closing).await; // only existing flows continue
     }
+
+    // During a drain, the existing flows are served until they end.
     if flows.worker.draining() {
         flows.shorten_timeouts();
         while !flows.flows.borrow().is_empty() {
@@ -102,6 +106,7 @@ pub(crate) async fn serve(
             }
         }
     }
+
     for flow in flows.flows.borrow().iter() {
         flow.end(Reason::Shutdown);
     }
@@ -109,6 +114,7 @@ pub(crate) async fn serve(
 }
 
 impl Flows {
+    /// Reads a burst of datagrams from clients, and dispatches them.
     fn receive(self: &Rc<Flows>) {
         self.socket.end_burst();
         for _ in 0..READS_PER_YIELD {
@@ -118,6 +124,8 @@ impl Flows {
         }
     }
 
+    /// Forwards a client's datagrams through its flow. A flow that has ended is replaced, unless the proxy has stopped
+    /// accepting.
     fn dispatch(self: &Rc<Flows>, peer: Peer, batch: Batch<'_>) {
         let existing = self.flows.borrow().get(&peer).cloned();
         if let Some(flow) = existing {
@@ -126,6 +134,7 @@ impl Flows {
             }
             self.forget(&peer, &flow);
         }
+
         if !self.worker.is_accepting() {
             return;
         }
@@ -140,9 +149,11 @@ impl Flows {
         if flow.generation.replace(generation) == generation {
             return true;
         }
+
         let serves = self.listener().is_some_and(|listener| {
-            flow.is_routed_by(&listener)
-                && listener.route(None).is_none_or(|entry| entry.route.allows(peer.client.ip()))
+            let allows_client =
+                || listener.route(None).is_none_or(|entry| entry.route.allows(peer.client.ip()));
+            flow.is_routed_by(&listener) && allows_client()
         });
         if !serves {
             flow.end(Reason::Rerouted);
@@ -150,11 +161,13 @@ impl Flows {
         serves
     }
 
+    /// The port's UDP listener in the current configuration.
     fn listener(&self) -> Option<Arc<L4Listener>> {
         let config = self.worker.config();
         config.port(&self.port.address)?.l4.catch_all().cloned()
     }
 
+    /// Adds a flow for a new client and starts its task. `None` if the port has no listener or no room.
     fn create_flow(self: &Rc<Flows>, peer: Peer) -> Option<Rc<Flow>> {
         let listener = self.listener()?;
         if self.flows.borrow().len() >= self.worker.shared.options.limits.udp_flows {
@@ -167,6 +180,7 @@ impl Flows {
             self.worker.refuse_connection(self.port.address, Reason::FlowLimit);
             return None;
         };
+
         self.worker.count_outcome(OutcomeSource::Connection(self.port.address), Reason::Ok);
         if let Some(displaced) = inserted.displaced {
             displaced.end(Reason::FlowLimit);
@@ -184,13 +198,15 @@ impl Flows {
         true
     }
 
+    /// Removes a flow from the table, unless a newer flow of the same client has replaced it.
     fn forget(&self, peer: &Peer, flow: &Rc<Flow>) {
         if self.flows.borrow_mut().end(peer, |existing| Rc::ptr_eq(existing, flow)) {
             self.ended.notify_one();
         }
     }
 
-    /// Idle flows must not hold up a drain that leaves the port open.
+    /// Waits for a drain and then shortens the timeouts, because idle flows must not hold up a drain that leaves the
+    /// port open.
     async fn shorten_timeouts_on_drain(self: Rc<Flows>) {
         self.worker.drain_begun().await;
         self.shorten_timeouts();

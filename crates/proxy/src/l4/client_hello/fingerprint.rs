@@ -26,7 +26,10 @@ pub(crate) fn fingerprints(
     options: &ClientTlsOptions,
     transport: Transport,
 ) -> Option<TlsFingerprints> {
-    let hello = (options.ja3 || options.ja4).then(|| HelloFields::parse(body))??;
+    if !options.ja3 && !options.ja4 {
+        return None;
+    }
+    let hello = HelloFields::parse(body)?;
     Some(TlsFingerprints {
         ja3: options.ja3.then(|| hex(&Md5::digest(hello.ja3_text()))),
         ja4: options.ja4.then(|| hello.ja4(transport)),
@@ -48,6 +51,7 @@ impl<'h> HelloFields<'h> {
         hello.u8_prefixed()?; // session
         let cipher_suites = code_points(Some(hello.u16_prefixed()?));
         hello.u8_prefixed()?; // compression
+
         let mut list = Cursor(hello.u16_prefixed().unwrap_or_default());
         let mut extensions = Vec::new();
         while !list.0.is_empty() {
@@ -59,7 +63,8 @@ impl<'h> HelloFields<'h> {
 
     /// The content of an extension; empty if it is absent.
     fn extension(&self, kind: u16) -> Cursor<'h> {
-        Cursor(self.extensions.iter().find(|(found, _)| *found == kind).map_or(&[], |(_, content)| content))
+        let extension = self.extensions.iter().find(|(extension_kind, _)| *extension_kind == kind);
+        Cursor(extension.map_or(&[], |(_, content)| content))
     }
 
     fn extension_types(&self) -> Vec<u16> {
@@ -76,26 +81,34 @@ impl<'h> HelloFields<'h> {
             code_points(self.extension(SUPPORTED_GROUPS).u16_prefixed()),
             formats.iter().copied().map(u16::from).collect(),
         ];
-        lists.map(|list| list.iter().map(u16::to_string).collect::<Vec<_>>().join("-")).join(",")
+        let with_dashes = |list: Vec<u16>| list.iter().map(u16::to_string).collect::<Vec<_>>().join("-");
+        lists.map(with_dashes).join(",")
     }
 
+    /// The JA4 fingerprint: a readable prefix, a hash of the cipher suites, and a hash of the extensions.
     fn ja4(&self, transport: Transport) -> String {
-        let transport = if transport == Transport::Udp { 'q' } else { 't' };
-        let (mut suites, mut extensions) = (self.cipher_suites.clone(), self.extension_types());
-        let destination = if extensions.contains(&SERVER_NAME) { 'd' } else { 'i' };
+        let mut suites = self.cipher_suites.clone();
+        let mut extensions = self.extension_types();
+
+        let transport = if transport == Transport::Udp { 'q' } else { 't' }; // QUIC or TCP
+        let version = self.ja4_version();
+        let destination = if extensions.contains(&SERVER_NAME) { 'd' } else { 'i' }; // domain or IP address
         let counts = format!("{:02}{:02}", suites.len().min(99), extensions.len().min(99));
-        extensions.retain(|kind| ![SERVER_NAME, ALPN].contains(kind));
+        let alpn = self.ja4_alpn();
+
         suites.sort_unstable();
+        let suites_hash = ja4_hash(&[&suites]);
+
+        // SNI and ALPN are counted above, but not hashed. The signature algorithms keep their order.
+        extensions.retain(|kind| ![SERVER_NAME, ALPN].contains(kind));
         extensions.sort_unstable();
         let algorithms = code_points(self.extension(SIGNATURE_ALGORITHMS).u16_prefixed());
-        let (suites, extensions) = (ja4_hash(&[&suites]), ja4_hash(&[&extensions, &algorithms]));
-        format!(
-            "{transport}{}{destination}{counts}{}_{suites}_{extensions}",
-            self.ja4_version(),
-            self.ja4_alpn()
-        )
+        let extensions_hash = ja4_hash(&[&extensions, &algorithms]);
+
+        format!("{transport}{version}{destination}{counts}{alpn}_{suites_hash}_{extensions_hash}")
     }
 
+    /// JA4's two characters for the highest TLS version that the client offers.
     fn ja4_version(&self) -> &'static str {
         let offered = code_points(self.extension(SUPPORTED_VERSIONS).u8_prefixed());
         match offered.into_iter().max().unwrap_or(self.legacy_version) {
@@ -108,20 +121,21 @@ impl<'h> HelloFields<'h> {
         }
     }
 
-    /// The first and last character of the first protocol, or of its hexadecimal form if they are not alphanumeric.
+    /// JA4's two characters for ALPN: the first and last character of the first protocol, or of its hexadecimal form
+    /// if they are not alphanumeric.
     fn ja4_alpn(&self) -> String {
         let protocol = self.extension(ALPN).u16_prefixed().and_then(|list| Cursor(list).u8_prefixed());
-        match protocol.and_then(|protocol| Some((*protocol.first()?, *protocol.last()?))) {
-            None => "00".to_owned(),
-            Some((first, last)) if first.is_ascii_alphanumeric() && last.is_ascii_alphanumeric() => {
-                format!("{}{}", char::from(first), char::from(last))
-            }
-            Some((first, last)) => format!("{:x}{:x}", first >> 4, last & 0xf),
+        let protocol = protocol.unwrap_or_default();
+        let (Some(&first), Some(&last)) = (protocol.first(), protocol.last()) else { return "00".to_owned() };
+        if first.is_ascii_alphanumeric() && last.is_ascii_alphanumeric() {
+            format!("{}{}", char::from(first), char::from(last))
+        } else {
+            format!("{:x}{:x}", first >> 4, last & 0xf)
         }
     }
 }
 
-/// The values of a list of 16-bit code points.
+/// The values of a list of 16-bit code points, without GREASE. An absent list is empty.
 fn code_points(list: Option<&[u8]>) -> Vec<u16> {
     let (pairs, _) = list.unwrap_or_default().as_chunks::<2>();
     pairs.iter().copied().map(u16::from_be_bytes).filter(|value| !is_grease(*value)).collect()

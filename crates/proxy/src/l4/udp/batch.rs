@@ -48,6 +48,7 @@ impl<'a> Batch<'a> {
 
     /// The individual datagrams. An empty datagram counts as one.
     pub(super) fn datagrams(&self) -> impl Iterator<Item = &'a [u8]> {
+        // `chunks` yields nothing for an empty slice, so an empty datagram is added separately.
         let empty = self.bytes.is_empty().then_some(self.bytes);
         empty.into_iter().chain(self.bytes.chunks(self.size.max(1)))
     }
@@ -65,7 +66,9 @@ impl<'a> Batch<'a> {
 /// each read slightly more expensive.
 pub(super) struct GroDetector<S> {
     enabled: Cell<bool>,
+    /// The sender and the length of the previous datagram.
     last: Cell<Option<(S, usize)>>,
+    /// How many consecutive datagrams had that sender and length.
     burst: Cell<u32>,
 }
 
@@ -91,8 +94,10 @@ impl<S: Copy + PartialEq> GroDetector<S> {
         if self.enabled.get() {
             return;
         }
-        let this = Some((from, length));
-        self.burst.set(if self.last.replace(this) == this { self.burst.get() + 1 } else { 1 });
+
+        let current = Some((from, length));
+        let continues_burst = self.last.replace(current) == current;
+        self.burst.set(if continues_burst { self.burst.get() + 1 } else { 1 });
         if self.burst.get() >= BURST_LENGTH {
             offload::enable_gro(socket);
             self.enabled.set(true);
@@ -133,9 +138,12 @@ pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io:
     let Buffer { bytes, control } = buffer;
     let (length, size, from, destination) = socket.try_io(Interest::READABLE, || {
         let mut into = [IoSliceMut::new(bytes)];
-        let (fd, flags) = (socket.as_raw_fd(), MsgFlags::MSG_DONTWAIT);
-        let received = recvmsg::<SockaddrStorage>(fd, &mut into, Some(control.as_mut_slice()), flags)?;
-        let (mut size, mut destination) = (received.bytes, None);
+        let fd = socket.as_raw_fd();
+        let received =
+            recvmsg::<SockaddrStorage>(fd, &mut into, Some(control.as_mut_slice()), MsgFlags::MSG_DONTWAIT)?;
+
+        let mut size = received.bytes; // without a GRO message, the batch is one datagram
+        let mut destination = None;
         for message in received.cmsgs()? {
             match message {
                 ControlMessageOwned::Ipv4PacketInfo(info) => {
@@ -147,7 +155,8 @@ pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io:
                 other => size = offload::gro_size(&other).unwrap_or(size),
             }
         }
-        Ok((received.bytes, size, received.address.as_ref().and_then(address), destination))
+        let from = received.address.as_ref().and_then(socket_address);
+        Ok((received.bytes, size, from, destination))
     })?;
     Ok(ReceivedBatch {
         batch: Batch { bytes: bytes.get(..length).unwrap_or_default(), size },
@@ -157,7 +166,7 @@ pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io:
 }
 
 /// Sends a batch, with GSO while `use_gso` is set. If the path rejects GSO, clears `use_gso` and sends the datagrams
-/// singly. Returns how many were lost.
+/// singly. Returns how many were lost. `to` is `None` for a connected socket.
 ///
 /// Fails only if nothing was sent.
 pub(super) fn try_send(
@@ -169,6 +178,7 @@ pub(super) fn try_send(
     if batch.is_single_datagram() {
         return send_one(socket, batch.bytes, to).map(|()| 0);
     }
+
     if use_gso.get() {
         match send_with_cmsgs(socket, batch.bytes, to, u16::try_from(batch.size).ok()) {
             // Too large for the path (EINVAL, EMSGSIZE), or no checksum offload (EIO).
@@ -176,12 +186,13 @@ pub(super) fn try_send(
             sent => return sent.map(|()| 0),
         }
     }
+
     let mut lost = 0;
-    let mut sent = false;
+    let mut has_sent_any = false;
     for datagram in batch.datagrams() {
         match send_one(socket, datagram, to) {
-            Ok(()) => sent = true,
-            Err(error) if !sent => return Err(error),
+            Ok(()) => has_sent_any = true,
+            Err(error) if !has_sent_any => return Err(error),
             Err(_) => lost += 1,
         }
     }
@@ -193,6 +204,7 @@ fn is_gso_unsupported(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|number| [EINVAL, EIO, EMSGSIZE].contains(&number))
 }
 
+/// Sends one datagram, with the cheapest system call that can address it.
 fn send_one(socket: &UdpSocket, datagram: &[u8], to: Option<Peer>) -> io::Result<()> {
     match to {
         None => socket.try_send(datagram).map(drop),
@@ -201,36 +213,40 @@ fn send_one(socket: &UdpSocket, datagram: &[u8], to: Option<Peer>) -> io::Result
     }
 }
 
-/// Sends with control messages. `size` is the GSO segment size.
+/// Sends with control messages, which set the source address and the GSO segment `size`.
 fn send_with_cmsgs(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Option<u16>) -> io::Result<()> {
-    let (v4, v6) = (to.and_then(source_info_v4), to.and_then(source_info_v6));
-    let source = v4.as_ref().map(ControlMessage::Ipv4PacketInfo);
-    let source = source.or(v6.as_ref().map(ControlMessage::Ipv6PacketInfo));
-    let size = size.as_ref().map(offload::gso_message).transpose()?;
-    let (both, one);
-    let control: &[ControlMessage<'_>] = match (source, size) {
-        (Some(source), Some(size)) => {
-            both = [source, size];
-            &both
-        }
-        (source, size) => {
-            one = source.or(size);
-            one.as_slice()
-        }
+    let source_v4 = to.and_then(source_info_v4);
+    let source_v6 = to.and_then(source_info_v6);
+    let source_message = match (&source_v4, &source_v6) {
+        (Some(source), _) => Some(ControlMessage::Ipv4PacketInfo(source)),
+        (None, Some(source)) => Some(ControlMessage::Ipv6PacketInfo(source)),
+        (None, None) => None,
     };
+    let size_message = size.as_ref().map(offload::gso_message).transpose()?;
+
+    // The slice of up to two messages is built on the stack.
+    let (two_messages, at_most_one);
+    let control: &[ControlMessage<'_>] = if let (Some(source), Some(size)) = (source_message, size_message) {
+        two_messages = [source, size];
+        &two_messages
+    } else {
+        at_most_one = source_message.or(size_message);
+        at_most_one.as_slice()
+    };
+
     let to = to.map(|peer| SockaddrStorage::from(peer.client));
     socket.try_io(Interest::WRITABLE, || {
-        let (fd, flags) = (socket.as_raw_fd(), MsgFlags::MSG_DONTWAIT);
-        sendmsg(fd, &[IoSlice::new(bytes)], control, flags, to.as_ref())?;
+        sendmsg(socket.as_raw_fd(), &[IoSlice::new(bytes)], control, MsgFlags::MSG_DONTWAIT, to.as_ref())?;
         Ok(())
     })
 }
 
-fn address(storage: &SockaddrStorage) -> Option<SocketAddr> {
+fn socket_address(storage: &SockaddrStorage) -> Option<SocketAddr> {
     let v4 = storage.as_sockaddr_in().map(|address| SocketAddrV4::from(*address).into());
     v4.or_else(|| storage.as_sockaddr_in6().map(|address| SocketAddrV6::from(*address).into()))
 }
 
+/// The source address of an IPv4 reply: the address to which the client has sent.
 fn source_info_v4(peer: Peer) -> Option<in_pktinfo> {
     let IpAddr::V4(destination) = peer.destination? else { return None };
     let source = in_addr { s_addr: u32::from_ne_bytes(destination.octets()) };

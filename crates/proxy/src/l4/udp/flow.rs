@@ -27,26 +27,34 @@ use crate::timer::Timer;
 use crate::upstream::{Alternatives, Cluster, DatagramSocket};
 use crate::worker::Worker;
 
-/// A resolver sends its queries for both address families from one port.
+/// The most datagrams of a flow that looks like a DNS query. A resolver sends its queries for both address families
+/// from one port.
 const MAX_QUERIES: u64 = 2;
 
+/// The state that a flow's task shares with the listener's task, which forwards the client's datagrams.
 pub(super) struct Flow {
     pub(super) peer: Peer,
     /// The version of the configuration that was last checked to still allow the flow's endpoint.
     pub(super) generation: Cell<u64>,
     timer: Timer,
     state: RefCell<State>,
+    /// The bytes from the client.
     received: Cell<u64>,
+    /// The bytes to the client.
     sent: Cell<u64>,
-    /// The datagrams from the client, and those to it.
+    /// The number of datagrams from the client.
     requests: Cell<u64>,
+    /// The number of datagrams to the client.
     replies: Cell<u64>,
     /// When the last datagram passed, in either direction.
     last_active: Cell<Instant>,
-    /// Whether GSO works towards the endpoint, and towards the client.
+    /// Whether GSO works towards the endpoint.
     gso_upstream: Cell<bool>,
+    /// Whether GSO works towards the client.
     gso_downstream: Cell<bool>,
+    /// Why the flow was ended from outside its task, if it was.
     end: Cell<Option<Reason>>,
+    /// Wakes the flow's task when `end` is set.
     ended: Notify,
 }
 
@@ -110,9 +118,11 @@ impl Flow {
         self.last_active.get()
     }
 
-    /// Ends the flow, for this reason.
+    /// Ends the flow. If it is ended more than once, the first reason counts.
     pub(super) fn end(&self, reason: Reason) {
-        self.end.set(self.end.get().or(Some(reason)));
+        if self.end.get().is_none() {
+            self.end.set(Some(reason));
+        }
         self.ended.notify_one();
     }
 
@@ -145,10 +155,9 @@ impl Flow {
         self.touch(&flows.worker);
         self.received.set(self.received.get() + batch.bytes().len() as u64);
         self.requests.set(self.requests.get() + batch.count());
+
         let dropped = match &mut *self.state.borrow_mut() {
-            State::Waiting(queue) => {
-                batch.datagrams().filter(|datagram| !queue.push(datagram)).count() as u64
-            }
+            State::Waiting(queue) => enqueue(queue, batch),
             State::Probing { probe, .. } => send_probes(probe, batch),
             State::Open { socket, .. } => match batch::try_send(socket, batch, &self.gso_upstream, None) {
                 // An ICMP error for an earlier datagram.
@@ -164,7 +173,8 @@ impl Flow {
         true
     }
 
-    /// Sends the queued datagrams, and attaches the endpoint's socket. Those that arrive meanwhile keep their order.
+    /// Sends the queued datagrams, and then attaches the endpoint's socket. Datagrams that arrive meanwhile are still
+    /// queued, so that they keep their order.
     async fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, target: u64) {
         while let Some(datagram) = self.next_queued() {
             if socket.send(&datagram).await.is_err() {
@@ -181,29 +191,50 @@ impl Flow {
         }
     }
 
-    /// Forwards datagrams until one of the endpoint's addresses replies, and returns its socket.
+    /// Forwards datagrams until one of the endpoint's addresses replies, and returns its socket. `None` if all are
+    /// unreachable.
     async fn probe(
         &self,
         flows: &Flows,
-        (socket, alternatives): (Rc<UdpSocket>, Alternatives),
+        socket: Rc<UdpSocket>,
+        alternatives: Alternatives,
         cluster: Arc<Cluster>,
         target: u64,
     ) -> Option<Rc<UdpSocket>> {
         let probe = Rc::new(Probe::new(socket));
         let probing = State::Probing { probe: Rc::clone(&probe), cluster, target };
         if let State::Waiting(mut queued) = self.state.replace(probing) {
-            let dropped =
-                std::iter::from_fn(|| queued.pop()).filter(|datagram| !probe.send(datagram)).count();
-            flows.worker.metrics.datagrams_dropped.add(dropped as u64);
+            while let Some(datagram) = queued.pop() {
+                if !probe.send(&datagram) {
+                    flows.worker.metrics.datagrams_dropped.add(1);
+                }
+            }
         }
         probe.run(alternatives).await
     }
 }
 
-/// Returns the number of lost datagrams.
+/// Queues a batch until the endpoint's socket is open. Returns the number of datagrams for which there was no room.
+fn enqueue(queue: &mut DatagramQueue, batch: Batch<'_>) -> u64 {
+    let mut lost = 0;
+    for datagram in batch.datagrams() {
+        if !queue.push(datagram) {
+            lost += 1;
+        }
+    }
+    lost
+}
+
+/// Sends a batch to the address that is being probed. Returns the number of lost datagrams.
 #[cold]
 fn send_probes(probe: &Probe, batch: Batch<'_>) -> u64 {
-    batch.datagrams().filter(|datagram| !probe.send(datagram)).count() as u64
+    let mut lost = 0;
+    for datagram in batch.datagrams() {
+        if !probe.send(datagram) {
+            lost += 1;
+        }
+    }
+    lost
 }
 
 /// Serves a flow to its end.
@@ -211,6 +242,7 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
     let worker = &flows.worker;
     let _open = worker.open_connection();
     let mut record = SessionRecord::new(L4Protocol::Udp, peer.client, Arc::clone(&listener.listener));
+
     let served = serve(&flows, peer, &flow, listener, &mut record);
     let reason = tokio::select! {
         biased;
@@ -218,11 +250,13 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
         reason = served => reason,
         () = poll_fn(|cx| flow.timer.poll_expired(cx)) => Reason::Idle,
     };
+
     // A flow normally ends by timeout, which counts as success if there was a reply.
     record.reason = match flow.end.get().unwrap_or(reason) {
         Reason::Idle if flow.has_reply() => Reason::Ok,
         reason => reason,
     };
+
     if let Some(endpoint) = &record.endpoint {
         match record.reason {
             Reason::Ok => endpoint.target.health.connected(),
@@ -233,11 +267,14 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
     if matches!(record.reason, Reason::ConnectRefused | Reason::UpstreamReset) {
         record.log_failure(record.reason, worker);
     }
+
     flows.forget(&peer, &flow);
-    (record.received, record.sent) = (flow.received.get(), flow.sent.get());
+    record.received = flow.received.get();
+    record.sent = flow.sent.get();
     record.end(worker);
 }
 
+/// Selects an endpoint, opens a socket to it and relays its replies. Returns why that has ended.
 async fn serve(
     flows: &Flows,
     peer: Peer,
@@ -250,41 +287,59 @@ async fn serve(
         tokio::task::yield_now().await; // the evicted flow returns its permit
     }
 
-    let cluster = select::backend(&listener, None, worker, select::L4Client::Udp, record);
+    let selected = select::backend(&listener, None, worker, select::L4Client::Udp, record);
     drop(listener); // do not keep the configuration alive for the whole flow
-    let opened = match cluster {
-        Ok(cluster) => select::datagrams(worker, &cluster, record).await.map(|opened| (opened, cluster)),
-        Err(reason) => Err(reason),
+    let cluster = match selected {
+        Ok(cluster) => cluster,
+        Err(reason) => return drop_datagrams(worker, flow, reason, record).await,
     };
-    match opened {
-        Ok(((DatagramSocket { socket, alternatives }, target), cluster)) => {
-            let _counted = CountedSocket::new();
-            worker.overload.on_new_connection();
-            let mut socket = Rc::new(socket);
-            // The runtime must first learn that the new socket is writable.
-            if socket.writable().await.is_err() {
-                return Reason::UpstreamReset;
+    let (DatagramSocket { socket, alternatives }, target) =
+        match select::datagrams(worker, &cluster, record).await {
+            Ok(opened) => opened,
+            Err(reason) => {
+                drop(cluster);
+                return drop_datagrams(worker, flow, reason, record).await;
             }
-            if let Some(alternatives) = alternatives {
-                let probing = flow.probe(flows, (socket, *alternatives), Arc::clone(&cluster), target);
-                let Some(replying) = Box::pin(probing).await else { return Reason::ConnectRefused };
-                socket = replying;
-            }
-            flow.open(flows, &socket, cluster, target).await;
-            relay_replies(flows, peer, flow, &socket).await
-        }
-        Err(Reason::Overloaded) => Reason::Overloaded, // the next datagram may find room
-        Err(reason) => {
-            record.admission = None; // the flow holds no socket
-            record.log_failure(reason, worker);
-            // Keep dropping until the flow times out; a new flow would select another backend and skew the weights.
-            if let State::Waiting(queued) = flow.state.replace(State::Dropped) {
-                worker.metrics.datagrams_dropped.add(queued.len() as u64);
-            }
-            poll_fn(|cx| flow.timer.poll_expired(cx)).await;
-            reason
-        }
+        };
+
+    let _counted = CountedSocket::new();
+    worker.overload.on_new_connection();
+    let mut socket = Rc::new(socket);
+    // The runtime must first learn that the new socket is writable.
+    if socket.writable().await.is_err() {
+        return Reason::UpstreamReset;
     }
+
+    if let Some(alternatives) = alternatives {
+        let probing = flow.probe(flows, socket, *alternatives, Arc::clone(&cluster), target);
+        let Some(replying) = Box::pin(probing).await else { return Reason::ConnectRefused };
+        socket = replying;
+    }
+    flow.open(flows, &socket, cluster, target).await;
+    relay_replies(flows, peer, flow, &socket).await
+}
+
+/// Drops the datagrams of a flow that has got no endpoint, until it times out, and then returns `reason`.
+///
+/// Ending the flow at once would skew the weights, because a new flow would select another backend. Only an overloaded
+/// flow ends at once, because the client's next datagram may find room.
+async fn drop_datagrams(
+    worker: &Rc<Worker>,
+    flow: &Flow,
+    reason: Reason,
+    record: &mut SessionRecord,
+) -> Reason {
+    if reason == Reason::Overloaded {
+        return reason;
+    }
+
+    record.admission = None; // the flow holds no socket
+    record.log_failure(reason, worker);
+    if let State::Waiting(queued) = flow.state.replace(State::Dropped) {
+        worker.metrics.datagrams_dropped.add(queued.len() as u64);
+    }
+    poll_fn(|cx| flow.timer.poll_expired(cx)).await;
+    reason
 }
 
 /// Relays replies until the endpoint is gone.
@@ -292,7 +347,8 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
     let gro = GroDetector::new();
     loop {
         gro.end_burst();
-        // An ICMP error does not make the socket readable, and the client may send no further datagram that would find it.
+        // Errors are awaited too: an ICMP error does not make the socket readable, and the client may send no further
+        // datagram that would find it.
         let Ok(ready) = socket.ready(Interest::READABLE | Interest::ERROR).await else {
             return Reason::UpstreamReset;
         };
@@ -307,8 +363,8 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
         for _ in 0..READS_PER_YIELD {
             match relay_reply(flows, peer, flow, socket, &gro) {
                 Ok(None) => {}
-                Ok(Some((blocked, size))) => {
-                    let batch = Batch::new(&blocked, size);
+                Ok(Some(blocked)) => {
+                    let batch = Batch::new(&blocked.bytes, blocked.size);
                     let sent = flows.socket.send(batch, &flow.gso_downstream, peer).await;
                     let dropped = sent.unwrap_or_else(|_| batch.count());
                     flows.worker.metrics.datagrams_dropped.add(dropped);
@@ -331,14 +387,21 @@ fn pending_error(socket: &UdpSocket) -> Option<io::ErrorKind> {
     socket.try_io(Interest::ERROR, take).ok().map(|error| error.kind())
 }
 
-/// Relays one batch of replies. If the socket would block, returns the batch and its segment size.
+/// A copy of a batch for which the listener's socket had no room. The shared buffer cannot be held while waiting.
+struct BlockedBatch {
+    bytes: Vec<u8>,
+    /// The size of each datagram except possibly the last, in bytes.
+    size: usize,
+}
+
+/// Relays one batch of replies. If the listener's socket would block, returns the batch for the caller to send.
 fn relay_reply(
     flows: &Flows,
     peer: Peer,
     flow: &Flow,
     socket: &UdpSocket,
     gro: &GroDetector<()>,
-) -> io::Result<Option<(Vec<u8>, usize)>> {
+) -> io::Result<Option<BlockedBatch>> {
     let mut buffer = flows.buffer.borrow_mut();
     let batch = if gro.is_enabled() {
         batch::try_receive(socket, &mut buffer)?.batch
@@ -346,12 +409,14 @@ fn relay_reply(
         batch::try_receive_one(socket, &mut buffer)?
     };
     gro.observe(socket, (), batch.size());
+
     flow.touch(&flows.worker);
     flow.replies.set(flow.replies.get() + batch.count());
     flow.sent.set(flow.sent.get() + batch.bytes().len() as u64);
+
     let dropped = match flows.socket.try_send(batch, &flow.gso_downstream, peer) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-            return Ok(Some((batch.bytes().to_vec(), batch.size())));
+            return Ok(Some(BlockedBatch { bytes: batch.bytes().to_vec(), size: batch.size() }));
         }
         sent => sent.unwrap_or_else(|_| batch.count()),
     };

@@ -1,4 +1,5 @@
-//! The flows that make room for new ones. UDP has no close, so most flows of a DNS server only wait for their timeout.
+//! Finds the idle flows that can be evicted to make room for new ones. UDP has no close, so most flows of a DNS server
+//! only wait for their timeout.
 
 use std::cmp::Reverse;
 use std::rc::{Rc, Weak};
@@ -15,17 +16,17 @@ const SEARCH_REST_FACTOR: u32 = 20;
 /// The result of the last search, which visits every flow and so serves many evictions.
 #[derive(Default)]
 pub(super) struct IdleFlows {
-    /// With the time of their last datagram. The one that has been idle longest is last.
+    /// The candidates for eviction, with the time of their last datagram. The one that has been idle longest is last.
     flows: Vec<(Instant, Weak<Flow>)>,
     /// No search starts before this.
     next_search: Option<Instant>,
 }
 
 impl IdleFlows {
-    /// The flow that has been idle longest. `None` if all may be in use.
+    /// Takes the flow that has been idle longest, searching `all` if no candidate is left. `None` if all may be in use.
     pub(super) fn take<'f>(&mut self, all: impl Iterator<Item = &'f Rc<Flow>>) -> Option<Rc<Flow>> {
-        if let Some(found) = self.take_known() {
-            return Some(found);
+        if let Some(flow) = self.take_candidate() {
+            return Some(flow);
         }
         let start = Instant::now();
         if self.next_search.is_some_and(|next_search| start < next_search) {
@@ -36,10 +37,11 @@ impl IdleFlows {
         if self.flows.is_empty() {
             self.next_search = Some(start + start.elapsed() * SEARCH_REST_FACTOR);
         }
-        self.take_known()
+        self.take_candidate()
     }
 
-    fn take_known(&mut self) -> Option<Rc<Flow>> {
+    /// Takes the next candidate of the last search that still exists and has had no datagram since.
+    fn take_candidate(&mut self) -> Option<Rc<Flow>> {
         while let Some((last_active, flow)) = self.flows.pop() {
             if let Some(flow) = flow.upgrade()
                 && flow.last_active() == last_active
@@ -50,10 +52,12 @@ impl IdleFlows {
         None
     }
 
+    /// Replaces the candidates with the flows that may be evicted now.
     fn search<'f>(&mut self, all: impl Iterator<Item = &'f Rc<Flow>>, now: Instant) {
         let mut flows: Vec<_> = all.filter(|flow| flow.has_socket()).collect();
 
-        // A flood from spoofed addresses gets no replies, and must not end the flows that do.
+        // A flood from spoofed addresses gets no replies, and must not end the flows that do. So if at least half of the
+        // flows have no reply, only those are candidates.
         let unreplied = flows.iter().filter(|flow| !flow.has_reply()).count();
         if 2 * unreplied >= flows.len() {
             flows.retain(|flow| !flow.has_reply());

@@ -20,8 +20,9 @@ use tokio::time::sleep;
 
 use crate::upstream::{ATTEMPT_DELAY, Alternatives};
 
-/// The most datagrams that are kept for the next address, and their most bytes.
+/// The most datagrams that are kept for the next address.
 const MAX_BACKLOG_DATAGRAMS: usize = 256;
+/// No further datagram is kept for the next address once this many bytes are.
 const MAX_BACKLOG_BYTES: usize = 256 << 10;
 
 /// A flow to a name with several addresses, until the first reply.
@@ -34,9 +35,16 @@ pub(super) struct Probe {
     has_sent: Cell<bool>,
     /// Whether a send has consumed an ICMP error of the current address.
     is_unreachable: Cell<bool>,
+    /// Notified after each send, which may have set `has_sent` or `is_unreachable`.
     sent: Notify,
 }
 
+/// One of the name's addresses, and the socket that is connected to it.
+#[derive(Clone)]
+struct Attempt {
+    address: SocketAddr,
+    socket: Rc<UdpSocket>,
+}
 /// Why the next address is tried.
 enum Failure {
     Silent,
@@ -57,7 +65,9 @@ impl Probe {
     /// Sends a datagram from the client. Returns false if it is lost.
     pub(super) fn send(&self, datagram: &[u8]) -> bool {
         let is_kept = self.keep(datagram);
-        self.transmit(datagram) || (is_kept && self.is_unreachable.get())
+        let is_sent = self.transmit(datagram);
+        let will_be_resent = is_kept && self.is_unreachable.get();
+        is_sent || will_be_resent
     }
 
     /// Adds a datagram to the backlog, and returns whether there was room.
@@ -71,6 +81,7 @@ impl Probe {
         fits
     }
 
+    /// Sends a datagram to the current address, and returns whether that succeeded.
     fn transmit(&self, datagram: &[u8]) -> bool {
         let sent = self.current.borrow().try_send(datagram);
         if sent.as_ref().is_err_and(is_icmp_error) {
@@ -81,23 +92,27 @@ impl Probe {
         sent.is_ok()
     }
 
-    /// The socket of the first address that replies, with the reply still unread. `None` if all are unreachable. It
-    /// stays pending if the endpoint never replies, while the flow uses the first address without an ICMP error.
+    /// Tries the addresses in turn, and returns the socket of the first that replies, with the reply still unread.
+    /// `None` if all are unreachable.
+    ///
+    /// If the endpoint never replies, this stays pending, and the flow uses the first address without an ICMP error.
     pub(super) async fn run(&self, mut alternatives: Alternatives) -> Option<Rc<UdpSocket>> {
-        let mut current = (alternatives.first, Rc::clone(&self.current.borrow()));
+        let mut current = Attempt { address: alternatives.first, socket: Rc::clone(&self.current.borrow()) };
+        // The attempts without an ICMP error. A silent one may still reply late.
         let mut open = vec![current.clone()];
         let mut replies = FuturesUnordered::from_iter([reply(current.clone())]);
         let mut is_exhausted = false;
+
         loop {
             let failure = tokio::select! {
                 biased;
-                Some(((address, socket), result)) = replies.next() => {
+                Some((attempt, result)) = replies.next() => {
                     if result.is_ok() {
-                        alternatives.name.record_reply(address);
-                        return Some(socket);
+                        alternatives.name.record_reply(attempt.address);
+                        return Some(attempt.socket);
                     }
-                    if address != current.0 {
-                        open.retain(|(other, _)| *other != address);
+                    if attempt.address != current.address {
+                        open.retain(|other| other.address != attempt.address);
                         continue;
                     }
                     Failure::Unreachable
@@ -105,30 +120,39 @@ impl Probe {
                 () = self.until(&self.is_unreachable) => Failure::Unreachable,
                 () = self.silence(is_exhausted) => Failure::Silent,
             };
-            alternatives.name.record(current.0, false);
+
+            alternatives.name.record(current.address, false);
             let is_unreachable = matches!(failure, Failure::Unreachable);
             if is_unreachable {
-                open.retain(|(address, _)| *address != current.0);
+                open.retain(|attempt| attempt.address != current.address);
             }
+
             if let Some((address, socket)) = alternatives.open_next().await {
-                current = (address, Rc::new(socket));
+                current = Attempt { address, socket: Rc::new(socket) };
                 open.push(current.clone());
                 replies.push(reply(current.clone()));
-                self.switch(&current.1, is_unreachable || alternatives.name.has_replied(address.port()));
+                self.switch(&current.socket);
+                if is_unreachable || alternatives.name.has_replied(address.port()) {
+                    self.resend_backlog();
+                }
             } else {
                 is_exhausted = true;
                 current = open.first()?.clone();
-                self.switch(&current.1, false);
+                self.switch(&current.socket);
             }
         }
     }
 
-    fn switch(&self, socket: &Rc<UdpSocket>, resend: bool) {
+    /// Sends the client's further datagrams through `socket`.
+    fn switch(&self, socket: &Rc<UdpSocket>) {
         self.current.replace(Rc::clone(socket));
         self.has_sent.set(false);
         self.is_unreachable.set(false);
-        if resend {
-            self.backlog.borrow().iter().for_each(|datagram| _ = self.transmit(datagram));
+    }
+
+    fn resend_backlog(&self) {
+        for datagram in self.backlog.borrow().iter() {
+            self.transmit(datagram);
         }
     }
 
@@ -141,6 +165,7 @@ impl Probe {
         sleep(ATTEMPT_DELAY).await;
     }
 
+    /// Completes once a send has set `flag`.
     async fn until(&self, flag: &Cell<bool>) {
         while !flag.get() {
             self.sent.notified().await;
@@ -149,8 +174,8 @@ impl Probe {
 }
 
 /// Waits for a datagram, without reading it, or for an ICMP error.
-async fn reply(attempt: (SocketAddr, Rc<UdpSocket>)) -> ((SocketAddr, Rc<UdpSocket>), io::Result<()>) {
-    let socket = &*attempt.1;
+async fn reply(attempt: Attempt) -> (Attempt, io::Result<()>) {
+    let socket = &*attempt.socket;
     let peek = || SockRef::from(socket).peek_sender().map(drop);
     let result = socket.async_io(Interest::READABLE | Interest::ERROR, peek).await;
     (attempt, result)

@@ -25,7 +25,7 @@ impl DatagramQueue {
         DatagramQueue { datagrams: VecDeque::new(), bytes: 0, permit }
     }
 
-    /// Returns whether there was room.
+    /// Queues a datagram, and returns whether there was room for it.
     pub(super) fn push(&mut self, datagram: &[u8]) -> bool {
         let Some(permit) = &mut self.permit else { return false };
         let bytes = self.bytes + datagram.len() + DATAGRAM_OVERHEAD_BYTES;
