@@ -7,13 +7,13 @@ use std::time::Duration;
 /// A limit as the documentation and the command line show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LimitInfo {
-    /// Its name, as `--limit NAME=VALUE` takes it.
+    /// The limit's name, as `--limit NAME=VALUE` takes it.
     pub name: &'static str,
-    /// Its default value.
+    /// The limit's default value.
     pub default: LimitValue,
-    /// Its minimum and maximum in bytes, if it has a range.
+    /// The limit's minimum and maximum in bytes, if it has a range.
     pub range: Option<(Bytes, Bytes)>,
-    /// What it limits, and the reason for its default.
+    /// What is limited, and the reason for the default.
     pub reason: &'static str,
 }
 
@@ -60,9 +60,13 @@ pub enum LimitError {
 
 /// Parsing and display of a [`Limits`] field.
 trait Quantity: Sized {
-    fn to_value(self) -> LimitValue;
-    fn parse(text: &str) -> Option<Self>;
+    /// What a valid value looks like, for error messages.
     const UNIT: &'static str;
+
+    fn to_value(self) -> LimitValue;
+
+    /// Parses the value of `--limit NAME=VALUE`. `None` if it is malformed.
+    fn parse(text: &str) -> Option<Self>;
 
     /// The value in bytes, if it is a size.
     fn bytes(&self) -> Option<Bytes> {
@@ -75,7 +79,7 @@ trait Quantity: Sized {
 pub struct Bytes(pub usize);
 
 impl fmt::Display for Bytes {
-    /// As `--limit` takes it: `64Ki`, `1Mi`, `1000`.
+    /// Writes the size as `--limit` takes it: `64Ki`, `1Mi`, `1000`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             0 => f.write_str("0"),
@@ -94,16 +98,16 @@ pub const FILTER_TIME_SLICE: Duration = portcullis_filters::budget::CpuScheduler
 pub struct TaskLimit {
     /// The most that run at once, and that start in one period.
     pub count: usize,
-    /// That period.
+    /// The period in which at most `count` operations start.
     pub period: Duration,
 }
 
 impl TaskLimit {
-    /// Active health checks. It is enough for 6,000 endpoints at the default interval.
+    /// The limit of active health checks. It is enough for 6,000 endpoints at the default interval.
     pub const HEALTH_CHECKS: TaskLimit = TaskLimit { count: 200, period: Duration::from_millis(100) };
-    /// Fetches of key sets. It is enough for 19,000 at the default interval.
+    /// The limit of fetches of key sets. It is enough for 19,000 key sets at the default interval.
     pub const FETCHES: TaskLimit = TaskLimit { count: 64, period: Duration::from_secs(1) };
-    /// Parsing what was fetched, which takes a thread and up to a hundred times the document's size.
+    /// The limit of parsing what was fetched, which takes a thread and up to a hundred times the document's size.
     pub(crate) const PARSERS: TaskLimit = TaskLimit { count: 1, period: Duration::ZERO };
 }
 
@@ -115,16 +119,18 @@ const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
 const BUDGET_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(4095 << 20));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
 pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
-/// The default stream window of HTTP/3. Only this one grows.
+/// The default stream window of HTTP/3. A stream window that is set to another size does not grow.
 pub(crate) const H3_STREAM_WINDOW: Bytes = Bytes(256 << 10);
 /// The size that the stream window of HTTP/3 grows to, in bytes. That fills a link of 150 Mbit/s with a round trip of 80 ms.
 pub(crate) const H3_GROWN_STREAM_WINDOW: usize = 7 * H3_STREAM_WINDOW.0;
 /// quinn grows a stream's window when this many of its bytes have been read. The initial window must be larger.
 pub(crate) const H3_STREAM_GROWTH_THRESHOLD: usize = H3_GROWN_STREAM_WINDOW / 8;
-/// The default connection window of HTTP/3. Only this one is extended for request bodies that are not read.
+/// The default connection window of HTTP/3. A connection window that is set to another size is not extended for request
+/// bodies that are not read.
 pub(crate) const H3_CONNECTION_WINDOW: Bytes = Bytes(1 << 20);
 
-/// Which flow-control windows grow from their initial size. [`Limits::set`] fixes those that it is given a size for.
+/// Which flow-control windows grow from their initial size. A window whose size is given to [`Limits::set`] stays at
+/// that size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GrowingWindows {
     /// The stream and connection windows of HTTP/2 clients.
@@ -138,8 +144,8 @@ pub struct GrowingWindows {
 impl GrowingWindows {
     const ALL: GrowingWindows = GrowingWindows { h2: true, upstream_h2: true, h3_send: true };
 
-    /// Fixes the windows whose size this limit sets, if any.
-    fn fix(&mut self, limit: &str) {
+    /// Turns off the growth of the windows whose size this limit sets, if any.
+    fn disable_for(&mut self, limit: &str) {
         match limit {
             "h2-window-bytes" | "h2-connection-window-bytes" => self.h2 = false,
             "upstream-h2-window-bytes" | "upstream-h2-connection-window-bytes" => self.upstream_h2 = false,
@@ -151,32 +157,37 @@ impl GrowingWindows {
 
 impl Quantity for Duration {
     const UNIT: &'static str = "time (such as 500ms, 10s or 2m)";
+
     fn to_value(self) -> LimitValue {
         LimitValue::Time(self)
     }
+
     fn parse(text: &str) -> Option<Duration> {
         let split = text.find(|c: char| !c.is_ascii_digit())?;
         let (number, unit) = text.split_at_checked(split)?;
         let number: u64 = number.parse().ok()?;
-        let millis = match unit {
+        let millis_per_unit = match unit {
             "ms" => 1,
             "s" => 1_000,
             "m" => 60_000,
             "h" => 3_600_000,
             _ => return None,
         };
-        number.checked_mul(millis).map(Duration::from_millis)
+        number.checked_mul(millis_per_unit).map(Duration::from_millis)
     }
 }
 
 impl Quantity for Bytes {
     const UNIT: &'static str = "size (such as 65536, 64Ki or 10Mi)";
+
     fn to_value(self) -> LimitValue {
         LimitValue::Bytes(self.0)
     }
+
     fn bytes(&self) -> Option<Bytes> {
         Some(*self)
     }
+
     fn parse(text: &str) -> Option<Bytes> {
         let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
         let (number, unit) = text.split_at_checked(split)?;
@@ -194,14 +205,19 @@ impl Quantity for Bytes {
 
 impl Quantity for usize {
     const UNIT: &'static str = "number from 1";
+
     fn to_value(self) -> LimitValue {
         LimitValue::Count(self)
     }
+
     fn parse(text: &str) -> Option<usize> {
         text.parse().ok().filter(|number| *number > 0)
     }
 }
 
+/// Defines `Limits` from one table: its fields, their defaults, their documentation and setting them by name.
+///
+/// `[$($range)?].first().copied()` turns an entry's optional range into an `Option`.
 macro_rules! limits {
     ($($field:ident: $kind:ty = $default:expr $(, in $range:expr)?, $name:literal, $reason:literal;)*) => {
         /// The limits and timeouts of a proxy. [`Limits::table()`] describes each.
@@ -238,7 +254,7 @@ macro_rules! limits {
                     $($name => self.$field = read($name, value, [$($range)?].first().copied())?,)*
                     _ => return Err(LimitError::Unknown(name.to_owned())),
                 }
-                self.growing_windows.fix(name);
+                self.growing_windows.disable_for(name);
                 Ok(())
             }
         }

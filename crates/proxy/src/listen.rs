@@ -50,12 +50,14 @@ impl OpenPort {
 
     /// Reserves a connection, unless the port has `limit` already. Zero is no limit.
     pub(crate) fn admit(self: &std::sync::Arc<OpenPort>, limit: usize) -> Option<ConnectionSlot> {
+        // The slot is made first, so that dropping it undoes the increment if the port is full.
         let slot = ConnectionSlot(std::sync::Arc::clone(self));
-        let before = self.connections.fetch_add(1, Ordering::Relaxed);
-        (limit == 0 || before < limit).then_some(slot)
+        let open_before = self.connections.fetch_add(1, Ordering::Relaxed);
+        let has_room = limit == 0 || open_before < limit;
+        has_room.then_some(slot)
     }
 
-    /// Whether a new connection should replace one without a request. A `limit` of zero is none.
+    /// Whether a new connection should replace one without a request. A `limit` of zero means no limit.
     pub(crate) fn is_nearly_full(&self, limit: usize) -> bool {
         limit > 0 && self.connections.load(Ordering::Relaxed) >= limit - limit / PORT_HEADROOM_DIVISOR
     }

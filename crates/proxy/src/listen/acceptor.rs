@@ -19,7 +19,8 @@ const POLLED_ACCEPTS: u32 = 4;
 
 /// A listening socket on a worker's reactor. Its connections are on no reactor yet, so any worker can take them.
 pub(crate) struct Acceptor {
-    /// Tokio's `TcpListener` offers no way to clear its readiness other than a failed `accept`.
+    /// The listening socket, registered as a stream: Tokio's `TcpListener` offers no way to clear its readiness other
+    /// than a failed `accept`.
     socket: tokio::net::TcpStream,
     /// The connections accepted since the backlog was last empty.
     burst: u32,
@@ -28,21 +29,24 @@ pub(crate) struct Acceptor {
 impl Acceptor {
     /// Registers a non-blocking socket with the current runtime.
     pub(crate) fn new(listener: TcpListener) -> io::Result<Acceptor> {
-        // It may come from systemd or from an earlier release.
+        // The socket may come from systemd or from an earlier release, and then lacks these defaults.
         socket_options::set_inherited_defaults(&(&listener).into());
-        Ok(Acceptor { socket: tokio::net::TcpStream::from_std(OwnedFd::from(listener).into())?, burst: 0 })
+        let socket = tokio::net::TcpStream::from_std(OwnedFd::from(listener).into())?;
+        Ok(Acceptor { socket, burst: 0 })
     }
 
-    /// Waits for the next connection. Cancelling it loses none.
+    /// Waits for the next connection. Cancelling the future loses no connection.
     pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         loop {
             poll_fn(|cx| self.socket.poll_read_ready(cx)).await?;
             let accepted = self.socket.try_io(Interest::READABLE, || {
-                if (1..=POLLED_ACCEPTS).contains(&self.burst) && self.is_backlog_empty() {
+                let is_in_short_burst = (1..=POLLED_ACCEPTS).contains(&self.burst);
+                if is_in_short_burst && self.is_backlog_empty() {
                     return Err(io::ErrorKind::WouldBlock.into());
                 }
                 self.try_accept()
             });
+
             if accepted.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
                 self.burst = 0;
             } else {
@@ -57,6 +61,7 @@ impl Acceptor {
         tcp::accept(&self.socket)
     }
 
+    /// Asks `poll`, without waiting, whether no connection is waiting.
     fn is_backlog_empty(&self) -> bool {
         poll(&mut [PollFd::new(&self.socket, PollFlags::IN)], Some(&Timespec::default())) == Ok(0)
     }

@@ -45,14 +45,18 @@ impl WorkerBalancer {
     }
 
     /// Assigns a connection to the worker that accepted it, unless one of the following workers has clearly fewer.
+    /// `None` if there is no such `worker`.
     pub(crate) fn assign(&self, worker: usize) -> Option<Assignment> {
         let (before, rest) = self.0.split_at_checked(worker)?;
         let (acceptor, following) = rest.split_first()?;
-        let others =
-            following.iter().chain(before).take(WORKERS_COMPARED).map(|other| (other.connections(), other));
-        let least = others.min_by_key(|(connections, _)| *connections);
-        let lighter = least.filter(|(least, _)| acceptor.connections() > least + least / SLACK);
-        let load = lighter.map_or(acceptor, |(_, other)| other);
+
+        let others = following.iter().chain(before).take(WORKERS_COMPARED);
+        let lightest =
+            others.map(|other| (other.connections(), other)).min_by_key(|(connections, _)| *connections);
+        let load = match lightest {
+            Some((fewest, other)) if acceptor.connections() > fewest + fewest / SLACK => other,
+            _ => acceptor,
+        };
         load.connections.fetch_add(1, Ordering::Relaxed);
         Some(Assignment(Arc::clone(load)))
     }

@@ -34,19 +34,24 @@ pub enum BindFailure {
     Other(String),
 }
 
-/// Whether there are addresses, and each has a port that `is_taken`. A wildcard address also counts as taken if that of
-/// the other IP family is, as in its listener's status.
+/// Whether `is_taken` holds for all of the addresses. False if there are none.
+///
+/// A wildcard address also counts as taken if the wildcard of the other IP family is, as in its listener's status.
 pub fn are_all_ports_taken<'a>(
     addresses: impl IntoIterator<Item = &'a BindAddress>,
     is_taken: impl Fn(BindAddress) -> bool,
 ) -> bool {
     let wildcards = [IpAddr::from(Ipv4Addr::UNSPECIFIED), IpAddr::from(Ipv6Addr::UNSPECIFIED)];
+    let is_address_taken = |address: &BindAddress| {
+        if address.ip.is_unspecified() {
+            wildcards.into_iter().any(|ip| is_taken(BindAddress { ip, ..*address }))
+        } else {
+            is_taken(*address)
+        }
+    };
+
     let mut addresses = addresses.into_iter().peekable();
-    addresses.peek().is_some()
-        && addresses.all(|address| match address.ip.is_unspecified() {
-            true => wildcards.into_iter().any(|ip| is_taken(BindAddress { ip, ..*address })),
-            false => is_taken(*address),
-        })
+    addresses.peek().is_some() && addresses.all(is_address_taken)
 }
 
 impl From<io::Error> for BindFailure {
@@ -67,7 +72,7 @@ pub(crate) fn bind_set(
     workers: usize,
     overlapped: bool,
 ) -> Result<Vec<TcpListener>, BindFailure> {
-    let sockets = bind_all(address, workers, overlapped, open)?;
+    let sockets = bind_all(address, workers, overlapped, open_stream)?;
     // Listen only after all are bound, so that a partial failure drops no connection.
     for socket in &sockets {
         super::socket_options::set_inherited_defaults(&socket.into());
@@ -86,8 +91,11 @@ pub(crate) fn bind_datagrams(
     Ok(sockets.into_iter().map(UdpSocket::from).collect())
 }
 
+/// Binds the sockets of one address, which `open` creates. Fails if another process holds the port.
+///
 /// Processes that both set `SO_REUSEPORT` share a port silently, and for port 0 the kernel may even pick such a
-/// port. So the first socket sets the option only after binding, which fails exactly when the port is taken.
+/// port. So the first socket sets the option only after binding, which fails exactly when the port is taken. That is
+/// not possible if the address is `overlapped` by one of our own sockets.
 fn bind_all(
     mut address: SocketAddr,
     workers: usize,
@@ -95,18 +103,23 @@ fn bind_all(
     open: fn(SocketAddr) -> io::Result<Socket>,
 ) -> io::Result<Vec<Socket>> {
     let mut reuse_port = overlapped && address.port() != 0;
-    let bind = |_| {
+    let mut sockets = Vec::new();
+    for _ in 0..platform::sockets_per_port(workers) {
         let socket = open(address)?;
         socket.set_reuse_port(reuse_port)?;
         socket.bind(&address.into())?;
         socket.set_reuse_port(true)?;
-        (address, reuse_port) = (socket.local_addr()?.as_socket().unwrap_or(address), true);
-        Ok(socket)
-    };
-    (0..platform::sockets_per_port(workers)).map(bind).collect()
+
+        // The other sockets join the first, on the port that the kernel has picked if it was 0.
+        address = socket.local_addr()?.as_socket().unwrap_or(address);
+        reuse_port = true;
+        sockets.push(socket);
+    }
+    Ok(sockets)
 }
 
-/// Does not set `SO_REUSEADDR`, which for UDP would share the port with any process that also sets it.
+/// Creates an unbound UDP socket. It does not set `SO_REUSEADDR`, which for UDP would share the port with any process
+/// that also sets it.
 fn open_datagrams(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_nonblocking(true)?;
@@ -117,7 +130,8 @@ fn open_datagrams(address: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
-fn open(address: SocketAddr) -> io::Result<Socket> {
+/// Creates an unbound TCP socket.
+fn open_stream(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     socket.set_reuse_address(true)?; // restarts do not wait for TIME_WAIT

@@ -7,7 +7,8 @@ use portcullis_model::ListenerId;
 
 type Counts = HashMap<ListenerId, u64, foldhash::fast::RandomState>;
 
-/// Counts across workers, addresses and configurations. Only connections of listeners with a limit take its lock.
+/// Counts the connections of each listener across workers, addresses and configurations. Only connections of listeners
+/// with a limit take the lock.
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionCounts(Arc<Mutex<Counts>>);
 
@@ -22,10 +23,11 @@ impl ConnectionCounts {
     pub(crate) fn admit(&self, listener: &ListenerId, limit: u64) -> Option<ListenerSlot> {
         let mut counts = self.lock();
         let open = counts.get(listener).copied().unwrap_or(0);
-        (open < limit).then(|| {
-            counts.insert(listener.clone(), open + 1);
-            ListenerSlot { counts: self.clone(), listener: listener.clone() }
-        })
+        if open >= limit {
+            return None;
+        }
+        counts.insert(listener.clone(), open + 1);
+        Some(ListenerSlot { counts: self.clone(), listener: listener.clone() })
     }
 
     fn lock(&self) -> MutexGuard<'_, Counts> {
@@ -38,7 +40,9 @@ impl Drop for ListenerSlot {
         let mut counts = self.counts.lock();
         match counts.get_mut(&self.listener) {
             Some(open) if *open > 1 => *open -= 1,
-            _ => drop(counts.remove(&self.listener)),
+            _ => {
+                counts.remove(&self.listener);
+            }
         }
     }
 }

@@ -12,12 +12,15 @@ const BACKLOG: i32 = 1024;
 /// The address to bind for `address`: `0.0.0.0` instead of `[::]` if the kernel has no IPv6.
 #[must_use]
 pub fn with_ipv4_fallback(address: SocketAddr) -> SocketAddr {
-    let is_unsupported = |error: io::Error| Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT);
-    let lacks_ipv6 = || Socket::new(Domain::IPV6, Type::STREAM, None).is_err_and(is_unsupported);
-    match address.ip() == Ipv6Addr::UNSPECIFIED && lacks_ipv6() {
-        true => SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port()),
-        false => address,
+    if address.ip() == Ipv6Addr::UNSPECIFIED && kernel_lacks_ipv6() {
+        return SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port());
     }
+    address
+}
+
+fn kernel_lacks_ipv6() -> bool {
+    let socket = Socket::new(Domain::IPV6, Type::STREAM, None);
+    socket.is_err_and(|error| Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT))
 }
 
 /// Binds a non-blocking TCP listener. `[::]` accepts both families whatever `net.ipv6.bindv6only` says, and only

@@ -15,6 +15,7 @@ pub(crate) struct FdExhaustion(Mutex<Option<ExhaustionPeriod>>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ExhaustionPeriod {
     began: Instant,
+    /// When accepting last paused.
     last: Instant,
     /// How often accepting has paused.
     pub(crate) pauses: u64,
@@ -36,23 +37,26 @@ impl FdExhaustion {
         let mut period = self.period();
         let is_first = period.is_none();
         let current = period.get_or_insert(ExhaustionPeriod { began: now, last: now, pauses: 0 });
-        (current.last, current.pauses) = (now, current.pauses + 1);
+        current.last = now;
+        current.pauses += 1;
         is_first
     }
 
-    /// The period if it has ended, or else the time to check again.
+    /// Takes the period if it has ended. `pause` is the length of one pause in accepting. While the period lasts, the
+    /// error is the time to check again.
     pub(crate) fn take_if_ended(
         &self,
         now: Instant,
         pause: Duration,
     ) -> Result<Option<ExhaustionPeriod>, Instant> {
         let mut period = self.period();
-        match *period {
-            Some(ExhaustionPeriod { last, .. }) if now < last + pause * QUIET_INTERVALS => {
-                Err(last + pause * QUIET_INTERVALS)
+        if let Some(current) = *period {
+            let ends_at = current.last + pause * QUIET_INTERVALS;
+            if now < ends_at {
+                return Err(ends_at);
             }
-            _ => Ok(period.take()),
         }
+        Ok(period.take())
     }
 }
 

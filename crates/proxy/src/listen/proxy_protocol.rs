@@ -32,11 +32,15 @@ pub(crate) struct Addresses {
 
 /// Reads a header from the beginning of a connection.
 pub(crate) fn parse(input: &[u8]) -> Header {
-    let signature = V2_SIGNATURE.get(..input.len().min(V2_SIGNATURE.len())).unwrap_or_default();
-    if !input.is_empty() && input.starts_with(signature) {
+    if !input.is_empty() && agrees_with(input, V2_SIGNATURE) {
         return parse_v2(input);
     }
     parse_v1(input)
+}
+
+/// Whether the input starts with the signature, or with as much of it as has arrived.
+fn agrees_with(input: &[u8], signature: &[u8]) -> bool {
+    input.starts_with(signature) || signature.starts_with(input)
 }
 
 /// Whether the input starts with the whole signature of either version, and so is meant as a header.
@@ -44,18 +48,20 @@ pub(crate) fn has_signature(input: &[u8]) -> bool {
     input.starts_with(V1_SIGNATURE) || input.starts_with(V2_SIGNATURE)
 }
 
+/// Parses the text form, such as `PROXY TCP4 192.0.2.1 192.0.2.2 56324 443\r\n`.
 fn parse_v1(input: &[u8]) -> Header {
-    let start = V1_SIGNATURE;
-    if !input.starts_with(start.get(..input.len().min(start.len())).unwrap_or_default()) {
+    if !agrees_with(input, V1_SIGNATURE) {
         return Header::Invalid;
     }
     let Some(end) = input.iter().take(V1_MAX).position(|byte| *byte == b'\n') else {
         return if input.len() < V1_MAX { Header::Partial } else { Header::Invalid };
     };
-    let line = input.get(start.len()..end).and_then(|line| line.strip_suffix(b"\r"));
-    match line.and_then(|line| std::str::from_utf8(line).ok()).map(v1_addresses) {
-        Some(Some(addresses)) => Header::Complete { len: end + 1, addresses },
-        _ => Header::Invalid,
+
+    let line = input.get(V1_SIGNATURE.len()..end).and_then(|line| line.strip_suffix(b"\r"));
+    let line = line.and_then(|line| std::str::from_utf8(line).ok());
+    match line.and_then(v1_addresses) {
+        Some(addresses) => Header::Complete { len: end + 1, addresses },
+        None => Header::Invalid,
     }
 }
 
@@ -66,11 +72,15 @@ fn v1_addresses(line: &str) -> Option<Option<Addresses>> {
     if family == "UNKNOWN" {
         return Some(None);
     }
-    let (source, destination) = (words.next()?, words.next()?);
-    let (source_port, destination_port) = (words.next()?, words.next()?);
+
+    let source = words.next()?;
+    let destination = words.next()?;
+    let source_port = words.next()?;
+    let destination_port = words.next()?;
     if words.next().is_some() {
         return None;
     }
+
     let (source, destination): (IpAddr, IpAddr) = match family {
         "TCP4" => (source.parse::<Ipv4Addr>().ok()?.into(), destination.parse::<Ipv4Addr>().ok()?.into()),
         "TCP6" => (source.parse::<Ipv6Addr>().ok()?.into(), destination.parse::<Ipv6Addr>().ok()?.into()),
@@ -82,18 +92,20 @@ fn v1_addresses(line: &str) -> Option<Option<Addresses>> {
     }))
 }
 
+/// Parses the binary form: the signature, four fixed bytes, and a body with the addresses and any TLVs.
 fn parse_v2(input: &[u8]) -> Header {
-    let Some(([version_command, family, high, low], rest)) =
-        input.get(V2_SIGNATURE.len()..).and_then(<[u8]>::split_first_chunk)
+    let after_signature = input.get(V2_SIGNATURE.len()..).unwrap_or_default();
+    let Some(([version_command, family, len_high, len_low], rest)) = after_signature.split_first_chunk()
     else {
         return Header::Partial;
     };
-    let len = usize::from(u16::from_be_bytes([*high, *low]));
-    if len > V2_MAX || version_command >> 4 != 2 {
+    let body_len = usize::from(u16::from_be_bytes([*len_high, *len_low]));
+    if body_len > V2_MAX || version_command >> 4 != 2 {
         return Header::Invalid;
     }
-    let Some(body) = rest.get(..len) else { return Header::Partial };
-    let len = V2_SIGNATURE.len() + 4 + len;
+    let Some(body) = rest.get(..body_len) else { return Header::Partial };
+
+    let len = V2_SIGNATURE.len() + 4 + body_len;
     let complete = |addresses| Header::Complete { len, addresses: Some(addresses) };
     // Commands: 0 is LOCAL, 1 is PROXY. Families: 0x11 is TCP over IPv4, 0x21 is TCP over IPv6.
     match (version_command & 0xf, family) {
@@ -113,11 +125,10 @@ where
     let (source, rest) = body.split_first_chunk::<N>()?;
     let (destination, rest) = rest.split_first_chunk::<N>()?;
     let (source_port, rest) = rest.split_first_chunk()?;
-    let address =
-        |ip: &[u8; N], port: &[u8; 2]| SocketAddr::new(IpAddr::from(*ip), u16::from_be_bytes(*port));
+    let destination_port = rest.first_chunk()?;
     Some(Addresses {
-        source: address(source, source_port),
-        destination: address(destination, rest.first_chunk()?),
+        source: SocketAddr::new(IpAddr::from(*source), u16::from_be_bytes(*source_port)),
+        destination: SocketAddr::new(IpAddr::from(*destination), u16::from_be_bytes(*destination_port)),
     })
 }
 

@@ -13,8 +13,8 @@ const MIN_KEEPALIVE_TIME: Duration = Duration::from_secs(1);
 const MAX_KEEPALIVE_TIME: Duration = Duration::from_secs(32_767);
 const MAX_KEEPALIVE_PROBES: u32 = 127;
 
-/// Finds a client that has vanished within five minutes. The first probe precedes the idle timeouts of clouds' load
-/// balancers, which are a few minutes.
+/// The default keepalive, which finds a client that has vanished within five minutes. The first probe precedes the idle
+/// timeouts of clouds' load balancers, which are a few minutes.
 const DEFAULT_KEEPALIVE: TcpKeepalive = TcpKeepalive {
     idle_time: Some(Duration::from_secs(120)),
     interval: Some(Duration::from_secs(30)),
@@ -50,6 +50,7 @@ pub(crate) fn apply(options: &SocketOptions, socket: &SockRef<'_>) -> io::Result
     Ok(())
 }
 
+/// Converts keepalive settings, clamping them to what the kernel accepts.
 fn keepalive(configured: &TcpKeepalive) -> socket2::TcpKeepalive {
     let mut keepalive = socket2::TcpKeepalive::new();
     if let Some(idle_time) = configured.idle_time {

@@ -28,6 +28,8 @@ impl Socket {
     pub(super) fn new(socket: std::net::UdpSocket) -> io::Result<Socket> {
         let local = socket.local_addr()?;
         let is_wildcard = local.ip().is_unspecified();
+
+        // On a wildcard socket, each datagram's destination is needed as the source of its reply.
         if is_wildcard {
             match local {
                 SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,
@@ -48,6 +50,7 @@ impl Socket {
 
     /// Receives datagrams from a client.
     pub(super) fn try_receive<'b>(&self, buffer: &'b mut Buffer) -> io::Result<(Batch<'b>, Peer)> {
+        // Control messages are only asked for when they can hold something, because that costs more.
         let (batch, peer) = if self.is_wildcard || self.gro.is_enabled() {
             let received = batch::try_receive(&self.socket, buffer)?;
             let client = received.from.ok_or(io::ErrorKind::InvalidData)?;

@@ -13,8 +13,10 @@ use hashbrown::HashMap;
 pub struct FlowTable<K, F> {
     limit: usize,
     flows: HashMap<K, NumberedFlow<F>, foldhash::fast::RandomState>,
-    /// Candidates for eviction, oldest first. Some may since have ended or received a reply.
+    /// Candidates for eviction, as clients with the number of their flow, oldest first. Some may since have ended or
+    /// received a reply.
     unreplied: VecDeque<(K, u64)>,
+    /// How many flows have ever been inserted, which is the number of the newest.
     inserted: u64,
 }
 
@@ -49,12 +51,12 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
     /// The flow of a client.
     #[must_use]
     pub fn get(&self, client: &K) -> Option<&F> {
-        self.flows.get(client).map(|known| &known.flow)
+        self.flows.get(client).map(|numbered| &numbered.flow)
     }
 
     /// All flows, in no order.
     pub fn iter(&self) -> impl Iterator<Item = &F> {
-        self.flows.values().map(|known| &known.flow)
+        self.flows.values().map(|numbered| &numbered.flow)
     }
 
     /// How many flows there are.
@@ -81,10 +83,13 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
     ) -> Result<FlowInsertion<F>, FlowsFull> {
         let previous = self.flows.remove(&client).map(|previous| previous.flow);
         let displaced = if previous.is_none() { self.evict_if_full(&has_reply)? } else { previous };
+
         let flow = make();
         self.inserted += 1;
         self.flows.insert(client, NumberedFlow { number: self.inserted, flow: flow.clone() });
         self.unreplied.push_back((client, self.inserted));
+
+        // Stale candidates are otherwise only removed when the table is full.
         if self.unreplied.len() > self.limit.saturating_mul(2) {
             self.unreplied.retain(|(client, number)| is_unreplied(&self.flows, client, *number, &has_reply));
         }
@@ -93,17 +98,19 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
 
     /// Removes a client's flow if `matches` matches it, and returns whether it did.
     pub fn end(&mut self, client: &K, matches: impl Fn(&F) -> bool) -> bool {
-        let found = self.get(client).is_some_and(matches);
-        if found {
+        let is_match = self.get(client).is_some_and(matches);
+        if is_match {
             self.flows.remove(client);
         }
-        found
+        is_match
     }
 
+    /// If the table is full, removes and returns the oldest flow without a reply. Fails if there is none.
     fn evict_if_full(&mut self, has_reply: impl Fn(&F) -> bool) -> Result<Option<F>, FlowsFull> {
         if self.flows.len() < self.limit {
             return Ok(None);
         }
+
         while let Some((client, number)) = self.unreplied.pop_front() {
             if is_unreplied(&self.flows, &client, number, &has_reply) {
                 return Ok(self.flows.remove(&client).map(|oldest| oldest.flow));
@@ -120,7 +127,7 @@ fn is_unreplied<K: Eq + Hash, F>(
     number: u64,
     has_reply: impl Fn(&F) -> bool,
 ) -> bool {
-    flows.get(client).is_some_and(|known| known.number == number && !has_reply(&known.flow))
+    flows.get(client).is_some_and(|numbered| numbered.number == number && !has_reply(&numbered.flow))
 }
 
 #[cfg(test)]
