@@ -21,37 +21,41 @@ use crate::worker::{ClientPod, Worker};
 
 /// A client pod, with the sockets through which the proxy serves it.
 pub struct MeshPod {
-    /// Its UID, which identifies it.
+    /// The pod's UID, which identifies it.
     pub uid: Arc<str>,
-    /// Its namespace, which selects consumer routes.
+    /// The pod's namespace, which selects consumer routes.
     pub namespace: Arc<str>,
-    /// Its name, for logs.
+    /// The pod's name, for logs.
     pub name: Arc<str>,
-    /// The sockets in its network namespace to which its connections are redirected.
+    /// The sockets in the pod's network namespace to which its connections are redirected.
     pub listeners: Vec<TcpListener>,
-    /// Creates the sockets of the connections that it causes.
+    /// Creates the sockets of the upstream connections that the pod causes.
     pub sockets: Arc<dyn PodSockets>,
 }
 
 /// A change to the pods of a worker thread. Pods are named by UID.
 pub(crate) enum PodCommand {
+    /// Starts serving a pod, or replaces the listeners of a known one.
     Enroll(MeshPod),
+    /// Closes a pod's listeners. Its open connections continue.
     StopAccepting(Arc<str>),
+    /// Closes all sockets of a pod.
     Unenroll(Arc<str>),
 }
 
 /// The pods of a worker thread. There are none unless the proxy is in mesh mode.
 pub(crate) struct Pods {
+    /// The thread's own worker, which belongs to no pod.
     thread: Rc<Worker>,
     by_uid: RefCell<HashMap<Arc<str>, EnrolledPod>>,
 }
 
-/// Dropping it closes all sockets of the pod.
+/// A pod that this thread serves. Dropping the value closes all sockets of the pod.
 struct EnrolledPod {
     worker: Rc<Worker>,
     network: Arc<PodNetwork>,
     connections: Rc<ConcurrencyLimit>,
-    /// Closes the listeners: after serving their backlogs if it is set, and at once if it is dropped.
+    /// Closes the listeners. Sending `true` lets them serve their backlogs first; dropping the sender closes them at once.
     closing: Option<watch::Sender<bool>>,
 }
 
@@ -70,7 +74,9 @@ impl Pods {
                 enrolled.listen(&self.thread, pod.listeners);
             }
             PodCommand::StopAccepting(uid) => {
-                pods.get_mut(&uid).into_iter().for_each(|pod| pod.closing = None);
+                if let Some(pod) = pods.get_mut(&uid) {
+                    pod.closing = None;
+                }
             }
             PodCommand::Unenroll(uid) => drop(pods.remove(&uid)),
         }
@@ -78,9 +84,13 @@ impl Pods {
 
     /// Applies a new configuration without waiting for a request.
     pub(crate) fn refresh(&self) {
-        let mut has_retired = false;
-        self.for_each(|worker| has_retired |= worker.refresh_pod());
-        if has_retired {
+        let mut has_retired_frontend = false;
+        for pod in self.by_uid.borrow().values() {
+            has_retired_frontend |= pod.worker.refresh_pod();
+        }
+
+        // The idle connections of a retired frontend must wake up to drain.
+        if has_retired_frontend {
             self.thread.wheel.wake_all();
         }
     }
@@ -110,7 +120,7 @@ impl EnrolledPod {
         }
     }
 
-    /// Replaces the listeners.
+    /// Replaces the listeners. The old ones close when their `closing` sender is replaced.
     fn listen(&mut self, thread: &Rc<Worker>, listeners: Vec<TcpListener>) {
         let closing = self.closing.insert(watch::Sender::new(false));
         for listener in listeners {

@@ -23,13 +23,14 @@ pub struct ProxyOptions {
     pub port_offset: u16,
     /// The address of `/metrics`, `/readyz` and `/livez`; `None` turns them off. It is never allowed as a backend.
     pub admin: Option<SocketAddr>,
-    /// Who may use `/ui/` and `/tap` there, besides local clients.
+    /// Who may use `/ui/` and `/tap` on the admin address, besides local clients.
     pub admin_access: AdminAccess,
     /// The addresses that backends may have.
     pub upstreams: UpstreamScope,
-    /// Peers whose `X-Forwarded-*`, `x-request-id` and `x-forwarded-client-cert` headers are trusted. If not empty,
-    /// only they may send PROXY protocol headers. After a PROXY header, the client address in it is what is
-    /// matched.
+    /// Peers whose `X-Forwarded-*`, `x-request-id` and `x-forwarded-client-cert` headers are trusted.
+    ///
+    /// If the list is not empty, only these peers may send PROXY protocol headers. After a PROXY header, the client
+    /// address in that header is matched against the list, instead of the peer's.
     pub trusted_proxies: Vec<IpNet>,
     /// Ports of the model that require the PROXY protocol. Any peer can claim any client address there, unless
     /// `trusted_proxies` restricts it.
@@ -94,6 +95,7 @@ impl Default for ProxyOptions {
 }
 
 impl ProxyOptions {
+    /// Whether a peer is one of the `trusted_proxies`.
     pub(crate) fn trusts(&self, peer: IpAddr) -> bool {
         !self.trusted_proxies.is_empty() && self.trusted_proxies.iter().any(|net| net.contains(&peer))
     }

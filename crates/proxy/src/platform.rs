@@ -42,7 +42,7 @@ pub(crate) fn original_destination(stream: &TcpStream, peer: SocketAddr) -> io::
     Ok(SocketAddr::new(address.ip(), address.port())) // without the flow label
 }
 
-/// Only Linux redirects connections to a mesh proxy.
+/// Always fails, because only Linux redirects connections to a mesh proxy.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn original_destination(_: &TcpStream, _: SocketAddr) -> io::Result<SocketAddr> {
     Err(io::ErrorKind::Unsupported.into())
@@ -68,9 +68,14 @@ pub(crate) fn raise_descriptor_limit() {
     }
 }
 
-/// The hard limit is infinite on macOS, which may reject that as a soft limit.
+/// The limit with its soft value raised to the hard one. On macOS the hard limit is infinite (`None`), which may be
+/// rejected as a soft limit, so `OPEN_MAX` is used there.
 fn raised(Rlimit { current, maximum }: Rlimit) -> Rlimit {
-    Rlimit { current: maximum.or(current.map(|current| current.max(OPEN_MAX))), maximum }
+    let raised = match maximum {
+        Some(maximum) => Some(maximum),
+        None => current.map(|current| current.max(OPEN_MAX)),
+    };
+    Rlimit { current: raised, maximum }
 }
 
 #[cfg(test)]

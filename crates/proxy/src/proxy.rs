@@ -26,7 +26,7 @@ use crate::telemetry::{report, traffic};
 
 /// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
-/// How long the clients of taps get to read their last lines. One that does not read delays a shutdown by this.
+/// How long the clients of taps get to read their last lines. A client that does not read delays a shutdown this long.
 const TAP_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The native data plane.
@@ -55,17 +55,20 @@ impl Proxy {
     ) -> Result<(ProxyHandle, Receiver<Report>), StartError> {
         options.workers = options.workers.max(1);
         crate::platform::raise_descriptor_limit();
+
         let admin = options.admin.map(|address| admin::bind(address, &mut inherited)).transpose()?;
-        let local = admin.as_ref().map(admin::AdminSocket::local);
-        options.admin = local;
+        let admin_address = admin.as_ref().map(admin::AdminSocket::local);
+        options.admin = admin_address; // the bound address, whose port the kernel may have picked
+
         let logs = ConfiguredLogs::new(options.limits.access_log_bytes.0);
         let access_log = options.access_log.as_ref().map(|log| BuiltinLog::open(log, &logs)).transpose()?;
         let shared = Arc::new(ProxyState::new(options, access_log, logs));
+
         let (reporter, reports): (Sender<Report>, _) = channel();
         let control = Arc::new(Control::start(&shared, inherited, reporter)?);
         let admin_socket = Mutex::new(admin.as_ref().map(admin::AdminSocket::try_clone).transpose()?);
         let control_thread = ControlThread::start(&control, admin)?;
-        Ok((ProxyHandle { shared, control, admin: local, admin_socket, control_thread }, reports))
+        Ok((ProxyHandle { shared, control, admin: admin_address, admin_socket, control_thread }, reports))
     }
 }
 
@@ -105,9 +108,12 @@ impl ProxyHandle {
 
     /// Replaces the key of session persistence. Sessions under the previous key continue, and get new tokens.
     pub fn rotate_session_key(&self, key: &SessionKey) {
-        self.shared
-            .session_keys
-            .rcu(|keys| [key].into_iter().chain(keys.first()).cloned().collect::<Vec<_>>());
+        // The first key seals new tokens. Of the older keys, only the previous one is kept.
+        self.shared.session_keys.rcu(|keys| {
+            let mut rotated = vec![key.clone()];
+            rotated.extend(keys.first().cloned());
+            rotated
+        });
     }
 
     /// Counts a configuration message from a controller: its bytes, its resources, and how many of those were
@@ -181,7 +187,9 @@ impl ProxyHandle {
     pub fn prepare_handover(&self) -> io::Result<HandoverState> {
         let mut handover = self.control.prepare_handover()?;
         let admin = self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner);
-        handover.sockets.extend(admin.as_ref().map(TcpListener::try_clone).transpose()?.map(OwnedFd::from));
+        if let Some(admin) = &*admin {
+            handover.sockets.push(OwnedFd::from(admin.try_clone()?));
+        }
         Ok(handover)
     }
 
@@ -219,6 +227,7 @@ impl ProxyHandle {
     ///
     /// Fails if a file cannot be opened. The previous one then stays in use.
     pub fn reopen_access_log(&self) -> io::Result<bool> {
+        // All logs are reopened before the first error is returned.
         let builtin = self.shared.access_log.as_ref().map_or(Ok(false), BuiltinLog::reopen);
         let configured = self.shared.logs.reopen();
         let health_checks = self.shared.upstream.health_logs.reopen();
@@ -258,14 +267,18 @@ impl ProxyHandle {
     fn close_ports_and_finish(&self, deadline: Instant) -> bool {
         self.shared.advance(Phase::Draining);
         self.control.drain();
-        let clean = self.wait_for_connections(deadline);
+        let has_drained = self.wait_for_connections(deadline);
         self.end_taps();
-        let deadline = Instant::now() + LogWriter::FLUSH_TIMEOUT;
-        self.shared.access_log.iter().for_each(|log| log.flush(deadline));
-        self.shared.logs.flush(deadline);
-        clean
+
+        let flush_deadline = Instant::now() + LogWriter::FLUSH_TIMEOUT;
+        if let Some(log) = &self.shared.access_log {
+            log.flush(flush_deadline);
+        }
+        self.shared.logs.flush(flush_deadline);
+        has_drained
     }
 
+    /// Ends all taps, and gives their clients a moment to read the last lines.
     fn end_taps(&self) {
         self.shared.taps.end(TapEnd::Shutdown);
         let deadline = Instant::now() + TAP_FLUSH_TIMEOUT;
@@ -274,7 +287,7 @@ impl ProxyHandle {
         }
     }
 
-    /// True if the last connection has ended before the deadline.
+    /// Blocks until no connection is open. Returns false if the deadline comes first.
     fn wait_for_connections(&self, deadline: Instant) -> bool {
         loop {
             std::thread::sleep(DRAIN_POLL); // lets the workers first accept what is in their backlogs

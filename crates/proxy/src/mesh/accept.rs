@@ -57,6 +57,7 @@ impl PodAcceptor {
                 Err(error) => after_error(&thread, &error).await,
             }
         };
+
         if serves_backlog
             && let Err(error) = drain_backlog(&self.acceptor, |stream, peer| self.start(stream, peer))
         {
@@ -64,7 +65,8 @@ impl PodAcceptor {
         }
     }
 
-    /// Connections stay in the backlog until the first configuration, without which they would bypass their routes.
+    /// Accepts the next connection. Connections stay in the backlog until the first configuration has arrived, because
+    /// without it they would bypass their routes.
     async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         while self.worker.shared.generation() == 0 {
             self.worker.refreshed.notified().await;
@@ -72,18 +74,20 @@ impl PodAcceptor {
         accept_with_room(&self.worker, &mut self.acceptor).await
     }
 
+    /// Spawns the task of an accepted connection, unless the pod has too many or the connection was not redirected.
     fn start(&self, stream: TcpStream, peer: SocketAddr) {
         let worker = &self.worker;
         let Some(permit) = self.connections.try_acquire() else {
             return worker.report_limit(ClosingLimit::PodConnections, peer);
         };
-        // A connection to the listener itself has no other destination.
-        let is_redirected = |to: &SocketAddr| !to.ip().is_loopback() && *to != self.local;
-        let destination = platform::original_destination(&stream, peer).ok().filter(is_redirected);
-        let Some(destination) = destination else { return worker.metrics.refused(Reason::NoListener) };
+
+        let Some(destination) = self.redirected_from(&stream, peer) else {
+            return worker.metrics.refused(Reason::NoListener);
+        };
         let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
             return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
         };
+
         let guards = (permit, worker.open_connection(), CountedSocket::new());
         worker.overload.on_new_connection();
         let serving = connection::serve_redirected(worker, stream, peer, destination);
@@ -91,5 +95,13 @@ impl PodAcceptor {
             serving.await;
             drop(guards);
         });
+    }
+
+    /// The address that the pod connected to before the redirect. `None` for a connection to the listener itself, which
+    /// has no other destination.
+    fn redirected_from(&self, stream: &TcpStream, peer: SocketAddr) -> Option<SocketAddr> {
+        let destination = platform::original_destination(stream, peer).ok()?;
+        let is_redirected = !destination.ip().is_loopback() && destination != self.local;
+        is_redirected.then_some(destination)
     }
 }

@@ -22,7 +22,7 @@ impl SessionKey {
         SealingKey::derive(secret, "portcullis session persistence").map(|key| SessionKey(Arc::new(key)))
     }
 
-    /// `None` if the system has no random numbers.
+    /// A key that only this process knows. `None` if the system has no random numbers.
     pub(crate) fn random() -> Option<SessionKey> {
         let mut secret = [0; SessionKey::MIN_SECRET_BYTES];
         rand::fill(&mut secret).ok()?;
@@ -34,7 +34,7 @@ impl SessionKey {
         self.0.seal(name, plaintext)
     }
 
-    /// `None` unless this key sealed the token under this name.
+    /// Decrypts a token. `None` unless this key sealed it under this name.
     pub(crate) fn open(&self, name: &str, token: &[u8]) -> Option<Vec<u8>> {
         self.0.open(name, token)
     }

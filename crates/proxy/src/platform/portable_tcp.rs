@@ -15,7 +15,7 @@ pub(crate) fn accept(listener: impl AsFd) -> io::Result<(std::net::TcpStream, So
     Ok((socket.into(), peer.as_socket().ok_or(io::ErrorKind::ConnectionAborted)?))
 }
 
-/// Opens a connection. Only cgroups call for a smaller receive buffer.
+/// Opens a connection. The size of the receive buffer is ignored: only Linux's cgroups call for a smaller one.
 pub(crate) async fn connect(address: SocketAddr, _: Option<usize>) -> io::Result<TcpStream> {
     TcpStream::connect(address).await
 }

@@ -26,14 +26,15 @@ pub(crate) async fn connect(address: SocketAddr, receive_buffer: Option<usize>) 
     if let Some(bytes) = receive_buffer {
         socket2::SockRef::from(&socket).set_recv_buffer_size(bytes)?;
     }
+
     match rustix::net::connect(&socket, &address) {
         Ok(()) | Err(Errno::INPROGRESS) => {}
         Err(error) => return Err(error.into()),
     }
+
     let stream = TcpStream::from_std(socket.into())?;
-    if stream.ready(Interest::WRITABLE).await?.is_write_closed()
-        && let Some(error) = stream.take_error()?
-    {
+    let has_failed = stream.ready(Interest::WRITABLE).await?.is_write_closed();
+    if has_failed && let Some(error) = stream.take_error()? {
         return Err(error);
     }
     Ok(stream)

@@ -18,6 +18,7 @@ use self::floor::WindowFloor;
 /// RFC 9002 §7.2 cost a page about two more round trips.
 const INITIAL_WINDOW: u64 = 32 * 1200;
 
+/// The congestion controller that all proxies of the process use.
 static INSTALLED: OnceLock<CongestionControl> = OnceLock::new();
 
 /// How an HTTP/3 connection finds the rate at which it sends.
@@ -50,6 +51,7 @@ impl CongestionControl {
 /// Builds the controllers of one endpoint's connections.
 #[derive(Default)]
 pub(super) struct Controllers {
+    /// Set when the endpoint closes all of its connections.
     is_closing: Arc<AtomicBool>,
 }
 
@@ -74,9 +76,11 @@ impl ControllerFactory for Controllers {
     }
 }
 
+/// The controller of one connection. Its window is CUBIC's, or the floor if that is higher.
 #[derive(Clone)]
 struct ConnectionController {
     cubic: Cubic,
+    /// `None` for plain CUBIC.
     floor: Option<WindowFloor>,
     is_closing: Arc<AtomicBool>,
 }

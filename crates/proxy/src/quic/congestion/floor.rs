@@ -10,12 +10,15 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The floor as a multiple of the bandwidth-delay product, in 32nds. It doubles the window in each round trip, as slow start does.
+/// The *gain* is the factor between the floor and the bandwidth-delay product. It is counted in 32nds, so this is a gain
+/// of 1.
 const GAIN_UNIT: u64 = 32;
+/// The highest gain, which doubles the window in each round trip, as slow start does.
 const MAX_GAIN: u64 = 2 * GAIN_UNIT;
 
-/// A round trip is congested if it loses more than this percentage of the window, and more than about three packets.
+/// A round trip is congested if it loses more than this percentage of the window, and more than `CONGESTED_LOSS_BYTES`.
 const CONGESTED_LOSS_PERCENT: u64 = 3;
+/// The loss that a round trip may always have without being congested: about three packets.
 const CONGESTED_LOSS_BYTES: u64 = 4500;
 
 /// The highest delivery counts for between one and two periods of this many round trips.
@@ -34,6 +37,7 @@ pub(super) struct WindowFloor {
     /// The highest `delivered` of this period, and of the previous one.
     highest: [u64; 2],
     rounds_in_period: u32,
+    /// The factor by which the floor exceeds the highest delivery, in `GAIN_UNIT`s.
     gain: u64,
     /// A round ends when a packet is acknowledged that was sent after this.
     round_start: Instant,
@@ -55,7 +59,7 @@ impl WindowFloor {
         }
     }
 
-    /// In bytes.
+    /// The floor's current size, in bytes.
     pub(super) fn size(&self) -> u64 {
         let [current, previous] = self.highest;
         current.max(previous) * self.gain / GAIN_UNIT
@@ -74,10 +78,10 @@ impl WindowFloor {
             self.end_round(now, is_app_limited);
         }
 
-        while let Some((_, old)) =
-            self.acknowledged.pop_front_if(|(at, _)| now.duration_since(*at) >= min_rtt)
-        {
-            self.delivered -= old;
+        // Forget what was acknowledged more than a round trip ago.
+        let is_expired = |at: Instant| now.duration_since(at) >= min_rtt;
+        while let Some((_, expired_bytes)) = self.acknowledged.pop_front_if(|(at, _)| is_expired(*at)) {
+            self.delivered -= expired_bytes;
         }
         match self.acknowledged.back_mut() {
             Some((at, sum)) if now.duration_since(*at) <= min_rtt / SAMPLES_PER_ROUND_TRIP => *sum += bytes,
@@ -87,6 +91,7 @@ impl WindowFloor {
         self.highest[0] = self.highest[0].max(self.delivered);
     }
 
+    /// Starts the next round trip. The gain recovers by a step after each round without congestion.
     fn end_round(&mut self, now: Instant, is_app_limited: bool) {
         self.round_start = now;
         self.lost_in_round = 0;
