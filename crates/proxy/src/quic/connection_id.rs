@@ -29,15 +29,18 @@ const LONG_HEADER: u8 = 0x80;
 const LONG_HEADER_ID: usize = 5;
 /// The version field of a long header.
 const VERSION_1: [u8; 4] = [0, 0, 0, 1];
-/// The packet type mask in the first byte of a long header, and two of its values (RFC 9000 §17.2).
+/// The mask of the packet type in the first byte of a long header (RFC 9000 §17.2).
 const TYPE: u8 = 0x30;
+/// The packet type of an Initial packet.
 const INITIAL: u8 = 0x00;
+/// The packet type of a 0-RTT packet.
 const ZERO_RTT: u8 = 0x10;
 /// The longest ID of version 1, in bytes.
 pub(super) const MAX_ID_BYTES: usize = 20;
 
-/// Domain separators for the owner's mask and for the tag.
+/// The domain separator for computing the owner's mask.
 const MASK: u8 = 0;
+/// The domain separator for computing the tag.
 const AUTHENTICATION: u8 = 1;
 
 /// The worker and process generation that own a connection.
@@ -62,7 +65,7 @@ pub(super) enum Destination<'a> {
     Owner(Owner),
     /// A client-chosen ID of a new connection (RFC 9000 §7.2).
     ClientChosen {
-        /// At most 20 bytes.
+        /// The ID, which has at most 20 bytes.
         id: &'a [u8],
         /// Whether this is an Initial packet rather than 0-RTT.
         is_initial: bool,
@@ -82,25 +85,30 @@ impl Key {
         HeaderProtectionKey::new(&AES_128, key).map(|key| Key(Arc::new(key)))
     }
 
-    fn part_of_block(&self, purpose: u8, nonce: &[u8], owner: [u8; OWNER]) -> [u8; 5] {
+    /// The keyed pseudorandom function, over a domain separator, a nonce and an owner.
+    fn prf(&self, purpose: u8, nonce: &[u8], owner: [u8; OWNER]) -> [u8; 5] {
         let mut block = [0; 16];
         let input = std::iter::once(purpose).chain(nonce.iter().copied()).chain(owner);
-        block.iter_mut().zip(input).for_each(|(byte, input)| *byte = input);
+        for (byte, input_byte) in block.iter_mut().zip(input) {
+            *byte = input_byte;
+        }
         // This fails only for a wrong block length.
         self.0.new_mask(&block).unwrap_or_default()
     }
 
+    /// XORs an owner with the nonce's mask. This both encrypts and decrypts it.
     fn masked(&self, nonce: &[u8], owner: [u8; OWNER]) -> [u8; OWNER] {
-        let [first, second, third, ..] = self.part_of_block(MASK, nonce, [0; OWNER]);
+        let [first, second, third, ..] = self.prf(MASK, nonce, [0; OWNER]);
         let [generation, high, low] = owner;
         [generation ^ first, high ^ second, low ^ third]
     }
 
     fn tag(&self, nonce: &[u8], owner: [u8; OWNER]) -> [u8; TAG] {
-        let [first, second, third, fourth, _] = self.part_of_block(AUTHENTICATION, nonce, owner);
+        let [first, second, third, fourth, _] = self.prf(AUTHENTICATION, nonce, owner);
         [first, second, third, fourth]
     }
 
+    /// A new connection ID of `owner`, whose nonce is taken from `random`.
     pub(super) fn issue(&self, owner: Owner, random: u64) -> ConnectionId {
         let random = random.to_be_bytes();
         let nonce = random.get(..NONCE).unwrap_or_default();
@@ -111,8 +119,8 @@ impl Key {
     /// The owner of an ID, if we issued it.
     fn issuer(&self, id: &[u8]) -> Option<Owner> {
         let (nonce, rest) = id.split_at_checked(NONCE)?;
-        let (hidden, tag) = rest.split_first_chunk::<OWNER>()?;
-        let owner = self.masked(nonce, *hidden);
+        let (masked_owner, tag) = rest.split_first_chunk::<OWNER>()?;
+        let owner = self.masked(nonce, *masked_owner);
         let [generation, high, low] = owner;
         let worker = u16::from_be_bytes([high, low]);
         (*tag == self.tag(nonce, owner)).then_some(Owner { generation, worker })
@@ -127,25 +135,33 @@ impl Key {
     fn parse_destination<'a>(&self, datagram: &'a [u8]) -> Option<Destination<'a>> {
         let first = datagram.first()?;
         if first & LONG_HEADER == 0 {
+            // A short header has no length field, so only an ID of our length can be in it.
             return self.issuer(datagram.get(1..=LENGTH)?).map(Destination::Owner);
         }
+
         let length = usize::from(*datagram.get(LONG_HEADER_ID)?);
         let id = datagram.get(LONG_HEADER_ID + 1..)?.get(..length)?;
         if let Some(owner) = self.issuer(id) {
             return Some(Destination::Owner(owner));
         }
+
+        // An ID that we did not issue is only valid in a packet that starts a connection.
         let kind = first & TYPE;
-        let starts_connection =
-            datagram.get(1..LONG_HEADER_ID)? == VERSION_1 && matches!(kind, INITIAL | ZERO_RTT);
-        (starts_connection && id.len() <= MAX_ID_BYTES)
-            .then_some(Destination::ClientChosen { id, is_initial: kind == INITIAL })
+        let is_version_1 = datagram.get(1..LONG_HEADER_ID)? == VERSION_1;
+        if !is_version_1 || !matches!(kind, INITIAL | ZERO_RTT) || id.len() > MAX_ID_BYTES {
+            return None;
+        }
+        Some(Destination::ClientChosen { id, is_initial: kind == INITIAL })
     }
 
     /// Hashes an ID to one of `workers` workers.
     pub(super) fn hash_to_worker(&self, id: &[u8], workers: u16) -> u16 {
-        let parts = id.chunks(NONCE).map(|part| self.part_of_block(AUTHENTICATION, part, [u8::MAX; OWNER]));
-        let sum = parts.fold(0_u16, |sum, [high, low, ..]| sum ^ u16::from_be_bytes([high, low]));
-        sum.checked_rem(workers).unwrap_or_default()
+        let mut hash = 0_u16;
+        for part in id.chunks(NONCE) {
+            let [high, low, ..] = self.prf(AUTHENTICATION, part, [u8::MAX; OWNER]);
+            hash ^= u16::from_be_bytes([high, low]);
+        }
+        hash.checked_rem(workers).unwrap_or_default()
     }
 }
 
@@ -153,6 +169,7 @@ impl Key {
 pub(super) struct Generator {
     key: Key,
     owner: Owner,
+    /// Hashes `count` with a random key, which gives each ID its nonce.
     random: RandomState,
     count: u64,
 }

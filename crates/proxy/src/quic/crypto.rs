@@ -17,7 +17,7 @@ use quinn_proto::transport_parameters::TransportParameters;
 use quinn_proto::{TransportError, TransportErrorCode};
 use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider};
 use rustls::quic::Suite;
-use rustls::server::{Acceptor, ResolvesServerCertUsingSni, ServerConfig};
+use rustls::server::{Accepted, Acceptor, ResolvesServerCertUsingSni, ServerConfig};
 
 use super::stream_window;
 use crate::l4::fingerprints;
@@ -28,9 +28,12 @@ use crate::tls::{Selection, choose};
 /// The largest ClientHello, in bytes: one TLS record (RFC 8446 §5.1). With post-quantum key shares and a ticket it
 /// is about two kilobytes.
 const MAX_HELLO_BYTES: usize = 1 << 14;
-/// The handshake type of a ClientHello, and the content type of its record (RFC 8446 §4, §5.1).
+/// The handshake type of a ClientHello (RFC 8446 §4).
 const CLIENT_HELLO: u8 = 1;
+/// The content type of a record with handshake messages (RFC 8446 §5.1).
 const HANDSHAKE_RECORD: u8 = 22;
+/// The size of a handshake message's header, which is its type and 24-bit length.
+const MESSAGE_HEADER_BYTES: usize = 4;
 
 /// The cipher suite of Initial packets (RFC 9001 §5.2).
 fn initial_suite() -> Result<Suite, rustls::Error> {
@@ -43,7 +46,7 @@ pub(super) struct Crypto {
     shared: Arc<ProxyState>,
     metrics: Arc<WorkerMetrics>,
     address: BindAddress,
-    /// quinn has the grown [`stream_window`], so clients are told the initial one.
+    /// quinn is configured with the grown [`stream_window`], so clients must be told the initial one instead.
     grows_stream_windows: bool,
     suite: Suite,
     /// Placeholder settings, for operations that are the same for all listeners.
@@ -62,38 +65,55 @@ impl Crypto {
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()));
-        let placeholder = Arc::new(quic(Arc::new(config), suite)?);
-        let (shared, metrics) = (Arc::clone(shared), Arc::clone(metrics));
-        Ok(Crypto { shared, metrics, address, grows_stream_windows, suite, placeholder })
+        let placeholder = Arc::new(quic_config(Arc::new(config), suite)?);
+        Ok(Crypto {
+            shared: Arc::clone(shared),
+            metrics: Arc::clone(metrics),
+            address,
+            grows_stream_windows,
+            suite,
+            placeholder,
+        })
     }
 
     /// Selects the listener for a complete ClientHello.
     fn choose(&self, hello: &[u8]) -> Result<(Selection, QuicServerConfig), Reason> {
-        let length = u16::try_from(hello.len()).map_err(|_| Reason::TlsHandshake)?.to_be_bytes();
-        let record = [&[HANDSHAKE_RECORD, 3, 3], &length[..], hello].concat();
-        let mut acceptor = Acceptor::default();
-        let mut rest = record.as_slice();
-        while !rest.is_empty() {
-            acceptor.read_tls(&mut rest).map_err(|_| Reason::TlsHandshake)?;
-        }
-        let accepted = acceptor.accept().ok().flatten().ok_or(Reason::TlsHandshake)?;
+        let accepted = parse_hello(hello).ok_or(Reason::TlsHandshake)?;
         let config = self.shared.config();
         let served = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
         let mut selection = choose(&served.table, &served.tls, &accepted.client_hello())?;
+
         selection.server_name = accepted.client_hello().server_name().map(Arc::from);
         selection.host_settings =
             served.tls.host_settings(&selection.listener.id, selection.server_name.as_deref());
         selection.grows_stream_windows = self.grows_stream_windows;
-        // The body follows the message's type and 24-bit length.
-        let body = hello.get(4..).unwrap_or_default();
+        let body = hello.get(MESSAGE_HEADER_BYTES..).unwrap_or_default();
         selection.fingerprints =
             fingerprints(body, &selection.listener.client.tls, Transport::Udp).map(Arc::new);
-        let config = quic(Arc::clone(&selection.config), self.suite).map_err(|_| Reason::Internal)?;
-        Ok((selection, config))
+
+        let quic_config =
+            quic_config(Arc::clone(&selection.config), self.suite).map_err(|_| Reason::Internal)?;
+        Ok((selection, quic_config))
     }
 }
 
-fn quic(config: Arc<ServerConfig>, suite: Suite) -> Result<QuicServerConfig, rustls::Error> {
+/// Parses a complete ClientHello with rustls. `None` if it is invalid.
+///
+/// QUIC has no TLS records, but rustls's acceptor reads only those, so the message is wrapped in one.
+fn parse_hello(hello: &[u8]) -> Option<Accepted> {
+    let length = u16::try_from(hello.len()).ok()?.to_be_bytes();
+    let record = [&[HANDSHAKE_RECORD, 3, 3], &length[..], hello].concat();
+
+    let mut acceptor = Acceptor::default();
+    let mut rest = record.as_slice();
+    while !rest.is_empty() {
+        acceptor.read_tls(&mut rest).ok()?;
+    }
+    acceptor.accept().ok().flatten()
+}
+
+/// Wraps rustls's settings for quinn. `suite` protects the Initial packets.
+fn quic_config(config: Arc<ServerConfig>, suite: Suite) -> Result<QuicServerConfig, rustls::Error> {
     let config = QuicServerConfig::with_initial(config, suite);
     config.map_err(|error| rustls::Error::General(error.to_string()))
 }
@@ -131,7 +151,9 @@ struct Session {
     params: TransportParameters,
     /// The ClientHello so far; `None` once it was complete.
     hello: Option<Vec<u8>>,
+    /// The session with the placeholder settings, and after the ClientHello the one with the listener's.
     inner: Box<dyn crypto::Session>,
+    /// What the ClientHello has selected, until `handshake_data` takes it.
     selection: Mutex<Option<Selection>>,
 }
 
@@ -148,7 +170,10 @@ fn is_complete(hello: &[u8]) -> Result<bool, Reason> {
         [] => Ok(false),
         [CLIENT_HELLO, high, middle, low, rest @ ..] => {
             let length = usize::from(*high) << 16 | usize::from(*middle) << 8 | usize::from(*low);
-            if length > MAX_HELLO_BYTES - 4 { Err(Reason::TlsHandshake) } else { Ok(rest.len() >= length) }
+            if length > MAX_HELLO_BYTES - MESSAGE_HEADER_BYTES {
+                return Err(Reason::TlsHandshake);
+            }
+            Ok(rest.len() >= length)
         }
         [CLIENT_HELLO, ..] => Ok(false),
         _ => Err(Reason::TlsHandshake),
@@ -168,6 +193,7 @@ impl Session {
         Ok(())
     }
 
+    /// Counts a refused handshake, and returns the error that closes its connection.
     fn refuse(&self, reason: Reason) -> TransportError {
         self.crypto.metrics.refused(reason);
         refused()
@@ -208,6 +234,7 @@ impl crypto::Session for Session {
             self.hello = Some(hello);
             return Ok(false);
         }
+
         self.restart(&hello)?;
         self.inner.read_handshake(&hello)
     }

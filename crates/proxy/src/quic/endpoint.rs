@@ -32,7 +32,7 @@ const VERSION_1: u32 = 1;
 /// The limit on a client's unidirectional streams: the three of HTTP/3, plus room for extensions.
 const MAX_UNIDIRECTIONAL_STREAMS: u32 = 8;
 
-/// RFC 9114 §8.1.
+/// The error code of a connection that closes without an error (RFC 9114 §8.1).
 const H3_NO_ERROR: VarInt = VarInt::from_u32(0x100);
 
 /// How long a worker that stops lets its connections send their close.
@@ -61,7 +61,9 @@ pub(crate) async fn serve(
     closing: watch::Receiver<bool>,
 ) -> io::Result<()> {
     let controllers = Arc::new(Controllers::default());
-    let config = |grows| server_config(&worker, &setup, &controllers, grows).map(Arc::new);
+    let config = |grows_stream_windows| {
+        server_config(&worker, &setup, &controllers, grows_stream_windows).map(Arc::new)
+    };
     let acceptor = Acceptor {
         worker: Rc::clone(&worker),
         port: Arc::clone(&setup.port),
@@ -73,9 +75,10 @@ pub(crate) async fn serve(
     let endpoint = open(&worker, setup, &acceptor.with_fixed_windows)?;
 
     let mut stopping = closing.clone();
+    let sender_dropped = async { while stopping.changed().await.is_ok() {} };
     tokio::select! {
         biased;
-        () = async { while stopping.changed().await.is_ok() {} } => close_connections(&endpoint, &controllers).await,
+        () = sender_dropped => close_connections(&endpoint, &controllers).await,
         () = acceptor.serve(&endpoint, closing) => {}
     }
     Ok(())
@@ -85,23 +88,27 @@ pub(crate) async fn serve(
 async fn close_connections(endpoint: &Endpoint, controllers: &Controllers) {
     controllers.allow_close();
     endpoint.close(H3_NO_ERROR, b"");
-    // The connections' own tasks send that. They then wait for late packets, which is not worth delaying the exit.
+    // The connections' own tasks send the close. They then wait for late packets, which is not worth delaying the exit.
     let _ = tokio::time::timeout(CLOSE_TIME, endpoint.wait_idle()).await;
 }
 
+/// Creates quinn's endpoint, which issues connection IDs that name this worker as their owner.
 fn open(worker: &Rc<Worker>, setup: EndpointSetup, server: &ServerConfig) -> io::Result<Endpoint> {
     let EndpointSetup { port, sockets, keys, port_state } = setup;
     let index = u16::try_from(worker.index).map_err(io::Error::other)?;
     let owner = Owner { generation: keys.generation, worker: index };
+
     let mut config = EndpointConfig::new(keys.resets(port.local).map_err(io::Error::other)?);
-    let issuing = keys.ids.clone();
     config.supported_versions(vec![VERSION_1]);
     config.min_reset_interval(MIN_RESET_INTERVAL);
-    config.cid_generator(move || Box::new(Generator::new(issuing.clone(), owner)));
+    let id_key = keys.ids.clone();
+    config.cid_generator(move || Box::new(Generator::new(id_key.clone(), owner)));
+
     let socket = Socket::new(sockets, (owner, keys.ids), port_state, Arc::clone(&worker.metrics))?;
     Endpoint::new_with_abstract_socket(config, Some(server.clone()), Arc::new(socket), Arc::new(TokioRuntime))
 }
 
+/// quinn's settings for the connections of a port, with fixed or with growing stream windows.
 fn server_config(
     worker: &Worker,
     setup: &EndpointSetup,
@@ -122,17 +129,19 @@ fn server_config(
     Ok(server)
 }
 
+/// QUIC's transport parameters, from the proxy's limits.
 fn transport(limits: &Limits) -> TransportConfig {
-    let count = |count: usize| VarInt::from_u32(u32::try_from(count).unwrap_or(u32::MAX));
-    let idle = Some(limits.idle_timeout).filter(|timeout| *timeout > Duration::ZERO);
+    let varint = |number: usize| VarInt::from_u32(u32::try_from(number).unwrap_or(u32::MAX));
+    let idle_timeout =
+        if limits.idle_timeout.is_zero() { None } else { IdleTimeout::try_from(limits.idle_timeout).ok() };
     let mut transport = TransportConfig::default();
     transport
-        .max_concurrent_bidi_streams(count(limits.h3_streams))
+        .max_concurrent_bidi_streams(varint(limits.h3_streams))
         .max_concurrent_uni_streams(MAX_UNIDIRECTIONAL_STREAMS.into())
-        .stream_receive_window(count(limits.h3_window_bytes.0))
-        .receive_window(count(limits.h3_connection_window_bytes.0))
+        .stream_receive_window(varint(limits.h3_window_bytes.0))
+        .receive_window(varint(limits.h3_connection_window_bytes.0))
         .send_window(limits.h3_send_bytes.0 as u64)
-        .max_idle_timeout(idle.and_then(|timeout| IdleTimeout::try_from(timeout).ok()))
+        .max_idle_timeout(idle_timeout)
         .datagram_receive_buffer_size(None);
     transport
 }
@@ -148,6 +157,7 @@ struct Acceptor {
 }
 
 impl Acceptor {
+    /// Accepts until `closing` is set and the connections have drained. Resumes if `closing` is cleared before that.
     async fn serve(&self, endpoint: &Endpoint, mut closing: watch::Receiver<bool>) {
         loop {
             let incoming = tokio::select! {
@@ -155,10 +165,14 @@ impl Acceptor {
                 _ = closing.wait_for(|closing| *closing) => None,
                 incoming = endpoint.accept() => incoming,
             };
-            match incoming {
-                Some(incoming) => self.start(incoming),
-                None if self.drain(endpoint, &mut closing).await => {}
-                None => return,
+            if let Some(incoming) = incoming {
+                self.start(incoming);
+                continue;
+            }
+
+            let is_reopened = self.drain(endpoint, &mut closing).await;
+            if !is_reopened {
+                return;
             }
         }
     }
@@ -173,21 +187,23 @@ impl Acceptor {
         if has_default_windows && has_room { &self.with_growing_windows } else { &self.with_fixed_windows }
     }
 
-    /// Waits for the connections to close, which they do by themselves. A draining proxy enforces its own deadline.
-    /// Returns true if the port is served again.
+    /// Waits for the connections to close, which they do by themselves. Returns true if the port is served again.
+    ///
+    /// The wait for a removed port is limited by `revoked-client-time`. A draining proxy enforces its own deadline.
     async fn drain(&self, endpoint: &Endpoint, closing: &mut watch::Receiver<bool>) -> bool {
         let limit = self.worker.shared.options.limits.revoked_client_time;
         let deadline = async {
-            match self.worker.draining() {
-                true => std::future::pending().await,
-                false => tokio::time::sleep(limit).await,
+            if self.worker.draining() {
+                return std::future::pending().await;
             }
+            tokio::time::sleep(limit).await;
         };
         let accepting = async {
             while let Some(incoming) = endpoint.accept().await {
                 self.start(incoming);
             }
         };
+
         tokio::select! {
             biased; // handle pending connections first
             () = accepting => false,
@@ -205,11 +221,15 @@ impl Acceptor {
         serves && (self.worker.is_accepting() || self.port_state.is_handed_over())
     }
 
+    /// Starts the task of a new connection, unless the client is refused or must first validate its address.
     fn start(&self, incoming: Incoming) {
         if !self.is_open() {
             return incoming.refuse();
         }
-        let (worker, limits) = (&self.worker, &self.worker.shared.options.limits);
+
+        // Under many handshakes, a Retry makes the client prove its address before it costs anything.
+        let worker = &self.worker;
+        let limits = &worker.shared.options.limits;
         let is_validated = incoming.remote_address_validated();
         if !is_validated && self.unvalidated.count() >= limits.quic_handshakes && incoming.may_retry() {
             worker.metrics.quic_retries.add(1);
@@ -217,10 +237,12 @@ impl Acceptor {
             let _ = incoming.retry();
             return;
         }
+
         if !worker.overload.admits_quic_client() {
             worker.refuse_connection(self.port.address, Reason::Overloaded);
             return incoming.refuse();
         }
+
         if self.port.is_nearly_full(limits.connections_per_port) {
             worker.overload.replace_oldest_on(&self.port.address);
         }
@@ -231,9 +253,11 @@ impl Acceptor {
             worker.report_limit(ClosingLimit::ConnectionsPerPort, incoming.remote_address());
             return incoming.refuse();
         };
-        let handshake_permit = (!is_validated).then(|| self.unvalidated.acquire());
+
+        let handshake_permit = if is_validated { None } else { Some(self.unvalidated.acquire()) };
         let open = worker.open_connection();
-        let (worker, address) = (Rc::clone(worker), self.port.address);
+        let worker = Rc::clone(worker);
+        let address = self.port.address;
         let config = Arc::clone(self.config());
         tokio::task::spawn_local(async move {
             let _slot = slot;

@@ -43,7 +43,7 @@ pub struct DrainingRelays(Vec<Relays>);
 /// Why relays cannot be serialized or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum HandoverError {
-    /// Their description is invalid.
+    /// The description of the relays is invalid.
     #[error(transparent)]
     Unreadable(#[from] serde_json::Error),
     /// The number of sockets does not match the description.
@@ -58,33 +58,42 @@ impl DrainingRelays {
         keys: &Keys,
         served: &[SocketAddr],
     ) -> DrainingRelays {
-        let handed_over = ports_to_hand_over.into_iter().filter(|port| served.contains(&port.address));
-        let relays =
-            handed_over.flat_map(|port| port.port_state.hand_over(port.pairs, port.address, keys.generation));
-        DrainingRelays(relays.collect())
+        let mut relays = Vec::new();
+        for port in ports_to_hand_over {
+            if served.contains(&port.address) {
+                relays.extend(port.port_state.hand_over(port.pairs, port.address, keys.generation));
+            }
+        }
+        DrainingRelays(relays)
     }
 
     /// Splits the relays into a description and their sockets, whose order matters.
     ///
     /// Fails if the description cannot be serialized.
     pub fn into_parts(self) -> Result<(Vec<u8>, Vec<OwnedFd>), HandoverError> {
-        let info: Vec<&RelayInfo> = self.0.iter().map(|relays| &relays.info).collect();
-        let info = serde_json::to_vec(&info)?;
-        Ok((info, self.0.into_iter().flat_map(|relays| relays.senders).collect()))
+        let infos: Vec<&RelayInfo> = self.0.iter().map(|relays| &relays.info).collect();
+        let description = serde_json::to_vec(&infos)?;
+        Ok((description, self.0.into_iter().flat_map(|relays| relays.senders).collect()))
     }
 
     /// The inverse of [`DrainingRelays::into_parts`].
     ///
     /// Fails if the description is invalid or does not match the sockets.
     pub fn from_parts(info: &[u8], sockets: Vec<OwnedFd>) -> Result<DrainingRelays, HandoverError> {
-        let all: Vec<RelayInfo> = serde_json::from_slice(info)?;
-        let (number, mut rest) = (sockets.len(), sockets.into_iter());
-        let relays = all.into_iter().map(|info| {
-            let senders: Vec<OwnedFd> = rest.by_ref().take(info.workers).collect();
-            (senders.len() == info.workers).then_some(Relays { info, senders })
-        });
-        let relays = relays.collect::<Option<_>>().ok_or(HandoverError::Sockets(number))?;
-        if rest.next().is_some() { Err(HandoverError::Sockets(number)) } else { Ok(DrainingRelays(relays)) }
+        let infos: Vec<RelayInfo> = serde_json::from_slice(info)?;
+        let expected_sockets = infos.iter().fold(0, |sum: usize, info| sum.saturating_add(info.workers));
+        if sockets.len() != expected_sockets {
+            return Err(HandoverError::Sockets(sockets.len()));
+        }
+
+        // The sockets are in the order of the description, one for each worker.
+        let mut sockets = sockets.into_iter();
+        let mut relays = Vec::new();
+        for info in infos {
+            let senders = sockets.by_ref().take(info.workers).collect();
+            relays.push(Relays { info, senders });
+        }
+        Ok(DrainingRelays(relays))
     }
 
     /// Groups the relays by port.

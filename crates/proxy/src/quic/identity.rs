@@ -48,6 +48,7 @@ impl Identity {
         Identity { generation: self.generation.wrapping_add(1), ..Identity::with_secret(self.secret) }
     }
 
+    /// Derives a key for one purpose from the secret, with HKDF.
     fn derive(&self, purpose: &str) -> Result<[u8; 32], Unspecified> {
         let mut key = [0; 32];
         let root = hkdf::Salt::new(hkdf::HKDF_SHA256, &[]).extract(&self.secret);
@@ -60,8 +61,9 @@ impl Identity {
 #[derive(Clone)]
 pub(crate) struct Keys {
     pub(super) generation: u8,
+    /// The key of connection IDs.
     pub(super) ids: Key,
-    /// For the tokens of Retry packets (RFC 9000 §8.1.2).
+    /// The key of the tokens in Retry packets (RFC 9000 §8.1.2).
     pub(super) tokens: Arc<hkdf::Prk>,
     identity: Arc<Identity>,
 }

@@ -16,25 +16,39 @@ const LIFETIME: Duration = Duration::from_secs(10);
 
 /// Recent client-chosen IDs, and the worker that owns each.
 #[derive(Debug, Default)]
-pub(super) struct InitialIds(VecDeque<(Instant, ConnectionId, u16)>);
+pub(super) struct InitialIds(VecDeque<InitialId>);
+
+#[derive(Debug)]
+struct InitialId {
+    recorded_at: Instant,
+    id: ConnectionId,
+    worker: u16,
+}
+
+impl InitialId {
+    fn is_expired(&self, now: Instant) -> bool {
+        now.duration_since(self.recorded_at) > LIFETIME
+    }
+}
 
 impl InitialIds {
-    /// Records an ID, which has at most 20 bytes.
+    /// Records an ID, which has at most 20 bytes. The oldest one is dropped if it has expired or there is no room.
     pub(super) fn record(&mut self, id: &[u8], worker: u16, now: Instant) {
-        if self.0.back().is_some_and(|(_, last, _)| **last == *id) {
+        // A client's first flight may be several packets with the same ID.
+        if self.0.back().is_some_and(|last| *last.id == *id) {
             return;
         }
-        let is_expired = |at: &Instant| now.duration_since(*at) > LIFETIME;
-        if self.0.len() >= CAPACITY || self.0.front().is_some_and(|(at, ..)| is_expired(at)) {
+
+        if self.0.len() >= CAPACITY || self.0.front().is_some_and(|oldest| oldest.is_expired(now)) {
             self.0.pop_front();
         }
-        self.0.push_back((now, ConnectionId::new(id), worker));
+        self.0.push_back(InitialId { recorded_at: now, id: ConnectionId::new(id), worker });
     }
 
-    /// Takes the IDs that have not expired.
+    /// Takes the IDs that have not expired, each with its worker.
     pub(super) fn take(&mut self, now: Instant) -> impl Iterator<Item = (ConnectionId, u16)> + use<> {
         let all = std::mem::take(&mut self.0).into_iter();
-        all.filter(move |(at, ..)| now.duration_since(*at) <= LIFETIME).map(|(_, id, worker)| (id, worker))
+        all.filter(move |entry| !entry.is_expired(now)).map(|entry| (entry.id, entry.worker))
     }
 }
 

@@ -47,15 +47,15 @@ struct WorkerState {
 
 /// A queue of datagrams from the other workers.
 struct ForwardQueue {
-    to: mpsc::Sender<ForwardedDatagram>,
+    sender: mpsc::Sender<ForwardedDatagram>,
     /// Present until the worker takes it.
-    from: Option<mpsc::Receiver<ForwardedDatagram>>,
+    receiver: Option<mpsc::Receiver<ForwardedDatagram>>,
 }
 
 impl ForwardQueue {
     fn new() -> ForwardQueue {
-        let (to, from) = mpsc::channel(QUEUE_SIZE);
-        ForwardQueue { to, from: Some(from) }
+        let (sender, receiver) = mpsc::channel(QUEUE_SIZE);
+        ForwardQueue { sender, receiver: Some(receiver) }
     }
 }
 
@@ -63,9 +63,11 @@ impl ForwardQueue {
 pub(super) struct Reader {
     pub(super) source: Source,
     pub(super) initial_ids: InitialIds,
+    /// The worker's task that receives, to be woken when `source` changes.
     waker: Option<Waker>,
 }
 
+/// Where a worker reads the packets that no other worker forwards to it.
 pub(super) enum Source {
     /// The previous process is still receiving, or the worker has finished.
     Nothing,
@@ -73,7 +75,7 @@ pub(super) enum Source {
     Network(Arc<Predecessors>),
     /// A relay from the new process that the worker has not registered yet.
     PendingRelay(UnixDatagram),
-    /// That relay, once it is registered with the worker's runtime.
+    /// A relay from the new process that is registered with the worker's runtime.
     Successor(tokio::net::UnixDatagram),
 }
 
@@ -85,6 +87,7 @@ impl Reader {
         }
     }
 
+    /// Replaces the source, wakes the worker, and returns the previous source.
     fn change(&mut self, source: Source) -> Source {
         if let Some(waker) = self.waker.take() {
             waker.wake();
@@ -128,10 +131,10 @@ impl PortState {
     /// The receiving end of a worker's queue. A worker that serves the port again gets a new queue.
     pub(super) fn take_receiver(&self, worker: u16) -> Option<mpsc::Receiver<ForwardedDatagram>> {
         let mut queue = self.worker_state(worker)?.queue();
-        if queue.from.is_none() {
+        if queue.receiver.is_none() {
             *queue = ForwardQueue::new();
         }
-        queue.from.take()
+        queue.receiver.take()
     }
 
     /// Forwards a datagram to a worker. Returns false if it was dropped.
@@ -139,7 +142,7 @@ impl PortState {
         let Some(worker_state) = self.worker_state(worker) else { return false };
         let meta = RecvMeta { len: datagram.len(), stride: datagram.len(), ..*meta };
         let forwarded = ForwardedDatagram { meta, bytes: datagram.into() };
-        worker_state.queue().to.try_send(forwarded).is_ok()
+        worker_state.queue().sender.try_send(forwarded).is_ok()
     }
 
     /// Locks a worker's source.
@@ -183,19 +186,26 @@ impl PortState {
         generation: u8,
     ) -> Vec<Relays> {
         self.0.handed_over.store(true, Ordering::Release);
-        let (mut initial_ids, mut senders, mut previous) = (Vec::new(), Vec::new(), None);
+
+        let mut initial_ids = Vec::new();
+        let mut senders = Vec::new();
+        let mut predecessors = None; // all workers share the same ones
         for (worker_state, pair) in self.0.workers.iter().zip(pairs) {
             let mut reader = worker_state.reader();
-            if let Source::Network(predecessors) = reader.change(Source::PendingRelay(pair.receiver)) {
-                previous = Some(predecessors);
+            if let Source::Network(shared) = reader.change(Source::PendingRelay(pair.receiver)) {
+                predecessors = Some(shared);
             }
-            initial_ids
-                .extend(reader.initial_ids.take(Instant::now()).map(|(id, worker)| (id.to_vec(), worker)));
+            for (id, worker) in reader.initial_ids.take(Instant::now()) {
+                initial_ids.push((id.to_vec(), worker));
+            }
             senders.push(pair.sender);
         }
+
         let info = RelayInfo { address, generation, workers: senders.len(), initial_ids };
         let mut relays = vec![Relays { info, senders }];
-        relays.extend(previous.iter().flat_map(|predecessors| predecessors.relays(address)));
+        if let Some(predecessors) = predecessors {
+            relays.extend(predecessors.relays(address));
+        }
         relays
     }
 }

@@ -23,7 +23,7 @@ use super::relay::{Relay, Sent};
 #[derive(Debug)]
 pub(crate) struct Relays {
     pub(crate) info: RelayInfo,
-    /// The sending end for each of its workers.
+    /// The sending end for each worker of the old process.
     pub(crate) senders: Vec<OwnedFd>,
 }
 
@@ -43,6 +43,7 @@ pub(crate) struct RelayInfo {
 #[derive(Debug, Default)]
 pub(crate) struct Predecessors(Vec<Process>);
 
+/// A previous process: the relay to each of its workers, and the worker of each client-chosen ID.
 #[derive(Debug)]
 struct Process {
     generation: u8,
@@ -81,9 +82,12 @@ impl Predecessors {
             return None;
         }
         let id = ConnectionId::new(id);
-        let lookup = |(process, known): (usize, &Process)| Some((process, *known.initial_ids.get(&id)?));
-        let (process, worker) = self.0.iter().enumerate().find_map(lookup)?;
-        self.if_open(RelayIndex { process, worker })
+        for (index, process) in self.0.iter().enumerate() {
+            if let Some(&worker) = process.initial_ids.get(&id) {
+                return self.if_open(RelayIndex { process: index, worker });
+            }
+        }
+        None
     }
 
     fn relay(&self, at: RelayIndex) -> Option<&Relay> {
@@ -92,19 +96,30 @@ impl Predecessors {
 
     /// `at`, unless its relay is unknown or has closed.
     fn if_open(&self, at: RelayIndex) -> Option<RelayIndex> {
-        self.relay(at).filter(|relay| !relay.is_ended()).map(|_| at)
+        if self.relay(at)?.is_ended() { None } else { Some(at) }
     }
 
+    /// Forwards datagrams to a worker of a previous process.
     pub(super) fn send(&self, at: RelayIndex, meta: &RecvMeta, datagrams: &[u8]) -> Sent {
         self.relay(at).map_or(Sent::Ended, |relay| relay.send(meta, datagrams))
     }
 
     /// Duplicates the open relays for the next process.
     pub(super) fn relays(&self, address: SocketAddr) -> Vec<Relays> {
-        let open = |process: &&Process| process.relays.iter().any(|relay| !relay.is_ended());
-        let relays = self.0.iter().filter(open).map(|process| process.relays(address));
-        let log = |error: &io::Error| tracing::warn!(%error, "cannot pass on the QUIC relay of an older process; its connections will be lost");
-        relays.filter_map(|relays| relays.inspect_err(log).ok()).collect()
+        let mut duplicates = Vec::new();
+        for process in &self.0 {
+            if process.relays.iter().all(Relay::is_ended) {
+                continue;
+            }
+            match process.relays(address) {
+                Ok(relays) => duplicates.push(relays),
+                Err(error) => tracing::warn!(
+                    %error,
+                    "cannot pass on the QUIC relay of an older process; its connections will be lost"
+                ),
+            }
+        }
+        duplicates
     }
 }
 
@@ -118,6 +133,7 @@ impl Process {
         }
     }
 
+    /// Duplicates this process's relays, with their description.
     fn relays(&self, address: SocketAddr) -> io::Result<Relays> {
         let initial_ids = self.initial_ids.iter().map(|(id, worker)| (id.to_vec(), *worker)).collect();
         let workers = self.relays.len();

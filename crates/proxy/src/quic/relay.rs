@@ -84,7 +84,7 @@ impl Relay {
         if self.is_ended() {
             return Sent::Ended;
         }
-        let header = header(meta);
+        let header = encode_header(meta);
         let parts = [IoSlice::new(&header), IoSlice::new(datagrams)];
         let mut no_ancillary = SendAncillaryBuffer::default();
         match sendmsg(&self.sender_end, &parts, &mut no_ancillary, SendFlags::DONTWAIT) {
@@ -129,56 +129,69 @@ fn receive(socket: &tokio::net::UnixDatagram, buf: &mut [u8]) -> io::Result<Recv
     let mut no_ancillary = RecvAncillaryBuffer::default();
     let received = recvmsg(socket.as_fd(), &mut parts, &mut no_ancillary, RecvFlags::DONTWAIT);
     let received = received.map_err(|_| io::Error::from(io::ErrorKind::WouldBlock))?;
-    let length =
-        received.bytes.checked_sub(HEADER_BYTES).filter(|_| !received.flags.contains(ReturnFlags::TRUNC));
-    let meta = length.and_then(|length| parse(&header, length));
+
+    let is_truncated = received.flags.contains(ReturnFlags::TRUNC);
+    let meta = match received.bytes.checked_sub(HEADER_BYTES) {
+        Some(length) if !is_truncated => decode_header(&header, length),
+        _ => None,
+    };
     Ok(meta.unwrap_or_else(|| RecvMeta { len: 0, ..RecvMeta::default() }))
 }
 
-fn header(meta: &RecvMeta) -> [u8; HEADER_BYTES] {
+/// The header of a relayed message. `HEADER_BYTES` lists its fields.
+fn encode_header(meta: &RecvMeta) -> [u8; HEADER_BYTES] {
+    let peer = encode_ip(Some(meta.addr.ip()));
+    let port = meta.addr.port().to_be_bytes();
     let scope = match meta.addr {
         SocketAddr::V4(_) => 0,
         SocketAddr::V6(address) => address.scope_id(),
     };
-    let stride = u32::try_from(meta.stride).unwrap_or(u32::MAX);
+    let local = encode_ip(meta.dst_ip);
     let ecn = meta.ecn.map_or(0, |ecn| ecn as u8);
-    let (port, scope, stride) = (meta.addr.port().to_be_bytes(), scope.to_be_bytes(), stride.to_be_bytes());
-    let (peer, local) = (address(Some(meta.addr.ip())), address(meta.dst_ip));
+    let stride = u32::try_from(meta.stride).unwrap_or(u32::MAX);
+
+    let fields = [&peer[..], &port, &scope.to_be_bytes(), &local, &[ecn], &stride.to_be_bytes()];
     let mut header = [0; HEADER_BYTES];
-    let parts = [&peer[..], &port, &scope, &local, &[ecn], &stride];
-    header.iter_mut().zip(parts.into_iter().flatten()).for_each(|(byte, part)| *byte = *part);
+    for (byte, field_byte) in header.iter_mut().zip(fields.into_iter().flatten()) {
+        *byte = *field_byte;
+    }
     header
 }
 
-fn parse(header: &[u8; HEADER_BYTES], length: usize) -> Option<RecvMeta> {
+/// The metadata of a relayed message whose datagrams have `length` bytes. `None` if the header is invalid.
+fn decode_header(header: &[u8; HEADER_BYTES], length: usize) -> Option<RecvMeta> {
     let (peer, rest) = header.split_first_chunk()?;
     let (port, rest) = rest.split_first_chunk()?;
     let (scope, rest) = rest.split_first_chunk()?;
     let (local, rest) = rest.split_first_chunk()?;
     let ([ecn], rest) = rest.split_first_chunk()?;
     let (stride, _) = rest.split_first_chunk()?;
+
     let port = u16::from_be_bytes(*port);
-    let addr = match ip(peer)? {
+    let addr = match decode_ip(peer)? {
         IpAddr::V4(ip) => (ip, port).into(),
         IpAddr::V6(ip) => SocketAddrV6::new(ip, port, 0, u32::from_be_bytes(*scope)).into(),
     };
     let stride = usize::try_from(u32::from_be_bytes(*stride)).ok()?;
-    Some(RecvMeta { addr, len: length, stride, ecn: EcnCodepoint::from_bits(*ecn), dst_ip: ip(local) })
+    Some(RecvMeta { addr, len: length, stride, ecn: EcnCodepoint::from_bits(*ecn), dst_ip: decode_ip(local) })
 }
 
 /// Encodes an address: its family (4, 6, or 0 for none), then its 16 bytes as IPv6.
-fn address(ip: Option<IpAddr>) -> [u8; ADDRESS_BYTES] {
+fn encode_ip(ip: Option<IpAddr>) -> [u8; ADDRESS_BYTES] {
     let (family, octets) = match ip {
         None => (0, [0; 16]),
         Some(IpAddr::V4(ip)) => (4, ip.to_ipv6_mapped().octets()),
         Some(IpAddr::V6(ip)) => (6, ip.octets()),
     };
-    let mut bytes = [family; ADDRESS_BYTES];
-    bytes.iter_mut().skip(1).zip(octets).for_each(|(byte, octet)| *byte = octet);
+    let mut bytes = [0; ADDRESS_BYTES];
+    let [family_byte, address_bytes @ ..] = &mut bytes;
+    *family_byte = family;
+    *address_bytes = octets;
     bytes
 }
 
-fn ip(bytes: &[u8; ADDRESS_BYTES]) -> Option<IpAddr> {
+/// The inverse of `encode_ip`.
+fn decode_ip(bytes: &[u8; ADDRESS_BYTES]) -> Option<IpAddr> {
     let (family, octets) = bytes.split_first()?;
     let ip = Ipv6Addr::from(<[u8; 16]>::try_from(octets).ok()?);
     match family {

@@ -20,14 +20,15 @@ struct StoredSecret {
     secret: [u8; 32],
 }
 
-/// The file of one state directory. Without it, clients only take longer to notice a restart, so no failure is fatal.
+/// The secret's file in one state directory. Without the file, clients only take longer to notice a restart, so no
+/// failure is fatal.
 #[derive(Debug)]
 pub(crate) struct SecretFile {
     directory: PathBuf,
 }
 
 impl SecretFile {
-    /// Touches nothing yet.
+    /// Only remembers the directory: nothing is read or created yet.
     pub(crate) fn new(directory: &Path) -> SecretFile {
         SecretFile { directory: directory.to_owned() }
     }
@@ -45,7 +46,8 @@ impl SecretFile {
         }
     }
 
-    /// Stores the secret, unless there is a file. That is never replaced, because a later release may have written it.
+    /// Stores the secret, unless the file exists. An existing file is never replaced, because a later release may have
+    /// written it.
     pub(crate) fn store(&self, keys: &Keys) {
         let path = self.directory.join(NAME);
         if path.exists() {
@@ -62,7 +64,7 @@ impl SecretFile {
         }
     }
 
-    /// The file is readable by its owner only, and appears whole.
+    /// Creates the file, so that only its owner can read it and it never appears half written. Fails if it exists.
     fn create(&self, path: &Path, keys: &Keys) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
         let file = NamedTempFile::new_in(&self.directory)?;
