@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use portcullis_model::BindAddress;
-use tokio::runtime::LocalOptions;
+use tokio::runtime::{LocalOptions, LocalRuntime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -67,31 +67,33 @@ pub(crate) struct WorkerHandle {
 }
 
 impl WorkerHandle {
+    /// Starts a worker's thread, and waits until its runtime is built.
     pub(crate) fn start(index: usize, shared: &Arc<ProxyState>) -> io::Result<WorkerHandle> {
-        let runtime = || {
-            let mut builder = tokio::runtime::Builder::new_current_thread();
-            builder.event_interval(batching::EVENT_INTERVAL).on_thread_park(batching::on_idle);
-            builder.enable_all().build_local(LocalOptions::default())
-        };
         let (commands, received) = mpsc::unbounded_channel();
+
+        // Other workers hand connections over as commands.
         let inbox = commands.downgrade(); // weak, so that it does not keep the worker running
-        let serve = move |stream, accepted| {
-            let _ = inbox.upgrade().map(|inbox| inbox.send(Command::Serve(stream, accepted)));
+        let hand_over = move |stream, accepted| {
+            if let Some(inbox) = inbox.upgrade() {
+                let _ = inbox.send(Command::Serve(stream, accepted));
+            }
         };
-        shared.balance.register(index, Box::new(serve));
-        let (ready, is_ready) = std::sync::mpsc::channel();
+        shared.balance.register(index, Box::new(hand_over));
+
+        // A local runtime must be built on its own thread, which reports whether that succeeded.
+        let (report_start, started) = std::sync::mpsc::channel();
         let shared = Arc::clone(shared);
-        let body = move || match runtime() {
+        let thread_body = move || match build_runtime() {
             Ok(runtime) => {
-                let _ = ready.send(Ok(()));
+                let _ = report_start.send(Ok(()));
                 runtime.block_on(run(index, shared, received));
             }
             Err(error) => {
-                let _ = ready.send(Err(error));
+                let _ = report_start.send(Err(error));
             }
         };
-        let thread = std::thread::Builder::new().name(format!("worker-{index}")).spawn(body)?;
-        is_ready.recv().unwrap_or(Err(io::ErrorKind::Other.into()))?;
+        let thread = std::thread::Builder::new().name(format!("worker-{index}")).spawn(thread_body)?;
+        started.recv().unwrap_or(Err(io::ErrorKind::Other.into()))?;
         Ok(WorkerHandle { commands: Some(commands), thread: Some(thread) })
     }
 
@@ -101,8 +103,10 @@ impl WorkerHandle {
     }
 
     pub(crate) fn send(&self, command: Command) {
-        // Sending fails only if the worker has already stopped.
-        let _ = self.commands.as_ref().map(|commands| commands.send(command));
+        if let Some(commands) = &self.commands {
+            // Sending fails only if the worker has already stopped.
+            let _ = commands.send(command);
+        }
     }
 }
 
@@ -115,9 +119,20 @@ impl Drop for WorkerHandle {
     }
 }
 
+/// A single-threaded runtime that is tuned for `batching`.
+fn build_runtime() -> io::Result<LocalRuntime> {
+    tokio::runtime::Builder::new_current_thread()
+        .event_interval(batching::EVENT_INTERVAL)
+        .on_thread_park(batching::on_idle)
+        .enable_all()
+        .build_local(LocalOptions::default())
+}
+
+/// The main task of a worker: starts its background tasks, runs its commands, and at the end exports what is left.
 async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedReceiver<Command>) {
     let worker = Rc::new(Worker::new(index, shared));
     let pods = Rc::new(Pods::new(&worker));
+
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
     tokio::task::spawn_local(clean_up_pools(Rc::clone(&worker), Rc::clone(&pods)));
     tokio::task::spawn_local(close_wanted(Rc::clone(&worker), Rc::clone(&pods)));
@@ -125,12 +140,15 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
     tokio::task::spawn_local(Rc::clone(&worker).schedule_filters());
     tokio::task::spawn_local(answer_surveys(Rc::clone(&worker)));
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
+
     run_commands(Rc::clone(&worker), &pods, commands).await;
     worker.exports.close();
     let _ = exporting.await; // it stops by itself and returns nothing
 }
 
+/// Runs commands until their sender is dropped, and then closes the QUIC connections that are left.
 async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::UnboundedReceiver<Command>) {
+    // Sending `true` stops the tasks that receive on a TCP or UDP port.
     let mut closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
     let mut quic_ports = QuicPorts::default();
     while let Some(command) = commands.recv().await {
@@ -148,7 +166,7 @@ async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::Unbou
             Command::Serve(stream, accepted) => accept::serve(&worker, stream, accepted),
             Command::Datagrams(port, socket) => {
                 let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
-                tokio::task::spawn_local(datagrams(Rc::clone(&worker), socket, port, close.subscribe()));
+                tokio::task::spawn_local(serve_udp(Rc::clone(&worker), socket, port, close.subscribe()));
             }
             Command::Quic(setup) => quic_ports.open(&worker, *setup),
             Command::Close(address) => {
@@ -158,7 +176,7 @@ async fn run_commands(worker: Rc<Worker>, pods: &Pods, mut commands: mpsc::Unbou
                 }
             }
             Command::Refresh(clusters) => {
-                drop(worker.config());
+                drop(worker.config()); // reading the configuration switches to the new one
                 worker.pools.refresh_all(&clusters);
                 pods.refresh();
                 fetch::start_new(&worker);
@@ -190,14 +208,15 @@ struct QuicPorts {
 }
 
 impl QuicPorts {
+    /// Serves QUIC on a port, with a new endpoint unless the previous one is still running.
     fn open(&mut self, worker: &Rc<Worker>, setup: quic::EndpointSetup) {
-        while self.endpoints.try_join_next().is_some() {}
+        while self.endpoints.try_join_next().is_some() {} // forget the endpoints that have ended
 
         let close = self.closing.entry(setup.port.address).or_insert_with(|| watch::channel(false).0);
         // Reopens an endpoint that is still draining its last connections.
         let _ = close.send(false);
         if close.is_closed() {
-            self.endpoints.spawn_local(quic(Rc::clone(worker), setup, close.subscribe()));
+            self.endpoints.spawn_local(serve_quic(Rc::clone(worker), setup, close.subscribe()));
         }
     }
 
@@ -220,7 +239,8 @@ impl QuicPorts {
     }
 }
 
-async fn datagrams(
+/// Serves a UDP socket, and logs its failure.
+async fn serve_udp(
     worker: Rc<Worker>,
     socket: UdpSocket,
     port: Arc<OpenPort>,
@@ -231,7 +251,8 @@ async fn datagrams(
     }
 }
 
-async fn quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watch::Receiver<bool>) {
+/// Serves a QUIC port, and logs its failure.
+async fn serve_quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watch::Receiver<bool>) {
     let local = setup.port.local;
     if let Err(error) = quic::serve(worker, setup, closes).await {
         tracing::error!(address = %local, %error, "cannot serve HTTP/3");
@@ -249,7 +270,8 @@ async fn close_wanted(worker: Rc<Worker>, pods: Rc<Pods>) {
     }
 }
 
-/// Runs the overload manager near a limit, and gives up what is spare meanwhile.
+/// Runs the overload manager whenever the process is near a limit, and then gives up spare buffers and idle upstream
+/// connections.
 async fn manage_overload(worker: Rc<Worker>, pods: Rc<Pods>) {
     loop {
         worker.overload.wait().await;
@@ -272,12 +294,14 @@ async fn clean_up_pools(worker: Rc<Worker>, pods: Rc<Pods>) {
         worker.pools.sweep();
         worker.overload.sweep();
         worker.locals().clear();
+
         if cleanup % FULL_CLEANUP_PERIOD == 0 {
             worker.free_spare_memory();
             crate::spool::expire_problem();
         } else {
             worker.trim_spare_buffers();
         }
+
         pods.for_each(|pod| {
             pod.pools.sweep();
             pod.tasks.sweep();

@@ -41,10 +41,16 @@ pub(crate) struct Scratches {
 impl Scratches {
     pub(crate) fn new(buffers: &Rc<Buffers>, body_budget: &Rc<Budget>, limits: &Limits) -> Scratches {
         let response_head = HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields };
-        let (buffers, body_budget, limits) = (Rc::clone(buffers), Rc::clone(body_budget), limits.clone());
-        Scratches { free: RefCell::default(), buffers, body_budget, response_head, limits }
+        Scratches {
+            free: RefCell::default(),
+            buffers: Rc::clone(buffers),
+            body_budget: Rc::clone(body_budget),
+            response_head,
+            limits: limits.clone(),
+        }
     }
 
+    /// Takes a scratch from the pool, or allocates one.
     pub(crate) fn take(&self) -> Box<Scratch> {
         let free = self.free.borrow_mut().pop();
         free.unwrap_or_else(|| {
@@ -60,7 +66,7 @@ impl Scratches {
         })
     }
 
-    /// Frees unused scratch buffers, except for as many as `kept` returns for their number.
+    /// Frees unused scratch buffers. `kept` is given their number, and returns how many to keep.
     pub(crate) fn trim(&self, kept: impl Fn(usize) -> usize) {
         buffers::truncate(&self.free, kept);
     }

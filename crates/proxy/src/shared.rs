@@ -47,15 +47,17 @@ pub(crate) type UiHandler = Box<dyn Fn(Request) -> BoxFuture<'static, Response> 
 /// The state that all threads of a proxy share.
 pub(crate) struct ProxyState {
     pub(crate) options: ProxyOptions,
+    /// The metrics of each worker, by its index.
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
     /// Metrics by Gateway, route and backend.
     pub(crate) traffic: TrafficRegistry,
+    /// The hosts of requests that no route matched.
     pub(crate) unmatched: UnmatchedCounts,
     pub(crate) outcomes: outcomes::OutcomeCounts,
     pub(crate) surveys: Surveys,
     /// The cap on the series of the `nginx_ingress_controller_*` metrics.
     pub(crate) nginx_series: NginxSeriesLimit,
-    /// The counters of rules with a `routeStatName`, and those series.
+    /// The counters of rules with a `routeStatName`, and the `nginx_ingress_controller_*` series.
     pub(crate) statistics: Arc<StateRegistry>,
     pub(crate) access_log: Option<BuiltinLog>,
     /// The access logs that listeners configure.
@@ -114,13 +116,12 @@ impl ProxyState {
         logs: ConfiguredLogs,
     ) -> ProxyState {
         let memory_limit = Some(options.limits.memory_bytes.0).filter(|bytes| *bytes > 0);
+        let session_key = options.session_key.clone().or_else(SessionKey::random);
         ProxyState {
             overload: Arc::new(OverloadState::new(options.workers, memory_limit)),
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
             upstream: Arc::new(UpstreamServices::new(&options)),
-            session_keys: ArcSwap::from_pointee(
-                options.session_key.clone().or_else(SessionKey::random).into_iter().collect(),
-            ),
+            session_keys: ArcSwap::from_pointee(Vec::from_iter(session_key)),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             traffic: TrafficRegistry::new(options.workers, options.limits.metric_series),
             unmatched: UnmatchedCounts::default(),
@@ -175,7 +176,7 @@ impl ProxyState {
         }
     }
 
-    /// Moves on to a later phase.
+    /// Moves on to `phase`, unless the proxy is already in a later one.
     pub(crate) fn advance(&self, phase: Phase) {
         self.phase.fetch_max(phase as u8, Ordering::Release);
     }

@@ -104,7 +104,7 @@ fn open(worker: &Rc<Worker>, setup: EndpointSetup, server: &ServerConfig) -> io:
     let id_key = keys.ids.clone();
     config.cid_generator(move || Box::new(Generator::new(id_key.clone(), owner)));
 
-    let socket = Socket::new(sockets, (owner, keys.ids), port_state, Arc::clone(&worker.metrics))?;
+    let socket = Socket::new(sockets, owner, keys.ids, port_state, Arc::clone(&worker.metrics))?;
     Endpoint::new_with_abstract_socket(config, Some(server.clone()), Arc::new(socket), Arc::new(TokioRuntime))
 }
 

@@ -32,7 +32,7 @@ const RECEIVE_BATCH: usize = 8;
 /// A worker's sockets on a port. Two workers never receive on the same one, because that would split a client's
 /// datagrams.
 pub(crate) struct Sockets {
-    /// At least one. The worker sends with the first.
+    /// The worker's sockets, of which there is at least one. The worker sends with the first.
     pub(crate) worker_sockets: Vec<UdpSocket>,
     /// Whether another worker receives on that socket, so that this one only sends.
     pub(crate) send_only: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    /// A worker's share of the port's sockets.
+    /// A worker's share of the port's sockets. A worker that gets none of its own shares another's, only to send.
     pub(crate) fn for_worker(all: &[UdpSocket], worker: usize, workers: usize) -> io::Result<Sockets> {
         let assigned = all.iter().skip(worker).step_by(workers.max(1));
         let mut worker_sockets = assigned.map(UdpSocket::try_clone).collect::<io::Result<Vec<_>>>()?;
@@ -57,17 +57,20 @@ impl Sockets {
 
 /// A worker's socket.
 pub(super) struct Socket {
+    /// The socket that sends, and receives unless `send_only` is set.
     first: Arc<dyn AsyncUdpSocket>,
+    /// Further sockets to receive on, if the port has more sockets than workers.
     others: Vec<Arc<dyn AsyncUdpSocket>>,
     send_only: bool,
     /// Rotates which socket is read first.
     next_socket: AtomicUsize,
+    /// This worker and its process.
     owner: Owner,
     key: Key,
     port_state: PortState,
     /// The number of workers to hash new connections over, if they are assigned by ID.
     hash_over: Option<u16>,
-    /// Only this worker locks it.
+    /// The queue of datagrams from other workers. Only this worker locks it.
     forwarded: Mutex<mpsc::Receiver<ForwardedDatagram>>,
     metrics: Arc<WorkerMetrics>,
 }
@@ -83,14 +86,16 @@ enum Target {
 impl Socket {
     pub(super) fn new(
         sockets: Sockets,
-        (owner, key): (Owner, Key),
+        owner: Owner,
+        key: Key,
         port_state: PortState,
         metrics: Arc<WorkerMetrics>,
     ) -> io::Result<Socket> {
         let mut worker_sockets =
             sockets.worker_sockets.into_iter().map(|socket| TokioRuntime.wrap_udp_socket(socket));
         let first = worker_sockets.next().ok_or(io::ErrorKind::NotFound)??;
-        let hash_over = u16::try_from(port_state.workers()).ok().filter(|_| sockets.has_fewer_sockets);
+        let hash_over =
+            if sockets.has_fewer_sockets { u16::try_from(port_state.workers()).ok() } else { None };
         Ok(Socket {
             first,
             others: worker_sockets.collect::<io::Result<_>>()?,
@@ -105,7 +110,7 @@ impl Socket {
         })
     }
 
-    /// Receives datagrams that other workers forwarded.
+    /// Receives datagrams that other workers forwarded, and returns their number.
     fn receive_forwarded(
         &self,
         cx: &mut Context<'_>,
@@ -119,7 +124,7 @@ impl Socket {
             *meta = datagram.meta;
             match buf.get_mut(..datagram.bytes.len()) {
                 Some(buf) => buf.copy_from_slice(&datagram.bytes),
-                None => meta.len = 0,
+                None => meta.len = 0, // too large for the buffer, so it is dropped
             }
             count += 1;
         }
@@ -129,24 +134,31 @@ impl Socket {
     /// Receives from the sockets in rotation, and forwards what belongs elsewhere.
     fn receive(
         &self,
-        (predecessors, initial_ids): (&Predecessors, &mut InitialIds),
+        predecessors: &Predecessors,
+        initial_ids: &mut InitialIds,
         cx: &mut Context<'_>,
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        let worker_sockets = std::iter::once(&self.first).chain(&self.others).filter(|_| !self.send_only);
-        let next_socket = self.next_socket.fetch_add(1, Ordering::Relaxed) % (self.others.len() + 1);
-        for socket in worker_sockets.clone().skip(next_socket).chain(worker_sockets.take(next_socket)) {
+        if self.send_only {
+            return Poll::Pending;
+        }
+
+        // Each call starts with another socket, so that a busy one cannot starve the rest.
+        let worker_sockets = std::iter::once(&self.first).chain(&self.others);
+        let start = self.next_socket.fetch_add(1, Ordering::Relaxed) % (self.others.len() + 1);
+        let rotated = worker_sockets.clone().skip(start).chain(worker_sockets.take(start));
+        for socket in rotated {
             let Poll::Ready(received) = socket.poll_recv(cx, bufs, meta)? else { continue };
             for (buf, meta) in bufs.iter_mut().zip(meta).take(received) {
-                self.demultiplex((predecessors, initial_ids), buf, meta);
+                self.demultiplex(predecessors, initial_ids, buf, meta);
             }
             return Poll::Ready(Ok(received));
         }
         Poll::Pending
     }
 
-    /// Where a datagram belongs.
+    /// Where a datagram belongs. The client-chosen ID of a new connection is recorded, for a later hot restart.
     fn target(&self, predecessors: &Predecessors, initial_ids: &mut InitialIds, datagram: &[u8]) -> Target {
         match self.key.destination(datagram) {
             Destination::Owner(owner) => self.target_of_owner(predecessors, owner),
@@ -154,8 +166,11 @@ impl Socket {
                 if let Some(at) = predecessors.find_by_client_id(id) {
                     return Target::Predecessors(at);
                 }
-                let worker =
-                    self.hash_over.map_or(self.owner.worker, |workers| self.key.hash_to_worker(id, workers));
+
+                let worker = match self.hash_over {
+                    Some(workers) => self.key.hash_to_worker(id, workers),
+                    None => self.owner.worker,
+                };
                 if is_initial {
                     initial_ids.record(id, worker, Instant::now());
                 }
@@ -165,7 +180,8 @@ impl Socket {
         }
     }
 
-    /// Packets for a process that has exited are handled here, so that the client gets a stateless reset.
+    /// Where a datagram with an ID that we issued belongs. Packets for a process that has exited are handled here, so
+    /// that the client gets a stateless reset.
     fn target_of_owner(&self, predecessors: &Predecessors, owner: Owner) -> Target {
         if owner.generation != self.owner.generation {
             return predecessors.find_by_owner(owner).map_or(Target::Here, Target::Predecessors);
@@ -184,33 +200,40 @@ impl Socket {
     /// Forwards the datagrams that belong elsewhere and compacts the rest. With GRO, one buffer holds several.
     fn demultiplex(
         &self,
-        (predecessors, initial_ids): (&Predecessors, &mut InitialIds),
+        predecessors: &Predecessors,
+        initial_ids: &mut InitialIds,
         buf: &mut [u8],
         meta: &mut RecvMeta,
     ) {
-        let (total_len, stride) = (meta.len, meta.stride.max(1));
-        let (mut kept, mut at) = (0, 0);
-        while at < total_len {
-            let mut target = |at: usize| {
-                let end = total_len.min(at.saturating_add(stride));
-                (self.target(predecessors, initial_ids, buf.get(at..end).unwrap_or_default()), end)
-            };
-            let (to, mut end) = target(at);
-            while end < total_len
-                && let (next_target, next) = target(end)
-                && next_target == to
-            {
-                end = next;
-            }
-            if !self.forward(predecessors, to, meta, buf.get(at..end).unwrap_or_default()) {
-                if kept != at {
-                    buf.copy_within(at..end, kept);
+        let total_len = meta.len;
+        let stride = meta.stride.max(1);
+        let end_of_datagram = |start: usize| total_len.min(start.saturating_add(stride));
+
+        let mut kept_len = 0;
+        let mut start = 0;
+        while start < total_len {
+            // Consecutive datagrams with the same target are handled as one run.
+            let mut end = end_of_datagram(start);
+            let target = self.target(predecessors, initial_ids, buf.get(start..end).unwrap_or_default());
+            while end < total_len {
+                let next = buf.get(end..end_of_datagram(end)).unwrap_or_default();
+                if self.target(predecessors, initial_ids, next) != target {
+                    break;
                 }
-                kept += end - at;
+                end = end_of_datagram(end);
             }
-            at = end;
+
+            let is_forwarded =
+                self.forward(predecessors, target, meta, buf.get(start..end).unwrap_or_default());
+            if !is_forwarded {
+                if kept_len != start {
+                    buf.copy_within(start..end, kept_len);
+                }
+                kept_len += end - start;
+            }
+            start = end;
         }
-        meta.len = kept;
+        meta.len = kept_len;
     }
 
     /// Forwards datagrams. Returns false if this worker must handle them.
@@ -220,9 +243,13 @@ impl Socket {
         let forwarded_count = match to {
             Target::Here => return false,
             Target::Worker(worker) => {
-                let forwarded =
-                    datagrams.chunks(stride).filter(|one| self.port_state.forward(worker, meta, one));
-                forwarded.count() as u64
+                let mut forwarded = 0;
+                for datagram in datagrams.chunks(stride) {
+                    if self.port_state.forward(worker, meta, datagram) {
+                        forwarded += 1;
+                    }
+                }
+                forwarded
             }
             Target::Predecessors(at) => match predecessors.send(at, meta, datagrams) {
                 Sent::Forwarded => count,
@@ -230,24 +257,28 @@ impl Socket {
                 Sent::Ended => return false,
             },
         };
+
         self.metrics.quic_handed_over.add(forwarded_count);
         self.metrics.datagrams_dropped.add(count - forwarded_count);
         true
     }
 }
 
-/// Everything on the relay from the new process is for this worker, whatever its ID.
+/// Receives from the relay of the new process, after a hot restart. Everything on that relay is for this worker,
+/// whatever its ID.
 fn poll_successor(
     source: &mut Source,
     cx: &mut Context<'_>,
     bufs: &mut [IoSliceMut<'_>],
     meta: &mut [RecvMeta],
 ) -> Poll<io::Result<usize>> {
+    // The relay is registered on first use, because that must happen on this worker's runtime.
     if let Source::PendingRelay(_) = source
         && let Source::PendingRelay(socket) = std::mem::replace(source, Source::Nothing)
     {
         *source = Source::Successor(UnixDatagram::from_std(socket)?);
     }
+
     match source {
         Source::Successor(socket) => relay::poll_receive(socket, cx, bufs, meta),
         _ => Poll::Pending,
@@ -288,11 +319,12 @@ impl AsyncUdpSocket for Socket {
         if count > 0 {
             return Poll::Ready(Ok(count));
         }
+
         let Some(mut reader) = self.port_state.reader(self.owner.worker) else { return Poll::Pending };
         reader.watch(cx);
         let Reader { source, initial_ids, .. } = &mut *reader;
         match source {
-            Source::Network(predecessors) => self.receive((predecessors, initial_ids), cx, bufs, meta),
+            Source::Network(predecessors) => self.receive(predecessors, initial_ids, cx, bufs, meta),
             other => poll_successor(other, cx, bufs, meta),
         }
     }

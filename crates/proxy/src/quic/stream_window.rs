@@ -1,8 +1,9 @@
 //! Lets the receive window of a stream grow, although quinn has one size for all streams of a connection.
 //!
-//! quinn is given [the grown size](crate::limits::H3_GROWN_STREAM_WINDOW), and the client is told the initial one in the handshake. quinn raises a stream's limit
-//! once an eighth of its window has been read, which is a little less than the initial size. So the window of a stream that
-//! is not read stays small, and that of a large upload grows. The connection's window bounds a client that ignores this.
+//! quinn is given [the grown size](crate::limits::H3_GROWN_STREAM_WINDOW), and the client is told the initial one in
+//! the handshake. quinn raises a stream's limit once an eighth of its window has been read, which is a little less than
+//! the initial size. So the window of a stream that is not read stays small, and that of a large upload grows. The
+//! connection's window bounds a client that ignores this.
 
 use quinn::{Side, VarInt};
 use quinn_proto::coding::Codec as _;
@@ -13,11 +14,13 @@ use crate::limits::H3_STREAM_WINDOW;
 /// `initial_max_stream_data_bidi_remote`: the window of the streams that the client opens (RFC 9000 §18.2).
 const REQUEST_STREAM_WINDOW: VarInt = VarInt::from_u32(0x06);
 
-/// The same parameters with the initial window. quinn's fields are private, so this edits their encoding (RFC 9000 §18).
+/// A copy of the transport parameters that announces the initial stream window. quinn's fields are private, so this
+/// edits their encoding (RFC 9000 §18). `None` if that fails.
 pub(super) fn with_initial_window(parameters: &TransportParameters) -> Option<TransportParameters> {
     let mut encoded = Vec::new();
     parameters.write(&mut encoded);
 
+    // Each parameter is an ID, a length and a value. All but the stream window are copied.
     let mut edited = Vec::new();
     let mut rest = encoded.as_slice();
     while !rest.is_empty() {
@@ -30,6 +33,7 @@ pub(super) fn with_initial_window(parameters: &TransportParameters) -> Option<Tr
         }
     }
 
+    // The stream window is appended with its new value.
     let mut window = Vec::new();
     VarInt::try_from(H3_STREAM_WINDOW.0).ok()?.encode(&mut window);
     REQUEST_STREAM_WINDOW.encode(&mut edited);

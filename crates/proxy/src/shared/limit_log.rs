@@ -25,7 +25,7 @@ pub(crate) enum ClosingLimit {
 pub(crate) struct LimitLog([FailureLog; ClosingLimit::H3ControlFrames as usize + 1]);
 
 impl ClosingLimit {
-    /// As `--limit` takes it.
+    /// The limit's name, as `--limit` takes it.
     fn name(self) -> &'static str {
         match self {
             ClosingLimit::ConnectionsPerPort => "connections-per-port",
@@ -39,6 +39,7 @@ impl ClosingLimit {
         }
     }
 
+    /// The reason under which a connection that exceeds the limit is counted.
     pub(crate) fn reason(self) -> Reason {
         match self {
             ClosingLimit::ConnectionsPerPort | ClosingLimit::PodConnections => Reason::ConnectionLimit,

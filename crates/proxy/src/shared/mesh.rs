@@ -8,14 +8,15 @@ use portcullis_model::{Locality, Model};
 
 /// The inputs of the pods' configurations, and the worker of each pod.
 pub(crate) struct MeshState {
-    /// Stored before its generation is published.
+    /// The current model. It is stored before its generation is published.
     pub(crate) model: ArcSwap<Model>,
     pub(crate) locality: ArcSwap<Locality>,
-    /// By UID.
+    /// The enrolled pods, by UID.
     pods: Mutex<HashMap<Arc<str>, Placement>>,
     workers: usize,
 }
 
+/// The namespace of an enrolled pod, and the worker thread that serves it.
 struct Placement {
     namespace: Arc<str>,
     worker: usize,
@@ -31,12 +32,14 @@ impl MeshState {
         self.pods.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The worker of a pod. A new pod goes to the one with the fewest.
+    /// The worker of a pod. A new pod is assigned to the worker with the fewest pods.
     pub(crate) fn place(&self, uid: &Arc<str>, namespace: &Arc<str>) -> usize {
         let mut pods = self.pods();
-        let load = |worker: &usize| pods.values().filter(|pod| pod.worker == *worker).count();
-        let worker = (0..self.workers).min_by_key(load).unwrap_or(0);
-        pods.entry(Arc::clone(uid)).or_insert(Placement { namespace: Arc::clone(namespace), worker }).worker
+        let pod_count = |worker: &usize| pods.values().filter(|pod| pod.worker == *worker).count();
+        let worker = (0..self.workers).min_by_key(pod_count).unwrap_or(0);
+
+        let placement = Placement { namespace: Arc::clone(namespace), worker };
+        pods.entry(Arc::clone(uid)).or_insert(placement).worker
     }
 
     /// The worker of a pod, if it is enrolled.

@@ -8,33 +8,35 @@ use portcullis_telemetry::{Outcome, OutcomeClass};
 
 /// Workers share this many tables, so that few compete for one, and memory does not grow with their number.
 const SHARDS: usize = 8;
-/// The most hosts and L4 routes of a table. The second half is only for those that have failed.
+/// The most hosts and L4 routes of a table. The second half of that room is reserved for sources with a failure.
 const MAX_SOURCES: usize = 1_024;
 
 /// What outcomes are counted for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum OutcomeSource {
+    /// The connections to a port.
     Connection(BindAddress),
-    /// With a hostname of the configuration.
+    /// The TLS handshakes on a port for one hostname of the configuration.
     Handshake(BindAddress, Box<str>),
-    /// It has matched no rule.
+    /// The requests to a port that have matched no rule.
     Request(BindAddress),
-    Session {
-        gateway: Origin,
-        route: Option<Origin>,
-    },
+    /// The L4 sessions of a Gateway and, if one has matched, of a route.
+    Session { gateway: Origin, route: Option<Origin> },
 }
 
 type Counts = Vec<(Outcome, u64)>;
 type Table = HashMap<OutcomeSource, Counts, foldhash::fast::RandomState>;
 
+/// How often each outcome has occurred, by source.
 #[derive(Default)]
 pub(crate) struct OutcomeCounts([Mutex<Table>; SHARDS]);
 
 impl OutcomeCounts {
+    /// Counts an outcome in the table of `worker`. It is dropped if its source is new and the table has no room.
     pub(crate) fn count(&self, worker: usize, source: OutcomeSource, outcome: Outcome) {
         let Some(mut table) = self.0.get(worker % SHARDS).map(lock) else { return };
         let limit = match source {
+            // These are bounded by the number of ports.
             OutcomeSource::Connection(_) | OutcomeSource::Request(_) => usize::MAX,
             _ if outcome.class() == OutcomeClass::Failed => MAX_SOURCES,
             _ => MAX_SOURCES / 2,
@@ -50,7 +52,7 @@ impl OutcomeCounts {
         }
     }
 
-    /// A source may occur several times.
+    /// The counts of all tables. A source may occur several times, once for each table.
     pub(crate) fn read(&self) -> Vec<(OutcomeSource, Counts)> {
         self.0.iter().flat_map(|table| lock(table).clone()).collect()
     }

@@ -14,7 +14,7 @@ use crate::overload::{RequestDetails, Wait};
 
 /// How long a reader waits for new counts. After that it takes a worker's previous ones.
 const COUNT_TIMEOUT: Duration = Duration::from_millis(250);
-/// How often a reader that blocks checks for them.
+/// How often a reader that blocks checks for new counts.
 const COUNT_POLL: Duration = Duration::from_millis(1);
 /// How long a reader waits for the workers' lists.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,7 +31,7 @@ pub(crate) struct SurveyMailbox {
 
 /// A worker's open requests.
 pub(crate) struct OpenCounts {
-    /// When it began to count.
+    /// When the worker began to count.
     pub(crate) taken: Instant,
     pub(crate) requests: Vec<(OpenKey, OpenRequests)>,
     /// The responses whose backend has been silent for [`OpenRequests::OVERDUE_AFTER`].
@@ -47,9 +47,9 @@ pub(crate) struct WaitingQuery {
 
 /// The requests that a [`WaitingQuery`] selects on one worker.
 pub(crate) struct WaitingList {
-    /// Those that have waited longest.
+    /// The requests that have waited longest.
     pub(crate) longest: Vec<WaitingRequest>,
-    /// How many there are in all.
+    /// How many requests the query selects in all.
     pub(crate) count: usize,
 }
 
@@ -80,30 +80,34 @@ impl Surveys {
 
     /// Has the workers count their open requests again, for [`Surveys::counts`].
     pub(crate) async fn recount(&self) {
-        let asked = self.ask();
+        let asked_at = self.ask();
         for mailbox in &self.0 {
             let mut counts = mailbox.counts.subscribe();
-            let is_new = async { counts.wait_for(|counts| counts.taken >= asked).await.is_ok() };
-            let _ = timeout_at((asked + COUNT_TIMEOUT).into(), is_new).await;
+            let recounted = async { counts.wait_for(|counts| counts.taken >= asked_at).await.is_ok() };
+            let _ = timeout_at((asked_at + COUNT_TIMEOUT).into(), recounted).await;
         }
     }
 
-    /// The same, for a thread without a runtime.
+    /// Like `recount`, but blocks, for a thread without a runtime.
     pub(crate) fn recount_blocking(&self) {
-        let asked = self.ask();
-        let is_late = |mailbox: &SurveyMailbox| mailbox.counts.borrow().taken < asked;
-        while self.0.iter().any(is_late) && asked.elapsed() < COUNT_TIMEOUT {
+        let asked_at = self.ask();
+        let is_late = |mailbox: &SurveyMailbox| mailbox.counts.borrow().taken < asked_at;
+        while self.0.iter().any(is_late) && asked_at.elapsed() < COUNT_TIMEOUT {
             std::thread::sleep(COUNT_POLL);
         }
     }
 
+    /// Wakes all workers, and returns the time of the question. Counts that were taken from then on are new.
     fn ask(&self) -> Instant {
-        let asked = Instant::now();
-        self.0.iter().for_each(|mailbox| mailbox.asked.notify_one());
-        asked
+        let asked_at = Instant::now();
+        for mailbox in &self.0 {
+            mailbox.asked.notify_one();
+        }
+        asked_at
     }
 
-    /// The last counts of each worker. The requests of one that is stuck go on waiting.
+    /// The last counts of each worker. Their age is added to the longest wait, because the requests of a worker that is
+    /// stuck go on waiting.
     pub(crate) fn counts(&self) -> Vec<(OpenKey, OpenRequests)> {
         let mut all = Vec::new();
         for mailbox in &self.0 {
@@ -124,11 +128,12 @@ impl Surveys {
         self.0.iter().flat_map(|mailbox| mailbox.counts.borrow().stalled.clone()).collect()
     }
 
-    /// The list of each worker. `None` for one that has not responded in time.
+    /// Asks each worker for its waiting requests. A worker that has not responded in time yields `None`.
     pub(crate) async fn list(&self, query: WaitingQuery) -> Vec<Option<WaitingList>> {
         let query = Arc::new(query);
         let replies: Vec<_> = self.0.iter().map(|mailbox| mailbox.post(&query)).collect();
         let deadline = self.ask() + LIST_TIMEOUT;
+
         let mut lists = Vec::new();
         for reply in replies {
             lists.push(timeout_at(deadline.into(), reply).await.ok().and_then(Result::ok));
@@ -138,6 +143,7 @@ impl Surveys {
 }
 
 impl SurveyMailbox {
+    /// Queues a query, and drops those whose readers have given up, so that they do not pile up for a stuck worker.
     fn post(&self, query: &Arc<WaitingQuery>) -> oneshot::Receiver<WaitingList> {
         let (sender, reply) = oneshot::channel();
         let mut queries = self.queries.lock().unwrap_or_else(PoisonError::into_inner);
