@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use crate::overload::costs::TLS_BACKLOG_BYTES;
 use crate::tunnel::{self, TunnelStream};
 
+/// The size to which `Stream::shrink_receive_buffer` reduces a socket's receive buffer.
 const SMALL_RECEIVE_BUFFER_BYTES: usize = 64 << 10;
 
 /// A stream preceded by bytes that were read ahead to detect its protocol.
@@ -45,7 +46,7 @@ impl Stream {
         }
     }
 
-    /// Returns a receive buffer that the kernel has grown to about its initial size. It does not grow again.
+    /// Shrinks a receive buffer that the kernel has grown back to about its initial size. It does not grow again.
     #[cold]
     pub(crate) fn shrink_receive_buffer(&self) {
         let socket = socket2::SockRef::from(self.socket());
@@ -55,7 +56,7 @@ impl Stream {
         }
     }
 
-    /// Whether the kernel has data for it, even if the reactor has not seen that yet.
+    /// Whether the kernel has data from the client, even if the reactor has not seen that yet.
     #[cold]
     pub(crate) fn has_unread_data(&self) -> bool {
         let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
@@ -75,7 +76,10 @@ impl Stream {
 
 impl TunnelStream for Stream {
     fn raw_socket(&self) -> Option<&TcpStream> {
-        matches!(self, Stream::Plaintext(_)).then(|| self.socket())
+        match self {
+            Stream::Plaintext(socket) => Some(socket),
+            Stream::Tls(_) => None,
+        }
     }
 
     fn discard_unsent(&self) {
@@ -106,11 +110,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
         if this.prefix.is_empty() {
             return Pin::new(&mut this.stream).poll_read(cx, buf);
         }
+
         let len = this.prefix.len().min(buf.remaining());
         buf.put_slice(this.prefix.get(..len).unwrap_or_default());
         this.prefix.drain(..len);
         if this.prefix.is_empty() {
-            this.prefix = Vec::new();
+            this.prefix = Vec::new(); // frees its memory
         }
         Poll::Ready(Ok(()))
     }

@@ -26,6 +26,7 @@ impl Tasks {
         Tasks(Some(Rc::default()))
     }
 
+    /// Spawns a task, which a cancellable group tracks.
     #[inline(always)] // or a large future is copied once more
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
         let handle = tokio::task::spawn_local(task);
@@ -45,7 +46,9 @@ impl Tasks {
 
     /// Frees the memory of finished tasks, which their handles hold.
     pub(crate) fn sweep(&self) {
-        self.0.iter().for_each(|group| group.sweep());
+        if let Some(group) = &self.0 {
+            group.sweep();
+        }
     }
 }
 

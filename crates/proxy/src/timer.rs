@@ -21,8 +21,8 @@ pub(crate) use self::clients::{ClientHash, ClientWait, WaitingClient};
 const TICK: Duration = Duration::from_millis(1000 / TICKS_PER_SECOND);
 const TICKS_PER_SECOND: u64 = 200;
 
-/// The maximum number of ticks until an entry is checked: one minute. Otherwise the entry of a dropped timer could
-/// stay until a distant deadline.
+/// The maximum number of ticks until an entry is checked: one minute. Without this bound, the entry of a dropped timer
+/// could stay until a distant deadline.
 const HORIZON: u64 = 12_000;
 
 /// No deadline.
@@ -35,6 +35,7 @@ pub(crate) struct Wheel {
     start: Instant,
     /// The tick at which timers were last fired. Polling a timer reads this instead of the clock.
     now: Cell<u64>,
+    /// The entries, by the tick at which they are next checked.
     buckets: RefCell<BTreeMap<u64, Vec<Rc<Entry>>>>,
     /// Entries of dropped timers, for reuse. Buckets keep an entry for up to a minute, so one per stream would add
     /// up to millions.
@@ -51,7 +52,9 @@ pub(crate) struct Timer {
     entry: Rc<Entry>,
 }
 
+/// The state of a timer, which it shares with the wheel.
 struct Entry {
+    /// The tick at which the timer expires; `NEVER` if it is not set.
     deadline: Cell<u64>,
     /// The tick at which the wheel next checks this entry; [`NEVER`] if it is not scheduled.
     scheduled: Cell<u64>,
@@ -77,17 +80,9 @@ impl Wheel {
 
     /// A timer without a deadline.
     pub(crate) fn timer(self: &Rc<Wheel>) -> Timer {
-        let new = || {
-            Rc::new(Entry {
-                deadline: Cell::new(NEVER),
-                scheduled: Cell::new(NEVER),
-                waker: RefCell::new(None),
-                wait: Cell::new(None),
-                wait_ticks: Cell::new(0),
-                client: Cell::default(),
-            })
-        };
-        Timer { wheel: Rc::clone(self), entry: self.spare.borrow_mut().pop().unwrap_or_else(new) }
+        let spare = self.spare.borrow_mut().pop();
+        let entry = spare.unwrap_or_else(|| Rc::new(Entry::new()));
+        Timer { wheel: Rc::clone(self), entry }
     }
 
     /// Fires timers. Runs for the lifetime of the worker.
@@ -122,6 +117,7 @@ impl Wheel {
         self.start + Duration::from_nanos_u128(TICK.as_nanos() * u128::from(tick))
     }
 
+    /// Checks the entries of all buckets whose tick has come.
     fn fire_due(&self) {
         let now = self.tick(Instant::now());
         self.now.set(now);
@@ -130,16 +126,20 @@ impl Wheel {
             let Some(bucket) = buckets.first_entry().filter(|bucket| *bucket.key() <= now) else { return };
             let (tick, entries) = bucket.remove_entry();
             drop(buckets);
+
             for entry in entries {
                 self.check(&entry, tick, now);
             }
         }
     }
 
+    /// Handles an entry from the bucket of `tick`: wakes its task if its deadline has passed, and otherwise schedules
+    /// it again, unless it was cleared.
     fn check(&self, entry: &Rc<Entry>, tick: u64, now: u64) {
         if entry.scheduled.get() != tick {
             return; // it was rescheduled for an earlier tick
         }
+
         entry.scheduled.set(NEVER);
         let deadline = entry.deadline.get();
         if deadline <= now {
@@ -149,13 +149,15 @@ impl Wheel {
         }
     }
 
+    /// Puts an entry into the bucket of its deadline, or of the horizon if that is earlier.
     fn schedule(&self, entry: &Rc<Entry>, deadline: u64) {
         let tick = deadline.min(self.tick(Instant::now()).saturating_add(HORIZON));
         entry.scheduled.set(tick);
+
         let mut buckets = self.buckets.borrow_mut();
-        let earliest = buckets.first_key_value().is_none_or(|(first, _)| tick < *first);
+        let is_earliest = buckets.first_key_value().is_none_or(|(first, _)| tick < *first);
         buckets.entry(tick).or_default().push(Rc::clone(entry));
-        if earliest {
+        if is_earliest {
             self.changed.notify_one();
         }
     }
@@ -168,6 +170,16 @@ fn ticks_in(duration: Duration) -> u64 {
 }
 
 impl Entry {
+    fn new() -> Entry {
+        Entry {
+            deadline: Cell::new(NEVER),
+            scheduled: Cell::new(NEVER),
+            waker: RefCell::new(None),
+            wait: Cell::new(None),
+            wait_ticks: Cell::new(0),
+            client: Cell::default(),
+        }
+    }
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow().as_ref() {
             waker.wake_by_ref();
@@ -199,7 +211,7 @@ impl Timer {
         }
     }
 
-    /// Sets a deadline that never passes. Unlike [`Timer::clear`], it leaves the task to [`Wheel::wake_all`].
+    /// Sets a deadline that never passes. Unlike after [`Timer::clear`], [`Wheel::wake_all`] still wakes the task.
     pub(crate) fn set_distant(&self) {
         self.entry.deadline.set(DISTANT);
         self.entry.wait.set(None);
@@ -222,6 +234,7 @@ impl Timer {
         if self.wheel.now.get() >= deadline {
             return Poll::Ready(());
         }
+
         let mut waker = self.entry.waker.borrow_mut();
         if waker.as_ref().is_none_or(|waker| !waker.will_wake(cx.waker())) {
             *waker = Some(cx.waker().clone());

@@ -383,7 +383,7 @@ mod tests {
         let worker_sockets = vec![UdpSocket::bind("127.0.0.1:0").unwrap()];
         let sockets = Sockets { worker_sockets, send_only: false, has_fewer_sockets };
         let owner = Owner { generation: keys.generation, worker: 0 };
-        Socket::new(sockets, (owner, keys.ids.clone()), PortState::new(2, true), Arc::default()).unwrap()
+        Socket::new(sockets, owner, keys.ids.clone(), PortState::new(2, true), Arc::default()).unwrap()
     }
 
     fn short_header_packet(keys: &Keys, generation: u8, worker: u16) -> Vec<u8> {

@@ -9,7 +9,7 @@ use portcullis_model::{BindAddress, Transport};
 
 use super::{Entry, NEVER, TICK, Timer, Wheel, ticks_in};
 
-/// The deadline of a connection that must make room. Every other one is at least a tick later.
+/// The deadline that marks a connection as evicted. No real deadline has this value, because those are at least tick 1.
 const EVICTED: u64 = 0;
 
 /// What a connection without a request waits for.
@@ -37,16 +37,29 @@ pub(super) struct ClientMark {
 pub(crate) struct WaitingClient {
     pub(crate) client: ClientHash,
     pub(crate) transport: Transport,
-    /// The port that it connected to, as the model has it.
+    /// The port that the client connected to, as the model has it.
     pub(crate) port: u16,
     pub(crate) wait: ClientWait,
     pub(crate) waited: Duration,
-    /// The deadline that it had when it was found.
+    /// The timer's deadline when the connection was found. A changed deadline shows that this wait has ended.
     deadline: u64,
     entry: Rc<Entry>,
 }
 
 impl WaitingClient {
+    /// The connection of a timer's entry at the tick `now`. `None` unless it waits for its client.
+    fn from_entry(entry: &Rc<Entry>, now: u64) -> Option<WaitingClient> {
+        let wait = entry.wait.get()?;
+        let deadline = entry.deadline.get();
+        if deadline == NEVER {
+            return None;
+        }
+
+        let began = deadline.saturating_sub(entry.wait_ticks.get().into());
+        let waited = TICK.saturating_mul(u32::try_from(now.saturating_sub(began)).unwrap_or(u32::MAX));
+        let ClientMark { hash, transport, port } = entry.client.get();
+        Some(WaitingClient { client: hash, transport, port, wait, waited, deadline, entry: Rc::clone(entry) })
+    }
     /// Ends the connection's timeout now. Returns false if the wait has ended since the connection was found.
     pub(crate) fn evict(&self) -> bool {
         if self.entry.deadline.get() != self.deadline || self.entry.wait.get().is_none() {
@@ -73,30 +86,18 @@ impl Wheel {
     /// The connections whose timers were set with [`Timer::set_for_client`].
     pub(crate) fn waiting_clients(&self) -> Vec<WaitingClient> {
         let now = self.tick(Instant::now());
-        let waiting = |entry: &Rc<Entry>| {
-            let wait = entry.wait.get()?;
-            let deadline = entry.deadline.get();
-            if deadline == NEVER {
-                return None;
-            }
-            let began = deadline.saturating_sub(entry.wait_ticks.get().into());
-            let waited = TICK.saturating_mul(u32::try_from(now.saturating_sub(began)).unwrap_or(u32::MAX));
-            let ClientMark { hash, transport, port } = entry.client.get();
-            let entry = Rc::clone(entry);
-            Some(WaitingClient { client: hash, transport, port, wait, waited, deadline, entry })
-        };
         let mut clients = Vec::new();
         for (tick, entries) in self.buckets.borrow().iter() {
             // An entry that was rescheduled for an earlier tick is in two buckets.
             let scheduled = entries.iter().filter(|entry| entry.scheduled.get() == *tick);
-            clients.extend(scheduled.filter_map(waiting));
+            clients.extend(scheduled.filter_map(|entry| WaitingClient::from_entry(entry, now)));
         }
         clients
     }
 }
 
 impl Timer {
-    /// Makes it the timer of a connection from `client` to a port.
+    /// Marks this as the timer of a connection from `client` to a port.
     pub(crate) fn identify_client(&self, client: IpAddr, address: &BindAddress) {
         let hash = self.wheel.hash(client);
         self.entry.client.set(ClientMark { hash, transport: address.transport, port: address.port });
@@ -117,7 +118,7 @@ impl Timer {
         self.entry.wait_ticks.set(u32::try_from(ticks).unwrap_or(u32::MAX));
     }
 
-    /// Whether it has expired early, because its connection must make room for others.
+    /// Whether the timer has expired early, because its connection must make room for others.
     pub(crate) fn is_evicted(&self) -> bool {
         self.entry.deadline.get() == EVICTED
     }

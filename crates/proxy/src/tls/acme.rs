@@ -16,11 +16,15 @@ pub(super) fn challenge_config<R>(
     table: &PortTable<R>,
     hello: &ClientHello<'_>,
 ) -> Option<Arc<ServerConfig>> {
-    hello.alpn()?.find(|protocol| *protocol == ACME_TLS_ALPN.as_bytes())?;
+    let is_challenge = hello.alpn()?.any(|protocol| protocol == ACME_TLS_ALPN.as_bytes());
+    if !is_challenge {
+        return None;
+    }
     let listener = table.listener_for_sni(hello.server_name())?;
     config(listener.listener().acme_challenge.as_ref()?).ok()
 }
 
+/// A configuration that presents the challenge's certificate, and offers only ACME's ALPN protocol.
 fn config(certificate: &Certificate) -> Result<Arc<ServerConfig>, rustls::Error> {
     let resolver = SingleCertAndKey::from(Arc::clone(certificate.certified_key()));
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))

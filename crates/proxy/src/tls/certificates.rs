@@ -14,13 +14,16 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 
 /// The certificates of a listener.
 pub(super) struct Certificates {
-    /// In the order of its `certificateRefs`.
+    /// The listener's own certificates, in the order of its `certificateRefs`.
     own: Vec<Candidate>,
-    /// The model's own map. A handshake prepares its one certificate, so that a new host does not copy all the others'.
+    /// The TLS settings that Ingresses have for single hosts. This is the model's own map: a handshake prepares the one
+    /// certificate that it needs, so that a new host does not cause all the others' to be copied.
     by_host: Arc<BTreeMap<HostPattern, HostTls>>,
+    /// The signature schemes that the listener allows, in its order of preference.
     schemes: Arc<[SignatureScheme]>,
 }
 
+/// A certificate, and its key as rustls uses it.
 struct Candidate {
     certificate: Arc<Certificate>,
     key: Arc<CertifiedKey>,
@@ -51,6 +54,7 @@ pub(super) fn settings_of_host<'m>(
     HostPattern::Exact(hostname).covering().filter_map(|pattern| by_host.get(&pattern)).collect()
 }
 
+/// A certificate for rustls, with a key that signs only with `schemes`.
 fn restricted(certificate: &Certificate, schemes: &Arc<[SignatureScheme]>) -> Arc<CertifiedKey> {
     let certified = certificate.certified_key();
     let key = RestrictedKey { key: Arc::clone(&certified.key), schemes: Arc::clone(schemes) };
@@ -60,20 +64,24 @@ fn restricted(certificate: &Certificate, schemes: &Arc<[SignatureScheme]>) -> Ar
 }
 
 impl ResolvesServerCert for Certificates {
-    /// Prefers the host's own certificate, then of those that the client can verify the first with the closest name, then
-    /// the first.
+    /// Prefers the certificate that an Ingress has for the host. Otherwise, of the listener's certificates that the
+    /// client can verify, takes the first with the closest name. If it can verify none, takes the first.
     ///
     /// Source: `Listener.tls` field documentation, "the longest matching SNI out of all available certificates".
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let host = hello.server_name().unwrap_or_default();
-        let of_host = settings_of_host(&self.by_host, host);
-        if let Some(certificate) = of_host.iter().find_map(|settings| settings.certificate.as_ref()) {
+        let host_settings = settings_of_host(&self.by_host, host);
+        if let Some(certificate) = host_settings.iter().find_map(|settings| settings.certificate.as_ref()) {
             return Some(restricted(certificate, &self.schemes));
         }
-        let verifiable = |one: &&Candidate| one.key.key.choose_scheme(hello.signature_schemes()).is_some();
-        let closest =
-            self.own.iter().filter(verifiable).min_by_key(|one| Reverse(one.certificate.rank_for(host)));
-        closest.or_else(|| self.own.first()).map(|one| Arc::clone(&one.key))
+
+        let offered = hello.signature_schemes();
+        let verifiable =
+            self.own.iter().filter(|candidate| candidate.key.key.choose_scheme(offered).is_some());
+        // `max_by_key` would return the last of equals.
+        let closest = verifiable.min_by_key(|candidate| Reverse(candidate.certificate.rank_for(host)));
+        let chosen = closest.or_else(|| self.own.first())?;
+        Some(Arc::clone(&chosen.key))
     }
 }
 

@@ -9,7 +9,8 @@ use x509_parser::asn1_rs::{Any, Tag};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Checks a leaf certificate, given in DER.
+/// Checks a leaf certificate, given in DER. If there are pins, one of them must match. If there are subject alternative
+/// names, one of those must match too.
 pub(super) fn check_leaf(checks: &CertificateChecks, der: &[u8]) -> Result<(), CertificateError> {
     let CertificateChecks { subject_alt_names, certificate_hashes, spki_hashes, .. } = checks;
     let has_pins = !certificate_hashes.is_empty() || !spki_hashes.is_empty();
@@ -17,20 +18,28 @@ pub(super) fn check_leaf(checks: &CertificateChecks, der: &[u8]) -> Result<(), C
         return Ok(());
     }
     let (_, leaf) = X509Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding)?;
-    let is_listed = |hashes: &[[u8; 32]], bytes: &[u8]| hashes.contains(&Sha256::digest(bytes).into());
-    if has_pins && !is_listed(certificate_hashes, der) && !is_listed(spki_hashes, leaf.public_key().raw) {
+
+    if has_pins && !has_hash(certificate_hashes, der) && !has_hash(spki_hashes, leaf.public_key().raw) {
         return Err(CertificateError::ApplicationVerificationFailure);
     }
-    let extension = leaf.subject_alternative_name().ok().flatten();
-    let mut names = extension.iter().flat_map(|extension| &extension.value.general_names);
-    let is_allowed = |name: &GeneralName<'_>| subject_alt_names.iter().any(|allowed| matches(allowed, name));
-    if subject_alt_names.is_empty() || names.any(is_allowed) {
-        Ok(())
-    } else {
-        Err(CertificateError::NotValidForName)
+    if !subject_alt_names.is_empty() && !has_allowed_name(&leaf, subject_alt_names) {
+        return Err(CertificateError::NotValidForName);
     }
+    Ok(())
 }
 
+/// Whether the SHA-256 hash of `bytes` is among `hashes`.
+fn has_hash(hashes: &[[u8; 32]], bytes: &[u8]) -> bool {
+    hashes.contains(&Sha256::digest(bytes).into())
+}
+
+/// Whether any subject alternative name of a certificate is allowed. An invalid extension counts as none.
+fn has_allowed_name(leaf: &X509Certificate<'_>, allowed: &[SanMatch]) -> bool {
+    let Ok(Some(extension)) = leaf.subject_alternative_name() else { return false };
+    extension.value.general_names.iter().any(|name| allowed.iter().any(|matcher| matches(matcher, name)))
+}
+
+/// Whether a subject alternative name has the matcher's kind and value.
 fn matches(SanMatch { kind, value }: &SanMatch, name: &GeneralName<'_>) -> bool {
     match (kind, name) {
         (SanKind::Dns, GeneralName::DNSName(name)) => match value {
@@ -52,15 +61,18 @@ fn matches(SanMatch { kind, value }: &SanMatch, name: &GeneralName<'_>) -> bool 
 
 /// Whether a certificate's DNS name covers a host. As in Envoy, a wildcard stands for one label (RFC 9525 §6.3).
 fn covers(name: &str, host: &str) -> bool {
-    let parents = name.strip_prefix("*.").zip(host.split_once('.').map(|(_, parent)| parent));
-    name.eq_ignore_ascii_case(host) || parents.is_some_and(|(one, other)| one.eq_ignore_ascii_case(other))
+    if name.eq_ignore_ascii_case(host) {
+        return true;
+    }
+    let Some(wildcard_parent) = name.strip_prefix("*.") else { return false };
+    host.split_once('.').is_some_and(|(_, host_parent)| wildcard_parent.eq_ignore_ascii_case(host_parent))
 }
 
 fn ip_address(bytes: &[u8]) -> Option<IpAddr> {
-    <[u8; 4]>::try_from(bytes)
-        .map(IpAddr::from)
-        .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
-        .ok()
+    if let Ok(v4) = <[u8; 4]>::try_from(bytes) {
+        return Some(v4.into());
+    }
+    <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from)
 }
 
 /// The text in an otherName's `[0] EXPLICIT` value. `None` if it is not a string.

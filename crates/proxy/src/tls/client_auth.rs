@@ -16,20 +16,26 @@ use crate::reason::Reason;
 /// A client's authentication on a listener with mTLS.
 pub(crate) struct ClientAuth {
     listener: ListenerId,
-    /// The certificate chain that it presented; empty if there is none.
+    /// The certificate chain that the client presented; empty if there is none.
     chain: Vec<CertificateDer<'static>>,
     /// The default `x-forwarded-client-cert` element, if the chain was verified.
     forwarded: Option<Vec<u8>>,
     /// The element with the listener's details, kept for the connection's next requests.
     detailed: RefCell<Option<DetailedElement>>,
     principal: CachedPrincipal,
-    /// Set if a host asked for the certificate, and not the listener. It then counts as verified for nothing else.
-    of_host: Option<(HostPattern, Rc<PresentedCertificate>)>,
-    /// The settings that it was last admitted with.
+    /// Set if the mTLS settings of a single host asked for the certificate, and not those of the listener. The
+    /// certificate then counts as verified for that host only.
+    host_auth: Option<HostAuth>,
+    /// The settings that the client was last admitted with.
     admitted_by: RefCell<Arc<ClientValidation>>,
     revoked: Cell<bool>,
 }
 
+/// A host with mTLS settings of its own, and what the client presented to it.
+struct HostAuth {
+    host: HostPattern,
+    presented: Rc<PresentedCertificate>,
+}
 /// An `x-forwarded-client-cert` element, and the certificate details that it was written with.
 struct DetailedElement {
     details: Vec<CertificateDetail>,
@@ -46,19 +52,25 @@ impl ClientAuth {
         chain: &[CertificateDer<'_>],
         is_full_handshake: bool,
     ) -> Result<ClientAuth, Reason> {
-        let was_verified = validator.rejects_invalid() && is_full_handshake && !chain.is_empty();
-        let is_verified = was_verified || validator.verifies(chain);
+        let is_verified_by_handshake = validator.rejects_invalid() && is_full_handshake && !chain.is_empty();
+        let is_verified = is_verified_by_handshake || validator.verifies(chain);
         if !is_verified && !validator.admits_unverified(chain) {
             return Err(Reason::ClientCertificate);
         }
+
+        let forwarded = match chain.first() {
+            Some(leaf) if is_verified && host.is_none() => Some(forwarded::element(leaf)),
+            _ => None,
+        };
+        let host_auth = host.map(|host| HostAuth {
+            host: host.clone(),
+            presented: Rc::new(forwarded::presented(chain, is_verified)),
+        });
         Ok(ClientAuth {
             listener: listener.clone(),
             chain: chain.iter().map(|certificate| certificate.clone().into_owned()).collect(),
-            forwarded: chain
-                .first()
-                .filter(|_| is_verified && host.is_none())
-                .map(|leaf| forwarded::element(leaf)),
-            of_host: host.map(|host| (host.clone(), Rc::new(forwarded::presented(chain, is_verified)))),
+            forwarded,
+            host_auth,
             detailed: RefCell::new(None),
             principal: CachedPrincipal::default(),
             admitted_by: RefCell::new(Arc::clone(validator.validation())),
@@ -71,16 +83,20 @@ impl ClientAuth {
         self.forwarded.is_some()
     }
 
-    /// What the client presented to a host that validates with the CAs of this Secret, unless that no longer holds.
+    /// What the client presented to a host that validates with the CAs of this Secret. `None` if the client was
+    /// validated with other CAs, or is no longer trusted.
     pub(crate) fn presented_to_host(&self, secret: &Origin) -> Option<Rc<PresentedCertificate>> {
-        let (_, presented) = self.of_host.as_ref()?;
+        let host_auth = self.host_auth.as_ref()?;
         let is_current = !self.is_revoked() && self.admitted_by.borrow().authorities.origins().eq([secret]);
-        is_current.then(|| Rc::clone(presented))
+        is_current.then(|| Rc::clone(&host_auth.presented))
     }
 
     /// The principal of the client's certificate, if it is valid.
     pub(crate) fn principal(&self) -> Option<&str> {
-        self.chain.first().filter(|_| self.is_verified()).map(|leaf| self.principal.get(leaf))
+        if !self.is_verified() {
+            return None;
+        }
+        self.chain.first().map(|leaf| self.principal.get(leaf))
     }
 
     /// The default `x-forwarded-client-cert` element for the verified certificate.
@@ -88,15 +104,20 @@ impl ClientAuth {
         self.forwarded.as_deref()
     }
 
-    /// The element with these details, for the verified certificate.
+    /// The `x-forwarded-client-cert` element with these details. `None` unless the certificate was verified.
     pub(crate) fn forwarded_with(
         &self,
         details: &[CertificateDetail],
         listener: &Listener,
     ) -> Option<Rc<[u8]>> {
-        self.forwarded.as_ref()?;
+        if !self.is_verified() {
+            return None;
+        }
+
         let mut cached = self.detailed.borrow_mut();
-        cached.take_if(|element| element.details != details);
+        if cached.as_ref().is_some_and(|element| element.details != details) {
+            *cached = None;
+        }
         let element = cached.get_or_insert_with(|| {
             let server = forwarded::server_certificate(listener).unwrap_or_default();
             let text = forwarded::element_with(server, &self.chain, details).into();
@@ -133,9 +154,11 @@ impl ClientAuth {
     /// validates client certificates, accepts it.
     pub(crate) fn is_valid_on(&self, port: &TlsPort) -> bool {
         let Some(listener) = port.get(&self.listener) else { return true };
-        let Some(tls) = listener else { return false };
-        let (host, presented) = self.of_host.as_ref().map(|(host, presented)| (host, presented)).unzip();
-        let is_verified = self.is_verified() || presented.is_some_and(|presented| presented.is_verified);
+        let Some(tls) = listener else { return false }; // the listener's TLS settings are unusable
+
+        let host = self.host_auth.as_ref().map(|auth| &auth.host);
+        let is_verified_for_host = self.host_auth.as_ref().is_some_and(|auth| auth.presented.is_verified);
+        let is_verified = self.is_verified() || is_verified_for_host;
         match tls.validator_of(host) {
             None => true,
             // A verified certificate must stay valid in every mode, because backends are told that it is.

@@ -22,10 +22,11 @@ use super::x509_v1::V1Certificate;
 #[derive(Clone, Debug)]
 pub(crate) struct ClientValidator(Arc<Verifier>);
 
+/// The implementation of rustls's verifier for one listener.
 #[derive(Debug)]
 struct Verifier {
     validation: Arc<ClientValidation>,
-    /// `None` if no configured certificate is a CA.
+    /// Verifies a chain up to a trusted CA. `None` if no configured certificate is a CA.
     chain: Option<Arc<dyn ClientCertVerifier>>,
     revocation: RevocationLists,
     schemes: Schemes,
@@ -44,8 +45,14 @@ impl ClientValidator {
             let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::new(default_provider()));
             Some(revocation.configure(builder).build().map_err(|error| Error::General(error.to_string()))?)
         };
-        let (validation, schemes) = (Arc::clone(validation), Schemes::new(options));
-        Ok(ClientValidator(Arc::new(Verifier { validation, chain, revocation, schemes })))
+
+        let schemes = Schemes::new(options);
+        Ok(ClientValidator(Arc::new(Verifier {
+            validation: Arc::clone(validation),
+            chain,
+            revocation,
+            schemes,
+        })))
     }
 
     /// The verifier for rustls.
@@ -83,6 +90,7 @@ pub(crate) fn requires_certificate(mode: ClientMode) -> bool {
     }
 }
 
+/// Whether clients with an invalid certificate are rejected.
 fn rejects_invalid(mode: ClientMode) -> bool {
     match mode {
         ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven => true,
@@ -91,14 +99,20 @@ fn rejects_invalid(mode: ClientMode) -> bool {
 }
 
 /// `now`, or the time when the first of the certificates expired if that is earlier.
-fn before_expiry<'c>(chain: impl Iterator<Item = &'c [u8]>, now: UnixTime) -> UnixTime {
-    let not_after =
-        |der| u64::try_from(X509Certificate::from_der(der).ok()?.1.validity().not_after.timestamp()).ok();
-    let seconds = chain.filter_map(not_after).fold(now.as_secs(), u64::min);
-    UnixTime::since_unix_epoch(Duration::from_secs(seconds))
+fn before_expiry(leaf: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>], now: UnixTime) -> UnixTime {
+    let chain = std::iter::once(&**leaf).chain(intermediates.iter().map(|der| &**der));
+    let first_expiry = chain.filter_map(not_after).min().unwrap_or(u64::MAX);
+    UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs().min(first_expiry)))
+}
+
+/// When a certificate expires, in seconds since the Unix epoch. `None` if it cannot be parsed.
+fn not_after(der: &[u8]) -> Option<u64> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    u64::try_from(certificate.validity().not_after.timestamp()).ok()
 }
 
 impl Verifier {
+    /// Verifies a client's chain, whatever the mode, and applies the listener's checks to its leaf.
     fn verify(
         &self,
         leaf: &CertificateDer<'_>,
@@ -106,27 +120,27 @@ impl Verifier {
         mut now: UnixTime,
     ) -> Result<(), Error> {
         let ClientValidation { authorities, checks, .. } = &*self.validation;
+
         // A configured certificate is trusted as it is. With CRLs it needs a chain, because they are checked along one.
         let is_pinned = i64::try_from(now.as_secs()).is_ok_and(|now| authorities.is_pinned(leaf, now));
         if is_pinned && checks.crls.is_empty() {
             return Ok(check_leaf(checks, leaf)?);
         }
+
         let Some(chain) = &self.chain else { return Err(CertificateError::UnknownIssuer.into()) };
         if checks.allow_expired {
             // webpki always checks expiry, so the chain is verified at a time when it had not expired.
-            now = before_expiry([&**leaf].into_iter().chain(intermediates.iter().map(|der| &**der)), now);
+            now = before_expiry(leaf, intermediates, now);
         }
-        match V1Certificate::parse(leaf) {
-            None => chain.verify_client_cert(leaf, intermediates, now).map(|_| ())?,
-            Some(v1) => self.revocation.with_options(|revocation| {
-                v1.verify_client(
-                    authorities.roots(),
-                    intermediates,
-                    now,
-                    self.schemes.algorithms().all,
-                    revocation,
-                )
-            })?,
+
+        // webpki rejects X.509 version 1 certificates, so those are verified separately.
+        if let Some(v1) = V1Certificate::parse(leaf) {
+            self.revocation.with_options(|revocation| {
+                let algorithms = self.schemes.algorithms().all;
+                v1.verify_client(authorities.roots(), intermediates, now, algorithms, revocation)
+            })?;
+        } else {
+            chain.verify_client_cert(leaf, intermediates, now)?;
         }
         Ok(check_leaf(checks, leaf)?)
     }
@@ -140,8 +154,10 @@ impl ClientCertVerifier for Verifier {
     /// Sends no CA names when any certificate is accepted, because clients would withhold certificates of other
     /// CAs.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        let chain = self.chain.as_ref().filter(|_| rejects_invalid(self.validation.mode));
-        chain.map_or(&[], |chain| chain.root_hint_subjects())
+        match &self.chain {
+            Some(chain) if rejects_invalid(self.validation.mode) => chain.root_hint_subjects(),
+            _ => &[],
+        }
     }
 
     fn verify_client_cert(

@@ -34,7 +34,7 @@ pub(crate) struct TlsListener {
     pub(crate) sole_alpn: Option<Alpn>,
     /// Client certificate validation; `None` accepts everyone.
     pub(super) validator: Option<ClientValidator>,
-    /// That of its first certificate, which its connections share.
+    /// The principal of the listener's first certificate, which its connections share.
     pub(crate) principal: Arc<CachedPrincipal>,
     /// The variants for the server names that have mTLS of their own.
     by_host: BTreeMap<HostPattern, Arc<TlsListener>>,
@@ -50,18 +50,21 @@ impl TlsListener {
         resumption: &ResumptionState,
     ) -> Result<TlsListener, rustls::Error> {
         let certificates = Arc::new(Certificates::new(server));
-        let with = |clients, resumption| {
-            TlsListener::with(server, alpn, transport, &certificates, clients, resumption)
+        let build = |clients, resumption| {
+            TlsListener::with_validation(server, alpn, transport, &certificates, clients, resumption)
         };
-        let mut listener = with(server.clients.as_ref(), resumption)?;
+        let mut listener = build(server.clients.as_ref(), resumption)?;
+        if server.clients.is_some() {
+            return Ok(listener); // the listener's own mTLS applies to all of its hosts
+        }
+
         // A session from before the host had mTLS would resume without a certificate.
         let no_resumption = ResumptionState::default();
-        for (host, clients) in server.host_validations().filter(|_| server.clients.is_none()) {
-            match with(Some(clients), &no_resumption) {
+        for (host, clients) in server.host_validations() {
+            match build(Some(clients), &no_resumption) {
                 Ok(variant) => {
-                    listener
-                        .by_host
-                        .insert(host.clone(), Arc::new(TlsListener { host: Some(host.clone()), ..variant }));
+                    let variant = TlsListener { host: Some(host.clone()), ..variant };
+                    listener.by_host.insert(host.clone(), Arc::new(variant));
                 }
                 Err(error) => {
                     tracing::warn!(%host, %error, "cannot validate this host's clients: they get status 421");
@@ -71,7 +74,8 @@ impl TlsListener {
         Ok(listener)
     }
 
-    fn with(
+    /// The settings of a listener, or of one of its hosts, that validates client certificates by `clients`.
+    fn with_validation(
         server: &TlsServer,
         alpn: &[Arc<str>],
         transport: Transport,
@@ -80,23 +84,25 @@ impl TlsListener {
         resumption: &ResumptionState,
     ) -> Result<TlsListener, rustls::Error> {
         let validator = clients.map(|clients| ClientValidator::new(clients, &server.options)).transpose()?;
-        let by_group = server.options.curves.iter().map(|curve| {
+
+        let mut by_group = Vec::with_capacity(server.options.curves.len());
+        for &curve in &server.options.curves {
             let config = config(
                 &server.options,
                 alpn,
                 transport,
-                *curve,
+                curve,
                 certificates,
                 validator.as_ref(),
                 resumption,
-            );
-            config.map(|config| (group_of(*curve).name(), config))
-        });
+            )?;
+            by_group.push((group_of(curve).name(), config));
+        }
+
         let sole_alpn = match *server.options.alpn.as_slice() {
             [sole_alpn] => Some(sole_alpn),
             _ => None,
         };
-        let by_group = by_group.collect::<Result<_, _>>()?;
         Ok(TlsListener {
             by_group,
             sole_alpn,
@@ -107,14 +113,17 @@ impl TlsListener {
         })
     }
 
-    /// The settings for a server name.
+    /// The settings for a server name: those of its variant if it has mTLS of its own, and otherwise the listener's.
     pub(super) fn for_name(self: &Arc<Self>, name: Option<&str>) -> &Arc<TlsListener> {
         name.and_then(|name| HostPattern::find_in(&self.by_host, name)).unwrap_or(self)
     }
 
-    /// The validator of a host's variant, or else its own.
+    /// The validator of a host's variant, or the listener's if the host has no variant. `None` without mTLS.
     pub(super) fn validator_of(&self, host: Option<&HostPattern>) -> Option<&ClientValidator> {
-        host.and_then(|host| self.by_host.get(host)).map_or(self, Arc::as_ref).validator.as_ref()
+        match host.and_then(|host| self.by_host.get(host)) {
+            Some(variant) => variant.validator.as_ref(),
+            None => self.validator.as_ref(),
+        }
     }
 
     /// Validates the chain of a QUIC client; `None` without mTLS. quinn does not report resumption, so the chain is
@@ -124,19 +133,22 @@ impl TlsListener {
         id: &ListenerId,
         chain: &[CertificateDer<'_>],
     ) -> Option<Result<ClientAuth, Reason>> {
-        self.validator
-            .as_ref()
-            .map(|validator| ClientAuth::new(id, self.host.as_ref(), validator, chain, false))
+        let validator = self.validator.as_ref()?;
+        let is_full_handshake = false;
+        Some(ClientAuth::new(id, self.host.as_ref(), validator, chain, is_full_handshake))
     }
 
-    /// The configuration with the most preferred group that the client supports.
+    /// The configuration with the most preferred group that the client supports, or the first if it supports none.
     pub(super) fn config(&self, hello: &ClientHello<'_>) -> Option<&Arc<ServerConfig>> {
-        let known =
-            |(group, _): &&(NamedGroup, _)| hello.named_groups().is_none_or(|groups| groups.contains(group));
-        self.by_group.iter().find(known).or(self.by_group.first()).map(|(_, config)| config)
+        let client_groups = hello.named_groups();
+        let supported =
+            self.by_group.iter().find(|(group, _)| client_groups.is_none_or(|groups| groups.contains(group)));
+        let (_, config) = supported.or(self.by_group.first())?;
+        Some(config)
     }
 }
 
+/// rustls's configuration for one key exchange group.
 fn config(
     options: &TlsOptions,
     alpn: &[Arc<str>],
@@ -146,14 +158,17 @@ fn config(
     validator: Option<&ClientValidator>,
     resumption: &ResumptionState,
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
+    let versions = match transport {
+        Transport::Tcp => versions(options),
+        Transport::Udp => &ONLY_13, // QUIC requires TLS 1.3 (RFC 9001 §4.2)
+    };
+    let verifier = match validator {
+        Some(validator) => validator.verifier(),
+        None => Arc::new(NoClientAuth),
+    };
     let mut config = ServerConfig::builder_with_provider(provider(options, curve))
-        .with_protocol_versions(match transport {
-            Transport::Tcp => versions(options),
-            Transport::Udp => &ONLY_13, // QUIC requires TLS 1.3 (RFC 9001 §4.2)
-        })?
-        .with_client_cert_verifier(
-            validator.map_or_else(|| Arc::new(NoClientAuth) as _, ClientValidator::verifier),
-        )
+        .with_protocol_versions(versions)?
+        .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::clone(certificates) as _);
     config.ignore_client_order = true;
     config.alpn_protocols = match transport {
@@ -171,7 +186,8 @@ fn provider(options: &TlsOptions, curve: Curve) -> Arc<CryptoProvider> {
     static SHARED: LazyLock<Vec<(Curve, Arc<CryptoProvider>)>> = LazyLock::new(|| {
         DEFAULTS.curves.iter().map(|curve| (*curve, Arc::new(new_provider(&DEFAULTS, *curve)))).collect()
     });
-    match SHARED.iter().find(|(known, _)| *known == curve) {
+
+    match SHARED.iter().find(|(shared_curve, _)| *shared_curve == curve) {
         Some((_, shared)) if options.cipher_suites == DEFAULTS.cipher_suites => Arc::clone(shared),
         _ => Arc::new(new_provider(options, curve)),
     }
@@ -212,13 +228,16 @@ pub(crate) fn suite_name(suite: rustls::CipherSuite) -> Option<&'static str> {
         rustls::CipherSuite::TLS13_AES_256_GCM_SHA384 => Some("TLS_AES_256_GCM_SHA384"),
         rustls::CipherSuite::TLS13_CHACHA20_POLY1305_SHA256 => Some("TLS_CHACHA20_POLY1305_SHA256"),
         _ => {
-            let is_same = |one: CipherSuite| suite_of(one).is_some_and(|one| one.suite() == suite);
-            CipherSuite::NAMES.iter().find(|(_, one)| is_same(*one)).map(|(name, _)| *name)
+            let (name, _) = CipherSuite::NAMES
+                .iter()
+                .find(|(_, listed)| suite_of(*listed).is_some_and(|listed| listed.suite() == suite))?;
+            Some(*name)
         }
     }
 }
 
-/// `None` for suites with CBC or RSA key exchange, which rustls lacks and resolution therefore drops.
+/// The rustls equivalent of a TLS 1.2 suite. `None` for suites with CBC or RSA key exchange, which rustls lacks and
+/// resolution therefore drops.
 fn suite_of(suite: CipherSuite) -> Option<SupportedCipherSuite> {
     Some(match suite {
         CipherSuite::EcdheEcdsaAes128GcmSha256 => cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,

@@ -16,12 +16,13 @@ use super::subject::distinguished_name;
 /// The bytes that one line of PEM encodes (RFC 7468 §2).
 const PEM_LINE_BYTES: usize = 48;
 
-/// The first certificate of a chain, for a host with mTLS of its own.
+/// Describes the first certificate of a chain, for a host with mTLS of its own. Empty if the chain is.
 pub(super) fn presented(chain: &[CertificateDer<'_>], is_verified: bool) -> PresentedCertificate {
     let Some(leaf) = chain.first() else { return PresentedCertificate::default() };
-    let names = X509Certificate::from_der(leaf)
-        .map(|(_, parsed)| [parsed.subject(), parsed.issuer()].map(distinguished_name));
-    let [subject, issuer] = names.unwrap_or_default();
+    let (subject, issuer) = match X509Certificate::from_der(leaf) {
+        Ok((_, parsed)) => (distinguished_name(parsed.subject()), distinguished_name(parsed.issuer())),
+        Err(_) => (String::new(), String::new()),
+    };
     PresentedCertificate { is_verified, subject, issuer, escaped_pem: url_encoded_pem(leaf) }
 }
 
@@ -36,18 +37,15 @@ pub(super) fn element(leaf: &[u8]) -> Vec<u8> {
     pairs.join(";").into_bytes()
 }
 
-/// The element with these details, in Envoy's order. `By` names the URIs of the server's certificate.
+/// The `x-forwarded-client-cert` element with these details, in Envoy's order. `By` names the URIs of the server's
+/// certificate.
 pub(super) fn element_with(
     server: &[u8],
     chain: &[CertificateDer<'_>],
     details: &[CertificateDetail],
 ) -> Vec<u8> {
     let Some(leaf) = chain.first() else { return Vec::new() };
-    let names = |der: &[u8], kind: &str, key: &str| -> Vec<String> {
-        let of_kind = alternative_names(der).into_iter().filter(|(found, _)| *found == kind);
-        of_kind.map(|(_, value)| pair(key, &value)).collect()
-    };
-    let mut pairs = names(server, "URI", "By");
+    let mut pairs = name_pairs(server, "URI", "By");
     pairs.push(hash(leaf));
     if details.contains(&CertificateDetail::Cert) {
         pairs.push(format!("Cert=\"{}\"", url_encoded_pem(leaf)));
@@ -60,10 +58,11 @@ pub(super) fn element_with(
     {
         pairs.push(format!("Subject=\"{}\"", distinguished_name(parsed.subject())));
     }
-    for (detail, key) in [(CertificateDetail::Uri, "URI"), (CertificateDetail::Dns, "DNS")] {
-        if details.contains(&detail) {
-            pairs.extend(names(leaf, key, key));
-        }
+    if details.contains(&CertificateDetail::Uri) {
+        pairs.extend(name_pairs(leaf, "URI", "URI"));
+    }
+    if details.contains(&CertificateDetail::Dns) {
+        pairs.extend(name_pairs(leaf, "DNS", "DNS"));
     }
     if details.contains(&CertificateDetail::Issuer)
         && let Ok((_, parsed)) = X509Certificate::from_der(leaf)
@@ -73,6 +72,11 @@ pub(super) fn element_with(
     pairs.join(";").into_bytes()
 }
 
+/// A `key=name` pair for each subject alternative name of one kind, which is `URI` or `DNS`.
+fn name_pairs(der: &[u8], kind: &str, key: &str) -> Vec<String> {
+    let names = alternative_names(der).into_iter().filter(|(name_kind, _)| *name_kind == kind);
+    names.map(|(_, name)| pair(key, &name)).collect()
+}
 /// A listener's first certificate, in DER.
 pub(crate) fn server_certificate(listener: &Listener) -> Option<&[u8]> {
     listener.protocol.tls()?.certificates.first()?.certified_key().cert.first().map(AsRef::as_ref)
@@ -83,7 +87,7 @@ pub(crate) fn server_certificate(listener: &Listener) -> Option<&[u8]> {
 pub(crate) struct CachedPrincipal(OnceLock<String>);
 
 impl CachedPrincipal {
-    /// Every call must pass the same certificate.
+    /// The principal of the certificate `der`. Every call must pass the same certificate.
     pub(crate) fn get(&self, der: &[u8]) -> &str {
         self.0.get_or_init(|| principal(der))
     }
@@ -91,28 +95,36 @@ impl CachedPrincipal {
 
 /// A certificate's first URI name, or else its first DNS name, or else its subject, as in Envoy.
 fn principal(der: &[u8]) -> String {
-    let name = alternative_names(der).into_iter().min_by_key(|(key, _)| *key != "URI").map(|(_, name)| name);
-    let subject = || Some(distinguished_name(X509Certificate::from_der(der).ok()?.1.subject()));
-    name.or_else(subject).unwrap_or_default()
+    let mut names = alternative_names(der);
+    if !names.is_empty() {
+        let first_uri = names.iter().position(|(kind, _)| *kind == "URI");
+        let (_, name) = names.swap_remove(first_uri.unwrap_or(0));
+        return name;
+    }
+    match X509Certificate::from_der(der) {
+        Ok((_, parsed)) => distinguished_name(parsed.subject()),
+        Err(_) => String::new(),
+    }
 }
 
 /// Bytes in lower-case hexadecimal.
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
+    let mut text = String::with_capacity(bytes.len() * 2);
+    for byte in bytes {
         let _ = write!(text, "{byte:02x}"); // writing to a String does not fail
-        text
-    })
+    }
+    text
 }
 
 fn hash(der: &[u8]) -> String {
     format!("Hash={}", hex(&Sha256::digest(der)))
 }
 
-/// A certificate's URI and DNS names, each with its key.
+/// A certificate's URI and DNS names, each after its kind: `URI` or `DNS`.
 fn alternative_names(der: &[u8]) -> Vec<(&'static str, String)> {
     let Ok((_, parsed)) = X509Certificate::from_der(der) else { return Vec::new() };
-    let extension = parsed.subject_alternative_name().ok().flatten();
-    let names = extension.iter().flat_map(|extension| &extension.value.general_names);
+    let Ok(Some(extension)) = parsed.subject_alternative_name() else { return Vec::new() };
+    let names = extension.value.general_names.iter();
     names
         .filter_map(|name| match *name {
             GeneralName::URI(uri) => Some(("URI", uri.to_owned())),
@@ -122,13 +134,16 @@ fn alternative_names(der: &[u8]) -> Vec<(&'static str, String)> {
         .collect()
 }
 
+/// `key=value`, with the value in quotes if it contains a separator or a quote.
 fn pair(key: &str, value: &str) -> String {
-    match value.contains([',', ';', '=', '"']) {
-        true => format!("{key}=\"{}\"", escaped(value)),
-        false => format!("{key}={}", escaped(value)),
+    if value.contains([',', ';', '=', '"']) {
+        format!("{key}=\"{}\"", escaped(value))
+    } else {
+        format!("{key}={}", escaped(value))
     }
 }
 
+/// A certificate as PEM, percent-encoded to fit into a header.
 fn url_encoded_pem(der: &[u8]) -> String {
     let lines: String = der.chunks(PEM_LINE_BYTES).map(|line| BASE64_STANDARD.encode(line) + "%0A").collect();
     let lines = lines.replace('+', "%2B").replace('/', "%2F").replace('=', "%3D");
