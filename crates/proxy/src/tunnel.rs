@@ -48,10 +48,10 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
         None
     }
 
-    /// Makes closing it free what the kernel has not sent, if it has a TCP socket of its own.
+    /// Makes closing the stream free what the kernel has not sent, if the stream has a TCP socket of its own.
     fn discard_unsent(&self) {}
 
-    /// The memory of what it has received and not been asked for, or been given and not sent. In bytes.
+    /// The bytes that the stream holds in memory: those received and not read yet, and those written and not sent.
     fn held_bytes(&self) -> usize {
         0
     }
@@ -83,16 +83,17 @@ pub(crate) struct TunnelStart {
 }
 
 /// What may end an upgraded connection besides its timeouts.
+/// The route's overload permits, which limit what the tunnel may buffer.
 pub(crate) struct TunnelTerms {
     pub(crate) admission: Option<Admission>,
-    /// Completes when its client has lost access.
+    /// Completes when the client has lost access.
     pub(crate) revoked: Option<LocalBoxFuture<'static, ()>>,
 }
 
 /// The timeouts that an upgraded connection keeps from its request.
 pub(crate) struct TunnelTimeouts {
     pub(crate) timer: Timer,
-    /// For inactivity in both directions. Zero disables it.
+    /// The timeout for inactivity in both directions. Zero disables it.
     pub(crate) idle: Duration,
     pub(crate) deadline: Option<Instant>,
 }
@@ -108,11 +109,11 @@ pub(crate) enum End {
     EndpointError,
     /// The idle timeout expired.
     Idle,
-    /// The proxy ended it.
+    /// The proxy ended the tunnel.
     Interrupted(Reason),
 }
 
-/// One direction of a tunnel.
+/// One direction of a tunnel, from its *source* to its *sink*.
 struct Pipe<'w> {
     tunnels: &'w Tunnels,
     buffer: InBuf,
@@ -122,8 +123,10 @@ struct Pipe<'w> {
     may_be_bulk: bool,
     /// The route may not have another buffer. The task is woken to check again.
     is_paused: bool,
+    /// Makes a large transfer take turns with the worker's other tasks.
     turn: TransferTurn,
     source: SourceState,
+    /// The source's end has been passed on, so this direction has finished.
     shut_down: bool,
     transferred: u64,
 }
@@ -164,22 +167,24 @@ impl Pipe<'_> {
         from: &impl TunnelStream,
         to: &impl TunnelStream,
     ) -> Result<bool, BrokenEnd> {
-        let (true, Some(from), Some(to)) =
-            (self.bulk && self.may_be_bulk, from.raw_socket(), to.raw_socket())
-        else {
+        if !self.bulk || !self.may_be_bulk {
             return Ok(false);
-        };
+        }
+        let (Some(from), Some(to)) = (from.raw_socket(), to.raw_socket()) else { return Ok(false) };
         if from.poll_read_ready(cx).is_pending() {
             return Ok(false); // also when the task has to yield
         }
+
+        // What the sink did not take is left in the buffer, and counted when it is written.
         let read_len = self.tunnels.splicer.transfer(from, to, &mut self.buffer)?;
         self.transferred += (read_len - self.buffer.filled().len()) as u64;
-        self.bulk = !(1..READ_BUFFER_BYTES).contains(&read_len);
+        let is_small_read = (1..READ_BUFFER_BYTES).contains(&read_len);
+        self.bulk = !is_small_read;
         Ok(read_len > 0)
     }
 
-    /// Ready once the source has closed and the sink was shut down. The other direction may continue; `is_last` says
-    /// that it has finished.
+    /// Relays until the source has closed and the sink was shut down, and is ready then. The other direction may
+    /// continue; `is_last` says that it has already finished.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
@@ -187,24 +192,28 @@ impl Pipe<'_> {
         to: &mut impl TunnelStream,
         is_last: bool,
     ) -> Poll<Result<(), BrokenEnd>> {
-        let sink = |result: io::Result<usize>| result.map_err(|_| BrokenEnd::Sink);
         while !self.shut_down {
             while !self.buffer.is_empty() {
-                match sink(ready!(Pin::new(&mut *to).poll_write(cx, self.buffer.filled())))? {
+                let written = ready!(Pin::new(&mut *to).poll_write(cx, self.buffer.filled()));
+                match written.map_err(|_| BrokenEnd::Sink)? {
                     0 => return Poll::Ready(Err(BrokenEnd::Sink)),
                     written => self.advance(written),
                 }
             }
+
             match self.source {
                 SourceState::Open => {
+                    // Pausing saves no memory if the source's peer can send within a window anyway.
                     if self.is_paused && !from.has_window() {
                         ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
                         return Poll::Pending;
                     }
+
                     ready!(self.turn.poll(cx, &self.tunnels.turns, self.transferred));
                     if self.splice(cx, from, to)? {
                         continue;
                     }
+
                     if self.poll_read(cx, from).is_pending() {
                         self.turn.note_idle();
                         ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
@@ -212,6 +221,8 @@ impl Pipe<'_> {
                     }
                     self.read_ahead(cx, from, to);
                 }
+
+                // The caller closes the socket next, which sends the FIN without a system call of its own.
                 SourceState::Ended if is_last && to.raw_socket().is_some() => self.shut_down = true,
                 SourceState::Ended => {
                     ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| BrokenEnd::Sink)?;
@@ -229,26 +240,32 @@ impl Pipe<'_> {
         self.buffer.consume(written);
     }
 
+    /// Fills the buffer from the source. Ready when that has brought data, the source's end or an error.
     fn poll_read(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream) -> Poll<()> {
         if self.bulk && self.may_be_bulk {
             self.buffer.expect_bulk();
         }
-        self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES).map(|read| match read {
+        match ready!(self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES)) {
             Ok(0) => self.source = SourceState::Ended,
             Ok(read) => self.bulk = read >= READ_BUFFER_BYTES,
             // A TLS connection closed without `close_notify`, as many clients do.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => self.source = SourceState::Ended,
             Err(_) => self.source = SourceState::Broken,
-        })
+        }
+        Poll::Ready(())
     }
 
     /// If the source's FIN arrived together with the bytes that were just read, sends both on in one packet.
     fn read_ahead(&mut self, cx: &mut Context<'_>, from: &mut impl TunnelStream, to: &impl TunnelStream) {
-        let Some(sink) = to.raw_socket().filter(|_| !self.bulk && !self.buffer.is_empty()) else { return };
-        if from.raw_socket().is_some_and(is_read_closed)
-            && self.poll_read(cx, from).is_ready()
-            && self.source == SourceState::Ended
-        {
+        if self.bulk || self.buffer.is_empty() {
+            return;
+        }
+        let Some(sink) = to.raw_socket() else { return };
+        if !from.raw_socket().is_some_and(is_read_closed) {
+            return;
+        }
+
+        if self.poll_read(cx, from).is_ready() && self.source == SourceState::Ended {
             self.advance(tcp::queue_before_fin(sink, self.buffer.filled()));
         }
     }
@@ -256,9 +273,12 @@ impl Pipe<'_> {
 
 /// Whether the reactor has seen the peer close. Makes no system call.
 pub(crate) fn is_read_closed(socket: &TcpStream) -> bool {
-    // This takes no lock, and after a short read it nearly always decides.
-    socket.try_io(Interest::READABLE, || Ok(())).is_ok()
-        && matches!(socket.ready(Interest::READABLE).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
+    // This check takes no lock, and after a short read it nearly always decides.
+    let is_readable = socket.try_io(Interest::READABLE, || Ok(())).is_ok();
+    if !is_readable {
+        return false;
+    }
+    matches!(socket.ready(Interest::READABLE).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
 }
 
 /// Relays an upgraded connection until it closes, and counts it. Returns the bytes from and to the client.
@@ -273,6 +293,7 @@ pub(crate) async fn upgraded(
     metrics.tunnels.add(1);
     let TunnelTerms { mut admission, revoked } = *terms;
     let idle = timeouts.as_ref().map(|timeouts| (&timeouts.timer, timeouts.idle));
+
     let expired = async {
         match timeouts.as_ref().and_then(|timeouts| timeouts.deadline) {
             Some(deadline) => Box::pin(tokio::time::sleep_until(deadline.into())).await,
@@ -287,6 +308,7 @@ pub(crate) async fn upgraded(
             reason = expired => reason,
         }
     };
+
     let (transferred, _) = run_until(
         tunnels,
         (client, from_client),
@@ -301,8 +323,11 @@ pub(crate) async fn upgraded(
     (transferred.received, transferred.sent)
 }
 
-/// Relays in both directions until both close, the route may not hold what waits for a receiver, or `interrupted`
-/// completes. `idle` is an optional timeout for inactivity in both directions.
+/// Relays in both directions until both close, `interrupted` completes, or the route has no room for the bytes that
+/// wait for a receiver.
+///
+/// Each stream comes with the bytes that were already read from it. `idle` is an optional timer and timeout for
+/// inactivity in both directions.
 pub(crate) async fn run_until(
     tunnels: &Tunnels,
     (client, from_client): (&mut impl TunnelStream, InBuf),
@@ -319,6 +344,7 @@ pub(crate) async fn run_until(
         if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {
             return Poll::Ready(End::Interrupted(reason));
         }
+
         let sockets = || [client.own_socket(), endpoint.own_socket()];
         up.may_be_bulk = admission.as_mut().is_none_or(|admission| admission.allows_large_buffers(sockets));
         up.is_paused =
@@ -328,38 +354,32 @@ pub(crate) async fn run_until(
 
         let upward = up.poll(cx, client, endpoint, down.shut_down);
         let downward = down.poll(cx, endpoint, client, up.shut_down);
-        // An error in one direction closes both; a broken connection cannot be half-closed.
-        let ended = match (upward, downward) {
-            (Poll::Ready(Ok(())), Poll::Ready(Ok(()))) => End::Closed,
-            (Poll::Ready(Err(BrokenEnd::Source)), _) | (_, Poll::Ready(Err(BrokenEnd::Sink))) => {
-                End::ClientError
-            }
-            (Poll::Ready(Err(BrokenEnd::Sink)), _) | (_, Poll::Ready(Err(BrokenEnd::Source))) => {
-                End::EndpointError
-            }
-            _ => {
-                let backlog = Backlog {
-                    bytes: up.buffer.capacity()
-                        + down.buffer.capacity()
-                        + client.held_bytes()
-                        + endpoint.held_bytes(),
-                    has_open_window: client.has_window() || endpoint.has_window(),
-                    is_stalled: !up.buffer.is_empty() || !down.buffer.is_empty(),
-                    sockets: [client.own_socket(), endpoint.own_socket()],
-                };
-                if admission.as_mut().is_some_and(|admission| admission.hold(backlog).is_err()) {
-                    return Poll::Ready(End::Interrupted(Reason::Overloaded));
-                }
-                let Some((timer, after)) = idle else { return Poll::Pending };
-                let progress = Some((up.transferred, down.transferred, up.source, down.source));
-                if last_progress != progress {
-                    last_progress = progress;
-                    timer.set(after);
-                }
-                return timer.poll_expired(cx).map(|()| End::Idle);
-            }
+        if let Some(end) = end_of(upward, downward) {
+            return Poll::Ready(end);
+        }
+
+        // The tunnel waits. Its route must have room for what it holds meanwhile.
+        let backlog = Backlog {
+            bytes: up.buffer.capacity()
+                + down.buffer.capacity()
+                + client.held_bytes()
+                + endpoint.held_bytes(),
+            has_open_window: client.has_window() || endpoint.has_window(),
+            is_stalled: !up.buffer.is_empty() || !down.buffer.is_empty(),
+            sockets: [client.own_socket(), endpoint.own_socket()],
         };
-        Poll::Ready(ended)
+        if admission.as_mut().is_some_and(|admission| admission.hold(backlog).is_err()) {
+            return Poll::Ready(End::Interrupted(Reason::Overloaded));
+        }
+
+        // Any bytes moved, or a side that has closed, restart the idle timeout.
+        let Some((timer, idle_timeout)) = idle else { return Poll::Pending };
+        let progress = Some((up.transferred, down.transferred, up.source, down.source));
+        if last_progress != progress {
+            last_progress = progress;
+            timer.set(idle_timeout);
+        }
+        timer.poll_expired(cx).map(|()| End::Idle)
     })
     .await;
 
@@ -368,6 +388,20 @@ pub(crate) async fn run_until(
         endpoint.discard_unsent();
     }
     (BytesRelayed { received: up.transferred, sent: down.transferred }, end)
+}
+
+/// How a tunnel has ended, given its direction from the client and its direction to it. `None` if it goes on.
+///
+/// An error in one direction ends both, because a broken connection cannot be half-closed.
+#[inline]
+fn end_of(upward: Poll<Result<(), BrokenEnd>>, downward: Poll<Result<(), BrokenEnd>>) -> Option<End> {
+    use BrokenEnd::{Sink, Source};
+    match (upward, downward) {
+        (Poll::Ready(Ok(())), Poll::Ready(Ok(()))) => Some(End::Closed),
+        (Poll::Ready(Err(Source)), _) | (_, Poll::Ready(Err(Sink))) => Some(End::ClientError),
+        (Poll::Ready(Err(Sink)), _) | (_, Poll::Ready(Err(Source))) => Some(End::EndpointError),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -38,8 +38,10 @@ pub(crate) struct TlsConnection {
     pub(crate) client_auth: Option<ClientAuth>,
 }
 
-/// Terminates TLS. On error the caller drops the connection. `on_unknown_name` gets an SNI that no listener has, and
-/// `on_end` the outcome of a handshake for a [`configured_name`](super::configured_name).
+/// Terminates TLS. On error the caller drops the connection.
+///
+/// `on_unknown_name` is called with an SNI that no listener has. `on_end` is called with the outcome of a handshake for
+/// a [`configured_name`](super::configured_name).
 pub(crate) async fn accept<R>(
     table: &PortTable<R>,
     port: &TlsPort,
@@ -49,11 +51,14 @@ pub(crate) async fn accept<R>(
 ) -> Result<TlsConnection, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let mut start = start.map_err(|_| Reason::TlsHandshake)?;
+
+    // An ACME validation only needs the handshake, and carries no data.
     if let Some(config) = acme::challenge_config(table, &start.client_hello()) {
         // Boxed, so that the future of every other handshake does not grow.
         Box::pin(start.into_stream(config)).await.map_err(|_| Reason::TlsHandshake)?;
         return Err(Reason::AcmeChallenge);
     }
+
     let Selection { listener, tls, config, .. } = match choose(table, port, &start.client_hello()) {
         Ok(selection) => selection,
         Err(reason) => {
@@ -61,34 +66,42 @@ pub(crate) async fn accept<R>(
                 if let Some(name) = start.client_hello().server_name() {
                     on_unknown_name(name);
                 }
-                // Nothing has been written yet, so there is room.
+                // Nothing has been written yet, so the socket has room for the alert and no waker is needed.
                 let _ = Pin::new(&mut start.io)
                     .poll_write(&mut Context::from_waker(Waker::noop()), &UNRECOGNIZED_NAME_ALERT);
             }
             return Err(reason);
         }
     };
+
     let name = counted_name(table, &start.client_hello());
     let handshake = start.into_stream(config).await;
     if let Some(name) = name {
-        on_end(name, handshake.as_ref().map_or_else(outcome, |_| Reason::Ok.into()));
+        let ended_as = match &handshake {
+            Ok(_) => Reason::Ok.into(),
+            Err(error) => outcome(error),
+        };
+        on_end(name, ended_as);
     }
     let stream = handshake.map_err(|error| {
         tracing::debug!(listener = %listener.id, cause = %portcullis_io::error_text(&error), "TLS handshake failed");
         reason(&error)
     })?;
+
     let session = stream.get_ref().1;
-    let (validator, sole_alpn) = (tls.validator.as_ref(), tls.sole_alpn);
-    let client_auth = validator.map(|validator| {
-        let chain = session.peer_certificates().unwrap_or_default();
-        let is_full_handshake = session.handshake_kind() != Some(HandshakeKind::Resumed);
-        ClientAuth::new(&listener.id, tls.host.as_ref(), validator, chain, is_full_handshake)
-    });
-    let client_auth = client_auth.transpose()?;
+    let client_auth = match &tls.validator {
+        Some(validator) => {
+            let chain = session.peer_certificates().unwrap_or_default();
+            let is_full_handshake = session.handshake_kind() != Some(HandshakeKind::Resumed);
+            Some(ClientAuth::new(&listener.id, tls.host.as_ref(), validator, chain, is_full_handshake)?)
+        }
+        None => None,
+    };
+
     let alpn = match session.alpn_protocol() {
         Some(b"h2") => Some(Alpn::H2),
         Some(_) => Some(Alpn::Http11),
-        None => sole_alpn,
+        None => tls.sole_alpn,
     };
     let server_name = session.server_name().map(Arc::from);
     let cipher_suite = session.negotiated_cipher_suite().map(|suite| suite.suite());
@@ -104,20 +117,20 @@ pub(crate) async fn accept<R>(
     })
 }
 
-/// The listener and settings that a ClientHello selects.
+/// The listener and settings that a ClientHello selects. The last four fields are only filled in for QUIC.
 pub(crate) struct Selection {
-    /// Without its routes.
+    /// The listener's settings, without its routes.
     pub(crate) listener: Arc<Listener>,
     pub(crate) tls: Arc<TlsListener>,
     /// The listener's configuration for the negotiated group.
     pub(crate) config: Arc<ServerConfig>,
-    /// The SNI, which only QUIC takes from here.
+    /// The SNI name. Over TCP it is read from the finished session instead.
     pub(crate) server_name: Option<Arc<str>>,
-    /// What Ingresses set for that name.
+    /// The TLS settings that Ingresses have for that name.
     pub(crate) host_settings: Vec<HostTls>,
     /// The fingerprints of the ClientHello, which only the caller has in its raw form.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
-    /// The windows of the connection's streams grow. Only QUIC settles that in its handshake.
+    /// Whether the receive windows of the connection's streams grow, which QUIC settles in its handshake.
     pub(crate) grows_stream_windows: bool,
 }
 
@@ -132,7 +145,9 @@ pub(crate) fn choose<R>(
     let name = hello.server_name().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
     let listener = table.listener_for_sni(name.as_deref()).ok_or_else(|| unknown_name(name.as_deref()))?;
     let listener = Arc::clone(listener.settings());
-    let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?.for_name(name.as_deref()));
+
+    let tls = port.listener(&listener.id).ok_or(Reason::NoCertificate)?;
+    let tls = Arc::clone(tls.for_name(name.as_deref()));
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
     Ok(Selection {
         listener,

@@ -22,10 +22,11 @@ pub(super) struct RevocationLists {
 }
 
 impl RevocationLists {
-    /// Fails if a list is malformed or unsupported, so that no revoked certificate passes.
+    /// Parses the lists. Fails if one is malformed or unsupported, so that no revoked certificate passes.
     pub(super) fn parse(checks: &CertificateChecks) -> Result<RevocationLists, Error> {
         let invalid = |cause: &dyn std::fmt::Display| Error::General(format!("invalid CRL: {cause}"));
-        let (mut encoded, mut parsed) = (Vec::new(), Vec::new());
+        let mut encoded = Vec::new();
+        let mut parsed = Vec::new();
         for pem in &checks.crls {
             let der = CertificateRevocationListDer::from_pem_slice(pem.as_bytes())
                 .map_err(|error| invalid(&error))?;
@@ -42,12 +43,17 @@ impl RevocationLists {
 
     /// Makes rustls's verifier check the lists.
     pub(super) fn configure(&self, builder: ClientCertVerifierBuilder) -> ClientCertVerifierBuilder {
-        let builder = builder.with_crls(self.encoded.iter().cloned());
-        let builder = if self.leaf_only { builder.only_check_end_entity_revocation() } else { builder };
-        if self.allow_expired { builder } else { builder.enforce_revocation_expiration() }
+        let mut builder = builder.with_crls(self.encoded.iter().cloned());
+        if self.leaf_only {
+            builder = builder.only_check_end_entity_revocation();
+        }
+        if !self.allow_expired {
+            builder = builder.enforce_revocation_expiration();
+        }
+        builder
     }
 
-    /// Calls `verify` with the same settings for webpki; `None` if there are no lists.
+    /// Calls `verify` with webpki's options for checking the lists, or with `None` if there are no lists.
     pub(super) fn with_options<T>(&self, verify: impl FnOnce(Option<RevocationOptions<'_>>) -> T) -> T {
         let lists: Vec<&CertRevocationList<'_>> = self.parsed.iter().collect();
         let depth =

@@ -38,42 +38,40 @@ impl Schemes {
         self.algorithms
     }
 
-    fn check(&self, signed: &DigitallySignedStruct) -> Result<(), Error> {
-        let offered = self.offered.contains(&signed.scheme);
-        offered.then_some(()).ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into())
+    /// Fails if the peer has signed with a scheme that it was not offered.
+    fn check_offered(&self, signed: &DigitallySignedStruct) -> Result<(), Error> {
+        if !self.offered.contains(&signed.scheme) {
+            return Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
+        }
+        Ok(())
     }
 
+    /// Verifies a peer's TLS 1.2 handshake signature. webpki cannot parse X.509 v1, so it gets a v3 copy of such a
+    /// certificate.
     pub(crate) fn verify_tls12(
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.check(signed)?;
+        self.check_offered(signed)?;
         let v1 = V1Certificate::parse(certificate);
-        verify_tls12_signature(
-            message,
-            v1.as_ref().map_or(certificate, |v1| v1.as_v3()),
-            signed,
-            &self.algorithms,
-        )
-        .map_err(|error| clarify(error, certificate, &[]))
+        let parsable = v1.as_ref().map_or(certificate, |v1| v1.as_v3());
+        verify_tls12_signature(message, parsable, signed, &self.algorithms)
+            .map_err(|error| clarify(error, certificate, &[]))
     }
 
+    /// Like `verify_tls12`, for TLS 1.3.
     pub(crate) fn verify_tls13(
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.check(signed)?;
+        self.check_offered(signed)?;
         let v1 = V1Certificate::parse(certificate);
-        verify_tls13_signature(
-            message,
-            v1.as_ref().map_or(certificate, |v1| v1.as_v3()),
-            signed,
-            &self.algorithms,
-        )
-        .map_err(|error| clarify(error, certificate, &[]))
+        let parsable = v1.as_ref().map_or(certificate, |v1| v1.as_v3());
+        verify_tls13_signature(message, parsable, signed, &self.algorithms)
+            .map_err(|error| clarify(error, certificate, &[]))
     }
 }

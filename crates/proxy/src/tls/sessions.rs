@@ -40,31 +40,42 @@ struct ListenerTlsState {
     alpn: Vec<Arc<str>>,
     /// The `Alt-Svc` value, if the listener also serves HTTP/3.
     alt_svc: Option<Box<[u8]>>,
-    /// Browsers send its requests over another listener's QUIC connections, which cannot serve them.
+    /// Set once browsers have sent this listener's requests over another listener's QUIC connections, which cannot
+    /// serve them.
     is_http3_withdrawn: AtomicBool,
 }
 
+impl ListenerTlsState {
+    /// The resumption state, if its sessions may resume under the settings `server`.
+    fn resumption_for(&self, server: &TlsServer) -> Option<ResumptionState> {
+        let old = self.server.as_deref()?;
+        if old.options != server.options || old.clients != server.clients {
+            return None;
+        }
+        self.resumption.clone()
+    }
+}
 impl TlsPort {
     /// A listener's TLS settings. `None` if it has no usable certificate.
     pub(crate) fn listener(&self, id: &ListenerId) -> Option<&Arc<TlsListener>> {
         self.listeners.get(id).and_then(|prepared| prepared.tls.as_ref())
     }
 
-    /// What Ingresses set for a server name of a listener, the most specific first.
+    /// The TLS settings that Ingresses have for a server name of a listener, the most specific first.
     pub(crate) fn host_settings(&self, id: &ListenerId, server_name: Option<&str>) -> Vec<HostTls> {
         let server = self.listeners.get(id).and_then(|state| state.server.as_ref());
-        let Some((server, name)) = server.zip(server_name) else { return Vec::new() };
+        let (Some(server), Some(name)) = (server, server_name) else { return Vec::new() };
         settings_of_host(&server.by_host, name).into_iter().cloned().collect()
     }
 
     /// Whether a listener has the TLS settings of an earlier version, apart from [`TlsPort::host_settings`].
     pub(crate) fn is_unchanged(&self, earlier: &Listener) -> bool {
-        let state = self.listeners.get(&earlier.id).filter(|state| state.tls.is_some());
-        let Some((current, earlier)) =
-            state.and_then(|state| state.server.as_ref()).zip(earlier.protocol.tls())
+        let Some(ListenerTlsState { server: Some(current), tls: Some(_), .. }) =
+            self.listeners.get(&earlier.id)
         else {
             return false;
         };
+        let Some(earlier) = earlier.protocol.tls() else { return false };
         let TlsServer { certificates, options, clients, by_host: _ } = &**current;
         *certificates == earlier.certificates && *options == earlier.options && *clients == earlier.clients
     }
@@ -88,7 +99,8 @@ impl TlsPort {
         }
     }
 
-    /// The outer `None` means no such TLS listener, the inner one that its handshakes fail.
+    /// A listener's TLS settings. The outer `None` means that there is no such TLS listener, and the inner one that its
+    /// handshakes fail.
     pub(super) fn get(&self, id: &ListenerId) -> Option<Option<&TlsListener>> {
         self.listeners.get(id).map(|prepared| prepared.tls.as_deref())
     }
@@ -106,50 +118,58 @@ impl TlsPort {
         port_offset: u16,
         ticket_keys: &TicketKeys,
     ) -> TlsPort {
-        let transport = address.transport;
-        let mut next = self.listeners.clone();
+        let mut listeners = self.listeners.clone();
         for change in changes {
             let Some(id) = change.id() else { continue };
-            let terminating =
-                change.new.as_ref().and_then(|new| Some((new, tls_settings(&new.protocol, transport)?)));
-            let Some((listener, server)) = terminating else {
-                next.set(id, None);
+            let Some(listener) = &change.new else {
+                listeners.set(id, None);
                 continue;
             };
-            let (kinds, alt_svc) = (listener.client.tls.resumption, alt_svc(listener, port_offset));
+            let Some(server) = tls_settings(&listener.protocol, address.transport) else {
+                listeners.set(id, None); // it does not terminate TLS
+                continue;
+            };
+
+            let kinds = listener.client.tls.resumption;
+            let alt_svc = alt_svc(listener, port_offset);
             let alpn = match listener.parse_alpn_protocols() {
                 Ok(alpn) => alpn,
                 Err(error) => {
                     tracing::warn!(listener = %id, %error, "invalid listener: its handshakes fail");
-                    next.set(id, Some(ListenerTlsState::failing_handshakes()));
+                    listeners.set(id, Some(ListenerTlsState::failing_handshakes()));
                     continue;
                 }
             };
+
+            // Nothing of the old state is reused if the kinds of resumption or the ALPN protocols have changed.
             let old = self.listeners.get(id).filter(|old| old.kinds == kinds && old.alpn == alpn);
-            let same =
+            let unchanged =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
-            let (tls, resumption) = match same {
-                Some(same) if same.alt_svc == alt_svc => continue,
-                Some(same) => (same.tls.clone(), same.resumption.clone()),
-                None => server
-                    .as_ref()
-                    .and_then(|server| prepare(id, server, &alpn, kinds, address, old, ticket_keys))
-                    .unzip(),
+            let (tls, resumption) = match (unchanged, server) {
+                (Some(unchanged), _) if unchanged.alt_svc == alt_svc => continue,
+                (Some(unchanged), _) => (unchanged.tls.clone(), unchanged.resumption.clone()),
+                (None, None) => (None, None),
+                (None, Some(server)) => match prepare(id, server, &alpn, kinds, address, old, ticket_keys) {
+                    Ok((tls, resumption)) => (Some(tls), Some(resumption)),
+                    Err(error) => {
+                        tracing::error!(listener = %id, %error, "TLS cannot be set up");
+                        (None, None)
+                    }
+                },
             };
-            next.set(
-                id,
-                Some(ListenerTlsState {
-                    server: server.clone(),
-                    tls,
-                    kinds,
-                    resumption,
-                    alpn,
-                    alt_svc,
-                    is_http3_withdrawn: AtomicBool::new(false),
-                }),
-            );
+
+            let state = ListenerTlsState {
+                server: server.clone(),
+                tls,
+                kinds,
+                resumption,
+                alpn,
+                alt_svc,
+                is_http3_withdrawn: AtomicBool::new(false),
+            };
+            listeners.set(id, Some(state));
         }
-        TlsPort { listeners: next }
+        TlsPort { listeners }
     }
 }
 
@@ -178,7 +198,8 @@ fn alt_svc(listener: &Listener, port_offset: u16) -> Option<Box<[u8]>> {
     Some(format!("h3=\":{port}\"; ma={ALT_SVC_AGE}").into_bytes().into())
 }
 
-/// The listener's TLS settings, if it terminates TLS on this transport.
+/// The listener's TLS settings. The outer `None` means that it does not terminate TLS on this transport, and the inner
+/// one that it has no usable certificate.
 fn tls_settings(protocol: &ListenerProtocol, transport: Transport) -> Option<&Option<Arc<TlsServer>>> {
     match (protocol, transport) {
         (ListenerProtocol::Http3(server), _)
@@ -198,17 +219,18 @@ fn prepare(
     address: &BindAddress,
     old: Option<&ListenerTlsState>,
     ticket_keys: &TicketKeys,
-) -> Option<(Arc<TlsListener>, ResumptionState)> {
-    let same = |old: &TlsServer| old.options == server.options && old.clients == server.clients;
-    let kept =
-        old.filter(|old| old.server.as_deref().is_some_and(same)).and_then(|old| old.resumption.clone());
-    // Only the model's own comparison tells whether client validation is the same, so its sessions end with the process.
+) -> Result<(Arc<TlsListener>, ResumptionState), rustls::Error> {
+    // Only the model's own comparison tells whether client validation is the same. So the sessions of a listener with
+    // client validation get an issuer that ends with the process.
     let new_issuer = || match server.clients {
         Some(_) => ticket_keys.unique_issuer(),
         None => Ok(ticket_keys.named_issuer((address, id, &server.options, alpn))),
     };
-    let state = kept.map_or_else(|| ResumptionState::new(kinds, new_issuer), Ok);
-    let prepared = state
-        .and_then(|state| Ok((Arc::new(TlsListener::new(server, alpn, address.transport, &state)?), state)));
-    prepared.inspect_err(|error| tracing::error!(listener = %id, %error, "TLS cannot be set up")).ok()
+    let resumption = match old.and_then(|old| old.resumption_for(server)) {
+        Some(kept) => kept,
+        None => ResumptionState::new(kinds, new_issuer)?,
+    };
+
+    let tls = TlsListener::new(server, alpn, address.transport, &resumption)?;
+    Ok((Arc::new(tls), resumption))
 }

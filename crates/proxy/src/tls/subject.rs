@@ -10,18 +10,22 @@ use super::hex;
 
 /// The name's attributes, last first. The text is printable ASCII in which every quote is escaped.
 pub(super) fn distinguished_name(name: &X509Name<'_>) -> String {
-    let mut parts: Vec<String> =
-        name.iter_rdn().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
+    let mut parts = Vec::new();
+    for relative_name in name.iter_rdn() {
+        let attributes: Vec<String> = relative_name.iter().map(attribute).collect();
+        parts.push(attributes.join("+"));
+    }
     parts.reverse();
     parts.join(",")
 }
 
+/// An attribute as `key=value`. An unknown key is written as its OID, and a value that is not text in hexadecimal.
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     let oid = attribute.attr_type();
-    let key = match oid2abbrev(oid, oid_registry()) {
-        _ if *oid == OID_PKCS9_EMAIL_ADDRESS => "emailAddress".to_owned(),
-        Ok(short_name) => short_name.to_owned(),
-        Err(_) => oid.to_id_string(),
+    let key = if *oid == OID_PKCS9_EMAIL_ADDRESS {
+        "emailAddress".to_owned()
+    } else {
+        oid2abbrev(oid, oid_registry()).map_or_else(|_| oid.to_id_string(), str::to_owned)
     };
     match attribute.as_str() {
         Ok(value) => format!("{key}={}", escaped(value)),
@@ -29,13 +33,15 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     }
 }
 
-/// RFC 4514 §2.4.
+/// Escapes an attribute's value (RFC 4514 §2.4). Bytes outside printable ASCII are written in hexadecimal.
 fn escaped(value: &str) -> String {
     let mut text = String::with_capacity(value.len());
     for (at, byte) in value.bytes().enumerate() {
+        let is_first = at == 0;
+        let is_last = at + 1 == value.len();
         let is_special = b",+\"\\<>;".contains(&byte)
-            || (at == 0 && matches!(byte, b' ' | b'#'))
-            || (at + 1 == value.len() && byte == b' ');
+            || (is_first && matches!(byte, b' ' | b'#'))
+            || (is_last && byte == b' ');
         match byte {
             _ if is_special => text.extend(['\\', char::from(byte)]),
             b' '..=b'~' => text.push(char::from(byte)),

@@ -31,12 +31,14 @@ pub(crate) struct TicketSecrets {
 }
 
 impl TicketSecrets {
-    /// The secrets for the time `now`, given those so far. `None` if there is no randomness.
+    /// The secrets for the time `now`, given those so far. They are rotated if `current` is too old to encrypt, and it
+    /// is kept as `previous` while it may still decrypt. `None` if there is no randomness.
     fn at(earlier: Option<TicketSecrets>, now: u64) -> Option<TicketSecrets> {
         let mut previous = None;
         if let Some(earlier) = earlier {
-            // The system clock can go back.
-            match now.abs_diff(earlier.generated) / u64::from(ROTATION_SECONDS) {
+            // The absolute difference is used, because the system clock can go back.
+            let rotations_due = now.abs_diff(earlier.generated) / u64::from(ROTATION_SECONDS);
+            match rotations_due {
                 0 => return Some(earlier),
                 1 => previous = Some(earlier.current),
                 _ => {}
@@ -78,8 +80,8 @@ impl TicketKeys {
     }
 }
 
-/// Collects all that a value gives to a hasher, which differs for different values. Formatting and digesting a listener's
-/// settings would double the cost of adding it.
+/// Turns an issuer's name into its ID, by collecting all bytes that the name gives to a hasher. Those differ for
+/// different names. Formatting and digesting a listener's settings instead would double the cost of adding it.
 struct NameBytes(Vec<u8>);
 
 impl Hasher for NameBytes {
@@ -98,13 +100,15 @@ fn random<const BYTES: usize>() -> Option<[u8; BYTES]> {
     Some(bytes)
 }
 
-/// AES-GCM-SIV, because it stays safe with far more random nonces than AES-GCM (RFC 8452 §9).
+/// The key of a secret. It is for AES-GCM-SIV, which stays safe with far more random nonces than AES-GCM (RFC 8452 §9).
 fn key(secret: &Secret) -> Option<LessSafeKey> {
     UnboundKey::new(&AES_256_GCM_SIV, secret).ok().map(LessSafeKey::new)
 }
 
+/// Encrypts and decrypts the tickets of one listener.
 struct Issuer {
     keys: TicketKeys,
+    /// Authenticated with each ticket, so that another issuer's tickets do not decrypt.
     id: Vec<u8>,
 }
 
@@ -141,6 +145,7 @@ impl ProducesTickets for Issuer {
         let mut ticket = session.to_vec();
         key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(&self.id), &mut ticket)
             .ok()?;
+
         ticket.extend_from_slice(&nonce);
         Some(ticket)
     }

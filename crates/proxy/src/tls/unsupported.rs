@@ -40,7 +40,7 @@ pub(crate) fn clarify(
     leaf: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
 ) -> Error {
-    let mut chain = [leaf].into_iter().map(AsRef::as_ref).chain(intermediates.iter().map(AsRef::as_ref));
+    let mut chain = std::iter::once(leaf.as_ref()).chain(intermediates.iter().map(AsRef::as_ref));
     let cause = match error {
         Error::InvalidCertificate(CertificateError::BadSignature) => chain.find_map(rsa_key_size),
         Error::InvalidCertificate(CertificateError::UnsupportedSignatureAlgorithmContext { .. }) => {
@@ -51,16 +51,20 @@ pub(crate) fn clarify(
     cause.map_or(error, Error::from)
 }
 
+/// The cause, if a certificate has an RSA key of an unsupported size.
 fn rsa_key_size(der: &[u8]) -> Option<UnsupportedCertificate> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let PublicKey::RSA(key) = certificate.public_key().parsed().ok()? else { return None };
-    (!(2048..=8192).contains(&key.key_size())).then(|| UnsupportedCertificate::RsaKeySize(key.key_size()))
+    let bits = key.key_size();
+    if (2048..=8192).contains(&bits) { None } else { Some(UnsupportedCertificate::RsaKeySize(bits)) }
 }
 
+/// The cause, if a certificate other than a root is signed with SHA-1 or MD5.
 fn weak_digest(der: &[u8]) -> Option<UnsupportedCertificate> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let is_weak =
         [OID_PKCS1_SHA1WITHRSA, OID_PKCS1_MD5WITHRSAENC].contains(certificate.signature_algorithm.oid());
     // A root's own signature is never checked.
-    (is_weak && certificate.subject() != certificate.issuer()).then_some(UnsupportedCertificate::WeakDigest)
+    let is_root = certificate.subject() == certificate.issuer();
+    (is_weak && !is_root).then_some(UnsupportedCertificate::WeakDigest)
 }

@@ -15,7 +15,9 @@ use rustls_pki_types::{
 use webpki::{EndEntityCert, KeyUsage, RevocationOptions};
 use x509_parser::asn1_rs::{FromDer, Sequence};
 
+/// The DER tag of a sequence.
 const SEQUENCE: u8 = 0x30;
+/// The DER tag of an integer.
 const INTEGER: u8 = 0x02;
 /// `[0] EXPLICIT Version`, with the value v3.
 const VERSION_3: [u8; 5] = [0xa0, 3, INTEGER, 1, 2];
@@ -25,8 +27,9 @@ const VERSION_3: [u8; 5] = [0xa0, 3, INTEGER, 1, 2];
 pub(crate) struct V1Certificate {
     /// The `TBSCertificate` that the issuer signed.
     signed: Vec<u8>,
-    /// The same with the version field.
+    /// That `TBSCertificate` with the version field added.
     signed_as_v3: Vec<u8>,
+    /// The whole certificate with the version field added.
     as_v3: CertificateDer<'static>,
 }
 
@@ -39,11 +42,13 @@ impl V1Certificate {
         if fields.content.first() != Some(&INTEGER) {
             return None;
         }
+
         let signed = certificate.content.strip_suffix(signature)?.to_vec();
         // The parser tolerates trailing bytes and headers that are not DER, which no signature covers.
         if sequence(&signed, signature)? != der {
             return None;
         }
+
         let signed_as_v3 = sequence(&VERSION_3, &fields.content)?;
         let as_v3 = sequence(&signed_as_v3, signature)?.into();
         Some(V1Certificate { signed, signed_as_v3, as_v3 })
@@ -54,7 +59,7 @@ impl V1Certificate {
         &self.as_v3
     }
 
-    /// Verifies it as a client certificate that chains to one of `roots`.
+    /// Verifies that this is a client certificate that chains to one of `roots`.
     pub(super) fn verify_client(
         &self,
         roots: &RootCertStore,
@@ -63,10 +68,11 @@ impl V1Certificate {
         algorithms: &[&'static dyn SignatureVerificationAlgorithm],
         revocation: Option<RevocationOptions<'_>>,
     ) -> Result<(), Error> {
-        let algorithms: Vec<_> =
+        let over_original: Vec<_> =
             algorithms.iter().map(|inner| OverOriginal { inner: *inner, leaf: self }).collect();
         let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
-            algorithms.iter().map(|one| one as _).collect();
+            over_original.iter().map(|algorithm| algorithm as _).collect();
+
         let leaf = EndEntityCert::try_from(&self.as_v3).map_err(invalid)?;
         let usage = KeyUsage::client_auth();
         leaf.verify_for_usage(&algorithms, &roots.roots, intermediates, now, usage, revocation, None)
@@ -82,14 +88,9 @@ pub fn x509_v1_is_valid(leaf: &[u8], ca: &[u8], now: Duration) -> Option<bool> {
     let mut roots = RootCertStore::empty();
     roots.add(ca.into()).ok()?;
     let algorithms = default_provider().signature_verification_algorithms.all;
-    let verified = V1Certificate::parse(leaf)?.verify_client(
-        &roots,
-        &[],
-        UnixTime::since_unix_epoch(now),
-        algorithms,
-        None,
-    );
-    Some(verified.is_ok())
+    let leaf = V1Certificate::parse(leaf)?;
+    let now = UnixTime::since_unix_epoch(now);
+    Some(leaf.verify_client(&roots, &[], now, algorithms, None).is_ok())
 }
 
 /// Converts a webpki error. The variant decides which alert the client gets.

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use super::BrokenEnd;
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf};
 
-/// A worker's pipe, created on first use.
+/// The read end and the write end of a worker's pipe, created on first use.
 #[derive(Default)]
 pub(super) struct Splicer(Cell<Option<(File, OwnedFd)>>);
 
@@ -29,14 +29,14 @@ impl Splicer {
         rest: &mut InBuf,
     ) -> Result<usize, BrokenEnd> {
         let Some((read_end, write_end)) = self.0.take().or_else(|| open().ok()) else { return Ok(0) };
-        let read_len =
-            spliced_len(splice(from, None, &write_end, None, BULK_BUFFER_BYTES, SpliceFlags::NONBLOCK))
-                .ok_or(BrokenEnd::Source)?;
-        let written = match read_len {
-            0 => 0,
-            _ => spliced_len(splice(&read_end, None, to, None, read_len, SpliceFlags::NONBLOCK))
-                .ok_or(BrokenEnd::Sink)?,
-        };
+
+        let into_pipe = splice(from, None, &write_end, None, BULK_BUFFER_BYTES, SpliceFlags::NONBLOCK);
+        let read_len = spliced_len(into_pipe).ok_or(BrokenEnd::Source)?;
+        let mut written = 0;
+        if read_len > 0 {
+            let out_of_pipe = splice(&read_end, None, to, None, read_len, SpliceFlags::NONBLOCK);
+            written = spliced_len(out_of_pipe).ok_or(BrokenEnd::Sink)?;
+        }
         if written < read_len {
             rest.fill_from(&read_end, read_len - written).map_err(|_| BrokenEnd::Source)?;
         }
@@ -45,7 +45,8 @@ impl Splicer {
     }
 }
 
-/// `None` if the connection is broken. In sandboxes that lack or forbid `splice`, nothing is moved.
+/// The bytes that a `splice` call has moved, or `None` if the connection is broken. In sandboxes that lack or forbid
+/// `splice`, this is 0.
 fn spliced_len(spliced: Result<usize, Errno>) -> Option<usize> {
     match spliced {
         Err(Errno::AGAIN | Errno::INTR | Errno::INVAL | Errno::NOSYS | Errno::PERM) => Some(0),
