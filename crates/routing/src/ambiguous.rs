@@ -35,10 +35,12 @@ pub enum AmbiguousPath {
     TooManyVariants(#[from] TooManyVariants),
 }
 
-/// What is left of a path such as `//host/x` for a service that parses `X-Forwarded-Uri` as a URL (RFC 3986 §4.2).
+/// The path that a service reads from `//host/x` if it parses `X-Forwarded-Uri` as a URL (RFC 3986 §4.2): `/x`.
+/// `None` if the path does not start with `//`.
 fn without_authority(path: &str) -> Option<&str> {
     let authority_and_path = path.strip_prefix("//")?;
-    Some(authority_and_path.find('/').and_then(|start| authority_and_path.get(start..)).unwrap_or("/"))
+    let path_start = authority_and_path.find('/');
+    Some(path_start.and_then(|start| authority_and_path.get(start..)).unwrap_or("/"))
 }
 
 impl<T> ListenerTable<T> {
@@ -57,12 +59,14 @@ impl<T> ListenerTable<T> {
         if self.has_protected_rules() { self.check_variants(request, matched) } else { Ok(()) }
     }
 
+    /// The slow path of `check_path`, for a listener that has protected rules.
     #[inline(never)]
     fn check_variants<H: HeaderSource + ?Sized>(
         &self,
         request: &Request<'_, H>,
         matched: &Rule,
     ) -> Result<(), AmbiguousPath> {
+        // An external authorization service that is sent `//host/x` may decide on `/x` instead.
         if let Some(variant) = without_authority(request.path)
             && !matched.denies_every_request()
             && matched.backends_authorized_by_path().is_some()
@@ -71,19 +75,24 @@ impl<T> ListenerTable<T> {
         }
 
         let variants = match many_path_variants(request.path) {
+            Ok(variants) => variants,
+            // The variants need no check if none of them could reach a rule with more protection.
             Err(_) if matched.denies_every_request() || self.is_protected_evenly(request.host, matched) => {
                 return Ok(());
             }
-            variants => variants?,
+            Err(too_many) => return Err(too_many.into()),
         };
+
         for variant in variants {
-            let other = self.lookup(&request.with_path(&variant)).map(|other| other.entry().rule());
-            if let Some(rule) =
-                other.filter(|other| matched.lacks_protection_of(request.path, other, &variant))
-            {
-                return Err(AmbiguousPath::Protected { variant, rule: Arc::clone(rule) });
+            let variant_match = self.lookup(&request.with_path(&variant));
+            if let Some(variant_match) = variant_match {
+                let rule = variant_match.entry().rule();
+                if matched.lacks_protection_of(request.path, rule, &variant) {
+                    return Err(AmbiguousPath::Protected { variant, rule: Arc::clone(rule) });
+                }
             }
-            // Whichever rule the variant matches, it is this rule's backend that would serve it.
+
+            // Whichever rule the variant matches, it is the backend of `matched` that would serve it.
             if matched
                 .authorization()
                 .is_some_and(|rules| rules.is_stricter_for(&variant, request.path, request.query))
@@ -94,10 +103,10 @@ impl<T> ListenerTable<T> {
         Ok(())
     }
 
-    /// Whether all rules of a host are [protected like](Rule::is_protected_like) this one.
+    /// Whether all rules of a host are [protected like](Rule::is_protected_like) `matched`.
     fn is_protected_evenly(&self, host: &str, matched: &Rule) -> bool {
-        let of_http = self.hosts().matching(host).flat_map(|table| table.candidates());
-        let of_grpc = self.calls().matching(host).flat_map(|table| table.candidates());
-        of_http.chain(of_grpc).all(|other| other.entry.rule.is_protected_like(matched))
+        let http_matches = self.hosts().matching(host).flat_map(|table| table.candidates());
+        let grpc_matches = self.calls().matching(host).flat_map(|table| table.candidates());
+        http_matches.chain(grpc_matches).all(|candidate| candidate.entry.rule.is_protected_like(matched))
     }
 }

@@ -36,6 +36,7 @@ impl<'a> Authority<'a> {
         if !text.ends_with('.') && classes_in(text) == 0 {
             return Ok(Authority { host: Cow::Borrowed(text), port: None }); // the common case, in one pass
         }
+
         let (host, port) = split_port(text)?;
         if host.starts_with('[') {
             let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
@@ -45,6 +46,7 @@ impl<'a> Authority<'a> {
             }
             return Ok(Authority { host: lower_case(host), port });
         }
+
         let host = host.strip_suffix('.').unwrap_or(host);
         match classes_in(host) {
             0 => Ok(Authority { host: Cow::Borrowed(host), port }),
@@ -54,17 +56,24 @@ impl<'a> Authority<'a> {
     }
 }
 
+/// Splits `host[:port]` into the host and the port. The colons inside a bracketed IPv6 address are no separators.
 fn split_port(text: &str) -> Result<(&str, Option<u16>), AuthorityError> {
-    let digits = text.bytes().rev().take_while(u8::is_ascii_digit).count();
-    let (head, port) = text.split_at_checked(text.len() - digits).ok_or(AuthorityError::Byte)?;
-    match (head.strip_suffix(':'), port) {
-        (None, _) => match text.rsplit_once(':') {
-            Some((_, rest)) if !rest.ends_with(']') => Err(AuthorityError::Port),
+    let digit_count = text.bytes().rev().take_while(u8::is_ascii_digit).count();
+    let (before_digits, digits) =
+        text.split_at_checked(text.len() - digit_count).ok_or(AuthorityError::Byte)?;
+
+    let Some(host) = before_digits.strip_suffix(':') else {
+        // Any other colon outside brackets starts a port that is not a number.
+        return match text.rsplit_once(':') {
+            Some((_, after_colon)) if !after_colon.ends_with(']') => Err(AuthorityError::Port),
             _ => Ok((text, None)),
-        },
-        (Some(host), "") => Ok((host, None)), // RFC 3986 §3.2.3: an empty port is the default one
-        (Some(host), port) => Ok((host, Some(port.parse().map_err(|_| AuthorityError::Port)?))),
+        };
+    };
+    if digits.is_empty() {
+        return Ok((host, None)); // RFC 3986 §3.2.3: an empty port is the default one
     }
+    let port = digits.parse().map_err(|_| AuthorityError::Port)?;
+    Ok((host, Some(port)))
 }
 
 fn lower_case(host: &str) -> Cow<'_, str> {
@@ -80,6 +89,7 @@ const UPPER: u8 = 1;
 /// The class of bytes that are not allowed in a host.
 const INVALID: u8 = 2;
 
+/// The classes of all bytes of `text`, as a bit set of `UPPER` and `INVALID`. 0 means that the text is canonical.
 fn classes_in(text: &str) -> u8 {
     static CLASSES: LazyLock<[u8; 256]> = LazyLock::new(|| std::array::from_fn(|byte| class_of(byte as u8)));
     let classes = &*CLASSES;

@@ -9,11 +9,12 @@ use crate::predicates::with_header;
 use crate::ranked::{self, Buckets, MAX_LINEAR_SCAN, Ranked};
 use crate::{HeaderSource, Request};
 
-/// Each match is stored in exactly one list.
+/// The matches of one path. Each match is stored in exactly one list, and each list is in order of precedence.
 pub(crate) struct ByHeader<T> {
     /// The first few matches, and those without an exact header value. They are scanned linearly.
     linear: Vec<Candidate<T>>,
-    /// The others, each under the header value that had the fewest matches when it was inserted.
+    /// The other matches, by header name and value. A match with several exact values is stored under the one that
+    /// had the fewest matches when it was inserted.
     headers: Vec<(HeaderName, Buckets<Candidate<T>>)>,
 }
 
@@ -24,9 +25,10 @@ impl<T> Clone for ByHeader<T> {
 }
 
 impl<T> ByHeader<T> {
-    pub(crate) fn new(one: Candidate<T>, other: Candidate<T>) -> Self {
-        let mut linear = vec![one];
-        ranked::insert(&mut linear, other);
+    /// An index of two matches. A single match needs none.
+    pub(crate) fn new(first: Candidate<T>, second: Candidate<T>) -> Self {
+        let mut linear = vec![first];
+        ranked::insert(&mut linear, second);
         ByHeader { linear, headers: Vec::new() }
     }
 
@@ -36,24 +38,32 @@ impl<T> ByHeader<T> {
 
     /// The best match for a request, from the linear list and, for each indexed header, the list for its value.
     pub(crate) fn find<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<&Candidate<T>> {
-        let best_in =
-            |best, list| ranked::best_match(best, list, |one: &Candidate<T>| one.matches_predicates(request));
-        self.headers.iter().fold(best_in(None, &self.linear), |best, (name, values)| {
+        let is_match = |candidate: &Candidate<T>| candidate.matches_predicates(request);
+
+        let mut best = ranked::best_match(None, &self.linear, is_match);
+        for (name, values) in &self.headers {
             if request.announces(name.as_str()) {
                 // A CORS preflight names this header in `Access-Control-Request-Headers`, without a value. So any
                 // value may match.
-                return values.lists().fold(best, best_in);
+                for list in values.lists() {
+                    best = ranked::best_match(best, list, is_match);
+                }
+            } else {
+                let list = with_header(request.headers, name, |value| values.get(value)).unwrap_or_default();
+                best = ranked::best_match(best, list, is_match);
             }
-            best_in(best, with_header(request.headers, name, |value| values.get(value)).unwrap_or_default())
-        })
+        }
+        best
     }
 
     /// Adds a match to the linear list, or once that is full, under its rarest exact header value if it has one.
     pub(crate) fn insert(&mut self, candidate: Candidate<T>) {
-        let matched = candidate.matched().filter(|_| self.linear.len() >= MAX_LINEAR_SCAN);
-        let rarest = matched
-            .and_then(|matched| exact_values(matched).min_by_key(|(name, value)| self.count(name, value)));
-        let Some((name, value)) = rarest else { return ranked::insert(&mut self.linear, candidate) };
+        if self.linear.len() < MAX_LINEAR_SCAN {
+            return ranked::insert(&mut self.linear, candidate);
+        }
+        let Some((name, value)) = self.rarest_exact_value(&candidate) else {
+            return ranked::insert(&mut self.linear, candidate);
+        };
         if self.values_mut(name).is_none() {
             self.headers.push((name.clone(), Buckets::default()));
         }
@@ -64,7 +74,7 @@ impl<T> ByHeader<T> {
 
     /// Removes a match of a route.
     pub(crate) fn remove(&mut self, matched: &Match, route: &Arc<Route>) {
-        self.linear.retain(|one| !one.belongs_to(route));
+        self.linear.retain(|candidate| !candidate.belongs_to(route));
         for (name, value) in exact_values(matched) {
             if let Some(values) = self.values_mut(name) {
                 values.remove(value, route);
@@ -78,9 +88,15 @@ impl<T> ByHeader<T> {
         self.headers.iter().flat_map(|(_, values)| values.lists().flatten()).chain(&self.linear)
     }
 
+    /// The exact header value of a match under which the fewest matches are stored. `None` if it requires none.
+    fn rarest_exact_value<'c>(&self, candidate: &'c Candidate<T>) -> Option<(&'c HeaderName, &'c [u8])> {
+        exact_values(candidate.matched()?).min_by_key(|(name, value)| self.count(name, value))
+    }
+
+    /// The number of matches that are stored under a header value.
     fn count(&self, name: &HeaderName, value: &[u8]) -> usize {
-        let found = self.headers.iter().find(|(existing, _)| existing == name);
-        found.map_or(0, |(_, values)| values.get(value).len())
+        let header = self.headers.iter().find(|(existing, _)| existing == name);
+        header.map_or(0, |(_, values)| values.get(value).len())
     }
 
     fn values_mut(&mut self, name: &HeaderName) -> Option<&mut Buckets<Candidate<T>>> {
@@ -88,6 +104,7 @@ impl<T> ByHeader<T> {
     }
 }
 
+/// The headers for which a match requires an exact value, each with that value.
 fn exact_values(matched: &Match) -> impl Iterator<Item = (&HeaderName, &[u8])> {
     matched.headers.iter().filter_map(|header| match &header.value {
         ValueMatch::Exact(value) => Some((&header.name, value.as_bytes())),

@@ -33,13 +33,17 @@ impl<V> ByListener<V> {
 
     /// Sets or removes a listener's value.
     pub fn set(&mut self, id: &ListenerId, value: Option<V>) {
-        match value.map(|value| Arc::new((id.clone(), value))) {
-            Some(entry) => match self.0.get_mut(id) {
-                Some(existing) => *existing = entry,
-                None => self.0.insert(entry),
-            },
-            None if self.get(id).is_some() => self.0.remove(id),
-            None => {}
+        let Some(value) = value else {
+            if self.get(id).is_some() {
+                self.0.remove(id);
+            }
+            return;
+        };
+
+        let entry = Arc::new((id.clone(), value));
+        match self.0.get_mut(id) {
+            Some(existing) => *existing = entry,
+            None => self.0.insert(entry),
         }
     }
 }

@@ -67,8 +67,8 @@ impl<T> CallTable<T> {
     ) -> Option<&'t Candidate<T>> {
         let (service, method) = CallMatch::split(request.path)?;
         let leaves = [self.calls.get(request.path), self.services.get(service), self.methods.get(method)];
-        let found = leaves.into_iter().flatten().filter_map(|leaf| leaf.find(request));
-        found.min_by(|one, two| one.rank().cmp(&two.rank()))
+        let matches = leaves.into_iter().flatten().filter_map(|leaf| leaf.find(request));
+        matches.min_by(|one, other| one.rank().cmp(&other.rank()))
     }
 }
 
@@ -95,8 +95,8 @@ impl<T> Table for CallTable<T> {
     }
 
     fn is_empty(&self) -> bool {
-        let exact = self.calls.is_empty() && self.services.is_empty() && self.methods.is_empty();
-        exact && self.others.is_empty()
+        let has_no_exact_names = self.calls.is_empty() && self.services.is_empty() && self.methods.is_empty();
+        has_no_exact_names && self.others.is_empty()
     }
 
     fn find<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Option<&'t Candidate<T>> {

@@ -38,7 +38,7 @@ impl<T> Entry<T> {
     }
 }
 
-/// A match of a rule.
+/// One of a rule's matches, with what is needed to rank it against the other matches of a table.
 #[derive(Debug)]
 pub(crate) struct Candidate<T> {
     pub(crate) entry: Arc<Entry<T>>,
@@ -70,15 +70,17 @@ impl<T> Candidate<T> {
         }
     }
 
-    /// The namespace of its route.
+    /// The namespace of the rule's route.
     pub(crate) fn namespace(&self) -> &str {
         &self.entry.route.origin.namespace
     }
 
+    /// Whether the rule can match far more than the paths that its author named, as `/(.*)` does.
     pub(crate) fn is_catch_all(&self) -> bool {
         self.entry.rule.catch_all().is_some()
     }
 
+    /// The precedence against the rules of other namespaces. It differs from `rank` only for a catch-all.
     pub(crate) fn rank_between_namespaces(&self) -> Rank<'_> {
         self.rank().between_namespaces(&self.entry.rule, self.specificity)
     }
@@ -108,6 +110,7 @@ impl<T> Candidate<T> {
         })
     }
 
+    /// The first predicate other than the path that the request fails. `None` if all match.
     pub(crate) fn failed_predicate<H: HeaderSource + ?Sized>(
         &self,
         request: &Request<'_, H>,

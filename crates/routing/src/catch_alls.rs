@@ -1,4 +1,8 @@
-//! The [catch-alls](portcullis_model::CatchAll) of one hostname, which have two precedences.
+//! The [catch-alls](portcullis_model::CatchAll) of one hostname: rules that can match far more than the paths that
+//! their author named, such as `/(.*)`.
+//!
+//! A catch-all has two precedences. One applies against other namespaces, and decides which namespace gets a request.
+//! The other applies among the rules of its own namespace, and decides which of them gets the request.
 
 use std::sync::Arc;
 
@@ -9,22 +13,24 @@ use crate::ranked::Ranked;
 use crate::table::Table;
 use crate::{HeaderSource, Request};
 
-/// A table, and beside it the catch-alls. They name no path, so its indexes would not help to find them.
+/// A table of ordinary matches, and beside it the catch-alls. They name no path, so the table's indexes would not help
+/// to find them.
 pub(crate) struct WithCatchAlls<P: Table> {
-    others: P,
+    ordinary: P,
     catch_alls: Option<Arc<CatchAlls<P::Compiled>>>,
 }
 
 impl<P: Table> Clone for WithCatchAlls<P> {
     fn clone(&self) -> Self {
-        WithCatchAlls { others: self.others.clone(), catch_alls: self.catch_alls.clone() }
+        WithCatchAlls { ordinary: self.ordinary.clone(), catch_alls: self.catch_alls.clone() }
     }
 }
 
-/// Each list has all of them.
+/// The catch-alls of a hostname, in two orders. Each list has all of them.
 struct CatchAlls<T> {
+    /// Sorted by their precedence against other namespaces.
     between_namespaces: Vec<Candidate<T>>,
-    /// By namespace, and then by their own precedence.
+    /// Sorted by namespace, and then by their precedence within it.
     within_namespaces: Vec<Candidate<T>>,
 }
 
@@ -50,6 +56,7 @@ impl<T> CatchAlls<T> {
             .between_namespaces
             .partition_point(|other| (other.rank_between_namespaces(), other.rank()) < key);
         self.between_namespaces.insert(at, new.clone());
+
         let precedes =
             |other: &Candidate<T>| (other.namespace(), other.rank()) < (new.namespace(), new.rank());
         let at = self.within_namespaces.partition_point(precedes);
@@ -57,26 +64,33 @@ impl<T> CatchAlls<T> {
     }
 
     fn remove(&mut self, route: &Arc<Route>) {
-        self.between_namespaces.retain(|one| !one.belongs_to(route));
-        self.within_namespaces.retain(|one| !one.belongs_to(route));
+        self.between_namespaces.retain(|candidate| !candidate.belongs_to(route));
+        self.within_namespaces.retain(|candidate| !candidate.belongs_to(route));
     }
 
-    /// The match that gets a request. `other` is the best of those that are no catch-alls.
+    /// The match that gets a request. `best_ordinary` is the best of the matches that are not catch-alls.
     #[inline(never)]
     fn select<'t, H: HeaderSource + ?Sized>(
         &'t self,
-        other: Option<&'t Candidate<T>>,
+        best_ordinary: Option<&'t Candidate<T>>,
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<T>> {
-        let precedes_other =
-            |one: &&Candidate<T>| other.is_none_or(|other| one.rank_between_namespaces() < other.rank());
-        let mut ahead = self.between_namespaces.iter().take_while(precedes_other);
-        let first = ahead.find(|one| one.matches(request)).or(other)?;
-        let namespace = first.namespace();
-        let start = self.within_namespaces.partition_point(|one| one.namespace() < namespace);
-        let own = self.within_namespaces.get(start..).unwrap_or_default().iter();
-        let mut ahead = own.take_while(|one| one.namespace() == namespace && one.rank() < first.rank());
-        ahead.find(|one| one.matches(request)).or(Some(first))
+        // The best match between namespaces decides which namespace gets the request.
+        let precedes_ordinary = |catch_all: &&Candidate<T>| {
+            best_ordinary.is_none_or(|ordinary| catch_all.rank_between_namespaces() < ordinary.rank())
+        };
+        let mut preceding = self.between_namespaces.iter().take_while(precedes_ordinary);
+        let winner = preceding.find(|catch_all| catch_all.matches(request)).or(best_ordinary)?;
+
+        // Within that namespace, a catch-all with a higher precedence takes the request from the winner.
+        let namespace = winner.namespace();
+        let start = self.within_namespaces.partition_point(|catch_all| catch_all.namespace() < namespace);
+        let from_namespace = self.within_namespaces.get(start..).unwrap_or_default();
+        let precedes_winner = |catch_all: &&Candidate<T>| {
+            catch_all.namespace() == namespace && catch_all.rank() < winner.rank()
+        };
+        let mut preceding_in_namespace = from_namespace.iter().take_while(precedes_winner);
+        preceding_in_namespace.find(|catch_all| catch_all.matches(request)).or(Some(winner))
     }
 }
 
@@ -84,19 +98,19 @@ impl<P: Table> Table for WithCatchAlls<P> {
     type Compiled = P::Compiled;
 
     fn new(hostname: HostPattern, order: RouteOrder) -> Self {
-        WithCatchAlls { others: P::new(hostname, order), catch_alls: None }
+        WithCatchAlls { ordinary: P::new(hostname, order), catch_alls: None }
     }
 
     fn hostname(&self) -> &HostPattern {
-        self.others.hostname()
+        self.ordinary.hostname()
     }
 
     fn order(&self) -> RouteOrder {
-        self.others.order()
+        self.ordinary.order()
     }
 
     fn is_empty(&self) -> bool {
-        self.others.is_empty() && self.catch_alls.is_none()
+        self.ordinary.is_empty() && self.catch_alls.is_none()
     }
 
     #[inline]
@@ -104,17 +118,18 @@ impl<P: Table> Table for WithCatchAlls<P> {
         &'t self,
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<P::Compiled>> {
-        let other = self.others.find(request);
+        let best_ordinary = self.ordinary.find(request);
         match &self.catch_alls {
-            None => other,
-            Some(catch_alls) => catch_alls.select(other, request),
+            None => best_ordinary,
+            Some(catch_alls) => catch_alls.select(best_ordinary, request),
         }
     }
 
     fn insert(&mut self, entry: &Arc<Entry<P::Compiled>>) {
         if entry.rule.catch_all().is_none() {
-            return self.others.insert(entry);
+            return self.ordinary.insert(entry);
         }
+
         let order = self.order();
         for (index, matched) in entry.rule.matches.iter().enumerate() {
             let catch_alls = Arc::make_mut(self.catch_alls.get_or_insert_default());
@@ -123,7 +138,8 @@ impl<P: Table> Table for WithCatchAlls<P> {
     }
 
     fn remove(&mut self, route: &Arc<Route>) {
-        self.others.remove(route);
+        self.ordinary.remove(route);
+
         let has_catch_all = route.rules.iter().any(|rule| rule.catch_all().is_some());
         if has_catch_all && let Some(catch_alls) = &mut self.catch_alls {
             Arc::make_mut(catch_alls).remove(route);
@@ -135,6 +151,7 @@ impl<P: Table> Table for WithCatchAlls<P> {
     where
         P::Compiled: 't,
     {
-        self.others.candidates().chain(self.catch_alls.iter().flat_map(|all| &all.within_namespaces))
+        let catch_alls = self.catch_alls.as_ref().map_or(&[][..], |all| &all.within_namespaces);
+        self.ordinary.candidates().chain(catch_alls)
     }
 }

@@ -1,4 +1,4 @@
-//! Cookies.
+//! Reads a cookie from a request's headers.
 
 /// The value of the first cookie with this name in a request's Cookie headers, without enclosing quotes.
 ///

@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 pub(crate) struct Depths(SmallVec<[u32; 4]>);
 
 impl Depths {
+    /// Counts one more key at a depth.
     pub(crate) fn add(&mut self, depth: usize) {
         if self.0.len() <= depth {
             self.0.resize(depth + 1, 0);
@@ -16,15 +17,19 @@ impl Depths {
         }
     }
 
+    /// Counts one key fewer at a depth.
     pub(crate) fn remove(&mut self, depth: usize) {
         if let Some(count) = self.0.get_mut(depth) {
             *count = count.saturating_sub(1);
         }
+
+        // `deepest` relies on the last count not being 0.
         while self.0.last() == Some(&0) {
             self.0.pop();
         }
     }
 
+    /// Whether some key has this depth.
     pub(crate) fn has(&self, depth: usize) -> bool {
         self.0.get(depth).is_some_and(|count| *count > 0)
     }

@@ -6,6 +6,7 @@ use portcullis_model::ListenerProtocol;
 
 use crate::{ListenerTable, Scheme};
 
+/// The listener that serves one kind of traffic, if there is one.
 type Slot<T> = Option<Arc<ListenerTable<T>>>;
 
 /// The listener for each kind of traffic to a hostname.

@@ -16,6 +16,7 @@ pub(crate) struct HostMap<V> {
     any: Option<V>,
 }
 
+/// A value with its hostname. For a wildcard, the name is the suffix after `*.`.
 struct HostEntry<V> {
     name: Key,
     value: V,
@@ -61,11 +62,13 @@ impl<V: Clone> HostMap<V> {
     /// The values whose pattern matches a canonical host, the most specific first: exact, then wildcards from the
     /// longest, then any host. An IP address matches only the last.
     pub(crate) fn matching<'t, 'h>(&'t self, host: &'h str) -> impl Iterator<Item = &'t V> + use<'t, 'h, V> {
-        let name = (!is_ip_literal(host)).then_some(host);
+        // An iterator of at most one name, so that the suffixes are only probed when they are needed.
+        let name = if is_ip_literal(host) { None } else { Some(host) };
+        let name_for_wildcards = if self.suffixes.is_empty() { None } else { name };
+
         let exact = name.and_then(|name| self.exact.get(name));
-        let wild = name.filter(|_| !self.suffixes.is_empty());
-        let suffixes = wild.into_iter().flat_map(|name| self.suffixes_of(name));
-        exact.into_iter().chain(suffixes).map(|named| &named.value).chain(&self.any)
+        let wildcards = name_for_wildcards.into_iter().flat_map(|name| self.suffixes_of(name));
+        exact.into_iter().chain(wildcards).map(|entry| &entry.value).chain(&self.any)
     }
 
     /// The first result of `find` over the values of [`HostMap::matching`]. This is the faster form, for the
@@ -74,11 +77,11 @@ impl<V: Clone> HostMap<V> {
     pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t V) -> Option<F>) -> Option<F> {
         let has_names = !self.exact.is_empty() || !self.suffixes.is_empty();
         if has_names && !is_ip_literal(host) {
-            if let Some(found) = self.exact.get(host).and_then(|named| find(&named.value)) {
+            if let Some(found) = self.exact.get(host).and_then(|entry| find(&entry.value)) {
                 return Some(found);
             }
             if !self.suffixes.is_empty()
-                && let Some(found) = self.suffixes_of(host).find_map(|named| find(&named.value))
+                && let Some(found) = self.suffixes_of(host).find_map(|entry| find(&entry.value))
             {
                 return Some(found);
             }
@@ -92,23 +95,27 @@ impl<V: Clone> HostMap<V> {
         &'t self,
         host: &'h str,
     ) -> impl Iterator<Item = &'t HostEntry<V>> + use<'t, 'h, V> {
-        let dots = host.bytes().filter(|byte| *byte == b'.').count();
-        let ends = host.match_indices('.').enumerate();
-        ends.filter_map(move |(index, (at, _))| {
-            let known = at > 0 && self.labels.has(dots - index);
-            known.then(|| host.get(at + 1..).and_then(|suffix| self.suffixes.get(suffix))).flatten()
+        let dot_count = host.bytes().filter(|byte| *byte == b'.').count();
+        host.match_indices('.').enumerate().filter_map(move |(dots_before, (dot_position, _))| {
+            let suffix_labels = dot_count - dots_before;
+            // The `*` of a wildcard does not match the empty text before a leading dot.
+            if dot_position == 0 || !self.labels.has(suffix_labels) {
+                return None;
+            }
+            self.suffixes.get(host.get(dot_position + 1..)?)
         })
     }
 
-    /// The value of a pattern itself.
+    /// The value that is stored under exactly this pattern.
     pub(crate) fn get_mut(&mut self, pattern: &HostPattern) -> Option<&mut V> {
         match pattern {
             HostPattern::Any => self.any.as_mut(),
-            HostPattern::Suffix(name) => self.suffixes.get_mut(name.as_str()).map(|named| &mut named.value),
-            HostPattern::Exact(name) => self.exact.get_mut(name.as_str()).map(|named| &mut named.value),
+            HostPattern::Suffix(name) => self.suffixes.get_mut(name.as_str()).map(|entry| &mut entry.value),
+            HostPattern::Exact(name) => self.exact.get_mut(name.as_str()).map(|entry| &mut entry.value),
         }
     }
 
+    /// The value that is stored under exactly this pattern, inserted first if it is missing. Always `Some`.
     pub(crate) fn get_or_insert_with(
         &mut self,
         pattern: &HostPattern,
@@ -124,8 +131,9 @@ impl<V: Clone> HostMap<V> {
                 (&mut self.suffixes, name)
             }
         };
+
         let create = || HostEntry { name: name.as_str().as_bytes().into(), value: make() };
-        map.get_or_insert_with(name.as_str(), create).map(|named| &mut named.value)
+        map.get_or_insert_with(name.as_str(), create).map(|entry| &mut entry.value)
     }
 
     pub(crate) fn remove(&mut self, pattern: &HostPattern) {
@@ -143,8 +151,8 @@ impl<V: Clone> HostMap<V> {
 
     /// All values, in no particular order.
     pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
-        let named = self.exact.iter().chain(self.suffixes.iter());
-        named.map(|named| &named.value).chain(&self.any)
+        let entries = self.exact.iter().chain(self.suffixes.iter());
+        entries.map(|entry| &entry.value).chain(&self.any)
     }
 }
 

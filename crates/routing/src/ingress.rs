@@ -1,4 +1,4 @@
-//! The requests that are matched differently because of an Ingress.
+//! The two ways in which rules from an Ingress are matched as in ingress-nginx: merged slashes, and the probe path.
 
 use std::sync::Arc;
 
@@ -7,8 +7,10 @@ use portcullis_model::{INGRESS_PROBE_PATH, Rule, ingress_path};
 use crate::{HeaderSource, ListenerTable, Request};
 
 impl<T> ListenerTable<T> {
-    /// The path that a request must go on with, if `matched` is the rule of an Ingress and its [`ingress_path`] matches
-    /// another rule or none. So `//admin` meets the rule for `/admin`, and `/fetch/https://a.test` stays as it is.
+    /// The normalised path with which a request must be routed again. `None` if the request keeps its path.
+    ///
+    /// A path is replaced only if `matched` merges slashes, as the rule of an Ingress does, and its [`ingress_path`]
+    /// matches another rule or none. So `//admin` meets the rule for `/admin`, and `/fetch/https://a.test` stays as it is.
     #[inline]
     #[must_use]
     pub fn normalized_path<H: HeaderSource + ?Sized>(
@@ -16,15 +18,20 @@ impl<T> ListenerTable<T> {
         request: &Request<'_, H>,
         matched: &Arc<Rule>,
     ) -> Option<String> {
-        // One pass that rules out nearly every path, where searching a short one for a substring takes several.
-        let is_plain = || request.path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
-        if !matched.handling().merges_slashes || is_plain() {
+        if !matched.handling().merges_slashes {
             return None;
         }
-        let path = ingress_path(request.path)?;
-        let other = self.lookup(&request.with_path(&path));
-        let is_same_rule = other.is_some_and(|other| Arc::ptr_eq(other.entry().rule(), matched));
-        (!is_same_rule).then_some(path)
+
+        // One pass that rules out nearly every path, where searching a short one for a substring takes several.
+        let is_plain = request.path.as_bytes().windows(2).all(|pair| pair != b"//" && pair != b"%2");
+        if is_plain {
+            return None;
+        }
+
+        let normalized = ingress_path(request.path)?;
+        let new_match = self.lookup(&request.with_path(&normalized));
+        let is_same_rule = new_match.is_some_and(|new_match| Arc::ptr_eq(new_match.entry().rule(), matched));
+        if is_same_rule { None } else { Some(normalized) }
     }
 
     /// Whether a request for this path gets 200 if no rule matches it: see [`INGRESS_PROBE_PATH`].

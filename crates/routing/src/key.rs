@@ -10,6 +10,7 @@ const INLINE_CAPACITY: usize = 30;
 /// allocates, which matters because an update clones the keys of a whole shard.
 #[derive(Clone)]
 pub(crate) enum Key {
+    /// The length, and the bytes padded with zeros.
     Short(u8, [u8; INLINE_CAPACITY]),
     Long(Arc<[u8]>),
 }
@@ -17,10 +18,10 @@ pub(crate) enum Key {
 impl From<&[u8]> for Key {
     fn from(bytes: &[u8]) -> Key {
         let mut short = [0; INLINE_CAPACITY];
-        let (Some(place), Ok(len)) = (short.get_mut(..bytes.len()), u8::try_from(bytes.len())) else {
+        let (Some(used), Ok(len)) = (short.get_mut(..bytes.len()), u8::try_from(bytes.len())) else {
             return Key::Long(bytes.into());
         };
-        place.copy_from_slice(bytes);
+        used.copy_from_slice(bytes);
         Key::Short(len, short)
     }
 }

@@ -61,7 +61,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
         }
     }
 
-    /// The value of a key, inserted first if it is missing.
+    /// The value of a key, inserted first if it is missing. Always `Some` if `make` returns a value with this key.
     pub(crate) fn get_or_insert_with(
         &mut self,
         key: &(impl AsRef<[u8]> + ?Sized),
@@ -74,7 +74,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
         self.get_mut(key)
     }
 
-    /// Inserts a value whose key is not there.
+    /// Inserts a value whose key is not in the map yet.
     pub(crate) fn insert(&mut self, value: V) {
         match self {
             KeyedMap::Few(values) if values.len() < MAX_LINEAR_LEN => values.push(value),
@@ -102,6 +102,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
 
     /// All values, in no particular order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &V> {
+        // The two variants have different iterator types, so the result chains both, and one is empty.
         let (few, many) = match self {
             KeyedMap::Few(values) => (Some(values), None),
             KeyedMap::Many(shards) => (None, Some(shards)),

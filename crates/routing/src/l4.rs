@@ -18,7 +18,7 @@ pub struct L4Table<T> {
 pub struct L4Entry<T> {
     /// The route.
     pub route: Arc<L4Route>,
-    /// What it was compiled to.
+    /// What the engine has compiled the route to.
     pub compiled: T,
 }
 
@@ -31,18 +31,17 @@ impl<T> L4Table<T> {
         previous: Option<&L4Table<T>>,
         compile: impl Fn(&Arc<L4Route>) -> T,
     ) -> L4Table<T> {
-        let existing: hashbrown::HashMap<*const L4Route, &Arc<L4Entry<T>>, foldhash::fast::RandomState> =
-            previous
-                .iter()
-                .flat_map(|table| &table.routes)
-                .map(|existing| (Arc::as_ptr(&existing.route), existing))
-                .collect();
-        let entry = |route: &Arc<L4Route>| match existing.get(&Arc::as_ptr(route)) {
-            Some(existing) => Arc::clone(existing),
+        let previous_entries = previous.map_or(&[][..], |table| &table.routes);
+        let reusable: hashbrown::HashMap<*const L4Route, &Arc<L4Entry<T>>, foldhash::fast::RandomState> =
+            previous_entries.iter().map(|entry| (Arc::as_ptr(&entry.route), entry)).collect();
+
+        let reuse_or_compile = |route: &Arc<L4Route>| match reusable.get(&Arc::as_ptr(route)) {
+            Some(entry) => Arc::clone(entry),
             None => Arc::new(L4Entry { route: Arc::clone(route), compiled: compile(route) }),
         };
-        let mut entries: Vec<Arc<L4Entry<T>>> = routes.iter().map(entry).collect();
+        let mut entries: Vec<Arc<L4Entry<T>>> = routes.iter().map(reuse_or_compile).collect();
         entries.sort_by(|one, other| one.route.seniority(&other.route));
+
         let mut hosts = HostMap::default();
         for entry in &entries {
             for hostname in &entry.route.hostnames {

@@ -52,6 +52,7 @@ impl<T> Leaf<T> {
 
     /// All matches, in no particular order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Candidate<T>> {
+        // The two variants have different iterator types, so the result chains both, and one is empty.
         let (only, several) = match &self.candidates {
             Candidates::One(only) => (Some(only), None),
             Candidates::Several(several) => (None, Some(several.iter())),
@@ -60,7 +61,7 @@ impl<T> Leaf<T> {
     }
 }
 
-/// Adds a match to those of a key.
+/// Adds a match to the leaf for `path`, and creates the leaf if it is missing.
 pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, candidate: Candidate<T>) {
     let Some(Leaf { candidates, .. }) = map.get_mut(path) else {
         return map.insert(Leaf { path: path.as_bytes().into(), candidates: Candidates::One(candidate) });
@@ -73,7 +74,7 @@ pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, candidate:
     }
 }
 
-/// Removes a route's match from a key. Returns whether the key has no matches left.
+/// Removes a route's match from the leaf for `path`. Returns whether that emptied the leaf, which is then removed too.
 pub(crate) fn remove_from_leaf<T>(
     map: &mut KeyedMap<Leaf<T>>,
     path: &str,
@@ -81,15 +82,15 @@ pub(crate) fn remove_from_leaf<T>(
     route: &Arc<Route>,
 ) -> bool {
     let Some(leaf) = map.get_mut(path) else { return false };
-    let empty = match &mut leaf.candidates {
+    let is_empty = match &mut leaf.candidates {
         Candidates::One(only) => only.belongs_to(route),
         Candidates::Several(several) => {
             Arc::make_mut(several).remove(matched, route);
             several.is_empty()
         }
     };
-    if empty {
+    if is_empty {
         map.remove(path);
     }
-    empty
+    is_empty
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use portcullis_model::{Difference, HostPattern, Listener, Route, Rule};
+use portcullis_model::{HostPattern, Listener, Route, Rule};
 
 use crate::calls::CallTable;
 use crate::candidate::{Candidate, Entry};
@@ -19,12 +19,15 @@ pub(crate) type Compile<'c, T> = &'c dyn Fn(&Listener, &Arc<Route>, &Arc<Rule>) 
 /// The rules of one listener, by hostname and path. `T` is what the engine compiles a rule to.
 pub struct ListenerTable<T> {
     listener: Arc<Listener>,
+    /// The listener without its routes, made on first use.
     settings: OnceLock<Arc<Listener>>,
+    /// The matches of the HTTPRoutes.
     hosts: TablesByHost<WithCatchAlls<PathTable<T>>>,
+    /// The matches of the GRPCRoutes.
     calls: TablesByHost<WithCatchAlls<CallTable<T>>>,
     /// How many routes have a protected rule.
     protected_routes: usize,
-    /// How many routes make it respond to probes.
+    /// How many routes make the listener respond to a load balancer's probes, as ingress-nginx does.
     routes_with_probes: usize,
 }
 
@@ -72,16 +75,13 @@ impl<'t, T> Matched<'t, T> {
 
 impl<T> ListenerTable<T> {
     pub(crate) fn build(listener: &Arc<Listener>, compile: Compile<'_, T>) -> ListenerTable<T> {
-        let (hosts, calls) = (TablesByHost::default(), TablesByHost::default());
-        let protected_routes = count_protected(listener.routes.iter().chain(&listener.grpc_routes));
-        let routes_with_probes = count_with_probes(&listener.routes);
         let mut table = ListenerTable {
             listener: Arc::clone(listener),
             settings: OnceLock::new(),
-            hosts,
-            calls,
-            protected_routes,
-            routes_with_probes,
+            hosts: TablesByHost::default(),
+            calls: TablesByHost::default(),
+            protected_routes: count_protected(listener.routes.iter().chain(&listener.grpc_routes)),
+            routes_with_probes: count_with_probes(&listener.routes),
         };
         for route in &listener.routes {
             table.hosts.insert(listener.route_order, route, &entries(listener, route, compile));
@@ -95,32 +95,33 @@ impl<T> ListenerTable<T> {
     /// The table for a new version of the same listener. Unchanged parts are shared.
     pub(crate) fn update(&self, listener: &Arc<Listener>, compile: Compile<'_, T>) -> ListenerTable<T> {
         let old = &self.listener;
-        let scheme = |listener: &Listener| Scheme::of(&listener.protocol);
-        let certificate = |listener: &Listener| listener.client_certificate.as_ref().map(Arc::as_ptr);
-        let same_settings = old.port == listener.port
-            && old.route_order == listener.route_order
-            && old.tuning.filter_order == listener.tuning.filter_order
-            && old.client.headers.omit_rate_limit_headers == listener.client.headers.omit_rate_limit_headers
-            && old.client.headers.omit_retry_after == listener.client.headers.omit_retry_after
-            && old.backend_tls == listener.backend_tls
-            && old.client.timeouts.stream_idle == listener.client.timeouts.stream_idle
-            && old.client.connection.max_stream_duration == listener.client.connection.max_stream_duration
-            && certificate(old) == certificate(listener);
-        if !same_settings || scheme(old) != scheme(listener) {
+        if !compiles_rules_alike(old, listener) {
             return ListenerTable::build(listener, compile);
         }
+        let http = listener.routes.since(&old.routes);
+        let grpc = listener.grpc_routes.since(&old.grpc_routes);
+
         let mut hosts = self.hosts.clone();
-        let Difference { gone, new } = listener.routes.since(&old.routes);
-        let protected_routes = self.protected_routes + count_protected(&new) - count_protected(&gone);
-        let routes_with_probes = self.routes_with_probes + count_with_probes(&new) - count_with_probes(&gone);
-        gone.iter().for_each(|route| hosts.remove(route));
-        let order = listener.route_order;
-        new.iter().for_each(|route| hosts.insert(order, route, &entries(listener, route, compile)));
+        for route in &http.gone {
+            hosts.remove(route);
+        }
+        for route in &http.new {
+            hosts.insert(listener.route_order, route, &entries(listener, route, compile));
+        }
+
         let mut calls = self.calls.clone();
-        let Difference { gone, new } = listener.grpc_routes.since(&old.grpc_routes);
-        let protected_routes = protected_routes + count_protected(&new) - count_protected(&gone);
-        gone.iter().for_each(|route| calls.remove(route));
-        new.iter().for_each(|route| calls.insert(order, route, &entries(listener, route, compile)));
+        for route in &grpc.gone {
+            calls.remove(route);
+        }
+        for route in &grpc.new {
+            calls.insert(listener.route_order, route, &entries(listener, route, compile));
+        }
+
+        let protected_added = count_protected(&http.new) + count_protected(&grpc.new);
+        let protected_removed = count_protected(&http.gone) + count_protected(&grpc.gone);
+        let protected_routes = self.protected_routes + protected_added - protected_removed;
+        let routes_with_probes =
+            self.routes_with_probes + count_with_probes(&http.new) - count_with_probes(&http.gone);
         ListenerTable {
             listener: Arc::clone(listener),
             settings: OnceLock::new(),
@@ -189,10 +190,29 @@ impl<T> ListenerTable<T> {
         &self,
         request: &Request<'_, H>,
     ) -> Option<&TablesByHost<WithCatchAlls<CallTable<T>>>> {
-        (!self.listener.grpc_routes.is_empty() && request.is_call()).then_some(&self.calls)
+        if self.listener.grpc_routes.is_empty() || !request.is_call() {
+            return None;
+        }
+        Some(&self.calls)
     }
 }
 
+/// Whether two versions of a listener agree in all settings that a rule's compiled form or rank may depend on.
+fn compiles_rules_alike(old: &Listener, new: &Listener) -> bool {
+    let certificate = |listener: &Listener| listener.client_certificate.as_ref().map(Arc::as_ptr);
+    old.port == new.port
+        && old.route_order == new.route_order
+        && old.tuning.filter_order == new.tuning.filter_order
+        && old.client.headers.omit_rate_limit_headers == new.client.headers.omit_rate_limit_headers
+        && old.client.headers.omit_retry_after == new.client.headers.omit_retry_after
+        && old.backend_tls == new.backend_tls
+        && old.client.timeouts.stream_idle == new.client.timeouts.stream_idle
+        && old.client.connection.max_stream_duration == new.client.connection.max_stream_duration
+        && certificate(old) == certificate(new)
+        && Scheme::of(&old.protocol) == Scheme::of(&new.protocol)
+}
+
+/// The number of routes that have a rule with a protection, such as authentication or a rate limit.
 fn count_protected<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usize {
     routes.into_iter().filter(|route| route.rules.iter().any(|rule| rule.is_protected())).count()
 }
@@ -203,11 +223,11 @@ fn count_with_probes<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> us
 
 /// Compiles the rules of a route for a listener.
 fn entries<T>(listener: &Listener, route: &Arc<Route>, compile: Compile<'_, T>) -> Vec<Arc<Entry<T>>> {
-    let compiled = |rule: &Arc<Rule>| {
+    let compile_rule = |rule: &Arc<Rule>| {
         let compiled = compile(listener, route, rule);
         Arc::new(Entry { route: Arc::clone(route), rule: Arc::clone(rule), compiled })
     };
-    route.rules.iter().map(compiled).collect()
+    route.rules.iter().map(compile_rule).collect()
 }
 
 /// The highest-precedence match for a request, under the most specific hostname.
