@@ -23,19 +23,21 @@ pub struct Ordered<'r> {
 }
 
 impl<'r> Ordered<'r> {
+    /// The precedence against the matches of other namespaces. It differs from the usual one only for a catch-all.
     fn rank_between_namespaces(&self, order: RouteOrder) -> Rank<'r> {
         let specificity = Specificity::new(self.rule, self.matched, &PathKey::new(&self.matched.path));
-        let own = Rank::new(order, self.route, self.rule, self.match_index, specificity);
-        own.between_namespaces(self.rule, specificity)
+        let rank = Rank::new(order, self.route, self.rule, self.match_index, specificity);
+        rank.between_namespaces(self.rule, specificity)
     }
 
-    /// Whether it matches a request, whatever its host. Only a gRPC call matches a GRPCRoute.
+    /// Whether this match accepts a request, whatever its host. Only a gRPC call matches a GRPCRoute.
     #[must_use]
     pub fn matches<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
-        let is_of_kind = !matches!(self.matched.path, PathMatch::Call(_)) || request.is_call();
-        is_of_kind
-            && failed_predicate(self.matched, request).is_none()
-            && self.matched.path.matches(request.path)
+        let needs_call = matches!(self.matched.path, PathMatch::Call(_));
+        if needs_call && !request.is_call() {
+            return false;
+        }
+        failed_predicate(self.matched, request).is_none() && self.matched.path.matches(request.path)
     }
 }
 
@@ -49,28 +51,41 @@ pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<
     ranked.into_iter().map(|(_, ordered)| ordered).collect()
 }
 
-/// The positions in a result of [`in_order`], in the order that holds between namespaces. The first of them that matches a
-/// request decides its namespace. The request goes to the first match of that namespace in `matches`.
+/// The indexes of `matches`, a result of [`in_order`], in the order that holds between namespaces. The two orders differ
+/// only for catch-alls: rules that can match far more than their author named, such as `/(.*)`.
+///
+/// In the returned order, the first match that accepts a request decides the request's namespace. The request then goes
+/// to the first match of that namespace in `matches` that accepts it.
 #[must_use]
 pub fn order_between_namespaces(order: RouteOrder, matches: &[Ordered<'_>]) -> Vec<usize> {
-    let ranked =
-        matches.iter().enumerate().map(|(position, one)| (one.rank_between_namespaces(order), position));
-    let is_catch_all =
-        |position: usize| matches.get(position).is_some_and(|one| one.rule.catch_all().is_some());
-    let (mut catch_alls, others): (Vec<_>, Vec<_>) =
-        ranked.partition(|(_, position)| is_catch_all(*position));
+    let mut catch_alls = Vec::new();
+    let mut ordinary = Vec::new();
+    for (position, ordered) in matches.iter().enumerate() {
+        let ranked = (ordered.rank_between_namespaces(order), position);
+        if ordered.rule.catch_all().is_some() {
+            catch_alls.push(ranked);
+        } else {
+            ordinary.push(ranked);
+        }
+    }
     catch_alls.sort();
-    // The others are merged, not sorted: the caller may have widened some of them, and they keep their positions.
+
+    // Merge the two lists, starting at their ends. The ordinary matches are not sorted again: the caller may have
+    // widened some of them, and they must keep their order.
     let mut reversed = Vec::with_capacity(matches.len());
-    for (rank, position) in others.into_iter().rev() {
-        while let Some((_, later)) = catch_alls.pop_if(|(last, _)| *last > rank) {
-            reversed.push(later);
+    for (rank, position) in ordinary.into_iter().rev() {
+        while let Some((_, later_position)) = catch_alls.pop_if(|(last_rank, _)| *last_rank > rank) {
+            reversed.push(later_position);
         }
         reversed.push(position);
     }
-    catch_alls.into_iter().map(|(_, position)| position).chain(reversed.into_iter().rev()).collect()
+
+    // The remaining catch-alls precede all ordinary matches.
+    let leading = catch_alls.into_iter().map(|(_, position)| position);
+    leading.chain(reversed.into_iter().rev()).collect()
 }
 
+/// All matches of a route's rules, each with its precedence.
 fn matches_of(order: RouteOrder, route: &Arc<Route>) -> impl Iterator<Item = (Rank<'_>, Ordered<'_>)> {
     route.rules.iter().flat_map(move |rule| {
         rule.matches.iter().enumerate().map(move |(match_index, matched)| {

@@ -13,6 +13,7 @@ mod example;
 mod host;
 mod paths;
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -31,37 +32,37 @@ pub struct Overlap {
     pub host: HostPattern,
     /// `None` for the connections of an L4 route.
     pub requests: Option<LostRequests>,
-    /// The route that gets the traffic. Of several, one outside the Gateway's namespace is preferred.
+    /// The route that gets the traffic. If several do, one outside the Gateway's namespace is preferred.
     pub taker: Origin,
-    /// Why it does.
+    /// Why `taker` gets the traffic.
     pub kind: OverlapKind,
 }
 
 /// The match that loses requests.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LostRequests {
-    /// The index of its rule.
+    /// The index of the match's rule within its route.
     pub rule_index: usize,
-    /// Its index within the rule.
+    /// The index of the match within its rule.
     pub match_index: usize,
     /// For a path of an Ingress, the text of its [`PathSource`](portcullis_model::PathSource).
     pub ranked_path: Option<Arc<str>>,
-    /// The path of one of the requests.
+    /// The path of one of the lost requests.
     pub example: String,
 }
 
 /// Why a route gets the traffic of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OverlapKind {
-    /// It has the same hostname and match, and wins the tie. The other gets nothing.
+    /// The taker has the same hostname and match, and wins the tie. The losing match gets nothing.
     Identical,
-    /// It has the same hostname, and a different match with higher precedence.
+    /// The taker has the same hostname, and a different match with higher precedence.
     Match,
-    /// Its own hostname is more specific, although the listener's makes both serve the same hosts.
+    /// The taker's hostname is more specific, although the listener's hostname makes both routes serve the same hosts.
     Hostname,
 }
 
-/// A host, and for requests the indexes of a rule and a match.
+/// Where a route loses traffic: the host, and the indexes of a rule and its match. An L4 route has no indexes.
 type Place = (HostPattern, Option<(usize, usize)>);
 
 /// The overlaps among the routes of one listener, kept up to date as it changes.
@@ -71,6 +72,7 @@ type Place = (HostPattern, Option<(usize, usize)>);
 pub struct ListenerOverlaps {
     listener: Option<Arc<Listener>>,
     hosts: HashMap<HostPattern, Host, RandomState>,
+    /// What each route loses. A route that loses nothing has no entry.
     losses: HashMap<Origin, BTreeMap<Place, Overlap>, RandomState>,
 }
 
@@ -81,32 +83,51 @@ struct HostChange<'r> {
     new: Vec<&'r Arc<Route>>,
 }
 
+/// An L4 route with one of its hostnames.
+struct L4Claim<'r> {
+    hostname: &'r HostPattern,
+    route: &'r L4Route,
+}
+
+impl L4Claim<'_> {
+    /// Orders the most specific hostname first, and then the oldest route.
+    fn cmp_precedence(&self, other: &Self) -> Ordering {
+        let by_hostname = self.hostname.most_specific_first().cmp(&other.hostname.most_specific_first());
+        by_hostname.then(self.route.seniority(other.route))
+    }
+}
 impl ListenerOverlaps {
     /// Moves to a new version of the listener, and returns the routes whose overlaps may have changed. Routes for which
-    /// `counts` is false are ignored; it must be the same in every call.
-    pub fn update(&mut self, listener: &Arc<Listener>, counts: fn(&Origin) -> bool) -> BTreeSet<Origin> {
+    /// `is_relevant` is false are ignored; it must be the same function in every call.
+    pub fn update(&mut self, listener: &Arc<Listener>, is_relevant: fn(&Origin) -> bool) -> BTreeSet<Origin> {
         let mut changed = BTreeSet::new();
         let mut old = self.listener.replace(Arc::clone(listener));
-        if old.take_if(|old| !is_incremental(old, listener)).is_some() {
+        if old.as_ref().is_some_and(|old| !is_incremental(old, listener)) {
+            // Start afresh, as if there had been no earlier version.
+            old = None;
             self.hosts.clear();
             changed.extend(self.losses.drain().map(|(route, _)| route));
         }
-        let none = SharedList::new();
+
+        let no_routes = SharedList::new();
         let differences = [
-            listener.routes.since(old.as_ref().map_or(&none, |old| &old.routes)),
-            listener.grpc_routes.since(old.as_ref().map_or(&none, |old| &old.grpc_routes)),
+            listener.routes.since(old.as_ref().map_or(&no_routes, |old| &old.routes)),
+            listener.grpc_routes.since(old.as_ref().map_or(&no_routes, |old| &old.grpc_routes)),
         ];
-        for (host, change) in self.changes_by_host(listener, &differences, counts) {
+        for (host, change) in self.changes_by_host(listener, &differences, is_relevant) {
             let entry = self.hosts.entry(host.clone()).or_default();
             let verdicts = entry.update(Scope { listener, host }, &change.gone, &change.new);
             if entry.is_empty() {
                 self.hosts.remove(host);
             }
+
             for Verdict { claim, overlap } in verdicts {
                 let place = (host.clone(), Some((claim.rule.id.index, claim.match_index)));
                 self.set(claim.origin(), place, overlap, &mut changed);
             }
         }
+
+        // A listener with L4 routes always starts afresh.
         if old.is_none() {
             self.compare_l4_routes(listener, &mut changed);
         }
@@ -123,20 +144,24 @@ impl ListenerOverlaps {
         self.losses.keys()
     }
 
-    /// Leaves out the edits that change no match, which are the most frequent.
+    /// Groups the removed and added routes by the hosts that they serve. Leaves out the edits that change no match,
+    /// which are the most frequent.
     fn changes_by_host<'r>(
         &mut self,
         listener: &'r Listener,
         differences: &'r [Difference<Route>],
-        counts: fn(&Origin) -> bool,
+        is_relevant: fn(&Origin) -> bool,
     ) -> BTreeMap<&'r HostPattern, HostChange<'r>> {
         let mut changes: BTreeMap<&HostPattern, HostChange<'_>> = BTreeMap::new();
         for Difference { gone, new } in differences {
-            for route in gone.iter().filter(|route| counts(&route.origin) && !has_equivalent(new, route)) {
-                served_hosts(listener, route)
-                    .for_each(|host| changes.entry(host).or_default().gone.push(route));
+            for route in gone.iter().filter(|route| is_relevant(&route.origin) && !has_equivalent(new, route))
+            {
+                for host in served_hosts(listener, route) {
+                    changes.entry(host).or_default().gone.push(route);
+                }
             }
-            for route in new.iter().filter(|route| counts(&route.origin)) {
+
+            for route in new.iter().filter(|route| is_relevant(&route.origin)) {
                 let is_equivalent = has_equivalent(gone, route);
                 for host in served_hosts(listener, route) {
                     if !is_equivalent {
@@ -150,34 +175,40 @@ impl ListenerOverlaps {
         changes
     }
 
-    /// The oldest route of a hostname gets all of its connections.
+    /// Records what TLS, TCP and UDP routes lose. All connections of a host go to one route: the one with the most
+    /// specific hostname, and then the oldest.
     fn compare_l4_routes(&mut self, listener: &Listener, changed: &mut BTreeSet<Origin>) {
-        let mut by_host: BTreeMap<&HostPattern, Vec<(&HostPattern, &L4Route)>> = BTreeMap::new();
+        let mut by_host: BTreeMap<&HostPattern, Vec<L4Claim<'_>>> = BTreeMap::new();
         for route in listener.protocol.l4_routes() {
-            for own in &route.hostnames {
-                if let Some(host) = own.meet(&listener.hostname) {
-                    by_host.entry(host).or_default().push((own, route));
+            for hostname in &route.hostnames {
+                if let Some(host) = hostname.meet(&listener.hostname) {
+                    by_host.entry(host).or_default().push(L4Claim { hostname, route });
                 }
             }
         }
-        for (host, mut routes) in by_host {
-            routes.sort_by(|(own, route), (other_own, other)| {
-                own.most_specific_first().cmp(&other_own.most_specific_first()).then(route.seniority(other))
-            });
-            let Some((winning, winner)) = routes.first() else { continue };
+
+        for (host, mut claims) in by_host {
+            claims.sort_by(L4Claim::cmp_precedence);
+            let Some(winner) = claims.first() else { continue };
+
             // In reverse, so that the most specific of a route's hostnames has the last word.
-            for (own, route) in routes.iter().rev().filter(|(_, route)| route.origin != winner.origin) {
-                let is_identical = own == winning;
-                if is_identical || route.origin.namespace != winner.origin.namespace {
-                    let kind = if is_identical { OverlapKind::Identical } else { OverlapKind::Hostname };
-                    let taker = winner.origin.clone();
-                    let overlap = Overlap { host: host.clone(), requests: None, taker, kind };
-                    self.set(&route.origin, (host.clone(), None), Some(overlap), changed);
-                }
+            for loser in claims.iter().rev().filter(|claim| claim.route.origin != winner.route.origin) {
+                let kind = if loser.hostname == winner.hostname {
+                    OverlapKind::Identical
+                } else if loser.route.origin.namespace != winner.route.origin.namespace {
+                    OverlapKind::Hostname
+                } else {
+                    continue;
+                };
+                let taker = winner.route.origin.clone();
+                let overlap = Overlap { host: host.clone(), requests: None, taker, kind };
+                self.set(&loser.route.origin, (host.clone(), None), Some(overlap), changed);
             }
         }
     }
 
+    /// Records what a route loses at one place, or with `None` that it loses nothing there. Adds the route to `changed`
+    /// if that is news.
     fn set(
         &mut self,
         route: &Origin,
@@ -185,7 +216,8 @@ impl ListenerOverlaps {
         overlap: Option<Overlap>,
         changed: &mut BTreeSet<Origin>,
     ) {
-        if self.losses.get(route).and_then(|losses| losses.get(&place)) == overlap.as_ref() {
+        let recorded = self.losses.get(route).and_then(|losses| losses.get(&place));
+        if recorded == overlap.as_ref() {
             return;
         }
         changed.insert(route.clone());
@@ -210,26 +242,28 @@ fn is_incremental(old: &Listener, new: &Listener) -> bool {
 
 /// The distinct intersections of a route's hostnames with the listener's.
 fn served_hosts<'r>(listener: &'r Listener, route: &'r Route) -> impl Iterator<Item = &'r HostPattern> {
-    let hosts = route.hostnames.iter().filter_map(|own| own.meet(&listener.hostname));
+    let hosts = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
     let mut hosts: SmallVec<[&HostPattern; 2]> = hosts.collect();
     hosts.sort_unstable();
     hosts.dedup();
     hosts.into_iter()
 }
 
-/// Whether routes that are sorted by key have a version of this one with the same matches and precedence.
+/// Whether `routes`, which are sorted by key, have a version of `route` with the same matches and precedence.
 fn has_equivalent(routes: &[Arc<Route>], route: &Route) -> bool {
-    let position = routes.binary_search_by(|other| other.key().cmp(&route.key()));
-    let is_same = |(one, other): (&Arc<Rule>, &Arc<Rule>)| {
-        one.id.index == other.id.index
-            && one.matches == other.matches
-            && one.path_rank() == other.path_rank()
-            && one.catch_all() == other.catch_all()
-    };
-    position.ok().and_then(|index| routes.get(index)).is_some_and(|other| {
-        other.age == route.age
-            && other.hostnames == route.hostnames
-            && other.rules.len() == route.rules.len()
-            && other.rules.iter().zip(&route.rules).all(is_same)
-    })
+    let Ok(index) = routes.binary_search_by(|other| other.key().cmp(&route.key())) else { return false };
+    let Some(other) = routes.get(index) else { return false };
+
+    other.age == route.age
+        && other.hostnames == route.hostnames
+        && other.rules.len() == route.rules.len()
+        && other.rules.iter().zip(&route.rules).all(|(one, other)| have_same_matches(one, other))
+}
+
+/// Whether two rules match the same requests with the same precedence. Their filters and backends may differ.
+fn have_same_matches(one: &Rule, other: &Rule) -> bool {
+    one.id.index == other.id.index
+        && one.matches == other.matches
+        && one.path_rank() == other.path_rank()
+        && one.catch_all() == other.catch_all()
 }

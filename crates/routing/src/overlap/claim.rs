@@ -1,4 +1,4 @@
-//! A match of a route on one host, ordered by precedence.
+//! A *claim*: one match of a route on one host, ordered by precedence.
 
 use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
@@ -9,33 +9,36 @@ use super::{LostRequests, Overlap, OverlapKind};
 use crate::paths::PathKey;
 use crate::precedence::{Rank, Specificity};
 
-/// A host of a listener.
+/// The listener and the host within which claims are compared.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'l> {
     pub(super) listener: &'l Listener,
     pub(super) host: &'l HostPattern,
 }
 
-/// A match. Of two in different namespaces, the smaller gets the requests that both match.
+/// One match of a route on one host. If two claims are in different namespaces, the smaller one gets the requests that
+/// both match.
 pub(super) struct Claim {
     route: Arc<Route>,
     pub(super) rule: Arc<Rule>,
     pub(super) match_index: usize,
-    /// Of the route's own hostname.
+    /// How specific the route's hostname is, before its intersection with the listener's.
     hostname: HostRank,
     specificity: Specificity,
     order: RouteOrder,
 }
 
 impl Claim {
-    /// The claims of a route, without the rules that only complete an Ingress's host.
+    /// The claims of a route, each with its match. Leaves out the rules that nobody wrote and that only complete an
+    /// Ingress's host, such as its 404.
     pub(super) fn all<'r>(
         scope: Scope<'_>,
         route: &'r Arc<Route>,
     ) -> impl Iterator<Item = (&'r Match, Claim)> {
-        let serves = |own: &&HostPattern| own.meet(&scope.listener.hostname) == Some(scope.host);
-        let hostname =
-            route.hostnames.iter().filter(serves).map(HostPattern::rank).max().unwrap_or(HostRank::Any);
+        let serves_host =
+            |hostname: &&HostPattern| hostname.meet(&scope.listener.hostname) == Some(scope.host);
+        let most_specific = route.hostnames.iter().filter(serves_host).map(HostPattern::rank).max();
+        let hostname = most_specific.unwrap_or(HostRank::Any);
         let order = scope.listener.route_order;
         let is_written =
             |rule: &&Arc<Rule>| rule.path_rank().is_none_or(|rank| rank.source != PathSource::Implied);
@@ -62,20 +65,22 @@ impl Claim {
         &self.route.origin.namespace
     }
 
-    /// Always `Some`, because claims are built from a rule's matches.
+    /// The match itself. Always `Some`, because claims are built from a rule's matches.
     pub(super) fn matched(&self) -> Option<&Match> {
         self.rule.matches.get(self.match_index)
     }
 
+    /// Whether the match is of a GRPCRoute.
     pub(super) fn is_call(&self) -> bool {
         self.specificity.is_call()
     }
 
+    /// Whether the hostnames of the two routes are equally specific.
     pub(super) fn has_hostname_of(&self, other: &Claim) -> bool {
         self.hostname == other.hostname
     }
 
-    /// The text of the Ingress path that it comes from.
+    /// The text of the Ingress path that the match comes from. `None` if it comes from anything else.
     pub(super) fn ranked_path(&self) -> Option<&Arc<str>> {
         match &self.rule.path_rank()?.source {
             PathSource::Path(Reverse(path)) => Some(path),
@@ -83,7 +88,8 @@ impl Claim {
         }
     }
 
-    /// Its loss of requests such as `example`. `kind` applies unless the hostname decides.
+    /// The overlap in which this claim loses requests such as `example` to `taker`. Its kind is `kind`, unless the
+    /// routes' hostnames decide.
     pub(super) fn loss_to(
         &self,
         taker: &Claim,
@@ -105,8 +111,8 @@ impl Claim {
         }
     }
 
-    /// The order by which [`ListenerTable::lookup`](crate::ListenerTable::lookup) chooses a request's namespace, and
-    /// then the order within it.
+    /// The sort key: gRPC before HTTP, then the more specific hostname, then the order by which
+    /// [`ListenerTable::lookup`](crate::ListenerTable::lookup) chooses a request's namespace, then the order within it.
     fn precedence(&self) -> (Reverse<bool>, Reverse<HostRank>, Rank<'_>, Rank<'_>) {
         let rank = Rank::new(self.order, &self.route, &self.rule, self.match_index, self.specificity);
         let between_namespaces = rank.between_namespaces(&self.rule, self.specificity);

@@ -1,35 +1,39 @@
-//! A path that a match accepts, and the text that all of its paths start with.
+//! Derives from a path match an example of a path that it accepts, and its *stem*: the text that all of its paths
+//! start with.
 
 use std::fmt::Write;
 
 use portcullis_model::{CallMatch, PathMatch, Pattern, ValueMatch};
 use regex_syntax::ParserBuilder;
-use regex_syntax::hir::{Class, ClassBytes, Hir, HirKind};
+use regex_syntax::hir::{Class, ClassBytes, Hir, HirKind, Repetition};
 
 use crate::paths::PathKey;
 
-/// The length in bytes at which the example of a regular expression ends.
+/// The length in bytes at which the example of a regular expression is cut off.
 const MAX_EXAMPLE_BYTES: usize = 1024;
-/// Stands for any text.
+/// The placeholder for a part of an example that may be any text.
 pub(super) const ANY: &str = "x";
 
+/// An example path and the stem of a path match.
 pub(super) struct Example {
-    /// For a regular expression with assertions, such as `\b`, it may not match.
+    /// A path that the match accepts. A regular expression with assertions, such as `\b`, may reject its example.
     pub(super) path: String,
-    /// Two matches share a path only if the stem of one starts with that of the other, in any case.
+    /// The text that all of the match's paths start with. Two matches can share a path only if the stem of one starts
+    /// with the stem of the other, ignoring case.
     pub(super) stem: Vec<u8>,
 }
 
 impl Example {
-    pub(super) fn of(path: &PathMatch) -> Example {
+    pub(super) fn new(path: &PathMatch) -> Example {
         match PathKey::new(path) {
             PathKey::Exact(path) => Example::exact(path.into_owned()),
             PathKey::Prefix(prefix) => {
                 let stem = format!("{prefix}/").into_bytes();
-                Example { path: if prefix.is_empty() { "/".to_owned() } else { prefix.into_owned() }, stem }
+                let path = if prefix.is_empty() { "/".to_owned() } else { prefix.into_owned() };
+                Example { path, stem }
             }
             PathKey::Pattern(pattern) => {
-                let shortest = Shortest::of(pattern);
+                let shortest = Shortest::new(pattern);
                 let text = shortest.printable();
                 let path = if text.starts_with('/') { text } else { format!("/{text}") };
                 Example { path, stem: shortest.into_literal_start() }
@@ -38,21 +42,15 @@ impl Example {
         }
     }
 
-    /// The stem starts with that of the same prefix, and no other stem starts with it.
+    /// The example of an exact path. Its stem ends in `/` and a NUL, so that it starts with the stem of the same path as
+    /// a prefix, and no other stem starts with it.
     fn exact(path: String) -> Example {
         Example { stem: format!("{path}/\0").into_bytes(), path }
     }
 
+    /// The example of a gRPC match, whose paths are `/service/method`.
     fn call(CallMatch { service, method }: &CallMatch) -> Example {
-        let name = |condition: &Option<ValueMatch>| match condition {
-            None => ANY.to_owned(),
-            Some(ValueMatch::Exact(name)) => name.as_ref().to_owned(),
-            Some(ValueMatch::Regex(pattern)) => {
-                let text = Shortest::of(pattern).printable();
-                if text.is_empty() { ANY.to_owned() } else { text }
-            }
-        };
-        let path = format!("/{}/{}", name(service), name(method));
+        let path = format!("/{}/{}", example_name(service.as_ref()), example_name(method.as_ref()));
         match (service, method) {
             (Some(ValueMatch::Exact(_)), Some(ValueMatch::Exact(_))) => Example::exact(path),
             (Some(ValueMatch::Exact(service)), _) => {
@@ -63,16 +61,28 @@ impl Example {
     }
 }
 
-/// The text of a regular expression's first alternatives with the fewest repetitions.
+/// A gRPC service or method name that meets a condition.
+fn example_name(condition: Option<&ValueMatch>) -> String {
+    match condition {
+        None => ANY.to_owned(),
+        Some(ValueMatch::Exact(name)) => name.as_ref().to_owned(),
+        Some(ValueMatch::Regex(pattern)) => {
+            let text = Shortest::new(pattern).printable();
+            if text.is_empty() { ANY.to_owned() } else { text }
+        }
+    }
+}
+
+/// A short text that a regular expression matches. It takes each first alternative, and the fewest repetitions.
 #[derive(Default)]
 struct Shortest {
     text: Vec<u8>,
-    /// Where the first choice was made.
+    /// The first position at which the expression allows different texts. All matching texts agree before it.
     first_choice: Option<usize>,
 }
 
 impl Shortest {
-    fn of(pattern: &Pattern) -> Shortest {
+    fn new(pattern: &Pattern) -> Shortest {
         let mut shortest = Shortest::default();
         // The syntax that the pattern was compiled with.
         if let Ok(hir) = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str()) {
@@ -82,7 +92,7 @@ impl Shortest {
         shortest
     }
 
-    /// The parser limits the depth of the recursion.
+    /// Appends the text for one node of the expression. The parser limits the depth of the recursion.
     fn push(&mut self, hir: &Hir) {
         match hir.kind() {
             HirKind::Empty | HirKind::Look(_) => {}
@@ -92,41 +102,60 @@ impl Shortest {
                 self.push_class(&class.to_byte_class().unwrap_or_else(ClassBytes::empty));
             }
             HirKind::Capture(capture) => self.push(&capture.sub),
-            HirKind::Concat(parts) => parts.iter().for_each(|part| self.push(part)),
-            HirKind::Alternation(alternatives) => {
-                self.choose();
-                alternatives.iter().take(1).for_each(|first| self.push(first));
-            }
-            HirKind::Repetition(repetition) => {
-                self.choose();
-                let start = self.text.len();
-                if repetition.min > 0 {
-                    self.push(&repetition.sub);
+            HirKind::Concat(parts) => {
+                for part in parts {
+                    self.push(part);
                 }
-                let once = self.text.split_off(start);
-                let length = once.len().saturating_mul(repetition.min as usize);
-                self.text
-                    .extend(once.iter().cycle().take(length.min(MAX_EXAMPLE_BYTES.saturating_sub(start))));
             }
+            HirKind::Alternation(alternatives) => {
+                self.mark_choice();
+                if let Some(first) = alternatives.first() {
+                    self.push(first);
+                }
+            }
+            HirKind::Repetition(repetition) => self.push_repetition(repetition),
         }
     }
 
+    /// Appends the fewest repetitions that are allowed, up to the maximum length of an example.
+    fn push_repetition(&mut self, repetition: &Repetition) {
+        self.mark_choice();
+
+        // Generate the repeated text once, and take it back out to copy it.
+        let start = self.text.len();
+        if repetition.min > 0 {
+            self.push(&repetition.sub);
+        }
+        let once = self.text.split_off(start);
+
+        let full_length = once.len().saturating_mul(repetition.min as usize);
+        let room = MAX_EXAMPLE_BYTES.saturating_sub(start);
+        self.text.extend(once.iter().cycle().take(full_length.min(room)));
+    }
+
+    /// Appends the most readable member of a character class: a lower-case letter, or else a visible character.
     fn push_class(&mut self, class: &ClassBytes) {
         let members = || class.iter().flat_map(|range| range.start()..=range.end());
-        let readable =
-            members().find(u8::is_ascii_lowercase).or_else(|| members().find(u8::is_ascii_graphic));
-        let chosen = readable.or_else(|| members().next());
-        // After `(?i)`, a letter is a class of its two cases.
-        if !chosen.is_some_and(|chosen| members().all(|other| other.eq_ignore_ascii_case(&chosen))) {
-            self.choose();
+        let chosen = members()
+            .find(u8::is_ascii_lowercase)
+            .or_else(|| members().find(u8::is_ascii_graphic))
+            .or_else(|| members().next());
+
+        // After `(?i)`, a letter is a class of its two cases. That is no choice, because stems ignore case.
+        let is_one_character =
+            chosen.is_some_and(|chosen| members().all(|other| other.eq_ignore_ascii_case(&chosen)));
+        if !is_one_character {
+            self.mark_choice();
         }
         self.text.extend(chosen);
     }
 
-    fn choose(&mut self) {
+    /// Notes that the expression allows different texts from here on.
+    fn mark_choice(&mut self) {
         self.first_choice.get_or_insert(self.text.len());
     }
 
+    /// The text, with bytes that are not visible ASCII percent-encoded.
     fn printable(&self) -> String {
         let mut text = String::with_capacity(self.text.len());
         for byte in &self.text {
@@ -139,6 +168,7 @@ impl Shortest {
         text
     }
 
+    /// The part of the text that every matching text starts with.
     fn into_literal_start(mut self) -> Vec<u8> {
         self.text.truncate(self.first_choice.unwrap_or(usize::MAX));
         self.text
@@ -160,7 +190,7 @@ mod tests {
             (".*", "/", ""),
             (r"/a\n", "/a%0A", "/a\n"),
         ] {
-            let example = Example::of(&PathMatch::Regex(Pattern::new(pattern).unwrap()));
+            let example = Example::new(&PathMatch::Regex(Pattern::new(pattern).unwrap()));
             assert_eq!(
                 (example.path.as_str(), example.stem.as_slice()),
                 (path, stem.as_bytes()),

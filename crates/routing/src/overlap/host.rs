@@ -1,5 +1,6 @@
-//! The matches of one host. Each index is built only once it is needed: most hosts have one route, and nearly all have
-//! one namespace.
+//! The matches of one host, and which of them lose their requests to an equal match of another route.
+//!
+//! Each index is built only once it is needed: most hosts have one route, and nearly all have one namespace.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,16 +15,19 @@ use super::paths::{PathChange, PathIndex};
 use super::{Overlap, OverlapKind};
 use crate::match_key::MatchKey;
 
-/// What a match loses now. It replaces earlier verdicts.
+/// What a match loses now. It replaces earlier verdicts on that match.
 pub(super) struct Verdict {
     pub(super) claim: Arc<Claim>,
+    /// `None` if the match loses nothing.
     pub(super) overlap: Option<Overlap>,
 }
 
+/// The routes of one host.
 #[derive(Default)]
 pub(super) enum Host {
     #[default]
     Empty,
+    /// A single route, which has nobody to lose to.
     Sole(Arc<Route>),
     Several(Box<Matches>),
 }
@@ -50,6 +54,7 @@ impl Host {
             Host::Sole(_) | Host::Empty => None,
         };
         let routes: Vec<&Arc<Route>> = kept.into_iter().chain(new.iter().copied()).collect();
+
         let mut verdicts = Vec::new();
         *self = match routes.as_slice() {
             [] => Host::Empty,
@@ -66,11 +71,13 @@ impl Host {
 
 /// The matches of a host that has had several routes.
 pub(super) struct Matches {
+    /// The number of routes.
     routes: usize,
     /// Groups of equal matches. The first of each, its *winner*, gets all of their requests.
     groups: HashMap<MatchKey, BTreeSet<Arc<Claim>>, RandomState>,
+    /// The namespace of the first route, to notice when a second namespace arrives.
     first_namespace: Arc<str>,
-    /// The winners, from the time that a second namespace has a route.
+    /// The index of the groups' winners. `None` until a second namespace has a route.
     paths: Option<PathIndex>,
 }
 
@@ -85,20 +92,25 @@ impl Matches {
         Matches { routes: 0, groups: HashMap::default(), first_namespace, paths: None }
     }
 
+    /// Removes and adds routes, and judges the matches that this may affect.
     #[expect(
         clippy::mutable_key_type,
         reason = "claims are ordered by precedence, not by their patterns' caches"
     )]
     fn update(&mut self, scope: Scope<'_>, gone: &[&Arc<Route>], new: &[&Arc<Route>]) -> Vec<Verdict> {
         self.routes = (self.routes + new.len()).saturating_sub(gone.len());
+
         let mut verdicts = Vec::new();
         let mut changes: HashMap<MatchKey, GroupChange, RandomState> = HashMap::default();
+
+        // Removals come first, so that a new version of a match can take the place of the old one.
         for (routes, is_new) in [(gone, false), (new, true)] {
             for (matched, claim) in routes.iter().flat_map(|route| Claim::all(scope, route)) {
                 let key = MatchKey::new(matched);
                 let group = self.groups.entry(key.clone()).or_default();
                 let unchanged = || GroupChange { old_winner: group.first().cloned(), added: Vec::new() };
                 let change = changes.entry(key).or_insert_with(unchanged);
+
                 if is_new {
                     let claim = Arc::new(claim);
                     group.insert(Arc::clone(&claim));
@@ -108,13 +120,16 @@ impl Matches {
                 }
             }
         }
+
         let mut winners = PathChange::default();
         for (key, change) in changes {
             self.judge_group(scope, &key, change, &mut winners, &mut verdicts);
         }
+
+        // When a second namespace arrives, the index is created with all winners, not only the changed ones.
         if self.paths.is_none() && new.iter().any(|route| route.origin.namespace != self.first_namespace) {
-            let new = self.groups.values().filter_map(BTreeSet::first).cloned().collect();
-            winners = PathChange { new, ..PathChange::default() };
+            let all_winners = self.groups.values().filter_map(BTreeSet::first).cloned().collect();
+            winners = PathChange { new: all_winners, ..PathChange::default() };
             self.paths = Some(PathIndex::default());
         }
         if let Some(paths) = &mut self.paths {
@@ -123,7 +138,8 @@ impl Matches {
         verdicts
     }
 
-    /// The other matches of a group are judged again only if its winner has changed.
+    /// Judges the matches of a group that has changed, and notes in `winners` what became of its winner. The matches
+    /// that were there before are judged again only if the winner has changed.
     fn judge_group(
         &mut self,
         scope: Scope<'_>,
@@ -132,14 +148,20 @@ impl Matches {
         winners: &mut PathChange,
         verdicts: &mut Vec<Verdict>,
     ) {
-        let Some((winner, group)) = self.groups.get(key).and_then(|group| Some((group.first()?, group)))
-        else {
+        let Some(group) = self.groups.get(key) else {
+            winners.gone.extend(old_winner);
+            return;
+        };
+        let Some(winner) = group.first() else {
             self.groups.remove(key);
             winners.gone.extend(old_winner);
             return;
         };
-        let judge =
-            |claim: &Arc<Claim>| Verdict { claim: Arc::clone(claim), overlap: tie(scope, claim, winner) };
+
+        let judge = |claim: &Arc<Claim>| Verdict {
+            claim: Arc::clone(claim),
+            overlap: loss_to_winner(scope, claim, winner),
+        };
         if old_winner.as_ref() == Some(winner) {
             verdicts.extend(added.iter().map(judge));
             winners.kept.extend(added.into_iter().filter(|claim| claim == winner));
@@ -151,8 +173,8 @@ impl Matches {
     }
 }
 
-/// What a match loses to the winner of its group.
-fn tie(scope: Scope<'_>, claim: &Claim, winner: &Claim) -> Option<Overlap> {
+/// What a match loses to the winner of its group. `None` if both are of one route, or the repetition is deliberate.
+fn loss_to_winner(scope: Scope<'_>, claim: &Claim, winner: &Claim) -> Option<Overlap> {
     // The Ingresses of a namespace repeat their default backend and the settings of their host.
     let may_repeat = claim.rule.path_rank().is_some() && claim.ranked_path().is_none();
     let is_deliberate =
@@ -160,6 +182,7 @@ fn tie(scope: Scope<'_>, claim: &Claim, winner: &Claim) -> Option<Overlap> {
     if claim.origin() == winner.origin() || is_deliberate {
         return None;
     }
-    let example = Example::of(&claim.matched()?.path).path;
+
+    let example = Example::new(&claim.matched()?.path).path;
     Some(claim.loss_to(winner, scope, OverlapKind::Identical, example))
 }

@@ -1,8 +1,15 @@
 //! Finds the matches that lose requests to another namespace, on a host that several namespaces share.
 //!
-//! Matches are sorted by stem, so those that may share a path with one are a range (*below* it: the same stem or a
-//! longer one) and the few shorter stems *above* it. A verdict depends only on the matches below, and on those above
-//! that precede it. Each takes a bounded number of steps.
+//! The *stem* of a match is the text that all of its paths start with. Two matches can share a path only if one stem
+//! starts with the other. The index sorts matches by stem, so the rivals of a match are in two places:
+//!
+//! - *Below* it are the matches with the same stem, or a longer one that starts with it. They form one range.
+//! - *Above* it are the matches with a shorter stem that its own starts with. There are few such stems.
+//!
+//! A match *precedes* another if it has the higher precedence. The verdict on a match depends only on the matches below
+//! it, and on those above that precede it. Each verdict takes a bounded number of steps.
+//!
+//! A *run* is a sequence of neighbours in the index that are all of one namespace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::from_fn;
@@ -16,8 +23,9 @@ use super::{Overlap, OverlapKind};
 
 /// How many matches of one stem are judged: the last by precedence, which are the broadest.
 const MAX_JUDGED_PER_STEM: usize = 16;
-/// How many matches above and below one are compared with it. A run of its own namespace counts as one.
+/// How many matches above a match are compared with it. A run of its own namespace counts as one.
 const MAX_COMPARED_ABOVE: usize = 16;
+/// How many matches below a match are compared with it. A run of its own namespace counts as one.
 const MAX_COMPARED_BELOW: usize = 64;
 /// How many shared requests of a match are looked up, in case a third match gets them.
 const MAX_LOOKUPS: usize = 8;
@@ -30,10 +38,11 @@ type Position = (Stem, Option<Arc<Claim>>);
 pub(super) struct PathChange {
     pub(super) gone: Vec<Arc<Claim>>,
     pub(super) new: Vec<Arc<Claim>>,
-    /// These stay, and need their verdict again.
+    /// Matches that stay in the index, and need their verdict again.
     pub(super) kept: Vec<Arc<Claim>>,
 }
 
+/// The competing matches of one host, in two orders.
 #[derive(Default)]
 pub(super) struct PathIndex {
     by_stem: BTreeMap<Position, Arc<Contender>>,
@@ -54,26 +63,37 @@ fn successor(stem: &[u8]) -> Stem {
 impl PathIndex {
     /// Applies a change, and judges the matches that it may affect.
     pub(super) fn update(&mut self, scope: Scope<'_>, change: &PathChange) -> Vec<Verdict> {
-        let known = |claim: &Arc<Claim>| self.by_precedence.get(claim).cloned();
-        let gone: Vec<Arc<Contender>> = change.gone.iter().filter_map(known).collect();
+        let indexed = |claim: &Arc<Claim>| self.by_precedence.get(claim).cloned();
+        let gone: Vec<Arc<Contender>> = change.gone.iter().filter_map(indexed).collect();
         let new: Vec<Arc<Contender>> = change.new.iter().filter_map(Contender::new).map(Arc::new).collect();
-        // For each stem that changes, the change with the highest precedence.
+
+        // For each stem that changes, the removed or added match with the highest precedence.
         let mut changed: BTreeMap<&Stem, &Arc<Claim>> = BTreeMap::new();
         for contender in gone.iter().chain(&new) {
             let first = changed.entry(&contender.stem).or_insert(&contender.claim);
             *first = (*first).min(&contender.claim);
         }
-        let were_judged: Vec<_> = changed.keys().flat_map(|stem| self.judged(stem)).cloned().collect();
-        gone.iter().for_each(|contender| self.remove(contender));
-        new.iter().for_each(|contender| self.insert(contender));
 
-        // A match that stays may drop out of those that are judged.
-        let stays = |old: &&Arc<Contender>| {
-            self.by_precedence.get(&old.claim).is_some_and(|now| Arc::ptr_eq(now, old))
-        };
-        let clear =
-            |contender: &Arc<Contender>| Verdict { claim: Arc::clone(&contender.claim), overlap: None };
-        let mut verdicts: Vec<Verdict> = were_judged.iter().filter(stays).map(clear).collect();
+        let were_judged: Vec<_> = changed.keys().flat_map(|stem| self.judged(stem)).cloned().collect();
+        for contender in &gone {
+            self.remove(contender);
+        }
+        for contender in &new {
+            self.insert(contender);
+        }
+
+        // A match that stays may no longer be among those that are judged, so its old verdict is withdrawn. If it is
+        // still among them, a later verdict replaces this one.
+        let mut verdicts = Vec::new();
+        for contender in &were_judged {
+            let stays =
+                self.by_precedence.get(&contender.claim).is_some_and(|now| Arc::ptr_eq(now, contender));
+            if stays {
+                verdicts.push(Verdict { claim: Arc::clone(&contender.claim), overlap: None });
+            }
+        }
+
+        // Judge every stem whose verdicts can depend on a changed match.
         let kept = change.kept.iter().filter_map(|claim| self.by_precedence.get(claim));
         let mut stems: BTreeSet<&Stem> = kept.map(|contender| &contender.stem).collect();
         for (stem, first) in changed {
@@ -102,17 +122,19 @@ impl PathIndex {
         self.mark_runs_from(&position);
     }
 
-    /// Corrects `run_starts` for the two matches whose predecessor a change here can have replaced.
+    /// Corrects `run_starts` after an insertion or removal at `changed`. Only the next two matches can have a new
+    /// predecessor.
     fn mark_runs_from(&mut self, changed: &Position) {
         let mut previous =
             self.by_stem.range(..changed).next_back().map(|(_, other)| other.claim.namespace());
         for (position, contender) in self.by_stem.range(changed..).take(2) {
             let namespace = contender.claim.namespace();
-            if previous.replace(namespace) == Some(namespace) {
+            if previous == Some(namespace) {
                 self.run_starts.remove(position);
             } else {
                 self.run_starts.insert(position.clone());
             }
+            previous = Some(namespace);
         }
     }
 
@@ -122,36 +144,42 @@ impl PathIndex {
         all.rev().take(MAX_JUDGED_PER_STEM).map(|(_, contender)| contender)
     }
 
-    /// The shorter stems that this one starts with, the longest first.
+    /// The shorter stems in the index that `stem` starts with, the longest first.
     fn stems_above(&self, stem: &Stem) -> Vec<&Stem> {
         let mut above = Vec::new();
+
+        // Walk backwards through the index. Each step looks at the last stem before `bound`.
         let mut bound = Arc::clone(stem);
-        while let Some(((before, _), _)) = self.by_stem.range(..(bound, None)).next_back() {
-            let shared = before.iter().zip(stem.iter()).take_while(|(one, other)| one == other).count();
-            if shared == before.len() {
-                above.push(before);
-                bound = Arc::clone(before);
+        while let Some(((earlier, _), _)) = self.by_stem.range(..(bound, None)).next_back() {
+            let common_len = earlier.iter().zip(stem.iter()).take_while(|(one, other)| one == other).count();
+            if common_len == earlier.len() {
+                above.push(earlier);
+                bound = Arc::clone(earlier);
             } else {
-                // The next one is no longer than what these two share.
-                bound = successor(before.get(..shared).unwrap_or_default());
+                // The next stem above is no longer than the common start of these two, so skip back to that.
+                bound = successor(earlier.get(..common_len).unwrap_or_default());
             }
         }
         above
     }
 
-    /// The longer stems below one that have a match which a claim precedes.
+    /// The stems below `stem` that have a match which `claim` precedes, and which can therefore lose to it. The result
+    /// may repeat a stem, and may include `stem` itself.
     fn stems_preceded_below(&self, stem: &Stem, claim: &Arc<Claim>) -> Vec<&Stem> {
         let after_stem = self.by_stem.range((successor(stem), None)..).map(|(_, contender)| contender);
         let below = after_stem.take_while(|contender| contender.stem.starts_with(stem));
         let later = self.by_precedence.range::<Arc<Claim>, _>(claim..).map(|(_, contender)| contender);
-        // Either list has them all. For `/` the first is long and the second short, and for a long path the reverse.
-        let shorter = below.clone().zip(later.clone()).count();
-        let both = below.take(shorter).chain(later.take(shorter));
+
+        // Each of the two lists has all wanted matches, so it is enough to read both until the shorter ends. For `/`,
+        // `below` is long and `later` is short. For a long path it is the reverse.
+        let shorter_len = below.clone().zip(later.clone()).count();
+        let both = below.take(shorter_len).chain(later.take(shorter_len));
         let preceded = both.filter(|other| other.stem.starts_with(stem) && other.claim >= *claim);
         preceded.map(|contender| &contender.stem).collect()
     }
 
-    /// The matches from a stem on. Of a run of matches of a `skipped` namespace, only the first is there.
+    /// The matches in index order, starting at `stem`. A run of a `skipped` namespace yields only its first match, so
+    /// that callers can count it as one step and can stop at it.
     fn scan<'i>(&'i self, stem: &Stem, skipped: &'i [&str]) -> impl Iterator<Item = &'i Contender> + use<'i> {
         let mut rest = self.by_stem.range((Arc::clone(stem), None)..);
         from_fn(move || {
@@ -164,28 +192,32 @@ impl PathIndex {
         })
     }
 
-    /// The matches of these stems that precede a claim.
+    /// The matches of these stems that precede `claim`, up to `MAX_COMPARED_ABOVE`. See `scan` for `skipped`.
     fn preceding<'i>(
         &'i self,
         stems: Vec<&'i Stem>,
         claim: &'i Claim,
         skipped: &'i [&str],
     ) -> impl Iterator<Item = &'i Contender> {
-        let of_stem = move |stem: &'i Stem| {
+        let preceding_in_stem = move |stem: &'i Stem| {
             self.scan(stem, skipped).take_while(move |other| other.stem == *stem && *other.claim < *claim)
         };
-        stems.into_iter().flat_map(of_stem).take(MAX_COMPARED_ABOVE)
+        stems.into_iter().flat_map(preceding_in_stem).take(MAX_COMPARED_ABOVE)
     }
 
+    /// What a match loses to another namespace, if anything.
     fn judge(&self, scope: Scope<'_>, loser: &Contender) -> Option<Overlap> {
-        let own = loser.claim.namespace();
-        // What the Gateway's namespace takes must not hide what a third one does.
-        let gateways = &*scope.listener.id.gateway.namespace;
-        let mut taking = self.find_taker(loser, &[own, gateways]);
-        if taking.is_none() && own != gateways {
-            taking = self.find_taker(loser, &[own]);
+        let loser_namespace = loser.claim.namespace();
+        let gateway_namespace = &*scope.listener.id.gateway.namespace;
+
+        // Search without the Gateway's namespace first, so that what it takes does not hide what a third one takes.
+        let mut loss = self.find_taker(loser, &[loser_namespace, gateway_namespace]);
+        if loss.is_none() && loser_namespace != gateway_namespace {
+            loss = self.find_taker(loser, &[loser_namespace]);
         }
-        taking.map(|(taker, path)| loser.claim.loss_to(&taker, scope, OverlapKind::Match, path))
+
+        let (taker, path) = loss?;
+        Some(loser.claim.loss_to(&taker, scope, OverlapKind::Match, path))
     }
 
     /// A match outside the `skipped` namespaces that gets a request of `loser`, and the request's path.
@@ -194,27 +226,35 @@ impl PathIndex {
         let above = self.preceding(self.stems_above(&loser.stem), &loser.claim, skipped);
         let below = self.scan(&loser.stem, skipped).take_while(|other| other.stem.starts_with(&loser.stem));
         let rivals = above.chain(below.take(MAX_COMPARED_BELOW));
+
         let mut lookups = 0;
         for rival in rivals.filter(|rival| is_foreign(rival) && rival.claim < loser.claim) {
             for path in rival.shared_paths(loser) {
+                // The rival precedes the loser, but a third match may precede both and get the request.
                 lookups += 1;
                 let third =
                     if lookups > MAX_LOOKUPS { None } else { self.third_match(&path, [rival, loser]) };
-                if third.as_ref().is_none_or(|third| !skipped.contains(&third.namespace())) {
-                    return Some((third.unwrap_or_else(|| Arc::clone(&rival.claim)), path));
+                match third {
+                    None => return Some((Arc::clone(&rival.claim), path)),
+                    Some(third) if !skipped.contains(&third.namespace()) => return Some((third, path)),
+                    Some(_) => {}
                 }
             }
         }
         None
     }
 
-    /// The match that gets a path's requests for both of a pair, if it is not the pair's first.
+    /// The match that gets the requests for `path` which a rival and a loser share, if one precedes the rival.
     fn third_match(&self, path: &str, pair: [&Contender; 2]) -> Option<Arc<Claim>> {
         let [rival, loser] = pair;
-        let of_path = stem(format!("{path}/\0").as_bytes());
-        let mut stems = self.stems_above(&of_path);
-        stems.insert(0, &of_path);
-        // The example of an expression may lie outside what a verdict depends on.
+
+        // The stems that can match the path: that of an exact match for it, and those above.
+        let exact_stem = stem(format!("{path}/\0").as_bytes());
+        let mut stems = self.stems_above(&exact_stem);
+        stems.insert(0, &exact_stem);
+
+        // A verdict may depend only on the stems above and below the loser's. The example path of a regular expression
+        // can lie outside them.
         stems.retain(|stem| stem.starts_with(&loser.stem) || loser.stem.starts_with(stem));
         let covering = self.preceding(stems, &rival.claim, &[]).filter(|third| third.covers(path, pair));
         covering.map(|third| &third.claim).min().cloned()
