@@ -19,7 +19,8 @@ use crate::{HeaderSource, Request, canonical_path};
 pub(crate) struct PathTable<T> {
     hostname: HostPattern,
     order: RouteOrder,
-    /// Boxed, because most hosts have neither, and with thousands of hosts every extra cache line is a miss.
+    /// This and `patterns` are behind pointers, because most hosts have neither, and with thousands of hosts every
+    /// extra cache line is a miss.
     exact: Option<Box<KeyedMap<Leaf<T>>>>,
     patterns: Option<Arc<Patterns<T>>>,
     prefixes: KeyedMap<Leaf<T>>,
@@ -73,13 +74,14 @@ impl<T> PathTable<T> {
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<T>> {
         let ends = segment_ends(request.path, self.depths.deepest()?);
-        let with_prefixes = ends.iter().enumerate().rev().filter(|(depth, _)| self.depths.has(*depth));
-        let prefixes = with_prefixes.filter_map(|(_, end)| request.path.get(..*end));
-        let mut found =
-            prefixes.filter_map(|prefix| self.prefixes.get(prefix)).filter_map(|leaf| leaf.find(request));
+        let longest_first = ends.iter().enumerate().rev().filter(|(depth, _)| self.depths.has(*depth));
+        let prefixes = longest_first.filter_map(|(_, end)| request.path.get(..*end));
+        let leaves = prefixes.filter_map(|prefix| self.prefixes.get(prefix));
+        let mut matches = leaves.filter_map(|leaf| leaf.find(request));
+
         match self.order {
-            RouteOrder::BySpecificity => found.next(),
-            RouteOrder::AsWritten => found.min_by(|one, two| one.rank().cmp(&two.rank())),
+            RouteOrder::BySpecificity => matches.next(),
+            RouteOrder::AsWritten => matches.min_by(|one, other| one.rank().cmp(&other.rank())),
         }
     }
 
@@ -89,9 +91,9 @@ impl<T> PathTable<T> {
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<T>> {
         let exact = self.exact.as_ref().and_then(|exact| exact.get(request.path)?.find(request));
-        let found =
-            [exact, self.patterns.as_ref().and_then(|all| all.find(request)), self.find_prefix(request)];
-        found.into_iter().flatten().min_by(|one, two| one.rank().cmp(&two.rank()))
+        let pattern = self.patterns.as_ref().and_then(|patterns| patterns.find(request));
+        let prefix = self.find_prefix(request);
+        [exact, pattern, prefix].into_iter().flatten().min_by(|one, other| one.rank().cmp(&other.rank()))
     }
 }
 
@@ -127,14 +129,23 @@ impl<T> Table for PathTable<T> {
         if self.order == RouteOrder::AsWritten {
             return self.find_as_written(request);
         }
+
         let exact = self.exact.as_ref().and_then(|exact| exact.get(request.path)?.find(request));
-        exact.or_else(|| match self.patterns.as_ref().and_then(|all| all.find(request)) {
-            Some(pattern) if !pattern.specificity.is_ranked => Some(pattern),
-            pattern => match (pattern, self.find_prefix(request)) {
-                (Some(pattern), Some(prefix)) if pattern.rank() < prefix.rank() => Some(pattern),
-                (pattern, prefix) => prefix.or(pattern),
-            },
-        })
+        if exact.is_some() {
+            return exact;
+        }
+
+        // A regular expression precedes all prefixes, except that of an Ingress, which is ranked among them.
+        let pattern = self.patterns.as_ref().and_then(|patterns| patterns.find(request));
+        if pattern.is_some_and(|pattern| !pattern.specificity.is_ranked) {
+            return pattern;
+        }
+
+        let prefix = self.find_prefix(request);
+        match (pattern, prefix) {
+            (Some(pattern), Some(prefix)) if pattern.rank() < prefix.rank() => Some(pattern),
+            _ => prefix.or(pattern),
+        }
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
@@ -161,15 +172,23 @@ impl<T> Table for PathTable<T> {
         for matched in matches {
             match PathKey::new(&matched.path) {
                 PathKey::Pattern(pattern) => {
-                    self.patterns.take_if(|all| Arc::make_mut(all).remove(pattern, route));
+                    let Some(patterns) = &mut self.patterns else { continue };
+                    let none_left = Arc::make_mut(patterns).remove(pattern, route);
+                    if none_left {
+                        self.patterns = None;
+                    }
                 }
                 PathKey::Call(_) => {}
                 PathKey::Exact(path) => {
-                    self.exact
-                        .take_if(|exact| remove_from_leaf(exact, &path, matched, route) && exact.is_empty());
+                    let Some(exact) = &mut self.exact else { continue };
+                    let removed_leaf = remove_from_leaf(exact, &path, matched, route);
+                    if removed_leaf && exact.is_empty() {
+                        self.exact = None;
+                    }
                 }
                 PathKey::Prefix(path) => {
-                    if remove_from_leaf(&mut self.prefixes, &path, matched, route) {
+                    let removed_leaf = remove_from_leaf(&mut self.prefixes, &path, matched, route);
+                    if removed_leaf {
                         self.depths.remove(depth(&path));
                     }
                 }
@@ -181,8 +200,9 @@ impl<T> Table for PathTable<T> {
     where
         T: 't,
     {
-        let leaves = self.exact.iter().flat_map(|exact| exact.iter()).chain(self.prefixes.iter());
-        leaves.flat_map(Leaf::iter).chain(self.patterns.iter().flat_map(|all| all.iter()))
+        let exact_leaves = self.exact.iter().flat_map(|exact| exact.iter());
+        let patterns = self.patterns.iter().flat_map(|patterns| patterns.iter());
+        exact_leaves.chain(self.prefixes.iter()).flat_map(Leaf::iter).chain(patterns)
     }
 }
 
@@ -191,7 +211,7 @@ fn depth(prefix: &str) -> usize {
     prefix.bytes().filter(|byte| *byte == b'/').count()
 }
 
-/// The end offsets of a path's first 0, 1, … segments, up to the deepest prefix.
+/// The end offsets of a path's first 0, 1, … `deepest` segments. For `/a/bc` they are 0, 2 and 5.
 fn segment_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
     let slashes = path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
     // Not `extend`: when it is not inlined, it takes half of a lookup's time.

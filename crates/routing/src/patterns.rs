@@ -14,9 +14,9 @@ use crate::{HeaderSource, Request};
 /// Regular expression matches, each stored in exactly one list. One is evaluated only if the path contains its
 /// literals.
 pub(crate) struct Patterns<T> {
-    /// The first few, and those without a literal as long as an n-gram. They are scanned linearly.
+    /// The first few matches, and those without a literal as long as an n-gram (4 bytes). They are scanned linearly.
     linear: Vec<Arc<PrefilteredMatch<T>>>,
-    /// The others, each under the n-gram of its literals that had the fewest patterns when it was inserted. Unlike
+    /// The other matches, each under the n-gram of its literals that had the fewest patterns when it was inserted. Unlike
     /// an automaton over all literals, this index can be updated incrementally.
     by_ngram: Buckets<Arc<PrefilteredMatch<T>>>,
 }
@@ -57,20 +57,20 @@ impl<T> Patterns<T> {
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<T>> {
         let path = request.path.as_bytes();
-        let first = first_bytes(path);
-        let is_match = |one: &Arc<PrefilteredMatch<T>>| {
-            one.prefilter.may_match(first, path)
-                && one.pattern.matches(path)
-                && one.candidate.matches_predicates(request)
+        let path_start = first_bytes(path);
+        let is_match = |entry: &Arc<PrefilteredMatch<T>>| {
+            entry.prefilter.may_match(path_start, path)
+                && entry.pattern.matches(path)
+                && entry.candidate.matches_predicates(request)
         };
+
         let mut best = ranked::best_match(None, &self.linear, is_match);
         if !self.by_ngram.is_empty() {
-            best = self
-                .lists_for(path)
-                .into_iter()
-                .fold(best, |best, list| ranked::best_match(best, list, is_match));
+            for list in self.lists_for(path) {
+                best = ranked::best_match(best, list, is_match);
+            }
         }
-        best.map(|one| &one.candidate)
+        best.map(|entry| &entry.candidate)
     }
 
     /// The lists for a path's n-grams, deduplicated so that a repetitive path does not take quadratic time.
@@ -82,14 +82,19 @@ impl<T> Patterns<T> {
         lists
     }
 
+    /// Adds a match to the linear list, or once that is full, under its rarest n-gram if it has one.
     pub(crate) fn insert(&mut self, pattern: &Pattern, candidate: Candidate<T>) {
         let new = Arc::new(PrefilteredMatch {
             prefilter: Prefilter::new(pattern),
             pattern: pattern.clone(),
             candidate,
         });
+
+        if self.linear.len() < MAX_LINEAR_SCAN {
+            return ranked::insert(&mut self.linear, new);
+        }
         let rarest = new.prefilter.ngrams().min_by_key(|ngram| self.by_ngram.get(ngram).len());
-        match rarest.filter(|_| self.linear.len() >= MAX_LINEAR_SCAN) {
+        match rarest {
             Some(ngram) => self.by_ngram.insert(&ngram, new),
             None => ranked::insert(&mut self.linear, new),
         }
@@ -97,13 +102,16 @@ impl<T> Patterns<T> {
 
     /// Removes a route's pattern. Returns whether no pattern is left.
     pub(crate) fn remove(&mut self, pattern: &Pattern, route: &Arc<Route>) -> bool {
-        self.linear.retain(|one| !one.belongs_to(route));
-        Prefilter::new(pattern).ngrams().for_each(|ngram| self.by_ngram.remove(&ngram, route));
+        self.linear.retain(|entry| !entry.belongs_to(route));
+        // The pattern may have been stored under any of its n-grams.
+        for ngram in Prefilter::new(pattern).ngrams() {
+            self.by_ngram.remove(&ngram, route);
+        }
         self.linear.is_empty() && self.by_ngram.is_empty()
     }
 
     /// All matches, in no particular order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Candidate<T>> {
-        self.by_ngram.lists().flatten().chain(&self.linear).map(|one| &one.candidate)
+        self.by_ngram.lists().flatten().chain(&self.linear).map(|entry| &entry.candidate)
     }
 }

@@ -19,7 +19,7 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// Its name in a URL.
+    /// The scheme's name in a URL.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -66,8 +66,12 @@ pub struct PortTable<T> {
 
 impl<T> Default for PortTable<T> {
     fn default() -> Self {
-        let (tables, hosts) = (ByListener::default(), HostMap::default());
-        PortTable { port: Port::default(), tables, hosts, has_conflict: false }
+        PortTable {
+            port: Port::default(),
+            tables: ByListener::default(),
+            hosts: HostMap::default(),
+            has_conflict: false,
+        }
     }
 }
 
@@ -90,26 +94,49 @@ impl<T> PortTable<T> {
         compile: impl Fn(&Listener, &Arc<Route>, &Arc<Rule>) -> T,
     ) -> PortTable<T> {
         let compile: Compile<'_, T> = &compile;
-        let (tables, hosts) = (self.tables.clone(), self.hosts.clone());
-        let mut next = PortTable { port: port.clone(), tables, hosts, has_conflict: self.has_conflict };
+        let mut next = PortTable {
+            port: port.clone(),
+            tables: self.tables.clone(),
+            hosts: self.hosts.clone(),
+            has_conflict: self.has_conflict,
+        };
         let changes = port.since(&self.port);
-        changes.iter().filter_map(|change| change.old.as_ref()).for_each(|old| next.remove_listener(old));
+
+        // All removals come first, so that a hostname can move from one listener to another.
+        for old in changes.iter().filter_map(|change| change.old.as_ref()) {
+            next.remove_listener(old);
+        }
+
         for change in &changes {
             let Some(id) = change.id() else { continue };
-            let table = change.new.as_ref().map(|listener| match self.tables.get(id) {
-                Some(table) => Arc::new(table.update(listener, compile)),
+            let Some(listener) = &change.new else {
+                next.tables.set(id, None);
+                continue;
+            };
+            let table = match self.tables.get(id) {
+                Some(previous) => Arc::new(previous.update(listener, compile)),
                 None => Arc::new(ListenerTable::build(listener, compile)),
-            });
-            table.iter().for_each(|table| next.add_listener(table));
-            next.tables.set(id, table);
+            };
+            next.add_listener(&table);
+            next.tables.set(id, Some(table));
         }
+
         // Removing one of two conflicting listeners empties the slot that the other needs, so index all again.
         if next.has_conflict {
-            (next.hosts, next.has_conflict) = (HostMap::default(), false);
-            let in_order: Vec<_> = next.listeners().into_iter().cloned().collect();
-            in_order.iter().for_each(|table| next.add_listener(table));
+            next.reindex_hosts();
         }
         next
+    }
+
+    /// Rebuilds the index by hostname from all listeners, in the model's order.
+    fn reindex_hosts(&mut self) {
+        self.hosts = HostMap::default();
+        self.has_conflict = false;
+
+        let tables: Vec<_> = self.listeners().into_iter().cloned().collect();
+        for table in &tables {
+            self.add_listener(table);
+        }
     }
 
     /// Indexes a listener by hostname. If two conflict, the first wins.
@@ -117,14 +144,20 @@ impl<T> PortTable<T> {
         let Listener { hostname, protocol, .. } = &**table.listener();
         let Some(listeners) = self.hosts.get_or_insert_with(hostname, HostListeners::empty) else { return };
         for slot in listeners.slots(protocol) {
-            self.has_conflict |= slot.is_some();
-            slot.get_or_insert_with(|| Arc::clone(table));
+            if slot.is_some() {
+                self.has_conflict = true;
+            } else {
+                *slot = Some(Arc::clone(table));
+            }
         }
     }
 
+    /// Removes a listener from the index by hostname.
     fn remove_listener(&mut self, listener: &Listener) {
         let Some(listeners) = self.hosts.get_mut(&listener.hostname) else { return };
-        listeners.slots(&listener.protocol).for_each(|slot| *slot = None);
+        for slot in listeners.slots(&listener.protocol) {
+            *slot = None;
+        }
         if listeners.is_empty() {
             self.hosts.remove(&listener.hostname);
         }
@@ -175,8 +208,8 @@ impl<T> PortTable<T> {
 
     /// The hostnames of a scheme's listeners, in no particular order.
     pub fn hostnames(&self, scheme: Scheme) -> impl Iterator<Item = &HostPattern> {
-        let of_scheme =
-            self.port.listeners.iter().filter(move |one| Scheme::of(&one.protocol) == Some(scheme));
-        of_scheme.map(|listener| &listener.hostname)
+        let listeners =
+            self.port.listeners.iter().filter(move |listener| Scheme::of(&listener.protocol) == Some(scheme));
+        listeners.map(|listener| &listener.hostname)
     }
 }

@@ -1,10 +1,12 @@
-//! Which of two matches wins.
+//! Precedence: which of two matches gets a request that both accept.
+//!
+//! The rules of an Ingress are *ranked*: they carry a `PathRank`, which orders them by path alone, as ingress-nginx does.
 
 use std::cmp::Reverse;
 use std::sync::{Arc, LazyLock};
 
 use portcullis_model::{
-    Age, CatchAll, Match, PathRank, PathSource, QualifiedName, Route, RouteOrder, Rule, ValueMatch,
+    Age, CatchAll, Match, PathSource, QualifiedName, Route, RouteOrder, Rule, ValueMatch,
 };
 
 use crate::paths::PathKey;
@@ -63,7 +65,7 @@ pub(crate) struct Specificity {
     headers: Reverse<u16>,
     cookies: Reverse<u16>,
     query: Reverse<u16>,
-    /// Whether its rule has a [`PathRank`].
+    /// Whether the match's rule has a `PathRank`, as the rules of an Ingress do.
     pub(crate) is_ranked: bool,
 }
 
@@ -78,65 +80,62 @@ enum PathKind {
 impl Specificity {
     /// The specificity of a rule's match with this path.
     pub(crate) fn new(rule: &Rule, matched: &Match, path: &PathKey<'_>) -> Specificity {
-        let own = Specificity::of_match(matched, path);
-        let Some(PathRank { length, .. }) = rule.path_rank() else { return own };
-        let (kind, length) = match own.kind {
-            PathKind::Pattern => (PathKind::Prefix, Reverse(*length)),
-            kind => (kind, own.length),
-        };
-        let none = Reverse(0);
+        let specificity = Specificity::from_match(matched, path);
+        let Some(path_rank) = rule.path_rank() else { return specificity };
+
+        // A ranked regular expression competes with the prefixes, by the length that its rank gives.
+        match specificity.kind {
+            PathKind::Pattern => Specificity::ranked(PathKind::Prefix, Reverse(path_rank.length)),
+            kind => Specificity::ranked(kind, specificity.length),
+        }
+    }
+
+    /// The specificity of a ranked rule, for which only the path counts.
+    fn ranked(kind: PathKind, length: Reverse<u32>) -> Specificity {
         Specificity {
             kind,
             length,
             method: Reverse(0),
-            headers: none,
-            cookies: none,
-            query: none,
+            headers: Reverse(0),
+            cookies: Reverse(0),
+            query: Reverse(0),
             is_ranked: true,
         }
     }
 
-    fn of_match(matched: &Match, path: &PathKey<'_>) -> Specificity {
-        let characters =
-            |value: &Option<ValueMatch>| value.as_ref().map_or(0, |value| value.as_str().chars().count());
-        let (kind, length_of) = match path {
+    /// The specificity of a match by the Gateway API's rules.
+    fn from_match(matched: &Match, path: &PathKey<'_>) -> Specificity {
+        let (kind, path_length) = match path {
             PathKey::Exact(_) => (PathKind::Exact, 0), // exact matches of the same path have equal lengths
             PathKey::Pattern(pattern) => (PathKind::Pattern, pattern.as_str().len()),
             PathKey::Prefix(prefix) => (PathKind::Prefix, prefix.len()),
-            PathKey::Call(call) => (PathKind::Call, characters(&call.service)),
+            PathKey::Call(call) => (PathKind::Call, character_count(call.service.as_ref())),
         };
         let method = match path {
-            PathKey::Call(call) => characters(&call.method),
+            PathKey::Call(call) => character_count(call.method.as_ref()),
             _ => usize::from(matched.method.is_some()),
         };
-        let count = |count: usize| Reverse(u16::try_from(count).unwrap_or(u16::MAX));
-        let length = |length: usize| Reverse(u32::try_from(length).unwrap_or(u32::MAX));
+
+        let more_first = |count: usize| Reverse(u16::try_from(count).unwrap_or(u16::MAX));
+        let longer_first = |length: usize| Reverse(u32::try_from(length).unwrap_or(u32::MAX));
         Specificity {
             kind,
-            length: length(length_of),
-            method: length(method),
-            headers: count(matched.headers.len()),
-            cookies: count(matched.cookies.len()),
-            query: count(matched.query.len()),
+            length: longer_first(path_length),
+            method: longer_first(method),
+            headers: more_first(matched.headers.len()),
+            cookies: more_first(matched.cookies.len()),
+            query: more_first(matched.query.len()),
             is_ranked: false,
         }
     }
 
-    /// That of the path `/` of an Ingress, in the table of this match.
-    fn of_root(self) -> Specificity {
-        let none = Reverse(0);
-        Specificity {
-            kind: if self.is_call() { PathKind::Call } else { PathKind::Prefix },
-            length: Reverse(0),
-            method: Reverse(0),
-            headers: none,
-            cookies: none,
-            query: none,
-            is_ranked: true,
-        }
+    /// The specificity that an Ingress's path `/` would have in this match's table, which is for HTTP or for gRPC.
+    fn root_of_same_table(self) -> Specificity {
+        let kind = if self.is_call() { PathKind::Call } else { PathKind::Prefix };
+        Specificity::ranked(kind, Reverse(0))
     }
 
-    /// The first criterion by which two differ, if they do.
+    /// The first criterion by which two specificities differ. `None` if they are equal in all.
     fn deciding_criterion(&self, other: &Specificity) -> Option<Criterion> {
         let (length, method) = match self.kind {
             PathKind::Call => (Criterion::Service, Criterion::Call),
@@ -155,8 +154,9 @@ impl Specificity {
 
     /// Whether the match is known to have no predicate other than its path.
     pub(crate) fn is_path_only(self) -> bool {
-        let method = !self.is_call() && self.method != Reverse(0);
-        !method && !self.is_ranked && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
+        // For gRPC, `method` is part of the path. A ranked rule does not count its predicates, so it may have some.
+        let has_http_method = !self.is_call() && self.method != Reverse(0);
+        !has_http_method && !self.is_ranked && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
     }
 
     /// Whether the match is of a GRPCRoute.
@@ -164,34 +164,43 @@ impl Specificity {
         self.kind == PathKind::Call
     }
 
-    /// The length of the match's prefix, if it is one.
+    /// The length of the match's path prefix. `None` for other kinds of match, and for ranked rules.
     pub(crate) fn prefix_len(self) -> Option<usize> {
         (self.kind == PathKind::Prefix && !self.is_ranked).then_some(self.length.0 as usize)
     }
 }
 
+/// The length of a gRPC service or method condition in characters. 0 if there is none.
+fn character_count(condition: Option<&ValueMatch>) -> usize {
+    condition.map_or(0, |condition| condition.as_str().chars().count())
+}
 /// A match's precedence among all matches of its hostname. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'t> {
-    /// `None` if rules are tried in written order, which ranked ones never are.
+    /// `None` if the listener tries its rules in written order. A ranked rule has a specificity even then.
     pub(crate) specificity: Option<Specificity>,
     source: Source<'t>,
     pub(crate) age: Age,
-    /// The route.
+    /// The name of the route.
     pub(crate) name: QualifiedName<'t>,
+    /// The index of the rule within the route.
     pub(crate) rule: usize,
+    /// The index of the match within the rule.
     pub(crate) matched: usize,
 }
 
 /// What a match comes from. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Source<'t> {
+    /// An HTTPRoute or GRPCRoute.
     Route,
     /// Something that is written in an Ingress.
     Ingress(&'t PathSource),
-    /// These two are a [`CatchAll`] against another namespace.
+    /// A [`CatchAll`] of the kind `Alias`, when it is compared with another namespace.
     Alias,
+    /// A [`CatchAll`] of the kind `Fallback`, when it is compared with another namespace.
     Fallback,
+    /// A rule that nobody wrote, and that completes an Ingress's host, such as its 404.
     Implied,
 }
 
@@ -221,8 +230,10 @@ impl<'t> Rank<'t> {
         }
     }
 
-    /// The rank of a match against those of other namespaces, which never precedes its own. The catch-alls of one kind in
-    /// a route share it.
+    /// The rank of a match against the matches of other namespaces.
+    ///
+    /// A catch-all is demoted to the rank of an Ingress's `/`, or below, so that it cannot take the paths that other
+    /// namespaces have named. No match is promoted. A route's catch-alls of one kind all get the same demoted rank.
     pub(crate) fn between_namespaces(self, rule: &Rule, specificity: Specificity) -> Rank<'t> {
         let source = match rule.catch_all() {
             None => return self,
@@ -230,19 +241,21 @@ impl<'t> Rank<'t> {
             Some(CatchAll::Alias) => Source::Alias,
             Some(CatchAll::Fallback) => Source::Fallback,
         };
-        self.max(Rank {
-            specificity: Some(specificity.of_root()),
+        let demoted = Rank {
+            specificity: Some(specificity.root_of_same_table()),
             source,
             rule: usize::MAX,
             matched: 0,
             ..self
-        })
+        };
+        self.max(demoted)
     }
 
-    /// The first criterion by which two differ.
+    /// The first criterion by which two ranks differ.
     pub(crate) fn deciding_criterion(&self, other: &Rank<'_>) -> Criterion {
-        let specificities = self.specificity.zip(other.specificity);
-        if let Some(criterion) = specificities.and_then(|(one, two)| one.deciding_criterion(&two)) {
+        if let (Some(specificity), Some(other_specificity)) = (self.specificity, other.specificity)
+            && let Some(criterion) = specificity.deciding_criterion(&other_specificity)
+        {
             return criterion;
         }
         let differences = [

@@ -29,18 +29,24 @@ pub(crate) fn failed_predicate<'t, H: HeaderSource + ?Sized>(
     if let Some(method) = expected.method.as_deref().filter(|method| *method != request.method) {
         return Some(Mismatch::Method(method));
     }
-    let is_satisfied = |header: &HeaderMatch| {
-        // A CORS preflight names the headers of the actual request without their values, so any value matches.
-        header_matches(header, request.headers) || request.announces(header.name.as_str())
-    };
-    let headers = || expected.headers.iter().find(|header| !is_satisfied(header));
-    let query =
-        || expected.query.iter().find(|query| !request.parameters().has_match(&query.name, &query.value));
-    let cookies = || expected.cookies.iter().find(|cookie| !cookie_matches(cookie, request.headers));
-    headers()
-        .map(Mismatch::Header)
-        .or_else(|| cookies().map(Mismatch::Cookie))
-        .or_else(|| query().map(Mismatch::Query))
+
+    // A CORS preflight names the headers of the actual request without their values, so any value matches.
+    for header in &expected.headers {
+        if !header_matches(header, request.headers) && !request.announces(header.name.as_str()) {
+            return Some(Mismatch::Header(header));
+        }
+    }
+    for cookie in &expected.cookies {
+        if !cookie_matches(cookie, request.headers) {
+            return Some(Mismatch::Cookie(cookie));
+        }
+    }
+    for query in &expected.query {
+        if !request.parameters().has_match(&query.name, &query.value) {
+            return Some(Mismatch::Query(query));
+        }
+    }
+    None
 }
 
 fn cookie_matches<H: HeaderSource + ?Sized>(expected: &CookieMatch, headers: &H) -> bool {
@@ -60,6 +66,7 @@ pub(crate) fn with_header<H: HeaderSource + ?Sized, R>(
     let mut values = headers.values(name.as_str());
     let first = values.next()?;
     let Some(second) = values.next() else { return Some(inspect(first)) };
+
     let mut joined = SmallVec::<[u8; 256]>::from_slice(first);
     for value in std::iter::once(second).chain(values) {
         joined.push(b',');

@@ -1,19 +1,21 @@
-//! Literals that every match of a regular expression contains.
+//! Extracts the literals that every match of a regular expression contains. Checking for them is far cheaper than
+//! evaluating the expression, and rules out most paths.
 
 use portcullis_model::Pattern;
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
-use regex_syntax::hir::{Class, Hir, HirKind};
+use regex_syntax::hir::{Class, ClassBytes, Hir, HirKind};
 
 /// The length in bytes of the n-grams that index patterns. It is enough to distinguish thousands.
 const NGRAM_LEN: usize = 4;
 
-/// A key of the index. Both cases of a letter give the same, since the expressions of Ingresses ignore case.
+/// A short substring, used as a key of the index of patterns. It is in lower case, because the expressions of Ingresses
+/// ignore case.
 pub(crate) type Ngram = [u8; NGRAM_LEN];
 
 /// The n-grams of a text, in order.
 pub(crate) fn ngrams(text: &[u8]) -> impl DoubleEndedIterator<Item = Ngram> {
-    // The bit of lower case also merges some other bytes, which only adds candidates.
+    // Setting this bit turns ASCII letters to lower case. It also merges some other bytes, which only adds candidates.
     const LOWER_CASE: u32 = 0x2020_2020;
     let windows = text.windows(NGRAM_LEN).filter_map(|window| Ngram::try_from(window).ok());
     windows.map(|window| (u32::from_ne_bytes(window) | LOWER_CASE).to_ne_bytes())
@@ -22,14 +24,17 @@ pub(crate) fn ngrams(text: &[u8]) -> impl DoubleEndedIterator<Item = Ngram> {
 /// The literals that a path must contain for a pattern to be worth evaluating.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Prefilter {
-    /// The first bytes of `prefix` and a mask for their length, so that one comparison rejects most paths.
+    /// The first eight bytes of `prefix`, so that one comparison rejects most paths.
     head: u64,
+    /// The bits of `head` that `prefix` fills.
     mask: u64,
+    /// The literal that every matching path starts with.
     prefix: Box<[u8]>,
+    /// The literal that every matching path ends with.
     suffix: Box<[u8]>,
-    /// A literal in the middle.
+    /// A literal that every matching path contains, and that is not part of `prefix` or `suffix`.
     inner: Box<[u8]>,
-    /// The longest literal in any case. It is only for the index.
+    /// The longest literal if case is ignored. It is only used for the index.
     caseless: Box<[u8]>,
 }
 
@@ -39,19 +44,22 @@ impl Prefilter {
         // The syntax that the pattern was compiled with.
         let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str());
         let Ok(hir) = parsed else { return Prefilter::default() };
+
         let prefixes = Extractor::new().extract(&hir);
         let suffixes = Extractor::new().kind(ExtractKind::Suffix).extract(&hir);
         let prefix: Box<[u8]> = prefixes.longest_common_prefix().unwrap_or_default().into();
         let suffix: Box<[u8]> = suffixes.longest_common_suffix().unwrap_or_default().into();
-        let inner = Some(longest_inner(&hir)).filter(|inner| {
-            !contains(&prefix, inner) && !contains(&suffix, inner) // otherwise it would be searched for twice
-        });
+
+        let mut inner = longest_inner(&hir);
+        if contains(&prefix, inner) || contains(&suffix, inner) {
+            inner = &[]; // otherwise it would be searched for twice
+        }
         Prefilter {
             head: first_bytes(&prefix),
             mask: first_bytes(&vec![u8::MAX; prefix.len()]),
             prefix,
             suffix,
-            inner: inner.unwrap_or_default().into(),
+            inner: inner.into(),
             caseless: longest_caseless(&hir).into(),
         }
     }
@@ -62,9 +70,9 @@ impl Prefilter {
         literals.into_iter().flat_map(|literal| ngrams(literal)).rev()
     }
 
-    /// Whether the pattern may match a path that begins with these [`first_bytes`].
-    pub(crate) fn may_match(&self, first: u64, path: &[u8]) -> bool {
-        first & self.mask == self.head
+    /// Whether the pattern may match a path. `path_start` is the path's [`first_bytes`], computed once for all patterns.
+    pub(crate) fn may_match(&self, path_start: u64, path: &[u8]) -> bool {
+        path_start & self.mask == self.head
             && path.starts_with(&self.prefix)
             && path.ends_with(&self.suffix)
             && contains(path, &self.inner)
@@ -94,30 +102,40 @@ fn longest_inner(hir: &Hir) -> &[u8] {
     }
 }
 
-/// Like [`longest_inner`], but a letter may be in either case.
+/// The longest literal in the pattern, as in [`longest_inner`], but counting letters that may be in either case.
 fn longest_caseless(hir: &Hir) -> Vec<u8> {
     let mut literals = vec![Vec::new()];
     push_caseless(hir, &mut literals);
     literals.into_iter().max_by_key(Vec::len).unwrap_or_default()
 }
 
-/// Continues the last literal, or starts another after what is not literal.
+/// Collects the literals of an expression. A literal part is appended to the last of `literals`, and any other part
+/// ends that literal by starting an empty one.
 fn push_caseless(hir: &Hir, literals: &mut Vec<Vec<u8>>) {
     let bytes = match hir.kind() {
         HirKind::Capture(capture) => return push_caseless(&capture.sub, literals),
-        HirKind::Concat(parts) => return parts.iter().for_each(|part| push_caseless(part, literals)),
-        HirKind::Literal(literal) => Some(literal.0.to_vec()),
-        HirKind::Class(Class::Bytes(class)) => {
-            let mut bytes = class.iter().flat_map(|range| range.start()..=range.end());
-            let first = bytes.next();
-            first.filter(|first| bytes.all(|other| other.eq_ignore_ascii_case(first))).map(|byte| vec![byte])
+        HirKind::Concat(parts) => {
+            for part in parts {
+                push_caseless(part, literals);
+            }
+            return;
         }
+        HirKind::Literal(literal) => Some(literal.0.to_vec()),
+        HirKind::Class(Class::Bytes(class)) => sole_character(class).map(|byte| vec![byte]),
         _ => None,
     };
+
     match (bytes, literals.last_mut()) {
         (Some(bytes), Some(last)) => last.extend(bytes),
         _ => literals.push(Vec::new()),
     }
+}
+
+/// The only member of a class if case is ignored. After `(?i)`, a letter is a class of its two cases.
+fn sole_character(class: &ClassBytes) -> Option<u8> {
+    let mut members = class.iter().flat_map(|range| range.start()..=range.end());
+    let first = members.next()?;
+    if members.all(|other| other.eq_ignore_ascii_case(&first)) { Some(first) } else { None }
 }
 
 #[cfg(test)]

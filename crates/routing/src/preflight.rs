@@ -18,12 +18,12 @@ impl<'h> Preflight<'h> {
     /// Source: Fetch standard, "CORS-preflight request".
     #[must_use]
     pub fn of<H: HeaderSource + ?Sized>(method: &str, headers: &'h H) -> Option<Preflight<'h>> {
-        let first = |name: &'static str| headers.values(name).next();
-        if method != "OPTIONS" || first("origin").is_none() {
+        let first_value = |name: &'static str| headers.values(name).next();
+        if method != "OPTIONS" || first_value("origin").is_none() {
             return None;
         }
-        let method = std::str::from_utf8(first("access-control-request-method")?).ok()?;
-        Some(Preflight { method, headers: first("access-control-request-headers").unwrap_or_default() })
+        let method = std::str::from_utf8(first_value("access-control-request-method")?).ok()?;
+        Some(Preflight { method, headers: first_value("access-control-request-headers").unwrap_or_default() })
     }
 }
 
@@ -36,13 +36,13 @@ impl<'h> AnnouncedHeaders<'h> {
     pub(crate) fn new(preflight: Preflight<'h>) -> AnnouncedHeaders<'h> {
         let names = preflight.headers.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
         let mut names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
-        names.sort_unstable_by(|one, two| lower(one).cmp(lower(two)));
+        names.sort_unstable_by(|one, other| lower(one).cmp(lower(other)));
         AnnouncedHeaders(names)
     }
 
-    /// Whether a name is among them, ignoring case.
+    /// Whether a header name is announced, ignoring case.
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.0.binary_search_by(|one| lower(one).cmp(lower(name.as_bytes()))).is_ok()
+        self.0.binary_search_by(|announced| lower(announced).cmp(lower(name.as_bytes()))).is_ok()
     }
 }
 

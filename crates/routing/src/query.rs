@@ -1,4 +1,4 @@
-//! Query parameters.
+//! Splits, decodes and matches query parameters.
 
 use smallvec::SmallVec;
 
@@ -18,23 +18,25 @@ impl<'q> Parameters<'q> {
     /// Whether the first parameter with this name matches `value` (HTTPQueryParamMatch: "If multiple entries
     /// specify equivalent … query param names, only the first … MUST be considered").
     pub(crate) fn has_match(&self, name: &str, value: &ValueMatch) -> bool {
-        self.first(name).is_some_and(|raw| match value {
+        let Some(raw) = self.first(name) else { return false };
+        match value {
             ValueMatch::Exact(text) => decoded(raw).eq(text.bytes()),
             ValueMatch::Regex(pattern) if raw.contains('%') => {
                 pattern.matches(&decoded(raw).collect::<SmallVec<[u8; 128]>>())
             }
             ValueMatch::Regex(pattern) => pattern.matches(raw.as_bytes()),
-        })
+        }
     }
 
-    /// The first parameter of a name, decoded.
+    /// The decoded value of the first parameter with this name.
     pub(crate) fn decoded_first(&self, name: &str) -> Option<Vec<u8>> {
         self.first(name).map(|raw| decoded(raw).collect())
     }
 
+    /// The raw value of the first parameter whose name is `name`, as written or once decoded.
     fn first(&self, name: &str) -> Option<&'q str> {
-        let same = |raw: &str| raw == name || (raw.contains('%') && decoded(raw).eq(name.bytes()));
-        self.0.iter().find(|(raw, _)| same(raw)).map(|(_, value)| *value)
+        let has_name = |raw: &str| raw == name || (raw.contains('%') && decoded(raw).eq(name.bytes()));
+        self.0.iter().find(|(raw, _)| has_name(raw)).map(|(_, value)| *value)
     }
 }
 
@@ -50,16 +52,23 @@ pub fn decoded(raw: &str) -> impl Iterator<Item = u8> {
     let mut rest = raw.as_bytes();
     std::iter::from_fn(move || {
         let (first, tail) = rest.split_first()?;
-        if let (b'%', [high, low, after @ ..]) = (first, tail) {
-            let digits = (*high as char).to_digit(16).zip((*low as char).to_digit(16));
-            if let Some(value) = digits.and_then(|(high, low)| u8::try_from(high * 16 + low).ok()) {
-                rest = after;
-                return Some(value);
-            }
+        if let (b'%', [high, low, after_escape @ ..]) = (first, tail)
+            && let Some(byte) = hex_byte(*high, *low)
+        {
+            rest = after_escape;
+            return Some(byte);
         }
         rest = tail;
         Some(*first)
     })
+}
+
+/// The byte that two hexadecimal digits stand for.
+#[inline]
+fn hex_byte(high: u8, low: u8) -> Option<u8> {
+    let high = char::from(high).to_digit(16)?;
+    let low = char::from(low).to_digit(16)?;
+    u8::try_from(high * 16 + low).ok()
 }
 
 #[cfg(test)]

@@ -13,8 +13,10 @@ pub(crate) const MAX_LINEAR_SCAN: usize = 8;
 
 /// A match, possibly with precomputed data.
 pub(crate) trait Ranked: Clone {
+    /// The match's precedence. The smaller rank wins.
     fn rank(&self) -> Rank<'_>;
 
+    /// Whether the match is of exactly this version of a route.
     fn belongs_to(&self, route: &Arc<Route>) -> bool;
 }
 
@@ -31,8 +33,9 @@ pub(crate) fn best_match<'t, V: Ranked>(
     list: &'t [V],
     is_match: impl Fn(&V) -> bool,
 ) -> Option<&'t V> {
-    let mut higher_ranked = list.iter().take_while(|one| best.is_none_or(|best| one.rank() < best.rank()));
-    higher_ranked.find(|one| is_match(one)).or(best)
+    let mut higher_ranked =
+        list.iter().take_while(|entry| best.is_none_or(|best| entry.rank() < best.rank()));
+    higher_ranked.find(|entry| is_match(entry)).or(best)
 }
 
 /// Non-empty lists of matches by key.
@@ -65,6 +68,7 @@ impl<V: Ranked> Buckets<V> {
         self.0.is_empty()
     }
 
+    /// The matches of a key in order of precedence. Empty if the key is unknown.
     pub(crate) fn get(&self, key: &[u8]) -> &[V] {
         self.0.get(key).map_or(&[], |bucket| &bucket.list)
     }
@@ -83,11 +87,11 @@ impl<V: Ranked> Buckets<V> {
 
     /// Removes a route's matches from those of a key.
     pub(crate) fn remove(&mut self, key: &[u8], route: &Arc<Route>) {
-        if !self.get(key).iter().any(|one| one.belongs_to(route)) {
+        if !self.get(key).iter().any(|entry| entry.belongs_to(route)) {
             return; // avoids copying a shared shard
         }
         let Some(bucket) = self.0.get_mut(key) else { return };
-        Arc::make_mut(&mut bucket.list).retain(|one| !one.belongs_to(route));
+        Arc::make_mut(&mut bucket.list).retain(|entry| !entry.belongs_to(route));
         if bucket.list.is_empty() {
             self.0.remove(key);
         }

@@ -45,14 +45,14 @@ pub struct Request<'r, H: ?Sized> {
     pub method: &'r str,
     /// The headers.
     pub headers: &'r H,
-    /// The headers that a preflight request announces. They match any value, because theirs is not known yet.
+    /// The headers that a preflight request announces. They match any value, because their values are not known yet.
     announced_headers: AnnouncedHeaders<'r>,
     pub(crate) query: &'r str,
     parameters: OnceCell<Parameters<'r>>,
 }
 
 impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
-    /// A request by its canonical host and path, its raw query (without `?`; empty if it has none) and the rest.
+    /// Creates a request from its canonical host and path, and its raw query (without `?`; empty if it has none).
     #[must_use]
     pub fn new(host: &'r str, path: &'r str, query: &'r str, method: &'r str, headers: &'r H) -> Self {
         Request {
@@ -72,13 +72,13 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
         Request { method: preflight.method, announced_headers: AnnouncedHeaders::new(preflight), ..self }
     }
 
-    /// The same request for another path.
+    /// A copy of this request with another path. The headers that a preflight announces are not carried over.
     #[must_use]
     pub fn with_path<'p>(&'p self, path: &'p str) -> Request<'p, H> {
         Request::new(self.host, path, self.query, self.method, self.headers)
     }
 
-    /// Whether it is a gRPC call.
+    /// Whether the request is a gRPC call.
     pub(crate) fn is_call(&self) -> bool {
         self.headers.values("content-type").next().is_some_and(is_grpc)
     }

@@ -16,11 +16,11 @@ use crate::table::Table;
 /// A match that never wins, because another with higher precedence matches all of its requests.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shadowed {
-    /// The rule.
+    /// The rule of the shadowed match.
     pub rule: Arc<Rule>,
     /// The index of the match within the rule.
     pub match_index: usize,
-    /// The rule that shadows it.
+    /// The rule of the match that shadows it.
     pub by: Arc<Rule>,
     /// The index of the shadowing match within that rule.
     pub by_match_index: usize,
@@ -34,13 +34,19 @@ pub struct Shadowed {
 #[must_use]
 pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
     let table = ListenerTable::build(listener, &|_, _, _| ());
+
     let mut findings = Findings::default();
-    table.hosts().all().for_each(|paths| findings.check_table(listener, &**paths));
-    table.calls().all().for_each(|calls| findings.check_table(listener, &**calls));
+    for http_table in table.hosts().all() {
+        findings.check_table(listener, &**http_table);
+    }
+    for grpc_table in table.calls().all() {
+        findings.check_table(listener, &**grpc_table);
+    }
+
     let Findings { covered, reached } = findings;
     let unreached = covered.into_iter().filter(|(key, _)| !reached.contains(key));
     let mut all: Vec<_> = unreached.map(|(_, shadowed)| shadowed).collect();
-    all.sort_by(|one, two| (&one.rule.id, one.match_index).cmp(&(&two.rule.id, two.match_index)));
+    all.sort_by(|one, other| (&one.rule.id, one.match_index).cmp(&(&other.rule.id, other.match_index)));
     all
 }
 
@@ -59,14 +65,17 @@ impl Findings {
         if !listener.hostname.intersects(table.hostname()) {
             return;
         }
+
         let mut candidates: Vec<_> = table.candidates().collect();
-        candidates.sort_by(|one, two| one.rank().cmp(&two.rank()));
+        candidates.sort_by(|one, other| one.rank().cmp(&other.rank()));
+
         let mut higher_ranked = HigherRanked::default();
         for candidate in candidates {
             let key = (Arc::as_ptr(&candidate.entry.rule), candidate.match_index);
-            match higher_ranked.find_shadowing(candidate) {
-                Some(by) => drop(self.covered.entry(key).or_insert_with(|| shadowed_by(candidate, by))),
-                None => drop(self.reached.insert(key)),
+            if let Some(by) = higher_ranked.find_shadowing(candidate) {
+                self.covered.entry(key).or_insert_with(|| shadowed_by(candidate, by));
+            } else {
+                self.reached.insert(key);
             }
             higher_ranked.add(candidate);
         }
@@ -82,51 +91,68 @@ fn shadowed_by(candidate: &Candidate<()>, by: &Candidate<()>) -> Shadowed {
     }
 }
 
-/// The higher-precedence matches of a hostname.
+/// The matches of a hostname that have been checked so far, and so have a higher precedence than the next one.
 #[derive(Default)]
 struct HigherRanked<'t> {
+    /// The first of each group of equal matches.
     equal: HashMap<MatchKey, &'t Candidate<()>, RandomState>,
-    /// Regular expressions that match every path beginning with a literal, by that literal.
-    catch_all: HashMap<&'t str, Vec<&'t Candidate<()>>, RandomState>,
+    /// Regular expressions of the form `/literal.*`, by that literal.
+    prefix_patterns: HashMap<&'t str, Vec<&'t Candidate<()>>, RandomState>,
 }
 
 impl<'t> HigherRanked<'t> {
-    /// An earlier match of another rule that takes all of this one's requests.
+    /// An earlier match of another rule that takes all requests of `candidate`.
     fn find_shadowing(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
-        let equal = || self.equal.get(&MatchKey::new(matched)).copied();
-        let found = equal().or_else(|| self.find_catch_all(matched));
-        let precedes = |by: &&Candidate<()>| !by.is_catch_all() || by.namespace() == candidate.namespace();
-        found.filter(precedes).filter(|by| !Arc::ptr_eq(&by.entry.rule, &candidate.entry.rule))
+        let equal = self.equal.get(&MatchKey::new(matched)).copied();
+        let earlier = equal.or_else(|| self.find_prefix_pattern(matched))?;
+
+        // A catch-all has a lower precedence against other namespaces, so there it may not come first after all.
+        if earlier.is_catch_all() && earlier.namespace() != candidate.namespace() {
+            return None;
+        }
+        if Arc::ptr_eq(&earlier.entry.rule, &candidate.entry.rule) {
+            return None;
+        }
+        Some(earlier)
     }
 
     /// The first `/literal.*` expression that matches every request that a prefix match does.
-    fn find_catch_all(&self, matched: &Match) -> Option<&'t Candidate<()>> {
+    fn find_prefix_pattern(&self, matched: &Match) -> Option<&'t Candidate<()>> {
         let PathKey::Prefix(prefix) = PathKey::new(&matched.path) else { return None };
-        let start = if prefix.is_empty() { "/" } else { &prefix };
-        let by_literal = (0..=start.len()).filter_map(|length| self.catch_all.get(start.get(..length)?));
-        let covering = by_literal.filter_map(|list| list.iter().find(|one| requires_no_more(one, matched)));
-        covering.copied().min_by(|one, two| one.rank().cmp(&two.rank()))
+        let path = if prefix.is_empty() { "/" } else { &prefix };
+
+        // The literal may be any beginning of the prefix.
+        let literals = (0..=path.len()).filter_map(|length| path.get(..length));
+        let lists = literals.filter_map(|literal| self.prefix_patterns.get(literal));
+        let covering =
+            lists.filter_map(|list| list.iter().find(|pattern| requires_no_more(pattern, matched)));
+        covering.copied().min_by(|one, other| one.rank().cmp(&other.rank()))
     }
 
     fn add(&mut self, candidate: &'t Candidate<()>) {
         let Some(matched) = candidate.matched() else { return };
         self.equal.entry(MatchKey::new(matched)).or_insert(candidate);
-        if let PathMatch::Regex(pattern) = &matched.path {
-            let literal = pattern.as_str().strip_suffix(".*");
-            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_~%".contains(&byte);
-            if let Some(literal) = literal.filter(|literal| literal.bytes().all(is_plain)) {
-                self.catch_all.entry(literal).or_default().push(candidate);
-            }
+
+        if let PathMatch::Regex(pattern) = &matched.path
+            && let Some(literal) = pattern.as_str().strip_suffix(".*")
+            && literal.bytes().all(is_literal_byte)
+        {
+            self.prefix_patterns.entry(literal).or_default().push(candidate);
         }
     }
 }
 
-/// Whether a match has every predicate of a candidate, apart from the path.
+/// Whether a byte of a path stands for itself in a regular expression.
+fn is_literal_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"/-_~%".contains(&byte)
+}
+
+/// Whether `matched` has every predicate of `candidate`, apart from the path.
 fn requires_no_more(candidate: &Candidate<()>, matched: &Match) -> bool {
-    let Some(catch_all) = candidate.matched() else { return false };
-    (catch_all.method.is_none() || catch_all.method == matched.method)
-        && catch_all.headers.iter().all(|header| matched.headers.contains(header))
-        && catch_all.cookies.iter().all(|cookie| matched.cookies.contains(cookie))
-        && catch_all.query.iter().all(|query| matched.query.contains(query))
+    let Some(required) = candidate.matched() else { return false };
+    (required.method.is_none() || required.method == matched.method)
+        && required.headers.iter().all(|header| matched.headers.contains(header))
+        && required.cookies.iter().all(|cookie| matched.cookies.contains(cookie))
+        && required.query.iter().all(|query| matched.query.contains(query))
 }

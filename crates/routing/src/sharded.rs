@@ -31,6 +31,14 @@ pub(crate) struct Shards<V> {
     len: usize,
 }
 
+/// The place of a key in the map.
+struct Location {
+    row: usize,
+    /// The index of the shard within the row.
+    column: usize,
+    /// The key's hash within the shard.
+    hash: u32,
+}
 impl<V> Clone for Shards<V> {
     fn clone(&self) -> Self {
         Shards { hasher: self.hasher.clone(), rows: Arc::clone(&self.rows), ..*self }
@@ -46,12 +54,15 @@ impl<V> Default for Shards<V> {
 impl<V: Keyed + Clone> FromIterator<V> for Shards<V> {
     fn from_iter<I: IntoIterator<Item = V>>(values: I) -> Self {
         let mut shards = Shards::default();
-        values.into_iter().for_each(|value| shards.insert(value));
+        for value in values {
+            shards.insert(value);
+        }
         shards
     }
 }
 
 impl<V> Shards<V> {
+    /// An empty map with `count` shards. They all share one empty table until something is inserted.
     fn empty(count: usize) -> Self {
         let row = repeat_n(Shard::default(), count.min(SHARDS_PER_ROW)).collect();
         Shards {
@@ -73,8 +84,8 @@ impl<V: Keyed + Clone> Shards<V> {
     }
 
     pub(crate) fn get(&self, key: &V::Key) -> Option<&V> {
-        let (row, place, hash) = self.locate(key);
-        self.rows.get(row)?.get(place)?.get(hash, key)
+        let Location { row, column, hash } = self.locate(key);
+        self.rows.get(row)?.get(column)?.get(hash, key)
     }
 
     pub(crate) fn get_mut(&mut self, key: &V::Key) -> Option<&mut V> {
@@ -82,14 +93,15 @@ impl<V: Keyed + Clone> Shards<V> {
         shard.get_mut(hash, key)
     }
 
-    /// Inserts a value whose key is not there.
+    /// Inserts a value whose key is not in the map yet.
     pub(crate) fn insert(&mut self, value: V) {
         self.reshard_for(self.len + 1);
         self.place(value);
     }
 
     pub(crate) fn remove(&mut self, key: &V::Key) {
-        if self.shard_mut(key).and_then(|(shard, hash)| shard.remove(hash, key)).is_some() {
+        let Some((shard, hash)) = self.shard_mut(key) else { return };
+        if shard.remove(hash, key).is_some() {
             self.len -= 1;
             self.reshard_for(self.len);
         }
@@ -99,21 +111,26 @@ impl<V: Keyed + Clone> Shards<V> {
         self.shards().flat_map(Shard::iter)
     }
 
-    /// A key's row and its shard's index in the row, from the high half of its hash, and the low half for use
-    /// within the shard.
-    fn locate(&self, key: &V::Key) -> (usize, usize, u32) {
+    /// Where a key belongs. The high half of its hash selects the shard, and the low half is used within the shard.
+    fn locate(&self, key: &V::Key) -> Location {
         let hash = self.hasher.hash_one(key);
         let shard = (hash >> 32) as usize & (self.count - 1);
-        (shard / SHARDS_PER_ROW, shard % SHARDS_PER_ROW, (hash & 0xffff_ffff) as u32)
+        Location {
+            row: shard / SHARDS_PER_ROW,
+            column: shard % SHARDS_PER_ROW,
+            hash: (hash & 0xffff_ffff) as u32,
+        }
     }
 
     /// A key's shard and its hash within it. Copies the row and the list of rows if another version shares them.
     fn shard_mut(&mut self, key: &V::Key) -> Option<(&mut Shard<V>, u32)> {
-        let (row, place, hash) = self.locate(key);
-        let row = Arc::make_mut(Arc::make_mut(&mut self.rows).get_mut(row)?);
-        Some((row.get_mut(place)?, hash))
+        let Location { row, column, hash } = self.locate(key);
+        let rows = Arc::make_mut(&mut self.rows);
+        let shards = Arc::make_mut(rows.get_mut(row)?);
+        Some((shards.get_mut(column)?, hash))
     }
 
+    /// Inserts a value without changing the number of shards.
     fn place(&mut self, value: V) {
         if let Some((shard, hash)) = self.shard_mut(value.key()) {
             shard.insert(hash, value);
@@ -124,16 +141,25 @@ impl<V: Keyed + Clone> Shards<V> {
     /// Rebuilds the map with four times or a quarter as many shards, if `len` values call for it. Shrinking waits
     /// until the smaller map would be under a quarter full, so that it does not grow again at once.
     fn reshard_for(&mut self, len: usize) {
-        let max_len =
-            |count| count * if count < MAX_CACHED_SHARDS { SMALL_SHARD_VALUES } else { SHARD_VALUES };
-        let new_count = match self.count {
-            count if len > max_len(count) => count * 4,
-            count if len < max_len(count / 4) / 4 => count / 4,
-            _ => return,
+        let new_count = if len > capacity(self.count) {
+            self.count * 4
+        } else if len < capacity(self.count / 4) / 4 {
+            self.count / 4
+        } else {
+            return;
         };
+
         let old = std::mem::replace(self, Shards::empty(new_count));
-        old.iter().for_each(|value| self.place(value.clone()));
+        for value in old.iter() {
+            self.place(value.clone());
+        }
     }
+}
+
+/// The number of values that a map with this many shards holds before it grows.
+fn capacity(shard_count: usize) -> usize {
+    let per_shard = if shard_count < MAX_CACHED_SHARDS { SMALL_SHARD_VALUES } else { SHARD_VALUES };
+    shard_count * per_shard
 }
 
 #[cfg(test)]

@@ -84,10 +84,13 @@ impl<P: Table> TablesByHost<P> {
             let create = || Arc::new(P::new(pattern.clone(), order));
             let Some(table) = self.0.get_or_insert_with(pattern, create) else { continue };
             let table = Arc::make_mut(table);
-            entries.iter().for_each(|entry| table.insert(entry));
+            for entry in entries {
+                table.insert(entry);
+            }
         }
     }
 
+    /// Removes the rules of a route, and the tables that this leaves empty.
     pub(crate) fn remove(&mut self, route: &Arc<Route>) {
         for pattern in &route.hostnames {
             let Some(table) = self.0.get_mut(pattern) else { continue };

@@ -30,7 +30,7 @@ pub struct Tried<'t, T> {
     pub entry: &'t Arc<Entry<T>>,
     /// The index of the match within the rule.
     pub match_index: usize,
-    /// The route's hostname under which it was tried.
+    /// The route's hostname under which the match was tried.
     pub hostname: &'t HostPattern,
     /// The outcome.
     pub verdict: Verdict<'t>,
@@ -39,11 +39,11 @@ pub struct Tried<'t, T> {
 /// The outcome of a match.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Verdict<'t> {
-    /// It was selected.
+    /// The match was selected.
     Won,
-    /// It matches the request, but another has precedence by this criterion.
+    /// The match accepts the request, but another has precedence by this criterion.
     Lost(Criterion),
-    /// It does not match. Holds the first predicate that failed.
+    /// The match does not accept the request. Holds the first predicate that failed.
     Unmatched(Mismatch<'t>),
 }
 
@@ -72,8 +72,9 @@ fn try_all<'t, P: Table, H: HeaderSource + ?Sized>(
     let mut listed: HashSet<_, RandomState> = HashSet::default();
     for table in tables.matching(request.host) {
         let mut candidates: Vec<_> = table.candidates().collect();
-        candidates.sort_by(|one, two| one.rank().cmp(&two.rank()));
+        candidates.sort_by(|one, other| one.rank().cmp(&other.rank()));
         for candidate in candidates {
+            // A route with several matching hostnames is listed only under the most specific.
             if listed.insert((Arc::as_ptr(&candidate.entry), candidate.match_index)) {
                 tried.push(evaluate(table.hostname(), candidate, request, winner));
             }
@@ -81,6 +82,7 @@ fn try_all<'t, P: Table, H: HeaderSource + ?Sized>(
     }
 }
 
+/// The outcome of one match, which was tried under `hostname`. `winner` is the result of the lookup.
 fn evaluate<'t, T, H: HeaderSource + ?Sized>(
     hostname: &'t HostPattern,
     candidate: &'t Candidate<T>,
@@ -89,31 +91,40 @@ fn evaluate<'t, T, H: HeaderSource + ?Sized>(
 ) -> Tried<'t, T> {
     let verdict = match (first_mismatch(candidate, request), winner) {
         (Some(mismatch), _) => Verdict::Unmatched(mismatch),
-        (None, Some(winner)) if winner.candidate.specificity.is_call() != candidate.specificity.is_call() => {
-            Verdict::Lost(Criterion::Kind)
-        }
-        (None, Some(winner)) if winner.hostname() != hostname => Verdict::Lost(Criterion::Hostname),
-        (None, Some(winner)) if is_decided_by_catch_all(winner.candidate, candidate) => {
-            Verdict::Lost(Criterion::CatchAll)
-        }
-        (None, Some(winner)) if !std::ptr::eq(winner.candidate, candidate) => {
-            Verdict::Lost(winner.candidate.rank().deciding_criterion(&candidate.rank()))
-        }
-        (None, _) => Verdict::Won,
+        (None, Some(winner)) => compare_with_winner(hostname, candidate, winner),
+        (None, None) => Verdict::Won,
     };
     let match_index = candidate.match_index as usize;
     Tried { entry: &candidate.entry, match_index, hostname, verdict }
 }
 
-/// Whether the own precedences of two matches do not explain which of them wins.
-fn is_decided_by_catch_all<T>(winner: &Candidate<T>, loser: &Candidate<T>) -> bool {
-    loser.rank() < winner.rank()
+/// Whether a match that accepts the request is the winner, or else by which criterion it lost.
+fn compare_with_winner<'t, T>(
+    hostname: &HostPattern,
+    candidate: &Candidate<T>,
+    winner: &Matched<'t, T>,
+) -> Verdict<'t> {
+    if winner.candidate.specificity.is_call() != candidate.specificity.is_call() {
+        return Verdict::Lost(Criterion::Kind);
+    }
+    if winner.hostname() != hostname {
+        return Verdict::Lost(Criterion::Hostname);
+    }
+    // Only the demotion of catch-alls between namespaces lets a match lose to one with a worse rank.
+    if candidate.rank() < winner.candidate.rank() {
+        return Verdict::Lost(Criterion::CatchAll);
+    }
+    if std::ptr::eq(winner.candidate, candidate) {
+        return Verdict::Won;
+    }
+    Verdict::Lost(winner.candidate.rank().deciding_criterion(&candidate.rank()))
 }
 
+/// The first predicate of a match that the request fails, starting with the path. `None` if the match accepts it.
 fn first_mismatch<'t, T, H: HeaderSource + ?Sized>(
     candidate: &'t Candidate<T>,
     request: &Request<'_, H>,
 ) -> Option<Mismatch<'t>> {
-    let is_match = candidate.matched().is_some_and(|matched| matched.path.matches(request.path));
-    if is_match { candidate.failed_predicate(request) } else { Some(Mismatch::Path) }
+    let path_matches = candidate.matched().is_some_and(|matched| matched.path.matches(request.path));
+    if path_matches { candidate.failed_predicate(request) } else { Some(Mismatch::Path) }
 }
