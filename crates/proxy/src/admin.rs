@@ -48,16 +48,18 @@ impl AdminSocket {
 
 /// Binds the admin address, unless a socket for it was inherited.
 pub(crate) fn bind(address: SocketAddr, inherited: &mut InheritedFds) -> Result<AdminSocket, StartError> {
-    let mut bind = || {
-        let listener = match inherited.take(with_ipv4_fallback(address)).pop() {
-            Some(listener) => listener,
-            None => bind_dual_stack(address)?,
-        };
-        listener.set_nonblocking(true)?;
-        let local = listener.local_addr()?;
-        Ok(AdminSocket { listener, local })
+    let inherited_listener = inherited.take(with_ipv4_fallback(address)).pop();
+    open(address, inherited_listener).map_err(|error| StartError::Admin(address, error))
+}
+
+fn open(address: SocketAddr, inherited: Option<std::net::TcpListener>) -> io::Result<AdminSocket> {
+    let listener = match inherited {
+        Some(listener) => listener,
+        None => bind_dual_stack(address)?,
     };
-    bind().map_err(|error| StartError::Admin(address, error))
+    listener.set_nonblocking(true)?;
+    let local = listener.local_addr()?;
+    Ok(AdminSocket { listener, local })
 }
 
 /// Serves until `closing` completes.
@@ -80,13 +82,17 @@ impl StreamingHandler for AdminHandler {
             redirect.headers_mut().insert(LOCATION, HeaderValue::from_static("/ui/"));
             return redirect.map(Body::Whole);
         }
+
         if matches!(path, "/metrics" | "/traffic") {
             self.0.surveys.recount().await;
         }
+
+        // Other methods get their 405 from the public pages.
         let is_private = matches!(path, "/tap" | "/tap/waiting" | "/ui") || path.starts_with("/ui/");
         if !is_private || !matches!(request.head.method, Method::GET | Method::HEAD) {
             return self.public_response(&request).map(Body::Whole);
         }
+
         if let Err(denied) = self.0.options.admin_access.check(&request) {
             return denied.response().map(Body::Whole);
         }
@@ -104,8 +110,9 @@ impl StreamingHandler for AdminHandler {
 }
 
 impl AdminHandler {
+    /// Responds to a request that needs no authorization. Compresses the body if that is configured and accepted.
     fn public_response(&self, request: &Request) -> Response {
-        let (status, content_type, body) = route(request, &self.0);
+        let Page { status, content_type, body } = route(request, &self.0);
         if let Some((coding, min_bytes)) = self.0.config().sinks.exposition.and_then(Exposition::compression)
             && status == 200
             && body.len() as u64 >= min_bytes
@@ -123,36 +130,68 @@ impl AdminHandler {
 /// The content type of plain text and of metrics (the Prometheus text format).
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// `exclude` skips a check, as it does for the API server's own `/readyz`.
+/// An uncompressed response of a public path.
+struct Page {
+    status: u16,
+    content_type: &'static str,
+    body: String,
+}
+
+impl Page {
+    fn text(status: u16, body: impl Into<String>) -> Page {
+        Page { status, content_type: TEXT, body: body.into() }
+    }
+
+    fn json(serialized: serde_json::Result<String>) -> Page {
+        match serialized {
+            Ok(report) => Page { status: 200, content_type: "application/json", body: format!("{report}\n") },
+            Err(error) => Page::text(500, format!("{error}\n")),
+        }
+    }
+}
+
+/// Whether the query has `exclude=<check>`, which skips a readiness check as it does for the API server's `/readyz`.
 fn is_excluded(head: &Parts, check: &str) -> bool {
     let mut parameters = head.uri.query().unwrap_or_default().split('&');
     parameters.any(|parameter| parameter.strip_prefix("exclude=") == Some(check))
 }
 
+/// Whether the process is disconnected from the API server, and the request has not excluded that check.
 fn fails_cluster_check(head: &Parts, shared: &ProxyState) -> bool {
-    !is_excluded(head, "cluster") && shared.cluster_sync.get().is_some_and(|read| read().is_disconnected)
+    !is_excluded(head, "cluster")
+        && shared.cluster_sync.get().is_some_and(|read_status| read_status().is_disconnected)
 }
 
 /// The readiness of a proxy that serves, by whether it can read its manifests.
 ///
-/// Only a lack of descriptors or memory fails, since such a process cannot take new connections either. Wrong permissions or a
-/// broken network file system reach all replicas at once, and each of them still serves.
-fn files_check(head: &Parts) -> (u16, &'static str, String) {
+/// Only a lack of descriptors or memory fails, since such a process cannot take new connections either. Wrong
+/// permissions or a broken network file system reach all replicas at once, and each of them still serves.
+fn files_check(head: &Parts) -> Page {
     let failures = portcullis_io::failures();
     let unreadable = failures.iter().find(|failure| failure.operation == Operation::ReadManifests);
-    match unreadable.filter(|_| !is_excluded(head, "files")) {
-        None => (200, TEXT, "ok\n".into()),
-        Some(failure) if failure.is_exhaustion => {
-            (503, TEXT, format!("cannot read the manifests: {}\n", failure.cause))
-        }
-        Some(failure) => (200, TEXT, format!("ok, but cannot read the manifests: {}\n", failure.cause)),
+    let Some(failure) = unreadable else { return Page::text(200, "ok\n") };
+
+    if is_excluded(head, "files") {
+        Page::text(200, "ok\n")
+    } else if failure.is_exhaustion {
+        Page::text(503, format!("cannot read the manifests: {}\n", failure.cause))
+    } else {
+        Page::text(200, format!("ok, but cannot read the manifests: {}\n", failure.cause))
     }
 }
 
-fn json(serialized: serde_json::Result<String>) -> (u16, &'static str, String) {
-    match serialized {
-        Ok(report) => (200, "application/json", format!("{report}\n")),
-        Err(error) => (500, TEXT, format!("{error}\n")),
+/// The page `/readyz`.
+fn readiness(head: &Parts, shared: &ProxyState) -> Page {
+    match shared.phase() {
+        Phase::Starting => Page::text(503, "no configuration yet\n"),
+        Phase::Serving if fails_cluster_check(head, shared) => {
+            Page::text(503, "disconnected from the API server\n")
+        }
+        Phase::Serving if shared.all_ports_taken.load(Ordering::Acquire) => {
+            Page::text(503, "no port can be bound\n")
+        }
+        Phase::Serving => files_check(head),
+        Phase::NotReady | Phase::AcceptingDrain | Phase::Draining => Page::text(503, "draining\n"),
     }
 }
 
@@ -162,44 +201,35 @@ fn hides_metrics(shared: &ProxyState) -> bool {
     shared.config().sinks.exposition == Some(Exposition::Hidden)
 }
 
-/// A client that may not see the private pages learns no host that other clients have asked for.
-fn traffic(request: &Request, shared: &ProxyState) -> (u16, &'static str, String) {
+/// The page `/traffic`. Only a client that may see the private pages is shown the hosts that others have requested.
+fn traffic(request: &Request, shared: &ProxyState) -> Page {
     if shared.options.admin_access.check(request).is_ok() {
-        json(serde_json::to_string(&report::with_hosts(shared)))
+        Page::json(serde_json::to_string(&report::with_hosts(shared)))
     } else if hides_metrics(shared) {
-        (404, TEXT, METRICS_DISABLED.into())
+        Page::text(404, METRICS_DISABLED)
     } else {
-        json(serde_json::to_string(&report::without_hosts(shared)))
+        Page::json(serde_json::to_string(&report::without_hosts(shared)))
     }
 }
 
-/// The status, content type and body of the response.
-fn route(request: &Request, shared: &ProxyState) -> (u16, &'static str, String) {
+/// The public page for a request's method and path.
+fn route(request: &Request, shared: &ProxyState) -> Page {
     let head = &request.head;
     if !matches!(head.method, Method::GET | Method::HEAD) {
-        return (405, TEXT, "only GET and HEAD\n".into());
+        return Page::text(405, "only GET and HEAD\n");
     }
+
     match head.uri.path() {
-        "/livez" => (200, TEXT, "ok\n".into()),
-        "/readyz" => match shared.phase() {
-            Phase::Starting => (503, TEXT, "no configuration yet\n".into()),
-            Phase::Serving if fails_cluster_check(head, shared) => {
-                (503, TEXT, "disconnected from the API server\n".into())
-            }
-            Phase::Serving if shared.all_ports_taken.load(Ordering::Acquire) => {
-                (503, TEXT, "no port can be bound\n".into())
-            }
-            Phase::Serving => files_check(head),
-            Phase::NotReady | Phase::AcceptingDrain | Phase::Draining => (503, TEXT, "draining\n".into()),
-        },
-        "/metrics" if hides_metrics(shared) => (404, TEXT, METRICS_DISABLED.into()),
-        "/metrics" => (200, TEXT, metrics::render(shared)),
+        "/livez" => Page::text(200, "ok\n"),
+        "/readyz" => readiness(head, shared),
+        "/metrics" if hides_metrics(shared) => Page::text(404, METRICS_DISABLED),
+        "/metrics" => Page::text(200, metrics::render(shared)),
         "/traffic" => traffic(request, shared),
-        "/endpoints" => json(serde_json::to_string(&endpoints::report(shared))),
+        "/endpoints" => Page::json(serde_json::to_string(&endpoints::report(shared))),
         "/mesh" => match shared.mesh_report.get() {
-            Some(read) => json(serde_json::to_string(&read())),
-            None => (404, TEXT, "this is not a proxy of the mesh\n".into()),
+            Some(read_report) => Page::json(serde_json::to_string(&read_report())),
+            None => Page::text(404, "this is not a proxy of the mesh\n"),
         },
-        _ => (404, TEXT, "/metrics, /endpoints, /readyz and /livez are here\n".into()),
+        _ => Page::text(404, "/metrics, /endpoints, /readyz and /livez are here\n"),
     }
 }

@@ -2,11 +2,11 @@
 //!
 //! This is also where sockets change hands in a zero-downtime restart (`--takeover`). The old process calls
 //! [`Control::prepare_handover`] and [`Control::hand_over_quic`]. The new one starts with the old one's sockets, and
-//! reads from those of QUIC only after [`Control::take_over_quic`].
+//! reads from the QUIC sockets only after [`Control::take_over_quic`].
 
 use std::io;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
-use std::os::fd::OwnedFd;
+use std::net::{SocketAddr, UdpSocket};
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -27,12 +27,14 @@ use crate::quic::{
 };
 use crate::runtime::{Command, WorkerHandle};
 use crate::shared::{Phase, ProxyState};
-use crate::tables::{Builder, Config, ServedPort};
+use crate::tables::{Builder, Config};
 use crate::telemetry::traffic;
 use crate::tls::TicketKeys;
 
-/// The initial and the maximum interval between retries of failed binds.
-const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
+/// The initial interval between retries of failed binds. It doubles while they keep failing.
+const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The maximum interval between retries of failed binds.
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// The result of binding an address of the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +73,34 @@ impl State {
     /// Notifies the workers of a new configuration.
     fn refresh(&mut self) {
         let updated = self.builder.take_updated();
-        self.workers.iter().for_each(|worker| worker.send(Command::Refresh(Arc::clone(&updated))));
+        for worker in &self.workers {
+            worker.send(Command::Refresh(Arc::clone(&updated)));
+        }
+    }
+
+    /// Forgets the QUIC ports that no worker is draining any more.
+    fn forget_drained_quic_ports(&mut self) {
+        self.draining_quic.retain(|_, quic| quic.port.strong_count() > 0);
+    }
+
+    /// Removes the binding of an address, and tells the workers to close it. A QUIC port is kept while it drains.
+    fn close(&mut self, address: BindAddress) {
+        if let Some(Ok(Bound { quic: Some(quic), .. })) = self.bindings.remove(&address) {
+            self.draining_quic.insert(address, quic);
+        }
+        for worker in &self.workers {
+            worker.send(Command::Close(address));
+        }
+    }
+
+    /// Whether this process already holds the port on an overlapping address, as `0.0.0.0` overlaps `127.0.0.1`.
+    fn holds_overlapping_address(&self, address: BindAddress) -> bool {
+        self.bindings.iter().any(|(other, binding)| {
+            let is_same_port = other.port == address.port && other.transport == address.transport;
+            let is_same_family = other.ip.is_ipv4() == address.ip.is_ipv4();
+            let has_wildcard = other.ip.is_unspecified() || address.ip.is_unspecified();
+            binding.is_ok() && is_same_port && is_same_family && has_wildcard
+        })
     }
 
     /// Sends a command to a pod's worker, if it has one.
@@ -83,9 +112,12 @@ impl State {
 }
 
 impl Drop for State {
-    /// Dropping a worker waits for it, so they would otherwise close their QUIC connections one after the other.
+    /// Tells all workers to stop at once. Dropping a worker waits for it, so they would otherwise close their QUIC
+    /// connections one after the other.
     fn drop(&mut self) {
-        self.workers.iter_mut().for_each(WorkerHandle::stop);
+        for worker in &mut self.workers {
+            worker.stop();
+        }
     }
 }
 
@@ -115,13 +147,17 @@ impl Control {
         reporter: Sender<Report>,
     ) -> io::Result<Control> {
         // A previous process passes on its QUIC secret, so that both can read the same connection IDs.
-        let mut identity = inherited.take_identity();
-        let awaits_handover = identity.is_some();
-        let ticket_keys =
-            TicketKeys::new(identity.as_mut().and_then(|identity| identity.ticket_secrets.take()));
-        let identity = identity.or_else(|| inherited.secret_file()?.load());
-        let quic_keys =
-            identity.map_or_else(Identity::random, Ok).and_then(Keys::new).map_err(io::Error::other)?;
+        let mut handed_over = inherited.take_identity();
+        let awaits_handover = handed_over.is_some();
+        let ticket_secrets = handed_over.as_mut().and_then(|identity| identity.ticket_secrets.take());
+        let ticket_keys = TicketKeys::new(ticket_secrets);
+
+        // Without a previous process, the secret comes from the secret file, or else is new.
+        let identity = match handed_over.or_else(|| inherited.secret_file()?.load()) {
+            Some(identity) => identity,
+            None => Identity::random().map_err(io::Error::other)?,
+        };
+        let quic_keys = Keys::new(identity).map_err(io::Error::other)?;
 
         let workers = (0..shared.options.workers).map(|index| WorkerHandle::start(index, shared));
         let state = State {
@@ -155,56 +191,58 @@ impl Control {
         let removed: Vec<BindAddress> = state
             .bindings
             .iter()
-            .filter(|entry| !matches_config(&config, *entry))
+            .filter(|(address, binding)| !matches_config(&config, address, binding))
             .map(|(address, _)| *address)
             .collect();
+
         let is_mesh = self.shared.options.is_mesh;
         if is_mesh {
             self.shared.mesh.model.store(Arc::clone(model));
         }
         self.shared.publish(config);
         state.refresh();
-        state.draining_quic.retain(|_, quic| quic.port.strong_count() > 0);
+
+        state.forget_drained_quic_ports();
         for address in removed {
-            let bound = state.bindings.remove(&address).and_then(Result::ok);
-            if let Some(quic) = bound.and_then(|bound| bound.quic) {
-                state.draining_quic.insert(address, quic);
-            }
-            state.workers.iter().for_each(|worker| worker.send(Command::Close(address)));
+            state.close(address);
         }
         for address in model.ports.keys() {
             if !is_mesh && !state.bindings.contains_key(address) {
                 self.bind(&mut state, *address);
             }
         }
+
         state.builder.remove_unused(); // forgets the clusters that no rule uses any more
         self.update_readiness(&state);
         self.shared.advance(Phase::Serving); // only after binding, because clients connect as soon as it is ready
     }
 
     /// Sets the proxy's locality, for topology-aware endpoint selection.
-    pub(crate) fn set_locality(&self, at: Locality) {
+    pub(crate) fn set_locality(&self, locality: Locality) {
         let mut state = self.state();
-        self.shared.mesh.locality.store(Arc::new(at.clone()));
-        state.builder.set_locality(at);
+        self.shared.mesh.locality.store(Arc::new(locality.clone()));
+        state.builder.set_locality(locality);
         state.refresh();
     }
 
+    /// Assigns a pod of the mesh to a worker, which starts to serve it. Does nothing during a drain.
     pub(crate) fn enroll(&self, pod: MeshPod) {
         if !self.shared.options.is_mesh {
             return tracing::error!(uid = &*pod.uid, "cannot enroll a pod: the proxy is not in mesh mode");
         }
         let state = self.state();
         if !state.draining {
-            state
-                .send_to_pod(Some(self.shared.mesh.place(&pod.uid, &pod.namespace)), PodCommand::Enroll(pod));
+            let worker = self.shared.mesh.place(&pod.uid, &pod.namespace);
+            state.send_to_pod(Some(worker), PodCommand::Enroll(pod));
         }
     }
 
+    /// Stops accepting connections for a pod of the mesh.
     pub(crate) fn stop_accepting(&self, uid: &str) {
         self.state().send_to_pod(self.shared.mesh.worker_of(uid), PodCommand::StopAccepting(uid.into()));
     }
 
+    /// Stops serving a pod of the mesh.
     pub(crate) fn unenroll(&self, uid: &str) {
         self.state().send_to_pod(self.shared.mesh.remove(uid), PodCommand::Unenroll(uid.into()));
     }
@@ -212,23 +250,29 @@ impl Control {
     /// Retries failed binds, and returns whether any still fail.
     fn retry(&self) -> bool {
         let mut state = self.state();
-        state.draining_quic.retain(|_, quic| quic.port.strong_count() > 0);
-        let failed = |(address, binding): (&BindAddress, &Binding)| binding.is_err().then_some(*address);
-        let failed: Vec<BindAddress> = state.bindings.iter().filter_map(failed).collect();
+        state.forget_drained_quic_ports();
+
+        let failed: Vec<BindAddress> = state
+            .bindings
+            .iter()
+            .filter(|(_, binding)| binding.is_err())
+            .map(|(address, _)| *address)
+            .collect();
         for address in &failed {
             self.bind(&mut state, *address);
         }
+
         self.update_readiness(&state);
         state.bindings.values().any(Result::is_err)
     }
 
+    /// Makes `/readyz` fail if all ports are in use by others or need a permission that the process lacks.
     fn update_readiness(&self, state: &State) {
         let is_taken = |address| {
             matches!(state.bindings.get(&address), Some(Err(BindFailure::InUse | BindFailure::NoPermission)))
         };
-        self.shared
-            .all_ports_taken
-            .store(are_all_ports_taken(state.bindings.keys(), is_taken), Ordering::Release);
+        let all_ports_taken = are_all_ports_taken(state.bindings.keys(), is_taken);
+        self.shared.all_ports_taken.store(all_ports_taken, Ordering::Release);
     }
 
     /// Tries to bind an address, and reports the result if it differs from the last one.
@@ -236,11 +280,13 @@ impl Control {
         if state.draining {
             return;
         }
+
         let binding = self.open(state, address);
         let result = binding.as_ref().map(|bound| bound.local).map_err(Clone::clone);
-        let previous =
+        let previous_result =
             state.bindings.get(&address).map(|previous| previous.as_ref().map(|bound| bound.local));
-        if previous != Some(result.as_ref().copied()) {
+        let has_changed = previous_result != Some(result.as_ref().copied());
+        if has_changed {
             match &result {
                 Ok(local) => tracing::info!(%local, transport = %address.transport, "listening"),
                 Err(error) => {
@@ -264,31 +310,25 @@ impl Control {
     /// Takes inherited sockets for an address or binds new ones, and sends them to the workers.
     fn open(&self, state: &mut State, address: BindAddress) -> Binding {
         let socket_address = self.socket_address(address).ok_or(BindFailure::PortTooHigh)?;
-        // Whether we already hold this port on an overlapping address, as `0.0.0.0` overlaps `127.0.0.1`.
-        let overlapped = state.bindings.iter().any(|(other, binding)| {
-            let wildcard = other.ip.is_unspecified() || address.ip.is_unspecified();
-            let family = other.ip.is_ipv4() == address.ip.is_ipv4();
-            binding.is_ok()
-                && other.port == address.port
-                && other.transport == address.transport
-                && family
-                && wildcard
-        });
+        let overlapped = state.holds_overlapping_address(address);
         if address.transport == Transport::Udp {
-            let quic = self.shared.config().ports.get(&address).is_some_and(|served| served.quic);
-            let open = if quic { open_quic } else { open_datagrams };
-            return open(state, address, socket_address, overlapped);
+            let serves_quic = self.shared.config().ports.get(&address).is_some_and(|served| served.quic);
+            return if serves_quic {
+                open_quic(state, address, socket_address, overlapped)
+            } else {
+                open_datagrams(state, address, socket_address, overlapped)
+            };
         }
+
         let mut sockets = state.inherited.take(socket_address);
         if sockets.is_empty() {
             sockets = bind_set(socket_address, state.workers.len(), overlapped)?;
         }
-        let first = sockets.first().map(TcpListener::local_addr);
-        let local = first.unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()))?;
+        let local = sockets.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?.local_addr()?;
+
         let proxy_protocol = self.shared.options.proxy_protocol_ports.contains(&address.port);
         let port = Arc::new(OpenPort::new(address, local, proxy_protocol));
-        let duplicates = sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
-        let duplicates = duplicates.collect::<io::Result<_>>()?;
+        let duplicates = duplicate_all(&sockets)?;
         for (index, socket) in distribute(sockets, state.workers.len())? {
             if let Some(worker) = state.workers.get(index) {
                 worker.send(Command::Listen(Arc::clone(&port), socket));
@@ -301,17 +341,17 @@ impl Control {
     pub(crate) fn prepare_handover(&self) -> io::Result<HandoverState> {
         let state = self.state();
         let bound = || state.bindings.values().flatten();
-        let sockets = bound().flat_map(|bound| &bound.sockets).map(OwnedFd::try_clone);
-        let quic = bound().filter_map(|bound| Some((bound.local, bound.quic.as_ref()?)));
+
         let mut identity = state.quic_keys.successor();
         identity.ticket_secrets = state.ticket_keys.secrets();
-        Ok(HandoverState {
-            sockets: sockets.collect::<io::Result<_>>()?,
-            identity,
-            ports_to_hand_over: quic
-                .map(|(local, quic)| PreparedPort::prepare(local, &quic.port_state))
-                .collect::<io::Result<_>>()?,
-        })
+
+        let sockets =
+            bound().flat_map(|bound| &bound.sockets).map(OwnedFd::try_clone).collect::<io::Result<_>>()?;
+        let quic_ports = bound().filter_map(|bound| Some((bound.local, bound.quic.as_ref()?)));
+        let ports_to_hand_over = quic_ports
+            .map(|(local, quic)| PreparedPort::prepare(local, &quic.port_state))
+            .collect::<io::Result<_>>()?;
+        Ok(HandoverState { sockets, identity, ports_to_hand_over })
     }
 
     /// Hands over the QUIC ports that the new process serves.
@@ -328,11 +368,12 @@ impl Control {
 
     /// Starts receiving on all QUIC ports, forwarding to the previous processes where they still have connections.
     pub(crate) fn take_over_quic(&self, relays: DrainingRelays) {
-        let (mut state, mut ports) = (self.state(), relays.by_port());
+        let mut state = self.state();
+        let mut relays_by_port = relays.by_port();
         state.awaits_handover = false;
         for bound in state.bindings.values().flatten() {
             if let Some(quic) = &bound.quic {
-                quic.port_state.start_receiving(ports.remove(&bound.local).unwrap_or_default());
+                quic.port_state.start_receiving(relays_by_port.remove(&bound.local).unwrap_or_default());
             }
         }
     }
@@ -344,7 +385,9 @@ impl Control {
 
     /// Tells the open connections of a drain, and leaves the ports open.
     pub(crate) fn begin_accepting_drain(&self) {
-        self.state().workers.iter().for_each(|worker| worker.send(Command::AcceptingDrain));
+        for worker in &self.state().workers {
+            worker.send(Command::AcceptingDrain);
+        }
     }
 
     /// Stops accepting connections.
@@ -355,15 +398,26 @@ impl Control {
         state.bindings.clear();
         state.draining_quic.clear();
         state.inherited = InheritedFds::default();
-        state.workers.iter().for_each(|worker| worker.send(Command::Drain));
+
+        for worker in &state.workers {
+            worker.send(Command::Drain);
+        }
     }
 }
 
-/// Whether a binding still fits the configuration.
-fn matches_config(config: &Config, (address, binding): (&BindAddress, &Binding)) -> bool {
-    let quic = |port: &ServedPort| address.transport == Transport::Udp && port.quic;
-    let port = config.ports.get(address);
-    port.is_some_and(|port| binding.as_ref().map_or(true, |bound| bound.quic.is_some() == quic(port)))
+/// Whether a binding still fits the configuration: its address is still served, and has not changed between QUIC and
+/// plain UDP.
+fn matches_config(config: &Config, address: &BindAddress, binding: &Binding) -> bool {
+    let Some(port) = config.ports.get(address) else { return false };
+    let Ok(bound) = binding else { return true };
+
+    let needs_quic = address.transport == Transport::Udp && port.quic;
+    bound.quic.is_some() == needs_quic
+}
+
+/// Duplicates the descriptors of sockets, to keep them for a handover.
+fn duplicate_all(sockets: &[impl AsFd]) -> io::Result<Vec<OwnedFd>> {
+    sockets.iter().map(|socket| socket.as_fd().try_clone_to_owned()).collect()
 }
 
 /// Gives each worker a UDP socket for an address. Inherited sockets are distributed without duplication, because
@@ -375,9 +429,9 @@ fn open_datagrams(
     overlapped: bool,
 ) -> Binding {
     let (sockets, local) = datagram_sockets(state, socket_address, overlapped)?;
-    let port = Arc::new(OpenPort::new(address, local, false));
-    let duplicates = sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
-    let duplicates = duplicates.collect::<io::Result<_>>()?;
+    let proxy_protocol = false;
+    let port = Arc::new(OpenPort::new(address, local, proxy_protocol));
+    let duplicates = duplicate_all(&sockets)?;
     for (worker, socket) in state.workers.iter().cycle().zip(sockets) {
         worker.send(Command::Datagrams(Arc::clone(&port), socket));
     }
@@ -398,7 +452,8 @@ fn open_quic(
         Some(previous) => previous,
         None => {
             let (sockets, local) = datagram_sockets(state, socket_address, overlapped)?;
-            let port = Arc::new(OpenPort::new(address, local, false));
+            let proxy_protocol = false;
+            let port = Arc::new(OpenPort::new(address, local, proxy_protocol));
             let port_state = PortState::new(workers, state.awaits_handover);
             let quic = QuicPort { port: Arc::downgrade(&port), sockets, port_state };
             (port, quic)
@@ -408,12 +463,16 @@ fn open_quic(
         file.store(&state.quic_keys);
     }
 
-    let duplicates = quic.sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
-    let duplicates = duplicates.collect::<io::Result<_>>()?;
+    let duplicates = duplicate_all(&quic.sockets)?;
     for (index, worker) in state.workers.iter().enumerate() {
         let sockets = Sockets::for_worker(&quic.sockets, index, workers)?;
-        let (port, keys, port_state) = (Arc::clone(&port), state.quic_keys.clone(), quic.port_state.clone());
-        worker.send(Command::Quic(Box::new(EndpointSetup { port, sockets, keys, port_state })));
+        let setup = EndpointSetup {
+            port: Arc::clone(&port),
+            sockets,
+            keys: state.quic_keys.clone(),
+            port_state: quic.port_state.clone(),
+        };
+        worker.send(Command::Quic(Box::new(setup)));
     }
     Ok(Bound { local: port.local, quic: Some(quic), sockets: duplicates })
 }
@@ -428,14 +487,15 @@ fn datagram_sockets(
     if sockets.is_empty() {
         sockets = bind_datagrams(socket_address, state.workers.len(), overlapped)?;
     }
-    let first = sockets.first().map(UdpSocket::local_addr);
-    let local = first.unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()))?;
+    let local = sockets.first().ok_or(io::Error::from(io::ErrorKind::NotFound))?.local_addr()?;
     Ok((sockets, local))
 }
 
 /// The control thread: it serves the admin endpoint, and retries failed binds and thread starts.
 pub(crate) struct ControlThread {
+    /// Dropping this sender ends the thread.
     stop: Option<oneshot::Sender<()>>,
+    /// Dropping this sender closes the admin address.
     close_admin: Mutex<Option<oneshot::Sender<()>>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -445,6 +505,7 @@ impl ControlThread {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
         let (close_admin, admin_closes) = oneshot::channel();
+
         let control = Arc::clone(control);
         let thread = std::thread::Builder::new().name("control".into()).spawn(move || {
             runtime.block_on(async {
@@ -453,13 +514,14 @@ impl ControlThread {
                 }
                 tokio::select! {
                     _ = stopped => {}
-                    () = retry(&control) => {}
+                    () = retry_failed_binds(&control) => {}
                     () = portcullis_io::retry_thread_starts() => {}
                     () = control.shared.overload.monitor() => {}
                     () = traffic::prune_periodically(&control.shared) => {}
                 }
             });
         })?;
+
         Ok(ControlThread {
             stop: Some(stop),
             close_admin: Mutex::new(Some(close_admin)),
@@ -482,11 +544,12 @@ impl Drop for ControlThread {
     }
 }
 
-async fn retry(control: &Control) {
-    let (first, last) = RETRY;
-    let mut pause = first;
+/// Retries failed binds for ever, with exponential backoff.
+async fn retry_failed_binds(control: &Control) {
+    let mut pause = FIRST_RETRY_PAUSE;
     loop {
         tokio::time::sleep(pause).await;
-        pause = if control.retry() { (pause * 2).min(last) } else { first };
+        let still_failing = control.retry();
+        pause = if still_failing { (pause * 2).min(MAX_RETRY_PAUSE) } else { FIRST_RETRY_PAUSE };
     }
 }

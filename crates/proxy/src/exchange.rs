@@ -8,7 +8,7 @@
 //! [`filters`] (the request hooks), [`reroute`] (recomputed routes), [`endpoint_picker`] (InferencePools),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests), [`progress`] and
-//! [`unmatched`] (what views learn), [`revocation`] (closing tunnels).
+//! [`unmatched`] (what the dashboard and the tap learn), [`revocation`] (closing tunnels).
 
 mod admission;
 mod attempts;
@@ -80,7 +80,8 @@ pub(crate) trait Downstream {
     /// Moves received request body bytes into `into`. Ready when some bytes, or the end, were moved.
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>>;
 
-    /// Ready when the client has disconnected, or has sent more ahead than its route may hold. Polled while the request waits for the endpoint.
+    /// Ready when the client has disconnected, or has sent more data ahead than its route may buffer. Polled while the
+    /// request waits for the endpoint.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
 
     /// The connection that the request has arrived on.
@@ -88,20 +89,22 @@ pub(crate) trait Downstream {
         ClientConnection::None
     }
 
-    /// Says whose permits cover what the connection holds of the request's body.
+    /// Called when the request has its permits. From then on, what the connection buffers of the request's body is
+    /// charged to this account.
     fn on_admitted(&mut self, _: &Rc<Account>, _: &RequestHead) {}
 
-    /// The memory of its buffers, in bytes.
+    /// The memory of the client side's buffers, in bytes.
     fn held_bytes(&self) -> usize {
         0
     }
 
-    /// The client's TCP socket, unless the request shares that with others.
+    /// The client's TCP socket. `None` if the request shares its connection with others, as in HTTP/2.
     fn own_socket(&self) -> Option<&TcpStream> {
         None
     }
 
-    /// The request is shed. A connection that carries no other closes after the response.
+    /// Called when the request is shed because of overload. A connection that carries no other request then closes
+    /// after the response.
     fn on_shed(&mut self) {}
 
     /// Notes that the request has a connection to an endpoint, for the limit on resets.
@@ -160,14 +163,16 @@ pub(crate) fn has_body(method: Method, status: u16) -> bool {
 
 /// How an exchange ended.
 pub(crate) enum ExchangeOutcome {
-    /// With a response.
+    /// A response was sent.
     Responded,
-    /// With a 101: both connections now form a tunnel.
+    /// A 101 was sent: both connections now form a tunnel.
     Switched(UpstreamStream, TunnelStart),
 }
 
-/// Handles a request. On an error, an error response has been sent unless a response had already started; in that
-/// case the caller must reset the connection or stream. It is counted here; the caller logs it.
+/// Handles a request, and counts it in the metrics. The caller writes the access log.
+///
+/// On an error, an error response has been sent unless a response had already started. In that case the caller must
+/// reset the connection or stream.
 pub(crate) async fn run<D: Downstream>(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
@@ -179,6 +184,7 @@ pub(crate) async fn run<D: Downstream>(
     } else if ctx.worker.shared.access_log.is_some() {
         record.summary = Some(RequestSummary::of(&scratch.request));
     }
+
     let mut exchange = Exchange::new(ctx, scratch, down, record);
     let mut matched = None;
     // This repeats at most once: the response to an internal redirect is not overridden.
@@ -187,19 +193,13 @@ pub(crate) async fn run<D: Downstream>(
             Ok(ended) => Ok(ended),
             Err(failure) => Err(exchange.send_error(failure).await),
         };
+
         if exchange.record.is_logged() {
             exchange.record.redact_for_other_rules(ctx.worker);
         }
+
         if !exchange.filters.wants_redirect() || exchange.down.response_started() {
-            let route = matched.as_ref().map(|matched| (&*matched.listener, &*matched.entry));
-            exchange.record.count_routed(ctx.worker, route, exchange.filters.skipped.as_ref());
-            if matches!(exchange.record.reason, Reason::NoRule | Reason::NoListener) {
-                unmatched::count(ctx, &exchange.scratch.request, exchange.record.started);
-            } else if route.is_none()
-                && let Some(address) = ctx.address()
-            {
-                ctx.worker.count_unrouted(*address, exchange.record.reason.into());
-            }
+            exchange.count_request(matched.as_ref());
             return ended;
         }
         exchange.follow_redirect();
@@ -246,9 +246,9 @@ struct Exchange<'a, D> {
     /// What logs and metrics report about the request.
     record: &'a mut Record,
     filters: RequestFilters,
-    /// That of the route, once there is one. Buffered bodies count against its share.
+    /// The namespace of the request's route, once it has one. Buffered bodies count against that namespace's share.
     namespace: RouteNamespace,
-    /// Whether its rule has pages for browsers.
+    /// Whether the request's rule responds to a browser with an HTML page when the request fails.
     has_error_pages: bool,
     /// The request's permits. They count against its route, or against its Gateway before it has a route.
     admission: Option<Admission>,
@@ -273,6 +273,23 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         }
     }
 
+    /// Counts the finished request in the metrics: for its route, or else as a request without one.
+    #[inline]
+    fn count_request(&mut self, matched: Option<&RouteMatch>) {
+        let ctx = self.ctx;
+        let route = matched.map(|matched| (&*matched.listener, &*matched.entry));
+        self.record.count_routed(ctx.worker, route, self.filters.skipped.as_ref());
+
+        if matches!(self.record.reason, Reason::NoRule | Reason::NoListener) {
+            unmatched::count(ctx, &self.scratch.request, self.record.started);
+        } else if route.is_none()
+            && let Some(address) = ctx.address()
+        {
+            ctx.worker.count_unrouted(*address, self.record.reason.into());
+        }
+    }
+
+    /// The memory budget for buffered bodies of the route's namespace.
     fn body_budget(&self) -> Rc<Budget> {
         self.ctx.worker.body_budget(self.namespace.get())
     }
@@ -297,7 +314,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
             return Ok(ExchangeOutcome::Responded);
         }
 
-        // 3. Route matching. A costly one is repeated in its turn, so that it does not hold up the worker.
+        // 3. Route matching. If it exceeds the quick CPU limit, it waits for a turn of the worker and is repeated with
+        // a higher limit, so that it does not hold up other requests.
         let mut routed = route::route(self.ctx, &mut self.scratch.request, self.record, CpuLimit::Quick);
         if matches!(routed, Err(ProxyError { reason: Reason::CpuLimit, .. })) {
             routed = Box::pin(route::route_in_turn(self.ctx, &mut self.scratch.request, self.record)).await;
@@ -327,14 +345,18 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 if let Some(hooks) = self.hooks_before_forwarding(matched) {
                     Box::pin(self.run_request_hooks(hooks)).await?;
                 }
+
                 let backend = self.choose_backend(backends)?;
                 if backend.has_picker() && Box::pin(self.run_picker(backend, matched)).await?.is_break() {
                     return Ok(ExchangeOutcome::Responded);
                 }
+
                 // Last, so that a mirror gets no request that anything has refused.
                 if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
                     self.start_mirrors(bound, matched).await?;
                 }
+
+                // A response filter may stop the backend's response, to replace it or to redirect internally.
                 match self.forward(policy, backend, Some(matched)).await {
                     Ok(_) if self.filters.is_stopped() => {}
                     ended => return ended,
@@ -349,6 +371,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Ok(ExchangeOutcome::Responded)
     }
 
+    /// Sends copies of the request to the rule's mirrors. Substitutions can be costly, so with them the copies are made
+    /// under the CPU limit of the route's namespace.
     async fn start_mirrors(&mut self, bound: &BoundChain, matched: &RouteMatch) -> Result<(), ProxyError> {
         let mut spawn = || mirror::spawn_all(self.ctx, self.scratch, self.record, bound, matched);
         if bound.chain.router().has_substitutions() {
@@ -358,6 +382,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Ok(())
     }
 
+    /// The backend that the client's connection is pinned to, or else the next one by weight.
     #[inline]
     fn choose_backend<'b>(&self, backends: &'b WeightedBackends) -> Result<&'b Backend, ProxyError> {
         let ConnectionContext { client, worker, .. } = self.ctx;
@@ -365,7 +390,8 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         backend.ok_or(ProxyError::internal(Stage::Route))
     }
 
-    /// While they run, the request is counted for its route again.
+    /// The request hooks that run just before forwarding, if the rule has any. While they run, the request is counted for
+    /// its route again.
     #[inline]
     fn hooks_before_forwarding(&self, matched: &RouteMatch) -> Option<RequestHooks<'static>> {
         let hooks = RequestHooks::before_forwarding(self.ctx, matched, &self.scratch.request)?;
@@ -386,6 +412,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         Ok(())
     }
 
+    /// Fails a TRACE request with 405 if the rule refuses that method, as the rules of an Ingress do.
     fn check_method(&self, matched: &RouteMatch) -> Result<(), RequestError> {
         if self.scratch.request.method() == Method::Trace && matched.entry.rule().refuses_trace() {
             let error = ProxyError::downstream(Stage::ReceiveHead, Reason::Unsupported);
@@ -426,6 +453,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
                 return Err(response.into());
             }
         };
+
         self.admit(&listener.id.owner)?;
         if let Some(bound) = filters.request_hooks()
             && let HooksOutcome::Replied =
@@ -441,16 +469,18 @@ impl<'a, D: Downstream> Exchange<'a, D> {
         self.record.reason = error.reason;
         self.record.is_server_error = status >= 500;
         self.note_stall();
+
         if error.reason == Reason::Overloaded {
             self.down.on_shed();
         }
-        if !self.down.response_started()
-            && error.reason != Reason::ClientClosed
-            && !self.filters.wants_redirect()
-        {
+
+        let can_respond = !self.down.response_started() && error.reason != Reason::ClientClosed;
+        if can_respond && !self.filters.wants_redirect() {
             let local =
                 self.filters.take_response().unwrap_or(LocalResponse::Error { status, reason: error.reason });
-            error = self.send_local(local).await.err().unwrap_or(error);
+            if let Err(send_error) = self.send_local(local).await {
+                error = send_error;
+            }
         }
         if !self.down.response_started() {
             self.record.status = 0; // no response was sent after all

@@ -33,8 +33,8 @@ pub(super) fn is_accepted(coding: ContentCoding, headers: &HeaderMap) -> bool {
     let lists = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|list| list.to_str().ok());
     lists.flat_map(|list| list.split(',')).any(|entry| {
         let (name, weight) = entry.split_once(';').unwrap_or((entry, ""));
-        name.trim().eq_ignore_ascii_case(coding.token())
-            && weight.trim().trim_start_matches("q=").parse() != Ok(0.0)
+        let is_refused = weight.trim().trim_start_matches("q=").parse() == Ok(0.0);
+        name.trim().eq_ignore_ascii_case(coding.token()) && !is_refused
     })
 }
 

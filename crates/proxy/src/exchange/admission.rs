@@ -1,4 +1,7 @@
-//! The permits that a request takes for its route.
+//! Admission control: the *permits* that a request takes before it may use memory and connections.
+//!
+//! Each route has an account of permits. A request whose route cannot get them is shed, so that one overloaded route
+//! does not starve the others.
 
 use std::rc::Rc;
 
@@ -18,7 +21,9 @@ impl<D: Downstream> Exchange<'_, D> {
     /// Takes the permits of a client's request, in place of any earlier ones. Fails if the route may not have them.
     #[inline]
     pub(super) fn admit(&mut self, route: &Origin) -> Result<(), ProxyError> {
+        // Return the earlier permits first, so that they do not count against the new ones.
         self.admission = None;
+
         let worker = self.ctx.worker;
         let request = &self.scratch.request;
         let body_bytes = match request.framing() {
@@ -43,7 +48,8 @@ impl<D: Downstream> Exchange<'_, D> {
         Ok(())
     }
 
-    /// Takes the permits of a request that the proxy makes for a route. Its own requests have no `account`.
+    /// Takes the permits of a request that the proxy makes on behalf of a route, such as a mirror or an authorization
+    /// check. Without an `account` the request is the proxy's own, and needs no permits.
     pub(super) fn admit_for(
         &mut self,
         account: Option<Rc<Account>>,
@@ -107,9 +113,11 @@ impl<D: Downstream> Exchange<'_, D> {
 }
 
 impl RequestError {
-    /// Whether a filter's call failed for the proxy's own overload. That is no failure of the service, so `failOpen` must not
-    /// let the request pass. A call's timeout may be shorter than the wait for a descriptor, and a DNS query needs one too.
+    /// Whether a filter's call failed because the proxy itself is overloaded. That is no failure of the service, so
+    /// `failOpen` must not let the request pass.
     pub(super) fn is_overload(&self) -> bool {
+        // A lack of file descriptors can look like a timeout, if the call's timeout is shorter than the wait for one,
+        // or like a DNS failure, because a query needs one too.
         let may_lack_descriptor = self.status == 504 || self.error.reason == Reason::ResolveFailed;
         self.error.reason == Reason::Overloaded || (may_lack_descriptor && Descriptors::delay_connections())
     }

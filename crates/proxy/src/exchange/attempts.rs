@@ -16,16 +16,17 @@ use super::{ConnectionContext, Downstream, RequestError, retry_triggers, websock
 use crate::error::{ProxyError, Replay, Stage};
 use crate::outgoing::Outgoing;
 use crate::reason::Reason;
-use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
+use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy, WeightedBackends};
 use crate::telemetry::Record;
 use crate::upstream::{
     BalancerInput, Cluster, DefaultAlgorithm, EndpointPicker, LocalTarget, ProtocolRequirement, RetryRefusal,
     Reuse,
 };
 
-/// How often a request is sent again because its HTTP/2 connection had reached the endpoint's limit. The endpoint has
-/// served other requests each time. One that closes its connections after ten requests turns a busy worker's away
-/// dozens of times.
+/// How often a request may be sent again because its HTTP/2 connection had reached the endpoint's limit of requests.
+///
+/// The number is high, because the endpoint is healthy: it has served other requests each time. An endpoint that closes
+/// its connections after ten requests can turn away the same request of a busy worker dozens of times.
 const MAX_RESENDS: u8 = 100;
 
 /// The attempts of a request at its backend.
@@ -40,10 +41,11 @@ pub(super) struct Attempts<'r> {
     pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
-    /// How often they have moved on to the next priority.
+    /// How often the retries have moved on to a fallback backend of the next priority.
     failovers: u32,
     /// Counts towards [`MAX_RESENDS`].
     resends: u8,
+    /// Whether an attempt may use a pooled connection.
     pub(super) reuse: Reuse,
     /// Set if the backend has `BackendOptions`, such as stream timeouts, session persistence or a Host rewrite.
     pub(super) options: Option<Box<StreamOptions<'r>>>,
@@ -70,7 +72,7 @@ impl<'r> Attempts<'r> {
             rule,
             backend,
             cluster,
-            picker: new_picker(ctx, request, (backend, cluster), picked, record)?,
+            picker: new_picker(ctx, request, backend, cluster, picked, record)?,
             deadline: rule.request_timeout.map(|timeout| record.started + timeout),
             idempotent: request.method().is_idempotent(),
             requirement: requirement(request),
@@ -99,10 +101,15 @@ impl<'r> Attempts<'r> {
                 (Version::Http2 | Version::Http3, upgrade) => upgrade,
             };
         }
+
         let Some(config) = &self.backend.options else { return };
         let options = self.options.insert(Box::new(StreamOptions::new(ctx, config, request, record.started)));
-        self.deadline = self.deadline.into_iter().chain(options.deadline).min();
-        if let Some(endpoint) = options.session.as_ref().and_then(|session| session.endpoint_in(self.cluster))
+        if let Some(stream_deadline) = options.deadline {
+            self.deadline =
+                Some(self.deadline.map_or(stream_deadline, |deadline| deadline.min(stream_deadline)));
+        }
+        if let Some(session) = &options.session
+            && let Some(endpoint) = session.endpoint_in(self.cluster)
         {
             ctx.worker.pools.resume_session(self.cluster, &mut self.picker, endpoint);
         }
@@ -116,13 +123,15 @@ impl<'r> Attempts<'r> {
     ) -> Result<Rc<LocalTarget>, ProxyError> {
         let no_endpoint = ProxyError::upstream(Stage::Connect, Replay::NothingSent, Reason::NoEndpoint);
         let endpoint = self.picker.endpoint().ok_or(no_endpoint)?;
+
+        // A target with settings may keep several pools, and the request decides which one is used.
         if endpoint.target.settings.is_none() {
             return Ok(endpoint);
         }
         ctx.worker.pools.pool_for(endpoint, request, (ctx.client.address, ctx.client.destination))
     }
 
-    /// Adds what the cluster's policy and the backend's session persistence tell the client.
+    /// Adds to a response the headers of the cluster's policy and of the backend's session persistence.
     #[inline]
     pub(super) fn on_final_response(&self, ctx: &ConnectionContext<'_>, response: &mut ResponseHead) {
         if let Some(policy) = self.picker.policy() {
@@ -143,7 +152,7 @@ impl<'r> Attempts<'r> {
     /// The timeout of each attempt, if it covers only the wait for the response head.
     pub(super) fn response_head_timeout(&self) -> Option<Duration> {
         let retry = self.rule.retry.as_ref()?;
-        self.rule.backend_timeout.filter(|_| retry.options.times_only_response_head)
+        if retry.options.times_only_response_head { self.rule.backend_timeout } else { None }
     }
 
     /// The retry policy, while it has a retry left.
@@ -161,46 +170,61 @@ impl<'r> Attempts<'r> {
         }
     }
 
-    /// What follows a failure, or the error that ends the request. `has_response`: a response head has reached the
-    /// client or a filter, so no other may follow.
+    /// Decides what follows a failed attempt, or returns the error that ends the request.
+    ///
+    /// `has_response` says that a response head has reached the client or a filter, so that no other may follow.
     pub(super) fn after_failure(
         &mut self,
         error: ProxyError,
         outgoing: &Outgoing,
         has_response: bool,
     ) -> Result<Next, ProxyError> {
-        self.picker.policy().inspect(|policy| policy.on_failure(&error));
+        if let Some(policy) = self.picker.policy() {
+            policy.on_failure(&error);
+        }
+
         let is_final = has_response
             || matches!(error.reason, Reason::UpstreamOverflow | Reason::Overloaded)
             || (error.reason == Reason::Idle && !self.resends_after_timeout());
         if is_final || error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
             return Err(error);
         }
+
+        let unreachable = error.stage == Stage::Connect;
         if error.replay == Replay::ConnectionLimit && self.resends < MAX_RESENDS {
             self.resends += 1;
-            self.picker.next(false); // the endpoint may be shutting down
+            self.move_to_next_endpoint(); // the endpoint may be shutting down
             return Ok(Next::Reconnect);
         }
-        // At most one other reconnect per request: from then on the pool is bypassed.
+
+        // A stale connection causes at most one reconnect per request, because from then on the pool is bypassed.
         if self.is_stale_connection(&error, outgoing) && self.reuse == Reuse::Allowed {
             self.reuse = Reuse::Forbidden;
             if error.replay == Replay::Unprocessed {
-                self.picker.next(false); // another endpoint may accept what this one refused
+                self.move_to_next_endpoint(); // another endpoint may accept what this one refused
             }
             return Ok(Next::Reconnect);
         }
-        let retried = match self.rule.retry {
-            Some(_) => {
-                self.policy()
-                    .is_some_and(|policy| retry_triggers::covers_failure(policy, &error, self.idempotent))
-                    && self.admit_retry()?
-            }
+
+        let may_retry = if self.rule.retry.is_some() {
+            let is_covered = self
+                .policy()
+                .is_some_and(|policy| retry_triggers::covers_failure(policy, &error, self.idempotent));
+            is_covered && self.admit_retry()?
+        } else {
             // Without a policy, a failed connect is retried on other endpoints.
-            None => error.stage == Stage::Connect && self.retries as usize + 1 < self.picker.connect_tries(),
+            unreachable && self.retries as usize + 1 < self.picker.connect_tries()
         };
-        if retried { Ok(self.next_retry(error.stage == Stage::Connect)) } else { Err(error) }
+        if may_retry { Ok(self.next_retry(unreachable)) } else { Err(error) }
     }
 
+    /// Selects another endpoint, although the current one could be reached.
+    fn move_to_next_endpoint(&mut self) {
+        let unreachable = false;
+        self.picker.next(unreachable);
+    }
+
+    /// Whether the retry policy has a retry left, and sends a request again after an idle timeout.
     fn resends_after_timeout(&self) -> bool {
         let resend = self.policy().and_then(|retry| retry.options.resend.as_ref());
         resend.is_some_and(|resend| resend.after_timeout)
@@ -209,16 +233,17 @@ impl<'r> Attempts<'r> {
     /// The error that the client gets for a final failure.
     #[cold]
     pub(super) fn final_error(&self, error: ProxyError) -> RequestError {
-        let is_too_long = self
-            .options
-            .as_ref()
-            .is_some_and(|options| options.deadline.is_some() && options.deadline == self.deadline);
-        let chose_host = self.picker.target().is_some_and(|target| target.is_dynamic_resolver());
+        // The request's deadline may be that of the backend's maximum stream duration, which has its own reason code.
+        let stream_deadline = self.options.as_ref().and_then(|options| options.deadline);
+        let is_max_duration = stream_deadline.is_some() && stream_deadline == self.deadline;
+        // With a dynamic resolver the client names the endpoint, so a forbidden one is the client's fault.
+        let client_chose_host = self.picker.target().is_some_and(|target| target.is_dynamic_resolver());
+
         match error.reason {
-            Reason::RequestTimeout if is_too_long => {
+            Reason::RequestTimeout if is_max_duration => {
                 ProxyError { reason: Reason::MaxDuration, ..error }.into()
             }
-            Reason::EndpointForbidden if chose_host => RequestError { error, status: 403 },
+            Reason::EndpointForbidden if client_chose_host => RequestError { error, status: 403 },
             _ => error.into(),
         }
     }
@@ -266,9 +291,11 @@ impl<'r> Attempts<'r> {
         let backoff = retry.pause(self.retries.saturating_sub(1), ctx.worker.random());
         let until = Instant::now() + backoff;
         let end = self.deadline.map_or(until, |deadline| deadline.min(until));
+
         let waited = poll_fn(|cx| poll_backoff(cx, ctx, down, end)).await;
         ctx.timer.clear();
         waited?;
+
         if self.expired() {
             return Err(ProxyError::upstream(Stage::Connect, Replay::Never, Reason::RequestTimeout));
         }
@@ -276,41 +303,50 @@ impl<'r> Attempts<'r> {
         Ok(())
     }
 
-    /// Moves on to a fallback backend if the retry policy's attempts per priority are used up. The request already has
-    /// the first backend's filters applied, so neither backend may have any.
-    /// `None` if the backend stays the same.
+    /// Moves on to a fallback backend if the retry policy's attempts per priority are used up. Returns whether the
+    /// backend has changed.
     pub(super) fn fail_over(
         &mut self,
         ctx: &ConnectionContext<'_>,
         request: &RequestHead,
         record: &Record,
-    ) -> Option<()> {
-        let per_priority = self.rule.retry.as_ref()?.options.attempts_per_priority;
-        let fallbacks = self
-            .backend
-            .options
-            .as_ref()?
-            .fallback
-            .as_ref()
-            .filter(|_| per_priority > 0 && self.retries / per_priority > self.failovers)?;
-        let backend = fallbacks.next(ctx.worker.index)?;
-        let CompiledTarget::Cluster(cluster) = &backend.target else { return None };
+    ) -> bool {
+        let Some(fallbacks) = self.due_fallbacks() else { return false };
+        let Some(backend) = fallbacks.next(ctx.worker.index) else { return false };
+        let CompiledTarget::Cluster(cluster) = &backend.target else { return false };
+
+        // The request already has the first backend's filters applied, so neither backend may have any.
         if self.backend.filters.chain().is_some() || backend.filters.chain().is_some() {
-            return None;
+            return false;
         }
-        self.picker = new_picker(ctx, request, (backend, cluster), None, record).ok()?;
-        (self.backend, self.cluster, self.requirement, self.options) =
-            (backend, cluster, requirement(request), None);
+        let Ok(picker) = new_picker(ctx, request, backend, cluster, None, record) else { return false };
+
+        self.picker = picker;
+        self.backend = backend;
+        self.cluster = cluster;
+        self.requirement = requirement(request);
+        self.options = None;
         self.failovers += 1;
         self.apply_options(ctx, request, record);
-        Some(())
+        true
+    }
+
+    /// The backends of the next priority, if there are any and the current priority has used up its attempts.
+    fn due_fallbacks(&self) -> Option<&'r WeightedBackends> {
+        let per_priority = self.rule.retry.as_ref()?.options.attempts_per_priority;
+        let fallbacks = self.backend.options.as_ref()?.fallback.as_ref()?;
+
+        let is_due = per_priority > 0 && self.retries / per_priority > self.failovers;
+        if is_due { Some(fallbacks) } else { None }
     }
 }
 
+/// Starts load balancing for a request. `picked` has the endpoints that an InferencePool's picker has chosen, if any.
 fn new_picker(
     ctx: &ConnectionContext<'_>,
     request: &RequestHead,
-    (backend, cluster): (&Backend, &Cluster),
+    backend: &Backend,
+    cluster: &Cluster,
     picked: Option<&PickedEndpoints>,
     record: &Record,
 ) -> Result<EndpointPicker, ProxyError> {
@@ -318,6 +354,7 @@ fn new_picker(
     let proxies_as_nginx = backend.options.as_ref().is_some_and(|options| options.proxying.is_some());
     let default_algorithm =
         if proxies_as_nginx { DefaultAlgorithm::RoundRobin } else { DefaultAlgorithm::LeastRequest };
+
     let input = BalancerInput {
         source: &record.client,
         request: Some(request),
@@ -325,6 +362,7 @@ fn new_picker(
         has_fallback,
         default_algorithm,
     };
+
     let picker = ctx.worker.pools.new_picker(cluster, input);
     picker.inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))
 }
@@ -339,6 +377,7 @@ fn requirement(request: &RequestHead) -> ProtocolRequirement {
     }
 }
 
+/// Ready when `end` has come, or with an error when the client disconnects before that.
 fn poll_backoff<D: Downstream>(
     cx: &mut Context<'_>,
     ctx: &ConnectionContext<'_>,

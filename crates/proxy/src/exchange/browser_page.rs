@@ -8,7 +8,8 @@ use portcullis_routing::is_grpc;
 use super::response::LocalResponse;
 use crate::reason::Reason;
 
-/// The response with a page as its body, or unchanged if there is none for it or for this client.
+/// Gives one of the proxy's own error responses an HTML page as its body. Returns the response unchanged if there is no
+/// page for its status, or the client is not a browser.
 #[cold]
 pub(super) fn apply<'a>(local: LocalResponse<'a>, request: &RequestHead) -> LocalResponse<'a> {
     let status = match &local {
@@ -16,7 +17,10 @@ pub(super) fn apply<'a>(local: LocalResponse<'a>, request: &RequestHead) -> Loca
         LocalResponse::Reply(reply) if is_own_error(reply.reason) => reply.status,
         _ => return local,
     };
-    let Some(page) = BrowserPage::of(status).filter(|_| accepts_html(request)) else { return local };
+    let Some(page) = BrowserPage::of(status) else { return local };
+    if !accepts_html(request) {
+        return local;
+    }
     let mut reply = match local {
         LocalResponse::Error { reason, .. } => Box::new(LocalReply::new(status, reason)),
         LocalResponse::Reply(reply) => reply,
@@ -28,7 +32,8 @@ pub(super) fn apply<'a>(local: LocalResponse<'a>, request: &RequestHead) -> Loca
     LocalResponse::Reply(reply)
 }
 
-/// Filters also reply with what a service or a script has written, and in place of a backend's response.
+/// Whether a filter's reply is an error of the proxy itself. The other replies were written by a service, a script or
+/// the user, or stand in for a backend's response, and keep their bodies.
 fn is_own_error(reason: Reason) -> bool {
     !matches!(
         reason,
@@ -41,6 +46,7 @@ fn is_own_error(reason: Reason) -> bool {
     )
 }
 
+/// Whether the client is a browser: it accepts HTML, and the request is not a gRPC call.
 fn accepts_html(request: &RequestHead) -> bool {
     let html = BrowserPage::MEDIA_TYPE.as_bytes();
     let has_html = |value: &[u8]| value.windows(html.len()).any(|part| part.eq_ignore_ascii_case(html));

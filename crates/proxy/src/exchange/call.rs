@@ -1,13 +1,13 @@
 //! Requests and gRPC calls that the proxy makes itself, through the same forwarding path as clients' requests.
 //!
-//! One that is made for a route takes the permits of that route's `account`.
+//! A request that is made on behalf of a route takes its permits from that route's `account`.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use portcullis_filters::{Subresponse, grpc};
-use portcullis_http1::{RequestHead, Version};
+use portcullis_http1::{Fields, RequestHead, ResponseHead, Version};
 
 use super::subrequest_client::SubrequestClient;
 use super::{Client, ConnectionContext, Exchange};
@@ -26,16 +26,19 @@ pub(crate) async fn send(
     (head, body): (RequestHead, Bytes),
     limit: usize,
 ) -> Result<Subresponse, &'static str> {
-    let (timer, client) = (worker.timer(), Client::internal());
+    let timer = worker.timer();
+    let client = Client::internal();
     let ctx = ConnectionContext::new(worker, &timer, &client);
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let mut caller = SubrequestClient::new(None, body, limit);
     let mut record = Record::new(client.address, Version::Http2);
+
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut caller, &mut record);
     exchange.admit_for(account, Priority::Required).map_err(|error| error.reason.as_str())?;
     let forwarded = exchange.forward(policy, backend, None).await;
     forwarded.map_err(|failed| failed.error.reason.as_str())?;
+
     worker.scratches.give_back(scratch);
     caller.into_response().ok_or("no response")
 }
@@ -52,15 +55,20 @@ pub(crate) async fn call(
     let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
     let Subresponse { head, body, trailers } =
         send(worker, account, (&policy, backend), request, READ_BUFFER_BYTES).await?;
-    grpc::reply(&head, &trailers, &body).map(<[u8]>::to_vec).ok_or_else(|| {
-        let received = |name: &[u8]| {
-            String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"))
-        };
-        format!(
-            "status {}, grpc-status {:.8}: {:.200}",
-            head.status(),
-            received(b"grpc-status"),
-            received(b"grpc-message")
-        )
-    })
+    match grpc::reply(&head, &trailers, &body) {
+        Some(message) => Ok(message.to_vec()),
+        None => Err(describe_failed_call(&head, &trailers)),
+    }
+}
+
+/// The statuses and message of a failed gRPC call, for the log. The service controls them, so they are truncated.
+fn describe_failed_call(head: &ResponseHead, trailers: &Fields) -> String {
+    let received =
+        |name: &[u8]| String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"));
+    format!(
+        "status {}, grpc-status {:.8}: {:.200}",
+        head.status(),
+        received(b"grpc-status"),
+        received(b"grpc-message")
+    )
 }

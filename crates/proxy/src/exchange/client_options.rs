@@ -28,8 +28,12 @@ pub(super) fn check_path(
     if let Some(redirect) = normalize_path(options.path, head).map_err(|_| BAD_REQUEST)? {
         return Ok(Some(redirect));
     }
-    let is_answered_here = is_health_check(options, head) && !is_health_check_in_chain(ctx, head, record)?;
-    Ok(is_answered_here.then(|| Box::new(health_check_reply(ctx.worker.shared.phase() > Phase::Serving))))
+
+    if !is_health_check(options, head) || is_health_check_in_chain(ctx, head, record)? {
+        return Ok(None);
+    }
+    let is_draining = ctx.worker.shared.phase() > Phase::Serving;
+    Ok(Some(Box::new(health_check_reply(is_draining))))
 }
 
 /// Whether `filterOrder` has moved the health check among the filters of the rule that matches it.
@@ -38,16 +42,16 @@ fn is_health_check_in_chain(
     head: &RequestHead,
     record: &Record,
 ) -> Result<bool, ProxyError> {
-    // With a record of its own, because a health check is logged without a listener.
-    let found =
-        CpuLimit::Full.run(|| route::lookup(ctx, head, &mut Record::new(record.client, head.version())));
-    Ok(found.ok_or(ProxyError::CPU_LIMIT)?.is_ok_and(|(matched, _)| {
-        matched.listener.moves(ImpliedFilter::HealthCheck)
-            && matched.entry.compiled().policy.filters.request_hooks().is_some()
-    }))
+    // The lookup gets a record of its own, because a health check is logged without a listener.
+    let lookup = || route::lookup(ctx, head, &mut Record::new(record.client, head.version()));
+    let Ok((matched, _)) = CpuLimit::Full.run(lookup).ok_or(ProxyError::CPU_LIMIT)? else { return Ok(false) };
+
+    let has_request_hooks = || matched.entry.compiled().policy.filters.request_hooks().is_some();
+    Ok(matched.listener.moves(ImpliedFilter::HealthCheck) && has_request_hooks())
 }
 
-/// When the request must have been received and have passed its filters, unless its response has started.
+/// The time by which the request must have been received and have passed its filters, unless its response has started.
+/// `None` if the listener sets no such timeout.
 pub(super) fn receive_deadline(ctx: &ConnectionContext<'_>, record: &Record) -> Option<Instant> {
     let timeout = ctx.options()?.timeouts.request_received.filter(|timeout| !timeout.is_zero())?;
     record.started.checked_add(timeout)

@@ -21,17 +21,19 @@ pub(crate) struct ConnectionContext<'a> {
     address: Option<&'a BindAddress>,
     /// The version of the port that the request is routed with.
     port: RefCell<Option<Local<ServedPort>>>,
+    /// The client settings of the connection's listener, if it has any.
     settings: Option<Local<ClientSettings>>,
 }
 
 impl<'a> ConnectionContext<'a> {
-    /// For a request of the proxy itself, which is not routed.
+    /// A context without a port, for a request that the proxy makes itself and that is not routed.
     #[inline]
     pub(crate) fn new(worker: &'a Rc<Worker>, timer: &'a Timer, client: &'a Client) -> Self {
         ConnectionContext { worker, timer, client, address: None, port: RefCell::new(None), settings: None }
     }
 
-    /// For a client's request. It is routed with the newest configuration, unless its connection has a `retired` port.
+    /// Adds the port at `address`, for a client's request. The request is routed with the newest configuration, unless
+    /// its connection has outlived its port and passes that `retired` version.
     #[inline]
     pub(crate) fn at(mut self, address: &'a BindAddress, retired: Option<&Arc<ServedPort>>) -> Self {
         let config = self.worker.config();
@@ -40,6 +42,7 @@ impl<'a> ConnectionContext<'a> {
             Some(listener) => served.clients.listener(&listener.id),
             None => served.clients.plaintext(),
         };
+
         let locals = self.worker.locals();
         self.address = Some(address);
         self.port = RefCell::new(Some(locals.ports.get(served)));
@@ -52,12 +55,12 @@ impl<'a> ConnectionContext<'a> {
         self.address.is_some()
     }
 
-    /// The address of that port.
+    /// The address of the port on which the request arrived.
     pub(super) fn address(&self) -> Option<&BindAddress> {
         self.address
     }
 
-    /// The configuration of the port: the newest one after [`Self::release_port`].
+    /// The configuration of the port. After [`Self::release_port`], each call gives the newest one.
     #[inline]
     pub(super) fn served(&self) -> Option<Local<ServedPort>> {
         self.port.borrow().clone().or_else(|| self.newest_port())
@@ -75,7 +78,8 @@ impl<'a> ConnectionContext<'a> {
         self.port.take();
     }
 
-    /// Keeps one version of the port again, so that the listener's filters and the routes fit each other.
+    /// Holds on to one version of the port again after `release_port`, so that the listener's filters and the routes
+    /// fit each other.
     pub(super) fn hold_port(&self) {
         self.port.replace(self.served());
     }

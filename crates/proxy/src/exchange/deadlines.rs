@@ -7,7 +7,9 @@ use crate::reason::Reason;
 /// The deadlines of an attempt.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadlines {
+    /// The deadline of the whole request, across all attempts.
     request: Option<Instant>,
+    /// The deadline of this attempt alone.
     attempt: Option<Instant>,
 }
 
@@ -39,9 +41,11 @@ impl Deadlines {
 
 /// A timeout that runs while the exchange waits for one side and that side makes no progress.
 pub(super) struct IdleTimeout<P> {
-    /// Zero disables it.
+    /// Zero disables the timeout.
     timeout: Duration,
+    /// The side's progress when it was last checked.
     progress: P,
+    /// When the timeout expires. `None` while it is not running.
     until: Option<Instant>,
 }
 
@@ -50,7 +54,7 @@ impl<P: PartialEq> IdleTimeout<P> {
         IdleTimeout { timeout, progress, until: None }
     }
 
-    /// Changes its length. A different one restarts it.
+    /// Changes the length of the timeout. A different length restarts it.
     pub(super) fn set_timeout(&mut self, timeout: Duration) {
         if timeout != self.timeout {
             self.timeout = timeout;
@@ -62,14 +66,16 @@ impl<P: PartialEq> IdleTimeout<P> {
         self.until = None;
     }
 
-    /// When it expires. `None` while the exchange does not wait for this side. Any change of `progress` restarts
-    /// it.
+    /// When the timeout expires. `None` while the exchange does not wait for this side, or if the timeout is disabled.
+    /// Any change of `progress` restarts the timeout.
     pub(super) fn until(&mut self, is_waiting: bool, progress: P) -> Option<Instant> {
         if !is_waiting || progress != self.progress {
-            (self.until, self.progress) = (None, progress);
+            self.until = None;
+            self.progress = progress;
         }
-        let timeout = self.timeout;
-        (is_waiting && !timeout.is_zero())
-            .then(|| *self.until.get_or_insert_with(|| Instant::now() + timeout))
+        if !is_waiting || self.timeout.is_zero() {
+            return None;
+        }
+        Some(*self.until.get_or_insert_with(|| Instant::now() + self.timeout))
     }
 }

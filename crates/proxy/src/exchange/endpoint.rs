@@ -18,7 +18,7 @@ use crate::scratch::Scratch;
 
 /// The endpoint's side of an exchange. HTTP/1 and HTTP/2 differ here and nowhere else.
 pub(super) trait Endpoint {
-    /// Its protocol.
+    /// The protocol in which the request is written.
     const WIRE: Wire;
 
     /// Sends the pending part of the request. Ready with true when all is sent, and with false when the endpoint
@@ -44,10 +44,10 @@ pub(super) trait Endpoint {
     /// Increases whenever something is received from the endpoint.
     fn received(&self) -> u64;
 
-    /// The memory of what its connection has received for the request and not been asked for, or has not sent. In bytes.
+    /// The bytes that the endpoint's connection buffers for this request: received but not yet read, or not yet sent.
     fn held_bytes(&self) -> usize;
 
-    /// The TCP socket to the endpoint, unless the request shares that with others.
+    /// The TCP socket to the endpoint. `None` if the request shares its connection with others.
     fn own_socket(&self) -> Option<&TcpStream> {
         None
     }
@@ -60,7 +60,7 @@ pub(super) trait Endpoint {
 pub(super) enum BodyProgress {
     /// This many bytes. It may be 0 if only framing was consumed.
     Data(usize),
-    /// Its end.
+    /// The end of the body.
     End,
 }
 

@@ -112,7 +112,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
     /// Moves a retry to a fallback backend, if its rule says so.
     fn fail_over(&mut self, attempts: &mut Attempts<'_>, matched: Option<&RouteMatch>) {
-        if attempts.fail_over(self.ctx, &self.scratch.request, self.record).is_some() {
+        if attempts.fail_over(self.ctx, &self.scratch.request, self.record) {
             self.set_backend(matched, attempts.backend.index);
             self.record.set_cluster(attempts.cluster, self.ctx.worker);
         }

@@ -18,8 +18,8 @@ use crate::scratch::Scratch;
 use crate::tunnel::TunnelStream;
 use crate::upstream::Upstream;
 
-/// How much of an HTTP/2 upload may wait in the kernel. It would otherwise take megabytes at once, so that the client's
-/// window would grow for an endpoint that does not read.
+/// How much of an upload from an HTTP/2 client may wait in the kernel's send buffer. The kernel would otherwise take
+/// megabytes at once, so that the client's window would grow for an endpoint that does not read.
 const MAX_UNSENT_BYTES: u32 = 128 << 10;
 
 /// A connection that one exchange uses exclusively.
@@ -54,12 +54,12 @@ impl Http1 {
 
     /// Reads more of the response. False at the end of the connection.
     fn poll_fill(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<bool> {
-        let filled = scratch.input.poll_fill(cx, &mut self.upstream.stream, self.head_bytes);
-        let filled = ready!(filled);
+        let filled = ready!(scratch.input.poll_fill(cx, &mut self.upstream.stream, self.head_bytes));
         // Many servers close without close_notify (RFC 9112 §9.8). Like nginx and Envoy, take that as a close: a
         // body with a length or chunks is still checked by its decoder.
         let failed = filled.as_ref().is_err_and(|error| error.kind() != ErrorKind::UnexpectedEof);
         self.truncated |= failed && self.upstream.stream.is_tls();
+
         let read = filled.unwrap_or(0); // a reset ends the connection just as a close does
         self.received += read as u64;
         Poll::Ready(read > 0)
@@ -71,10 +71,10 @@ impl Endpoint for Http1 {
 
     /// Ready with false if a write fails: the endpoint may have responded early, so the response is still read.
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>> {
-        if scratch.outgoing.body_bytes() > u64::from(MAX_UNSENT_BYTES)
-            && scratch.request.version() == Version::Http2
-            && !std::mem::replace(&mut self.limits_unsent, true)
-        {
+        let is_large_http2_upload = scratch.outgoing.body_bytes() > u64::from(MAX_UNSENT_BYTES)
+            && scratch.request.version() == Version::Http2;
+        if is_large_http2_upload && !self.limits_unsent {
+            self.limits_unsent = true;
             self.upstream.stream.limit_unsent(MAX_UNSENT_BYTES);
         }
         match ready!(scratch.outgoing.poll_write(cx, &mut self.upstream.stream)) {
@@ -98,9 +98,10 @@ impl Endpoint for Http1 {
                 scratch.input.consume(len);
                 return Poll::Ready(Ok(scratch.response.framing()));
             }
+
             if !ready!(self.poll_fill(cx, scratch)) {
-                let closed = self.upstream.reused && self.received == 0;
-                let replay = if closed { Replay::ReusedClosed } else { Replay::Never };
+                let was_closed_while_idle = self.upstream.reused && self.received == 0;
+                let replay = if was_closed_while_idle { Replay::ReusedClosed } else { Replay::Never };
                 return Poll::Ready(Err(reset(Stage::ReceiveResponse, replay)));
             }
         }
@@ -127,14 +128,17 @@ impl Endpoint for Http1 {
             }
             Piece::More => BodyProgress::Data(0),
         };
+
         let needs_input = matches!(piece, Piece::More);
         scratch.input.consume(used);
         scratch.input.release();
+
         // The body is large and the client keeps up, so read it in larger pieces.
         if needs_input && capacity >= BULK_BUFFER_BYTES && self.received >= READ_BUFFER_BYTES as u64 {
             scratch.input.expect_bulk();
         }
         if needs_input && !ready!(self.poll_fill(cx, scratch)) {
+            // The connection has ended. That is the end of the body only if the body has no other framing.
             if self.truncated || scratch.decoder.close().is_err() {
                 return Poll::Ready(Err(reset(Stage::RelayResponse, Replay::Never)));
             }
@@ -160,7 +164,8 @@ impl Endpoint for Http1 {
         self.upstream.stream.own_socket()
     }
 
-    /// A reset keeps the endpoint from taking a partial request as complete, and makes the kernel drop unsent data.
+    /// Resets the connection if the request is incomplete. That keeps the endpoint from taking a partial request as
+    /// complete, and makes the kernel drop unsent data.
     fn abandon(self, request_sent: bool) {
         if !request_sent {
             self.upstream.stream.reset();
@@ -168,8 +173,10 @@ impl Endpoint for Http1 {
     }
 }
 
+/// Ends the response body, with its trailers if it has any.
 fn end<S: BodySink>(scratch: &Scratch, sink: &mut S) -> Result<(), ProxyError> {
-    sink.finish(Some(scratch.decoder.trailers()).filter(|trailers| !trailers.is_empty()))
+    let trailers = scratch.decoder.trailers();
+    sink.finish(if trailers.is_empty() { None } else { Some(trailers) })
 }
 
 fn reset(stage: Stage, replay: Replay) -> ProxyError {

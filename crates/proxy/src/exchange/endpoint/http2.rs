@@ -37,7 +37,7 @@ pub(in crate::exchange) struct Http2 {
     target: Rc<LocalTarget>,
     /// Set if the cluster has a traffic policy, which may read the trailers.
     policy: Option<Rc<PolicyRequest>>,
-    /// For the response head.
+    /// The size limits of the response head.
     limits: HeadLimits,
     /// The end of the request has been sent.
     sent: bool,
@@ -45,7 +45,7 @@ pub(in crate::exchange) struct Http2 {
     received: u64,
     /// When the request arrived.
     started: Instant,
-    /// That of the trailers.
+    /// The gRPC status in the response's trailers.
     pub(in crate::exchange) grpc_status: Option<u8>,
 }
 
@@ -90,15 +90,24 @@ impl Http2 {
         error
     }
 
-    /// Moves a response head into `scratch.response`, and returns its body's framing. `ended`: no body follows.
-    fn read(&self, head: HeaderBlock, ended: bool, scratch: &mut Scratch) -> Result<Framing, ProxyError> {
+    /// Moves a response head into `scratch.response`, and returns its body's framing. `ended` says that no body follows.
+    fn accept_head(
+        &self,
+        head: HeaderBlock,
+        ended: bool,
+        scratch: &mut Scratch,
+    ) -> Result<Framing, ProxyError> {
         let malformed = ProxyError::upstream(Stage::ReceiveResponse, Replay::Never, Reason::UpstreamProtocol);
         if is_too_large(head.fields(), self.limits) {
             return Err(malformed);
         }
+
         let Scratch { request, response, .. } = scratch;
         head.into_response(response);
-        if let Some(protocol) = websocket::upgrade_protocol(request).filter(|_| response.status() / 100 == 2)
+
+        // A WebSocket upgrade was sent as an extended CONNECT (RFC 8441). Its success becomes the 101 of an upgrade.
+        if let Some(protocol) = websocket::upgrade_protocol(request)
+            && response.status() / 100 == 2
         {
             websocket::add_accept(request, response);
             response.finish_switch(protocol.as_bytes());
@@ -141,8 +150,11 @@ fn poll_send_body(
         let capacity = ready!(stream.poll_capacity(cx))?;
         stream.send_data(&frames.take(capacity).unwrap_or_default())?;
     }
+
+    if !ended {
+        return Poll::Ready(Ok(()));
+    }
     Poll::Ready(match frames.trailers() {
-        _ if !ended => Ok(()),
         Some(trailers) => stream.send_trailers(http2::forwarded(trailers, KnownSet::EMPTY)),
         None => stream.send_end(),
     })
@@ -157,6 +169,7 @@ impl Endpoint for Http2 {
         if outgoing.is_withheld() {
             return Poll::Ready(Ok(true));
         }
+
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
@@ -167,6 +180,7 @@ impl Endpoint for Http2 {
         if self.sent {
             return Poll::Ready(Ok(true));
         }
+
         // The stream's error is reported when the response is read.
         let is_accepted = ready!(poll_send_body(stream, cx, outgoing)).is_ok();
         self.sent = outgoing.ended();
@@ -182,8 +196,9 @@ impl Endpoint for Http2 {
         let head = ready!(stream.poll_response(cx));
         let ended = stream.has_ended_with_head();
         let head = head.map_err(|error| self.failed(error, Stage::ReceiveResponse, &scratch.request))?;
+
         self.received += 1;
-        Poll::Ready(self.read(head, ended, scratch).inspect_err(|error| self.slot.on_error(error)))
+        Poll::Ready(self.accept_head(head, ended, scratch).inspect_err(|error| self.slot.on_error(error)))
     }
 
     fn poll_body<S: BodySink>(
@@ -203,6 +218,7 @@ impl Endpoint for Http2 {
                 return Poll::Ready(Ok(end));
             }
         };
+
         match body {
             Body::Data(data) => {
                 let len = data.len();
@@ -238,5 +254,6 @@ impl Endpoint for Http2 {
             .map_or(0, |stream| stream.unread_bytes() + stream.output_bytes(TLS_BACKLOG_BYTES))
     }
 
+    /// Needs no action: dropping the stream cancels it.
     fn abandon(self, _: bool) {}
 }

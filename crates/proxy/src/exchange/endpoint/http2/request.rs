@@ -8,7 +8,7 @@ use crate::exchange::websocket;
 use crate::http2;
 use crate::upstream::{StreamSlot, Target};
 
-/// The fields that are replaced.
+/// The fields that are not forwarded as they are: Host becomes `:authority`, and Content-Length follows the framing.
 const REPLACED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
 
 /// Opens a stream with the head. Host, as modified by the filters, becomes `:authority` (RFC 9113 §8.3.1), and without
@@ -23,19 +23,23 @@ pub(super) fn send(head: &RequestHead, target: &Target, slot: &StreamSlot) -> Re
         path: &http2::encoded_target(head),
         protocol,
     };
+
     let mut digits = itoa::Buffer::new();
     let length = match head.framing() {
         Framing::Length(length) => Some(digits.format(length)),
         Framing::None if head.fields.has(Known::ContentLength) => Some("0"),
         _ => None,
     };
-    let added =
-        [(Known::ContentLength, length), (Known::Te, head.connection().trailers.then_some("trailers"))]
-            .into_iter()
-            .filter_map(|(known, value)| Some((known.name().as_bytes(), value?.as_bytes(), Some(known))));
+    let te = if head.connection().trailers { Some("trailers") } else { None };
+    let added = [(Known::ContentLength, length), (Known::Te, te)]
+        .into_iter()
+        .filter_map(|(known, value)| Some((known.name().as_bytes(), value?.as_bytes(), Some(known))));
+
     // RFC 8441 §5: HTTP/2 does not use the key.
     let fields = http2::forwarded(&head.fields, REPLACED)
         .filter(|(name, ..)| protocol.is_none() || !name.eq_ignore_ascii_case(b"sec-websocket-key"));
-    // The data after a tunnel's head is not a request body.
-    slot.send(&line, fields.chain(added), head.framing() == Framing::None && protocol.is_none())
+
+    // The stream of a WebSocket stays open although its request has no body.
+    let ends_stream = head.framing() == Framing::None && protocol.is_none();
+    slot.send(&line, fields.chain(added), ends_stream)
 }
