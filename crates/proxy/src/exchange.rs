@@ -402,7 +402,7 @@ impl<'a, D: Downstream> Exchange<'a, D> {
     /// Admits the request to its rule, before that rule's filters run.
     #[inline]
     fn enter_rule(&mut self, matched: &RouteMatch) -> Result<(), RequestError> {
-        self.namespace = RouteNamespace::of(matched);
+        self.namespace = RouteNamespace::new(matched);
         self.has_error_pages = matched.entry.rule().has_error_pages();
         self.detect_rule_client(matched);
         self.admit(&matched.entry.rule().id.route)?;

@@ -44,7 +44,7 @@ pub(crate) struct Outgoing {
     replay: ReplayBuffer,
     /// The mirrors that get copies of the body.
     mirrors: Vec<MirrorSender>,
-    /// The namespace's turns, in which the body is read while it has mirrors.
+    /// The CPU share of the route's namespace. While the request has mirrors, reading its body counts against it.
     pub(crate) mirror_turns: Option<Box<CpuShare>>,
     framing: Framing,
     /// The client has sent the whole body.
@@ -55,8 +55,9 @@ pub(crate) struct Outgoing {
     holds_whole_request: bool,
     /// Body bytes received from the client so far.
     body: u64,
+    /// The largest body that is accepted, in bytes.
     body_limit: u64,
-    /// The request's route may fill large buffers.
+    /// Whether the request's route may use large read buffers.
     pub(crate) allows_bulk_reads: bool,
 }
 
@@ -98,15 +99,20 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Adds a mirror for the body of the next request.
+    /// Adds a mirror, which gets a copy of the body. A body that is already buffered is copied at once.
     pub(crate) fn mirror(&mut self, mirror: MirrorSender) {
-        if let Some((body, trailers)) = self.replay.body().filter(|_| self.buffered) {
-            body.iter().for_each(|data| mirror.push(data));
+        if self.buffered
+            && let Some((body, trailers)) = self.replay.body()
+        {
+            for data in body {
+                mirror.push(data);
+            }
             mirror.end(trailers);
         }
         self.mirrors.push(mirror);
     }
 
+    /// Forgets the request with its mirrors and its budget, so that another request can use this.
     pub(crate) fn reset(&mut self) {
         self.clear();
         self.mirrors.clear();
@@ -114,13 +120,18 @@ impl Outgoing {
         self.replay.use_default_budget();
     }
 
+    /// Forgets the request's data, and keeps its mirrors and its budget.
     fn clear(&mut self) {
         self.out.release();
         self.uncopied.clear();
         self.frames.clear();
         self.replay.reset();
+
         self.buffered = false;
-        (self.framing, self.ended, self.holds_whole_request, self.body) = (Framing::None, true, true, 0);
+        self.framing = Framing::None;
+        self.ended = true;
+        self.holds_whole_request = true;
+        self.body = 0;
     }
 
     /// Starts a request whose body, up to this many bytes, is buffered before forwarding.
@@ -133,13 +144,14 @@ impl Outgoing {
         self.start(head)?;
         self.replay.use_budget(budget);
         self.replay.enable_up_to(bytes);
-        (self.buffered, self.wire) = (true, Wire::Http2); // frames share their memory with the replay buffer
+        self.buffered = true;
+        self.wire = Wire::Http2; // frames share their memory with the replay buffer, so the body is held only once
         Ok(())
     }
 
     /// Starts a request whose body goes to filters, by [`Self::take_chunk`], instead of an endpoint.
     pub(crate) fn start_chunks(&mut self, head: &RequestHead) -> Result<(), ProxyError> {
-        self.wire = Wire::Http2;
+        self.wire = Wire::Http2; // frames keep the chunks as they are
         self.start(head)
     }
 
@@ -173,11 +185,14 @@ impl Outgoing {
         self.buffered
     }
 
-    /// The buffered body.
+    /// The buffered body. `None` if the body was not buffered, or did not fit.
     pub(crate) fn buffered(&self) -> Option<Bytes> {
-        let (body, _) = self.replay.body().filter(|_| self.buffered)?;
+        if !self.buffered {
+            return None;
+        }
+        let (body, _) = self.replay.body()?;
         Some(match body {
-            [one] => one.clone(),
+            [only_part] => only_part.clone(),
             parts => parts.concat().into(),
         })
     }
@@ -205,18 +220,20 @@ impl Outgoing {
         self.replay.charge_to(account);
     }
 
-    /// Rewinds the request for an endpoint. False if its start is no longer available.
+    /// Queues the request from its start, in the protocol of an endpoint. False if its start is no longer available.
     pub(crate) fn rewind(&mut self, head: &RequestHead, wire: Wire) -> bool {
         if !self.can_rewind() {
             return false;
         }
+
         self.wire = wire;
         self.frames.clear();
         match wire {
             Wire::Http1 => {
                 self.out.clear();
-                let upgrade = head.upgrade().map_or(ConnectionField::Absent, |_| ConnectionField::Upgrade);
-                write_request(self.out.tail(), head, self.framing, upgrade, b"");
+                let connection =
+                    if head.upgrade().is_some() { ConnectionField::Upgrade } else { ConnectionField::Absent };
+                write_request(self.out.tail(), head, self.framing, connection, b"");
                 self.holds_whole_request = true;
             }
             Wire::Http2 => {
@@ -238,8 +255,11 @@ impl Outgoing {
                 (Wire::Http1, _) => self.out.tail().extend_from_slice(data),
             }
         }
+
+        if !self.ended {
+            return;
+        }
         match (self.wire, self.framing) {
-            _ if !self.ended => {}
             (Wire::Http2, _) => self.frames.end(trailers),
             (Wire::Http1, Framing::Chunked) => write_last_chunk(self.out.tail(), trailers),
             (Wire::Http1, _) => {}
@@ -251,7 +271,7 @@ impl Outgoing {
         self.body
     }
 
-    /// The memory of what waits for the endpoint, in bytes. The replay buffer has permits of its own.
+    /// The memory that waits for the endpoint, in bytes. The replay buffer is left out, because it has its own permits.
     pub(crate) fn held_bytes(&self) -> usize {
         // Frames share their memory with the replay buffer.
         let frames = if self.replay.is_replayable() { 0 } else { self.frames.pending() };
@@ -276,7 +296,8 @@ impl Outgoing {
 
     /// Whether the head is still unwritten, and the body is small enough to share a packet with it.
     pub(crate) fn should_coalesce_body(&self) -> bool {
-        let is_small = matches!(self.framing, Framing::Length(length) if length <= READ_BUFFER_BYTES.min(self.replay.remaining_capacity()) as u64);
+        let max_length = READ_BUFFER_BYTES.min(self.replay.remaining_capacity()) as u64;
+        let is_small = matches!(self.framing, Framing::Length(length) if length <= max_length);
         is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.is_unsent()
     }
 
@@ -308,7 +329,7 @@ impl Outgoing {
             && self.uncopied.is_empty()
     }
 
-    /// Like [`Self::data`] with all the bytes of `input`, but takes its memory instead of copying them.
+    /// Adds all bytes of `input` to the body, as [`Self::data`] does, but takes over its memory instead of copying them.
     pub(crate) fn take_data(&mut self, input: &mut InBuf) -> Result<(), ProxyError> {
         self.count(input.filled().len())?;
         self.forget_written();
@@ -316,11 +337,13 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Like [`Self::data`], for a reference-counted buffer that need not be copied.
+    /// Adds body bytes as [`Self::data`] does, from a reference-counted buffer that need not be copied.
     pub(crate) fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.count(data.len())?;
         self.replay.push(data.clone());
-        self.mirrors.iter().for_each(|mirror| mirror.push(&data));
+        for mirror in &self.mirrors {
+            mirror.push(&data);
+        }
         match self.wire {
             Wire::Http1 => self.write(&data),
             Wire::Http2 => self.frames.push(data),
@@ -328,6 +351,7 @@ impl Outgoing {
         Ok(())
     }
 
+    /// Queues body bytes for an HTTP/1 endpoint, with their framing.
     fn write(&mut self, data: &[u8]) {
         debug_assert!(self.uncopied.is_empty(), "these bytes would overtake earlier ones");
         self.forget_written();
@@ -337,6 +361,7 @@ impl Outgoing {
         }
     }
 
+    /// Counts received body bytes. Fails if the body exceeds its limit.
     fn count(&mut self, bytes: usize) -> Result<(), ProxyError> {
         self.body += bytes as u64;
         if self.body > self.body_limit {
@@ -349,7 +374,9 @@ impl Outgoing {
     pub(crate) fn end(&mut self, trailers: &Fields) {
         self.ended = true;
         self.replay.end(trailers);
-        self.mirrors.iter().for_each(|mirror| mirror.end(trailers));
+        for mirror in &self.mirrors {
+            mirror.end(trailers);
+        }
         match self.wire {
             Wire::Http2 => self.frames.end(trailers),
             Wire::Http1 => {
@@ -390,8 +417,8 @@ impl Outgoing {
         self.replay.forget();
     }
 
-    /// Like [`Self::commit`], but only if the request has a body and an HTTP/1 endpoint has received part of it.
-    /// Only a retry policy repeats such a request.
+    /// Frees the replay buffer if the request has a body and an HTTP/1 endpoint has received part of it. For a request
+    /// without a retry left: only a retry policy would repeat such a request.
     pub(crate) fn commit_if_written(&mut self) {
         if self.wire == Wire::Http1 && self.replay.is_replayable() && !self.is_unsent() {
             self.commit();

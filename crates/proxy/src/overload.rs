@@ -1,12 +1,12 @@
 //! Keeps the process within its limits of memory and file descriptors, and any one route from using them up.
 //!
-//! Both are [`pools`]. A request takes permits for its route before it uses either: its [`admission`] has them, at the
-//! [`costs`] of what it holds. The [`allocator`] has the rule that grants or refuses a permit, and no permit is ever
-//! revoked. Each worker keeps the permits of a route in one of its [`accounts`], which far from a limit share nothing with
-//! other workers.
+//! Memory and descriptors are each a pool ([`pools`]). Before a request uses either, it takes *permits* from the pool
+//! for its route. Its [`admission`] holds them, and [`costs`] says how many it needs. The [`allocator`] has the rule that
+//! grants or refuses a permit. A permit is never revoked. Each worker keeps the permits of a route in one of its
+//! [`accounts`]. Far from a limit, these share nothing with other workers.
 //!
 //! Connections without a request belong to no route. They are [`idle`], and each worker's [`manager`] evicts them when
-//! their room is needed. [`descriptors`] and [`memory`] measure the process, which sizes the pools.
+//! their room is needed. [`descriptors`] and [`memory`] measure the process, and the pools are sized from that.
 
 mod accounts;
 mod actions;
@@ -53,15 +53,16 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often memory is measured, unless new connections cause that sooner.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The same while the pools are contended.
+/// How often memory is measured while the pools are contended.
 const CONTENDED_SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A port that has its limit evicts this fraction of it at a time, so that not each new connection has to wait.
+/// A port at its connection limit evicts one part in this many of its connections at a time, so that not every new
+/// connection has to wait for an eviction.
 const PORT_ROOM_DIVISOR: usize = 32;
 /// A port stops evicting this long after a connection last waited for it.
 const PORT_ROOM_TIME: Duration = Duration::from_millis(100);
 
-/// What the workers' managers share.
+/// The overload state that all workers share.
 pub(crate) struct OverloadState {
     pools: Arc<SharedPools>,
     memory: Mutex<MemoryMonitor>,
@@ -69,13 +70,17 @@ pub(crate) struct OverloadState {
     full_ports: Mutex<HashMap<BindAddress, WantedRoom>>,
 }
 
+/// The evictions that a full port is waiting for.
 struct WantedRoom {
+    /// How many connections are still to be evicted.
     connections: usize,
+    /// When the port stops evicting.
     until: Instant,
 }
 
 impl OverloadState {
-    /// `memory_limit` is in bytes. Without one, the limits of the cgroup and the process apply.
+    /// Reads the limits, and sizes the pools. `memory_limit` is in bytes. Without one, the limits of the cgroup and the
+    /// process apply.
     pub(crate) fn new(workers: usize, memory_limit: Option<usize>) -> OverloadState {
         let state = OverloadState {
             pools: Arc::new(SharedPools::new(workers, memory_limit.is_none())),
@@ -92,6 +97,7 @@ impl OverloadState {
         tokio::join!(self.follow_limits(), self.follow_memory());
     }
 
+    /// Reads the limits periodically. Shedding has ended when an interval passes without an overload action.
     async fn follow_limits(&self) {
         loop {
             self.read_limits();
@@ -103,6 +109,7 @@ impl OverloadState {
         }
     }
 
+    /// Measures the memory periodically. Wakes the workers while it is under pressure, and once more when that ends.
     async fn follow_memory(&self) {
         let mut earlier_level = Level::Normal;
         loop {
@@ -141,18 +148,20 @@ impl OverloadState {
         families
     }
 
+    /// Reads the limits of descriptors and memory again.
     fn read_limits(&self) {
         descriptors::refresh();
-        self.pools.resize(
-            Resource::Descriptors,
-            share(Descriptors::now().capacity(), GRANTED_DESCRIPTORS),
-            0,
-        );
+        let capacity = share(Descriptors::now().capacity(), GRANTED_DESCRIPTORS);
+        self.pools.resize(Resource::Descriptors, capacity, 0);
 
-        // Not under the lock, for which workers would wait.
+        // The memory limit is read without holding the lock, because workers would wait for it.
         let configured = lock(&self.memory).configured_limit;
+        let meter = match configured {
+            Some(limit) => MemoryMeter::of_process(limit),
+            None => MemoryMeter::lowest(),
+        };
         // After a failure the previous limit stays in force.
-        if let Ok(meter) = configured.map_or_else(MemoryMeter::lowest, MemoryMeter::of_process) {
+        if let Ok(meter) = meter {
             lock(&self.memory).set_meter(meter);
         }
     }
@@ -165,7 +174,7 @@ impl OverloadState {
         self.sample_memory(now).map_or(Level::Normal, |memory| MEMORY.level(memory.used, memory.limit))
     }
 
-    /// Asks the workers to evict connections of a port that has its `limit`.
+    /// Asks the workers to evict connections of a port that has reached its `limit`.
     fn want_room_on(&self, address: &BindAddress, limit: usize) {
         let until = Instant::now() + PORT_ROOM_TIME;
         let mut ports = lock(&self.full_ports);
@@ -189,6 +198,7 @@ impl OverloadState {
         ports.iter().map(|(address, wanted)| (*address, wanted.connections)).collect()
     }
 
+    /// Counts the connections that a worker has evicted for a full port.
     fn on_port_room(&self, address: &BindAddress, evicted: usize) {
         if let Some(wanted) = lock(&self.full_ports).get_mut(address) {
             wanted.connections = wanted.connections.saturating_sub(evicted);

@@ -11,7 +11,8 @@ use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget};
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Has the backend's picker list the request's endpoints. `Break` if it has responded instead.
+    /// Asks the backend's endpoint picker which endpoints the request should go to. `Break` if the picker has responded
+    /// to the request instead.
     pub(super) async fn run_picker(
         &mut self,
         backend: &Backend,
@@ -21,13 +22,15 @@ impl<D: Downstream> Exchange<'_, D> {
         else {
             return Ok(ControlFlow::Continue(()));
         };
+
         self.set_backend(Some(matched), backend.index);
         self.record.set_cluster(cluster, self.ctx.worker);
         let outcome = self.run_request_hooks(RequestHooks { bound, matched: Some(matched) }).await?;
         if matches!(outcome, HooksOutcome::Replied) {
             return Ok(ControlFlow::Break(()));
         }
-        // A model server would start work that is cancelled at once.
+
+        // The picker may have used up the request's time. A model server would then start work that is cancelled at once.
         let timeout = matched.entry.compiled().policy.request_timeout;
         if timeout.is_some_and(|timeout| self.record.started.elapsed() >= timeout) {
             return Err(ProxyError::configuration(Reason::PickerTimeout).into());
@@ -36,10 +39,11 @@ impl<D: Downstream> Exchange<'_, D> {
     }
 }
 
-/// How long the rule and its listener let a request be idle, if they limit that.
+/// How long a request may wait for its picker: the shorter of its stream idle timeout and its request timeout. `None`
+/// if neither is set. The rule's idle timeout overrides the listener's, and zero disables a timeout.
 pub(super) fn idle_limit(ctx: &ConnectionContext<'_>, matched: &RouteMatch) -> Option<Duration> {
     let rule = matched.entry.rule();
-    let of_rule = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
-    let idle = of_rule.or_else(|| ctx.options()?.timeouts.stream_idle);
-    idle.into_iter().chain(rule.timeouts.request).filter(|limit| !limit.is_zero()).min()
+    let rule_idle_timeout = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
+    let idle_timeout = rule_idle_timeout.or_else(|| ctx.options()?.timeouts.stream_idle);
+    [idle_timeout, rule.timeouts.request].into_iter().flatten().filter(|limit| !limit.is_zero()).min()
 }

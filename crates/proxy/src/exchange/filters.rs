@@ -22,9 +22,9 @@ use crate::error::ProxyError;
 pub(super) struct RequestFilters {
     pub(super) active: ActiveFilters,
     metadata: Option<DynamicMetadata>,
-    /// Only if a filter has failed open, or still may.
+    /// The filters that were skipped because they failed open. `None` unless a filter has done so, or still may.
     pub(super) skipped: Option<SkippedFilters>,
-    /// Only if a filter has taken a part of the request body, or changes it while it streams.
+    /// The request body as filters handle it. `None` unless a filter has taken a part of it, or changes it as it streams.
     pub(super) request_body: Option<Box<FilteredRequestBody>>,
     /// The result of the backend's endpoint picker.
     pub(super) picked: Option<Box<PickedEndpoints>>,
@@ -32,7 +32,7 @@ pub(super) struct RequestFilters {
     stop: Option<Stop>,
     /// The request is a CONNECT that the proxy responds to itself. Only the payload goes to the backend.
     pub(super) terminates_connect: bool,
-    /// Only if the request asks for a tunnel.
+    /// What decides whether the request's tunnel may stay open. `None` unless the request asks for a tunnel.
     pub(super) tunnel_access: Option<Box<TunnelAccess>>,
 }
 
@@ -47,7 +47,10 @@ impl RequestFilters {
 
     /// The response that a hook wants to send in place of the abandoned one.
     pub(super) fn take_response(&mut self) -> Option<LocalResponse<'static>> {
-        self.stop.take_if(|stop| !matches!(stop, Stop::Redirect(_))).and_then(LocalResponse::from_stop)
+        if self.wants_redirect() {
+            return None;
+        }
+        LocalResponse::from_stop(self.stop.take()?)
     }
 
     /// Whether a response hook has made a decision that has not been acted on.
@@ -62,12 +65,14 @@ impl RequestFilters {
 }
 
 impl<D> Exchange<'_, D> {
-    /// Puts the request that a hook redirects to in the place of the client's.
+    /// Follows an internal redirect: replaces the client's request with the one that a response hook has asked for, and
+    /// resets the state that belonged to the old one.
     #[cold]
     pub(super) fn follow_redirect(&mut self) {
         if let Some(Stop::Redirect(redirect)) = self.filters.stop.take() {
             self.filters.active.follow_redirect(redirect, &mut self.scratch.request);
-            (self.filters.metadata, self.filters.request_body) = (None, None);
+            self.filters.metadata = None;
+            self.filters.request_body = None;
             self.filters.picked = None;
             self.filters.tunnel_access = None;
             self.scratch.outgoing.reset();

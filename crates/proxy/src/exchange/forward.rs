@@ -13,7 +13,6 @@ use futures::FutureExt;
 use portcullis_filters::RouterStep;
 use portcullis_http1::RequestHead;
 use portcullis_model::UpstreamProtocol;
-use portcullis_telemetry::RequestCapture;
 
 use super::attempts::{Attempts, Next};
 use super::deadlines::Deadlines;
@@ -37,7 +36,7 @@ use crate::upstream::{
 };
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Sends a request to a backend and relays its response. The proxy's own requests have not `matched` a rule.
+    /// Sends a request to a backend and relays its response. `matched` is `None` for the proxy's own requests.
     pub(super) async fn forward(
         &mut self,
         rule: &RoutePolicy,
@@ -49,42 +48,49 @@ impl<D: Downstream> Exchange<'_, D> {
             CompiledTarget::Cluster(cluster) => cluster,
             CompiledTarget::Fail(response) => return Err(response.into()),
         };
+
+        // The filters of the rule and then of the backend modify the request: its headers, host and path.
         let routers = [rule.filters.router(), backend.filters.router()];
         if routers.iter().any(Option::is_some) {
+            // The list of waiting requests shows the URL as the client sent it.
             if routers.iter().flatten().any(|router| router.rewrites_url()) {
                 self.keep_details();
             }
             let prefix_len = matched.and_then(|matched| matched.prefix_len);
             let request = &mut self.scratch.request;
             let mut modify = || modify_request(routers, self.ctx.client, request, self.record, prefix_len);
-            let modified = match routers.iter().flatten().any(|router| router.has_substitutions()) {
-                true => Box::pin(self.ctx.worker.run_limited(self.namespace.get(), modify)).await?,
-                false => modify(),
+            // Substitutions can be costly, so they run under the CPU limit.
+            let modified = if routers.iter().flatten().any(|router| router.has_substitutions()) {
+                Box::pin(self.ctx.worker.run_limited(self.namespace.get(), modify)).await?
+            } else {
+                modify()
             };
             modified.map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
         }
+
         self.admit_final_head()?;
         if !self.scratch.outgoing.is_buffered() {
             self.scratch.outgoing.start(&self.scratch.request)?;
         }
         self.record.set_cluster(cluster, self.ctx.worker);
+
         let picked = self.filters.picked.as_deref();
         let mut attempts =
             Attempts::new(self.ctx, &self.scratch.request, (rule, backend, cluster), picked, self.record)?;
         if self.filters.terminates_connect {
+            // The connection will carry the tunnel's raw bytes, so it must be a new one.
             attempts.reuse = Reuse::Forbidden;
         }
+
         loop {
             let outcome = self.attempt(&attempts).await;
             self.trace_end_of_attempt(&outcome);
             let next = match outcome {
                 Ok(Some(ended)) => return Ok(ended),
-                Ok(None) => {
-                    self.record.note_retry(self.ctx.worker, self.scratch.response.status(), Reason::Ok);
-                    attempts.next_retry(false)
-                }
+                Ok(None) => self.on_rejected_response(&mut attempts),
                 Err(error) => self.on_failure(&mut attempts, error)?,
             };
+
             if let Some(options) = &attempts.options {
                 options.restore_host(&mut self.scratch.request);
             }
@@ -118,20 +124,31 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
+    /// Ends the attempt's span in the trace, with the reason if the attempt did not end the request well.
     #[inline]
     fn trace_end_of_attempt(&mut self, outcome: &Result<Option<ExchangeOutcome>, ProxyError>) {
         if let Some(trace) = self.record.trace() {
-            trace.attempt_ends(match outcome {
-                Ok(ended) => ended.is_none().then_some("retried"),
+            let failure = match outcome {
+                Ok(Some(_)) => None,
+                Ok(None) => Some("retried"),
                 Err(error) => Some(error.reason.as_str()),
-            });
+            };
+            trace.attempt_ends(failure);
         }
+    }
+
+    /// Prepares the retry of an attempt whose response the retry policy has rejected, and reports it to taps.
+    fn on_rejected_response(&mut self, attempts: &mut Attempts<'_>) -> Next {
+        self.record.note_retry(self.ctx.worker, self.scratch.response.status(), Reason::Ok);
+        let unreachable = false;
+        attempts.next_retry(unreachable)
     }
 
     /// Decides what follows a failed attempt, and reports it to the log and to taps.
     fn on_failure(&mut self, attempts: &mut Attempts<'_>, error: ProxyError) -> Result<Next, RequestError> {
         let has_response = self.down.response_started() || self.filters.active.holds_response();
         let next = attempts.after_failure(error, &self.scratch.outgoing, has_response);
+
         // Neither a stale pooled connection nor a filter's decision is a failure of the backend.
         if !matches!(next, Ok(Next::Reconnect)) && !self.filters.is_stopped() {
             let target = self.record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
@@ -158,6 +175,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
     /// Makes one attempt. `None` if the retry policy rejects its response.
     async fn attempt(&mut self, attempts: &Attempts<'_>) -> Result<Option<ExchangeOutcome>, ProxyError> {
+        // While a retry is left, the body must be kept so that it can be sent again.
         if attempts.policy().is_some() {
             if !self.scratch.outgoing.is_bodiless() {
                 let budget = self.body_budget();
@@ -165,24 +183,26 @@ impl<D: Downstream> Exchange<'_, D> {
             }
             self.scratch.outgoing.keep_for_replay();
         }
+
         let target = attempts.target(self.ctx, &self.scratch.request)?;
         if let Some(options) = attempts.options.as_ref().filter(|options| options.rewrites_host()) {
             self.keep_details();
             options.rewrite_host(&mut self.scratch.request, &target.target);
         }
+
         self.record_attempt(&target);
         let deadlines = attempts.deadlines();
         let _active = attempts.picker.start_attempt(&target);
-        // After the request counts as active, or a whole batch would select one endpoint.
-        let polled = match waits_for_batch(self.ctx, &target) {
-            true if shares_idle_check(attempts, &self.scratch.outgoing, &target) => {
-                batching::next_io_poll().await
-            }
-            true => {
-                batching::next_step().await;
-                None
-            }
-            false => None,
+
+        // Wait for the worker's next batch of writes. This comes after the request counts as active, or all requests
+        // of a batch would select the same endpoint.
+        let polled = if !waits_for_batch(self.ctx, &target) {
+            None
+        } else if shares_idle_check(attempts, &self.scratch.outgoing, &target) {
+            batching::next_io_poll().await
+        } else {
+            batching::next_step().await;
+            None
         };
         let reused = match attempts.reuse {
             Reuse::Allowed => reuse(self.ctx, &target, attempts.requirement, polled),
@@ -196,15 +216,17 @@ impl<D: Downstream> Exchange<'_, D> {
                 self.ctx.worker.metrics.upstream_reuses.add(1);
                 pooled
             }
-            // Boxed, so that it does not enlarge the task of every connection.
             None => {
                 self.note_wait(Wait::Connection);
                 let buffer = self.admit_to_new_connection(&target)?;
+                // Boxed, so that it does not enlarge the task of every connection.
                 Box::pin(connect(self.ctx, self.down, (&target, buffer), attempts, &deadlines)).await?
             }
         };
         self.admit_to_endpoint(&connected)?;
-        self.record.capture().into_iter().for_each(RequestCapture::on_connected);
+        if let Some(capture) = self.record.capture() {
+            capture.on_connected();
+        }
         self.down.note_forwarded();
         let attempt = Attempt {
             routers: [attempts.rule.filters.router(), attempts.backend.filters.router()],
@@ -217,14 +239,19 @@ impl<D: Downstream> Exchange<'_, D> {
     }
 }
 
-/// An HTTP/2 backend's connection batches its writes itself. A pinned connection must be taken before another stream of
-/// the client selects it.
+/// Whether a request waits to be written together with the worker's other requests.
+///
+/// It does not for an HTTP/2 backend, whose connection batches its writes itself. Nor does it if the client has pinned
+/// connections: one must be taken before another stream of the client selects it.
 fn waits_for_batch(ctx: &ConnectionContext<'_>, endpoint: &LocalTarget) -> bool {
     endpoint.target.protocol == UpstreamProtocol::Http1 && !ctx.client.pinned.is_used()
 }
 
-/// Whether a batch's poll for I/O may replace the check of a pooled connection just before the write. That leaves the
-/// endpoint more time to close it unnoticed, so the request must be one that can be replayed. TLS has its own check.
+/// Whether the batch's one poll for I/O may replace the check that a pooled connection is still open just before the
+/// write.
+///
+/// That leaves the endpoint more time to close the connection unnoticed, so the request must be one that can be
+/// replayed. TLS connections have their own check.
 fn shares_idle_check(attempts: &Attempts<'_>, outgoing: &Outgoing, endpoint: &LocalTarget) -> bool {
     attempts.can_replay(outgoing) && !endpoint.target.is_secure()
 }
@@ -244,6 +271,7 @@ fn reuse(
 
 /// One attempt at one endpoint.
 struct Attempt<'a> {
+    /// The steps that modify headers: the rule's, then the backend's.
     routers: [Option<&'a RouterStep>; 2],
     attempts: &'a Attempts<'a>,
     target: Rc<LocalTarget>,
@@ -270,11 +298,14 @@ impl Attempt<'_> {
                 if outcome.retry {
                     return Ok(None); // the connection is dropped, so the response need not be drained
                 }
+
                 let scratch = &mut *exchange.scratch;
                 if outcome.switched {
                     let received = std::mem::replace(&mut scratch.input, InBuf::new(&ctx.worker.buffers));
                     return Ok(Some(self.switched(exchange, endpoint.upstream.stream, received)));
                 }
+
+                // Leftover bytes or repaired framing leave it unclear where the next response would start.
                 let is_clean = scratch.input.is_empty() && !scratch.decoder.was_repaired();
                 if outcome.request_complete && is_clean && scratch.response.keep_alive() {
                     self.release(ctx, endpoint.upstream, &scratch.request);
@@ -287,9 +318,11 @@ impl Attempt<'_> {
                 // Boxed, so that it does not enlarge the task of every connection.
                 let (endpoint, outcome) = Box::pin(self.relay(exchange, endpoint)).await?;
                 if outcome.retry {
-                    endpoint.abandon(true);
+                    let request_sent = true;
+                    endpoint.abandon(request_sent);
                     return Ok(None);
                 }
+
                 exchange.record.grpc_status = endpoint.grpc_status.or(exchange.record.grpc_status);
                 if outcome.switched {
                     let no_tunnel = ProxyError::internal(Stage::RelayResponse);
@@ -301,6 +334,8 @@ impl Attempt<'_> {
         Ok(Some(ExchangeOutcome::Responded))
     }
 
+    /// Turns the exchange into a tunnel, which takes over the request's permits. `from_endpoint` holds what the endpoint
+    /// has already sent after its response head.
     fn switched<D: Downstream>(
         &self,
         exchange: &mut Exchange<'_, D>,
@@ -309,10 +344,12 @@ impl Attempt<'_> {
     ) -> ExchangeOutcome {
         let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(exchange.ctx));
         exchange.note_activity(Activity::Running);
+
         let mut admission = exchange.admission.take();
         if let Some(admission) = &mut admission {
             admission.become_tunnel();
         }
+
         let revoked = exchange.filters.tunnel_access.take().map(|access| access.revoked().boxed_local());
         let terms = Box::new(TunnelTerms { admission, revoked });
         ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts, terms })
@@ -330,6 +367,7 @@ impl Attempt<'_> {
         }
     }
 
+    /// Sends the request from its start and relays the response. Gives the endpoint back, unless that fails.
     async fn relay<D: Downstream, E: Endpoint>(
         &self,
         exchange: &mut Exchange<'_, D>,
@@ -338,10 +376,12 @@ impl Attempt<'_> {
         if !exchange.scratch.outgoing.rewind(&exchange.scratch.request, E::WIRE) {
             return Err(ProxyError::internal(Stage::SendRequest));
         }
+
         let timer = exchange.ctx.timer;
         let mut relay = Relay::new(exchange, self.routers, self.attempts, endpoint, self.deadlines);
         let relayed = poll_fn(|cx| relay.poll(cx)).await;
         timer.clear();
+
         match relayed {
             Ok(()) => Ok(relay.into_endpoint()),
             Err(error) => {
@@ -356,7 +396,8 @@ impl Attempt<'_> {
 /// timeout of TCP (RFC 6298 §2).
 const MIN_CONNECT_TIME: Duration = Duration::from_secs(1);
 
-/// A connect is repeated if its request has given up after at least this long. Any client may leave sooner.
+/// A connect is repeated in the background if its request gave up on it after at least this long. A shorter time says
+/// nothing about the endpoint, because any client may leave that soon.
 const SLOW_CONNECT_TIME: Duration = Duration::from_millis(50);
 
 /// Waits at the circuit breaker's limit on connections, unless the client disconnects or the request times out first.
@@ -367,16 +408,27 @@ async fn reserve<D: Downstream>(
     attempts: &Attempts<'_>,
     deadlines: &Deadlines,
 ) -> Result<ConnectionSlot, ProxyError> {
-    let idle =
-        attempts.options.as_ref().and_then(|options| options.idle_until(None)).map(|at| (at, Reason::Idle));
-    let deadline = deadlines.first().into_iter().chain(idle).min_by_key(|(at, _)| *at);
-    deadline.map_or_else(|| ctx.timer.clear(), |(at, _)| ctx.timer.set_at(at));
+    let idle_until = attempts.options.as_ref().and_then(|options| options.idle_until(None));
+    let idle_deadline = idle_until.map(|at| (at, Reason::Idle));
+    let deadline = [deadlines.first(), idle_deadline].into_iter().flatten().min_by_key(|(at, _)| *at);
+    match deadline {
+        Some((at, _)) => ctx.timer.set_at(at),
+        None => ctx.timer.clear(),
+    }
+
     let policy = attempts.picker.policy().map(Rc::as_ref);
     let reserving = pin!(ctx.worker.pools.reserve(endpoint, attempts.requirement, attempts.reuse, policy));
     let reserved = with_timeout(ctx.timer, until_disconnected(down, reserving)).await;
     ctx.timer.clear();
-    let reason = deadline.map_or(Reason::RequestTimeout, |(_, reason)| reason);
-    reserved.unwrap_or(Err(ProxyError::upstream(Stage::Connect, Replay::NothingSent, reason)))?
+
+    match reserved {
+        Some(Ok(slot)) => slot,
+        Some(Err(client_closed)) => Err(client_closed),
+        None => {
+            let reason = deadline.map_or(Reason::RequestTimeout, |(_, reason)| reason);
+            Err(ProxyError::upstream(Stage::Connect, Replay::NothingSent, reason))
+        }
+    }
 }
 
 /// Connects to an endpoint, unless the client disconnects first.
@@ -387,6 +439,7 @@ async fn connect<D: Downstream>(
     attempts: &Attempts<'_>,
     deadlines: &Deadlines,
 ) -> Result<UpstreamConnection, ProxyError> {
+    // A traffic policy may limit the connections. While the request waits for room, one may become free for reuse.
     let permit = match attempts.picker.policy() {
         None => None,
         Some(_) => match Box::pin(reserve(ctx, down, endpoint, attempts, deadlines)).await? {
@@ -394,36 +447,48 @@ async fn connect<D: Downstream>(
             ConnectionSlot::New(permit) => permit,
         },
     };
+
+    // The connect timeout ends with the request's deadline at the latest. Zero would mean no timeout.
     let limit = ctx.worker.pools.connect_timeout(&attempts.picker);
     let started = Instant::now();
     let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(started));
     let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
+
     ctx.worker.metrics.upstream_connects.add(1);
     let connecting =
         ctx.worker.pools.connect(endpoint, attempts.requirement, permit, buffer, ctx.timer, timeout);
-    let connected = until_disconnected(down, pin!(connecting)).await.flatten();
+    let error = match until_disconnected(down, pin!(connecting)).await.flatten() {
+        Ok(connected) => return Ok(connected),
+        Err(error) => error,
+    };
 
-    connected.map_err(|error| {
-        // A timeout that leaves no time to connect is not the endpoint's fault.
-        let had_no_time = error.reason == Reason::ConnectTimeout && timeout < MIN_CONNECT_TIME;
-        if !error.is_client_fault() && !had_no_time {
-            endpoint.target.health.note_failure(&error);
-        } else if limit >= MIN_CONNECT_TIME
-            && started.elapsed() >= SLOW_CONNECT_TIME
-            && let namespace = &attempts.cluster.key.endpoints.origin.namespace
-            && let Some(planned) =
-                ctx.worker.pools.plan_repeated_connect(&attempts.picker, endpoint, namespace)
-        {
-            ctx.worker.connect_in_background(planned, &attempts.picker, attempts.requirement);
-        }
-        if error.is_client_fault() {
-            return error;
-        }
+    // Neither a client that leaves nor a timeout that leaves no time to connect is the endpoint's fault. If such a
+    // connect was slow, it is repeated with the full timeout, to learn whether the endpoint can be reached.
+    let had_no_time = error.reason == Reason::ConnectTimeout && timeout < MIN_CONNECT_TIME;
+    if !error.is_client_fault() && !had_no_time {
+        endpoint.target.health.note_failure(&error);
+    } else if limit >= MIN_CONNECT_TIME && started.elapsed() >= SLOW_CONNECT_TIME {
+        repeat_in_background(ctx, endpoint, attempts);
+    }
+    if error.is_client_fault() {
+        return Err(error);
+    }
+    ctx.worker.metrics.upstream_connect_failures.add(1);
 
-        ctx.worker.metrics.upstream_connect_failures.add(1);
-        match deadlines.first().filter(|_| error.reason == Reason::ConnectTimeout && deadlines.expired()) {
-            Some((_, reason)) => ProxyError { reason, ..error },
-            None => error,
-        }
-    })
+    // If a deadline of the request has cut the connect short, that is the reason to report.
+    if error.reason == Reason::ConnectTimeout
+        && deadlines.expired()
+        && let Some((_, reason)) = deadlines.first()
+    {
+        return Err(ProxyError { reason, ..error });
+    }
+    Err(error)
+}
+
+/// Connects to an endpoint again without a request, if the pool allows that now.
+fn repeat_in_background(ctx: &ConnectionContext<'_>, endpoint: &Rc<LocalTarget>, attempts: &Attempts<'_>) {
+    let namespace = &attempts.cluster.key.endpoints.origin.namespace;
+    if let Some(planned) = ctx.worker.pools.plan_repeated_connect(&attempts.picker, endpoint, namespace) {
+        ctx.worker.connect_in_background(planned, &attempts.picker, attempts.requirement);
+    }
 }

@@ -17,12 +17,15 @@ pub(super) fn has_expired(request: &RequestHead, elapsed: Duration) -> bool {
     is_call && timeout.is_some_and(|timeout| elapsed >= timeout.saturating_sub(timeout / TOLERANCE_DIVISOR))
 }
 
+/// Parses a `grpc-timeout`: up to eight digits and a unit, such as `100m`.
+///
 /// Source: "gRPC over HTTP2", `Timeout`.
 fn parse(value: &[u8]) -> Option<Duration> {
     let (unit, digits) = value.split_last()?;
     if digits.len() > MAX_DIGITS || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }
+
     let count: u64 = std::str::from_utf8(digits).ok()?.parse().ok()?;
     Some(match unit {
         b'H' => Duration::from_hours(count),

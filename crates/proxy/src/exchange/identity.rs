@@ -21,28 +21,29 @@ pub(crate) struct Client {
     pub(crate) address: SocketAddr,
     /// The other end of the socket.
     pub(crate) peer: SocketAddr,
-    /// The address that it connected to, for PROXY headers and authorization services. A wildcard address until one needs it.
+    /// The address that the client connected to, for PROXY headers and authorization services. It stays a wildcard
+    /// address unless one of these needs it.
     pub(crate) destination: SocketAddr,
-    /// Its IP address, formatted for `X-Forwarded-For`.
+    /// The client's IP address, formatted for `X-Forwarded-For`.
     pub(crate) ip: String,
-    /// It is a trusted proxy, whose forwarding headers are kept.
+    /// Whether the client is a trusted proxy, whose forwarding headers are kept.
     pub(crate) trusted: bool,
     pub(crate) scheme: Scheme,
-    /// The listener that the SNI of its TLS handshake selected, without its routes.
+    /// The listener that the SNI of the TLS handshake selected, without its routes.
     pub(crate) tls_listener: Option<Arc<Listener>>,
-    /// That SNI.
+    /// The SNI of the TLS handshake.
     pub(crate) server_name: Option<Arc<str>>,
-    /// The cipher suite of that handshake. QUIC does not tell it.
+    /// The cipher suite of the TLS handshake. `None` for QUIC, which does not report it.
     pub(crate) cipher_suite: Option<rustls::CipherSuite>,
-    /// The fingerprints of that handshake, if the listener asks for them.
+    /// The fingerprints of the TLS handshake, if the listener asks for them.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
-    /// The principal of that listener's certificate.
+    /// The principal of the certificate of `tls_listener`.
     pub(crate) server_principal: Option<Arc<CachedPrincipal>>,
-    /// The result of client certificate validation, if that listener has any.
+    /// The result of client certificate validation, if `tls_listener` validates them.
     pub(crate) client_auth: Option<Rc<ClientAuth>>,
-    /// The backend connections that are pinned to it.
+    /// The backend connections that only this client may use, because they carry its NTLM or Negotiate credentials.
     pub(crate) pinned: PinnedConnections,
-    /// Its line in the port's logs of connections, if there are any.
+    /// The connection's entry in the port's connection logs, if the port has any.
     pub(crate) log: Option<Rc<ConnectionLog>>,
 }
 
@@ -69,10 +70,11 @@ impl Client {
 
     /// A placeholder for requests that the proxy sends itself.
     pub(crate) fn internal() -> Client {
-        Client::new(SocketAddr::from(([0; 4], 0)), false)
+        let trusted = false;
+        Client::new(SocketAddr::from(([0; 4], 0)), trusted)
     }
 
-    /// The same client at another address.
+    /// A copy of this client with another source address.
     pub(crate) fn with_address(&self, address: SocketAddr, trusted: bool) -> Client {
         Client {
             destination: self.destination,
@@ -94,10 +96,17 @@ impl Client {
         self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
     }
 
-    /// Its TLS version and cipher suite, as OpenSSL names them.
+    /// The connection's TLS version and cipher suite, in this order, as OpenSSL names them.
     pub(crate) fn tls_names(&self) -> [Option<&'static str>; 2] {
         let cipher = self.cipher_suite.and_then(suite_name);
+
+        // Only the suites of TLS 1.3 have names that start with `TLS_`. QUIC reports no suite, and always uses TLS 1.3.
         let is_tls12 = cipher.is_some_and(|name| !name.starts_with("TLS_"));
-        [self.tls_listener.as_ref().map(|_| if is_tls12 { "TLSv1.2" } else { "TLSv1.3" }), cipher]
+        let version = match self.tls_listener {
+            None => None,
+            Some(_) if is_tls12 => Some("TLSv1.2"),
+            Some(_) => Some("TLSv1.3"),
+        };
+        [version, cipher]
     }
 }

@@ -15,7 +15,7 @@ use crate::budget::Reservation;
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
 use crate::outgoing::Outgoing;
-use crate::outgoing::mirror_queue::{MirrorSender, Queue};
+use crate::outgoing::mirror_queue::{MirrorSender, MirroredPart, Queue};
 use crate::overload::{Account, Priority};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -33,43 +33,53 @@ pub(super) fn spawn_all(
     bound: &BoundChain,
     matched: &RouteMatch,
 ) {
-    let (worker, router) = (ctx.worker, bound.chain.router());
-    let has_body = matched.entry.rule().proxying().is_none_or(|proxying| proxying.mirrors_bodies);
+    let worker = ctx.worker;
+    let router = bound.chain.router();
+    let mirrors_body = matched.entry.rule().proxying().is_none_or(|proxying| proxying.mirrors_bodies);
+
     for service in router.sample_mirrors(&scratch.request, || worker.random()) {
         let Some(mirror) = bound.service(service) else { continue };
+        // The namespace may have only so many mirrored requests in flight.
         let Some(permit) = Reservation::of(&worker.mirror_limit.share(matched.namespace()), 1) else {
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
+
+        // The copy gets the rule's modifications, with their operators expanded if the rule asks for that.
         let formatter = RequestFormatter::new(ctx.client, &scratch.request, record);
         let expanded = record.expands_headers.then(|| router.for_request(&formatter));
-        let Ok(mut head) =
-            expanded.as_ref().unwrap_or(router).mirrored_head(&scratch.request, matched.prefix_len)
-        else {
-            return;
+        let modifications = expanded.as_ref().unwrap_or(router);
+        let Ok(mut head) = modifications.mirrored_head(&scratch.request, matched.prefix_len) else {
+            return; // the rewrite is invalid, and would be for every mirror
         };
         if let Some(host) = router.mirror_host(service) {
             let _ = head.set_authority(host.as_str().as_bytes()); // a hostname is a valid authority
         }
-        if !has_body {
+        if !mirrors_body {
             head.remove_body();
         }
         worker.metrics.mirrored.add(1);
+
+        // The body reaches the mirror through a queue, whose memory is charged to the route.
         let limit = worker.shared.options.limits.mirror_bytes.0;
         let budget = worker.body_budget(Some(matched.namespace()));
         let account = worker.overload.account(&matched.entry.rule().id.route);
         let mut reservation = Reservation::new(&budget);
         account.charge_body(&mut reservation, Priority::Optional);
-        let queue = Queue::new(reservation, limit, head.framing() == Framing::None);
-        if has_body {
+        let is_bodiless = head.framing() == Framing::None;
+        let queue = Queue::new(reservation, limit, is_bodiless);
+        if mirrors_body {
             scratch.outgoing.mirror(MirrorSender::new(&queue));
         }
+
+        // Both copying the body and sending the mirrored request count against the namespace's CPU share.
         let cpu_share = || worker.cpu_share(Some(matched.namespace()));
-        if head.framing() != Framing::None {
+        if !is_bodiless {
             scratch.outgoing.mirror_turns.get_or_insert_with(|| Box::new(cpu_share()));
         }
         let cpu = cpu_share();
-        let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
+        let worker = Rc::clone(worker);
+        let mirror = Arc::clone(mirror);
         ctx.worker.tasks.spawn(async move {
             cpu.in_turns(pin!(send(&worker, account, &mirror, head, queue))).await;
             drop(permit);
@@ -89,6 +99,7 @@ async fn send(
     // The real client is not needed: the forwarding headers are already in the head.
     let client = Client::internal();
     let ctx = ConnectionContext::new(worker, &timer, &client);
+
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let mut client_side = MirrorClient {
@@ -101,6 +112,7 @@ async fn send(
     };
     let mut record = Record::new(client.address, Version::Http11);
     let policy = RoutePolicy::default();
+
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut client_side, &mut record);
     if exchange.admit_for(Some(account), Priority::Optional).is_err() {
         return worker.metrics.mirrors_lost.add(1);
@@ -131,20 +143,22 @@ impl Downstream for MirrorClient {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         self.progress += 1;
         match ready!(self.queue.poll_next(cx)) {
-            Some(Some(data)) => Poll::Ready(into.shared_data(data)),
-            Some(None) => {
+            MirroredPart::Data(data) => Poll::Ready(into.shared_data(data)),
+            MirroredPart::End => {
                 into.end(&self.queue.trailers());
                 Poll::Ready(Ok(()))
             }
-            None => Poll::Ready(Err(client_closed())),
+            MirroredPart::Cancelled => Poll::Ready(Err(client_closed())),
         }
     }
 
-    /// A mirrored request is cancelled when its body was dropped, or when its response takes too long.
+    /// Cancels the mirrored request when its body was dropped, or when its response takes too long.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         if self.queue.poll_cancelled(cx).is_ready() {
             return Poll::Ready(client_closed());
         }
+
+        // The timeout starts only when the whole body is sent, because the real client decides how long that takes.
         if !self.sent && self.queue.is_drained() {
             self.sent = true;
             self.timer.set(self.timeout);

@@ -11,7 +11,8 @@ use super::Client;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
 
-/// What operators are expanded from. All its expansions share one budget.
+/// Expands command operators from a request, its client and its record. All expansions of one formatter share one
+/// budget.
 pub(super) struct RequestFormatter<'r> {
     client: &'r Client,
     request: &'r RequestHead,
@@ -52,7 +53,8 @@ impl Formatter for RequestFormatter<'_> {
     }
 }
 
-/// As [`RouterStep::on_request`], and expands the operators of header modifiers if the rule asks for that.
+/// Applies the header modifiers and rewrites of a rule and its backend to a request, as [`RouterStep::on_request`] does.
+/// First expands the operators in the header values, if the rule asks for that.
 pub(super) fn modify_request(
     routers: [Option<&RouterStep>; 2],
     client: &Client,

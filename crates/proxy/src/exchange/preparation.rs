@@ -1,4 +1,5 @@
-//! The proxy's side of a request's [`preparation`].
+//! The proxy's side of a request's [`preparation`]: what happens to its head before any filter or route sees it. That
+//! includes finding the client's address, and setting the forwarding headers and the request ID.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -27,6 +28,8 @@ pub(super) fn prepare(
 ) -> Result<Option<Box<LocalReply>>, RequestError> {
     let prepared = preparation::prepare(&mut Source::new(ctx, record), ctx.options(), head, received);
     start_logging(ctx, head, record); // rejected requests are logged too
+
+    // Only a listener's client options can make the preparation fail.
     let Some(options) = ctx.options() else { return Ok(None) };
 
     record.has_operators |= !options.headers.late_response.is_empty();
@@ -39,6 +42,7 @@ pub(super) fn prepare(
     }
 }
 
+/// Captures what the port's access logs and traces need of the request, if it has any.
 fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
     if let Some(logs) = ctx.served().as_ref().and_then(|served| served.logs.as_ref()) {
         record.log_context = Some(Box::new(ctx.client.log_context(logs, head, ctx.worker)));
@@ -47,7 +51,8 @@ fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &m
 }
 
 impl<D> Exchange<'_, D> {
-    /// Sets the client for a rule. One that an earlier rule's header has named does not count there.
+    /// Sets the request's client as the rule sees it. A rule may take the client's address from a header. An address
+    /// that an earlier rule has taken from its header does not count for this one.
     #[inline]
     pub(super) fn detect_rule_client(&mut self, matched: &RouteMatch) {
         self.record.restore_client();
@@ -55,13 +60,16 @@ impl<D> Exchange<'_, D> {
         let Some(detection) = chain.and_then(|bound| bound.chain.client_detection()) else { return };
 
         let peer = self.ctx.client.address;
-        match detection.client(peer.ip(), &self.scratch.request) {
-            Some(client) if client == peer.ip() => self.record.replace_client(peer, false),
-            Some(client) => self.record.replace_client(SocketAddr::new(client, 0), false),
-            None => self.record.replace_client(peer, true),
-        }
+        let detected = detection.client(peer.ip(), &self.scratch.request);
+        let is_unknown = detected.is_none();
+        let address = match detected {
+            Some(ip) if ip != peer.ip() => SocketAddr::new(ip, 0), // a header names no port
+            _ => peer,
+        };
+        self.record.replace_client(address, is_unknown);
     }
 
+    /// Sets the forwarding headers as the rule prescribes, if it has its own settings for them.
     #[inline]
     pub(super) fn apply_forwarding(&mut self, rule: &Rule) {
         if let Some(forwarding) = rule.forwarding() {
@@ -77,12 +85,14 @@ impl<D> Exchange<'_, D> {
         }
     }
 
+    /// Replaces the request's host with the one that a proxy in front has forwarded, if the rule asks for that.
     #[inline]
     pub(super) fn apply_forwarded_host(&mut self, rule: &Rule) {
         preparation::apply_forwarded_host(rule, &self.scratch.received, &mut self.scratch.request);
     }
 }
 
+/// The connection and the record of a request, as its preparation reads and updates them.
 struct Source<'r> {
     worker: &'r Worker,
     client: &'r Client,
@@ -123,6 +133,7 @@ impl RequestSource for Source<'_> {
     }
 
     fn keeps_forwarding_headers(&self) -> bool {
+        // The mesh is transparent to its pods.
         self.worker.pod.is_some()
     }
 
@@ -141,12 +152,8 @@ impl RequestSource for Source<'_> {
     }
 
     fn expand(&self, head: &RequestHead, format: &FormatString, absent: &str) -> String {
-        RequestFormatter::new(self.client, head, self.record).expand_within(
-            &self.budget,
-            format,
-            None,
-            absent,
-        )
+        let formatter = RequestFormatter::new(self.client, head, self.record);
+        formatter.expand_within(&self.budget, format, None, absent)
     }
 
     fn set_client(&mut self, address: Option<IpAddr>) {
@@ -173,7 +180,9 @@ impl RequestSource for Source<'_> {
     #[inline]
     fn take_debug_header(&mut self, fields: &mut Fields) {
         if let Some(name) = &self.worker.shared.options.debug_header {
-            self.record.wants_debug_header = fields.remove(name.as_str().as_bytes()) && self.client.trusted;
+            // The header is removed from every request, and honoured only from a trusted proxy.
+            let was_present = fields.remove(name.as_str().as_bytes());
+            self.record.wants_debug_header = was_present && self.client.trusted;
         }
     }
 }

@@ -1,4 +1,7 @@
-//! What a request notes in its account about its progress, for the figures of requests in flight.
+//! Publishes what a request is doing, such as uploading or waiting for its backend.
+//!
+//! A request keeps these notes with its admission, in its route's account. The metrics and the admin pages about
+//! requests in flight read them there.
 
 use std::time::Duration;
 
@@ -10,14 +13,15 @@ use super::{Downstream, Exchange};
 use crate::overload::{Activity, RequestDetails, RequestProgress, Wait};
 use crate::telemetry::{Record, traffic};
 
-/// A client that leaves after less silence than this has its own reasons.
+/// The shortest silence of a backend that counts as a stall. A client that leaves sooner has its own reasons.
 const MIN_STALL: Duration = Duration::from_secs(1);
 
-/// How the media types begin that are not used for streams. JSON and plain text are.
+/// Prefixes of the media types that are never used for streams. JSON and plain text are missing, because streams use
+/// them too.
 const FINITE_TYPES: [&[u8]; 5] = [b"text/html", b"text/css", b"text/javascript", b"image/", b"font/"];
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// The proxy's own requests have no account, and so note nothing.
+    /// Updates the request's notes. The proxy's own requests have no account, and so note nothing.
     #[inline]
     fn update_progress(&self, update: impl FnOnce(&mut RequestProgress)) {
         if let Some(admission) = &self.admission {
@@ -37,7 +41,8 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Notes what the request does. A task that calls this whenever it is polled gives its details only when asked.
+    /// Notes what the request is doing. Its details are added only if a reader has asked for them, so this is for a
+    /// task that calls it whenever it is polled.
     #[inline]
     pub(super) fn note_activity(&self, activity: Activity) {
         self.update_progress(|progress| {
@@ -48,7 +53,8 @@ impl<D: Downstream> Exchange<'_, D> {
         });
     }
 
-    /// Notes that the request waits for more of its response, of which it has `received` this much.
+    /// Notes that the request waits for more of its response. `received` increases whenever the response advances. A
+    /// response that may be a stream does not count as waiting.
     #[inline(never)]
     pub(super) fn note_download(&self, received: u64) {
         if is_finite(&self.scratch.response) {
@@ -66,7 +72,7 @@ impl<D: Downstream> Exchange<'_, D> {
         self.record.has_stalled = silent_since.is_some_and(|since| since.elapsed() >= MIN_STALL);
     }
 
-    /// Notes a wait during which the task cannot be asked for its details.
+    /// Notes a wait during which the task cannot be asked for its details. They are therefore added at once.
     #[inline(never)]
     pub(super) fn note_wait(&self, wait: Wait) {
         self.update_progress(|progress| {
@@ -88,16 +94,17 @@ impl<D: Downstream> Exchange<'_, D> {
         });
     }
 
-    /// Counts a request for its Gateway, unless it is counted already.
+    /// Counts the request for its Gateway while it has no route, unless it is counted already.
     fn count_for_gateway(&self) {
         self.update_progress(|progress| {
-            if progress.key().is_none() {
-                let served = self.ctx.served();
-                let (_, listener) = host_and_listener(self.ctx, served.as_deref(), &self.scratch.request);
-                let gateway = listener.map(|table| table.listener().id.gateway.clone());
-                let key = SeriesKey { gateway, ..SeriesKey::default() };
-                progress.count_in(OpenKey::Filtering(Box::new(key)), self.record.started);
+            if progress.key().is_some() {
+                return;
             }
+            let served = self.ctx.served();
+            let (_, listener) = host_and_listener(self.ctx, served.as_deref(), &self.scratch.request);
+            let gateway = listener.map(|table| table.listener().id.gateway.clone());
+            let key = SeriesKey { gateway, ..SeriesKey::default() };
+            progress.count_in(OpenKey::Filtering(Box::new(key)), self.record.started);
         });
     }
 
@@ -114,7 +121,8 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
-    /// Keeps the host and the path as they are now, before they are rewritten.
+    /// Adds the request's details to its notes now, before its host or path is rewritten. A logged request needs no such
+    /// copy, because its record has the original.
     #[inline(never)]
     pub(super) fn keep_details(&self) {
         if self.record.summary.is_none() {
@@ -122,6 +130,7 @@ impl<D: Downstream> Exchange<'_, D> {
         }
     }
 
+    /// Adds the request's details to its notes: the client, the head and the endpoint.
     #[inline(never)]
     fn describe(&self, progress: &mut RequestProgress) {
         let endpoint = self.record.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str());
@@ -134,12 +143,12 @@ impl<D: Downstream> Exchange<'_, D> {
     }
 }
 
-/// A logged request has a summary of its head as it was received.
+/// A summary of the request's head: as it was received if the request is logged, or else as it is now.
 fn summary(record: &Record, head: &RequestHead) -> RequestSummary {
     record.summary.clone().unwrap_or_else(|| RequestSummary::of(head))
 }
 
-/// Whether a response is no stream, which may be silent for any time.
+/// Whether a response is known not to be a stream. Only then is silence a sign of trouble.
 fn is_finite(head: &ResponseHead) -> bool {
     let has_finite_type = |media_type: &[u8]| FINITE_TYPES.iter().any(|start| media_type.starts_with(start));
     matches!(head.framing(), Framing::Length(_))

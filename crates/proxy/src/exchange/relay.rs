@@ -10,7 +10,6 @@ use portcullis_filters::RouterStep;
 use portcullis_http1::{Framing, Known};
 use portcullis_model::Retry;
 use portcullis_routing::is_grpc;
-use portcullis_telemetry::RequestCapture;
 
 use super::attempts::Attempts;
 use super::client_options::receive_deadline;
@@ -29,8 +28,9 @@ use crate::turns::TransferTurn;
 /// The transfer of an exchange's request and response, with one endpoint.
 pub(super) struct Relay<'a, 'e, D, E> {
     exchange: &'a mut Exchange<'e, D>,
+    /// How the final response head is sent to the client.
     head: HeadOptions<'a>,
-    /// Only for a body that filters want to see.
+    /// Writes the response body to the client if it passes through filters. `None` for any other body.
     body: Option<Box<BodyWriter>>,
     attempts: &'a Attempts<'a>,
     endpoint: E,
@@ -48,8 +48,9 @@ pub(super) struct Relay<'a, 'e, D, E> {
     interim_count: usize,
     /// The request is a gRPC call. Its client may be idle indefinitely, as streaming calls are.
     is_grpc_call: bool,
+    /// Makes a large transfer take turns with the worker's other transfers.
     turn: TransferTurn,
-    /// For a large response head.
+    /// The memory permit for the response head, if that is large.
     head_permit: Option<Box<Permit>>,
 }
 
@@ -70,7 +71,9 @@ enum State {
     Head,
     /// Passing the final head through the filters to the client.
     SendHead,
+    /// Passing the body straight to the client.
     Body,
+    /// Passing the body through filters to the client.
     FilteredBody,
     /// The body has ended, and what is buffered is being written to the client.
     Flush,
@@ -108,13 +111,16 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         if attempts.response_head_timeout().is_some() {
             deadlines.stop_attempt_timeout(); // it has limited connecting, and starts again after the request
         }
+
         let Exchange { ctx, scratch, down, .. } = exchange;
         scratch.input.clear();
         scratch.parser.restart();
+
         let is_grpc_call = scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
         let limits = &ctx.worker.shared.options.limits;
         let client_idle = IdleTimeout::new(limits.body_timeout, down.progress());
         let endpoint_idle = IdleTimeout::new(limits.upstream_send_timeout, ((0, 0), 0));
+
         Relay {
             exchange,
             head: HeadOptions {
@@ -168,28 +174,27 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             Ok(Some(waiting)) => waiting,
             Err(error) => return Poll::Ready(Err(error)),
         };
+
         if self.state == State::Head
             && let Poll::Ready(stop) = self.exchange.filters.active.poll_interrupted(cx)
         {
             let stopped = self.exchange.filters.stop(stop);
             return Poll::Ready(self.on_request_error(stopped));
         }
+
         // While waiting for the endpoint, a client's disconnect cancels the request.
         if sending != WaitingFor::Client
             && let Poll::Ready(client_closed) = self.exchange.down.poll_disconnected(cx)
         {
             return Poll::Ready(self.on_request_error(client_closed));
         }
-        match self.activity(sending) {
-            Activity::Running if receiving == WaitingFor::Response && self.request_sent => {
-                // A filter may hold back what has been received, and send it slowly.
-                self.exchange.note_download(self.endpoint.received() + self.exchange.record.sent);
-            }
-            activity => self.exchange.note_activity(activity),
-        }
+
+        self.publish_activity(sending, receiving);
         if let Some(admission) = &self.exchange.admission {
             admission.register_waker(cx);
         }
+
+        // A bodiless request that waits for its response head holds no buffers.
         if self.state != State::Head || !self.exchange.scratch.outgoing.is_bodiless() {
             let is_stalled = sending == WaitingFor::Endpoint || receiving == WaitingFor::Client;
             self.hold_backlog(is_stalled)?;
@@ -197,23 +202,43 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                 self.turn.note_idle();
             }
         }
+
         if let Some(timeout) = self.attempts.response_head_timeout() {
             self.time_response_head(timeout);
         }
-        let client = (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
-        self.poll_deadlines(cx, client, sending == WaitingFor::Endpoint)
+        let waits_for_client =
+            (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
+        let waits_for_endpoint = sending == WaitingFor::Endpoint;
+        self.poll_deadlines(cx, waits_for_client, waits_for_endpoint)
     }
 
-    /// Takes the permit for what both directions hold while they wait. `is_stalled` if a receiver does not keep up.
+    /// Notes what the request is doing, for the figures of requests in flight.
+    #[inline]
+    fn publish_activity(&self, sending: WaitingFor, receiving: WaitingFor) {
+        match self.activity(sending) {
+            Activity::Running if receiving == WaitingFor::Response && self.request_sent => {
+                // Sending counts as progress too: a filter may hold back what has been received, and send it slowly.
+                self.exchange.note_download(self.endpoint.received() + self.exchange.record.sent);
+            }
+            activity => self.exchange.note_activity(activity),
+        }
+    }
+
+    /// Takes the permit for the memory that both directions hold while they wait. `is_stalled` says that a receiver does
+    /// not keep up.
     #[inline(never)]
     fn hold_backlog(&mut self, is_stalled: bool) -> Result<(), ProxyError> {
         let Exchange { scratch, down, admission, filters, .. } = self.exchange;
         let Some(admission) = admission else { return Ok(()) };
+
+        // Filters hold chunks of their own, which are estimated.
         let has_filtered_body = self.body.is_some() || filters.request_body.is_some();
-        let filtered_chunks = match (has_filtered_body, is_stalled) {
-            (false, _) => 0,
-            (true, false) => 1,
-            (true, true) => costs::STALLED_FILTERED_CHUNKS,
+        let filtered_chunks = if !has_filtered_body {
+            0
+        } else if is_stalled {
+            costs::STALLED_FILTERED_CHUNKS
+        } else {
+            1
         };
         let bytes = scratch.input.capacity()
             + scratch.outgoing.held_bytes()
@@ -238,8 +263,10 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         permit.resize(Amount::memory(costs::RESPONSE_HEAD_COPIES * head_bytes))
     }
 
-    /// Ready when more of a body may be read, with whether that may fill large buffers. Large transfers take turns.
-    /// `has_arrived` if the data is in memory already, so that waiting would save none.
+    /// Ready when more of a body may be read: it is this transfer's turn, and its route has the memory. The result says
+    /// whether the read may use large buffers.
+    ///
+    /// `has_arrived` says that the data is in memory already, so that waiting for memory would save none.
     #[inline]
     fn poll_read_allowed(&mut self, cx: &mut Context<'_>, has_arrived: bool) -> Poll<bool> {
         let Exchange { ctx, down, record, admission, .. } = self.exchange;
@@ -253,7 +280,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Poll::Ready(allows_large)
     }
 
-    /// Whether the next part of the response body, or its end, needs no read from a socket of the request's own.
+    /// Whether the next part of the response body, or its end, is available without reading from a socket that only this
+    /// request uses.
     #[inline]
     fn has_response_data(&self) -> bool {
         let scratch = &*self.exchange.scratch;
@@ -282,7 +310,8 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         }
     }
 
-    /// If a filter has ended the request, its response replaces the endpoint's.
+    /// Handles an error on the request's side. If a filter has ended the request and no response has started, that is no
+    /// failure: the filter's response replaces the endpoint's.
     #[cold]
     fn on_request_error(&mut self, error: ProxyError) -> Result<(), ProxyError> {
         if !self.exchange.filters.is_stopped() || self.exchange.down.response_started() {
@@ -292,18 +321,22 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Ok(())
     }
 
-    /// Sends the part of the request that has arrived.
+    /// Sends the part of the request that has arrived. Returns what the request waits for next, which is `Response` if it
+    /// waits for neither side's socket.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<WaitingFor, ProxyError> {
+        // A small body that is already there is written together with the head.
         if self.exchange.scratch.outgoing.should_coalesce_body() {
             // Kept until it is written, because the connection may turn out to be stale.
             self.exchange.scratch.outgoing.keep_for_replay();
             let _ = self.poll_request_body(cx)?; // the head does not wait for a body that has not arrived
         }
+
         while !self.request_sent && !self.send_failed {
             let body_bytes = self.exchange.scratch.outgoing.body_bytes();
             if self.exchange.filters.active.poll_request_progress(cx, body_bytes).is_pending() {
                 return Ok(WaitingFor::Response);
             }
+
             match self.endpoint.poll_send(cx, self.exchange.scratch)? {
                 // All is sent so far. Without a retry left, the copy for a replay may no longer be needed.
                 Poll::Ready(true) if self.attempts.policy().is_none() => {
@@ -316,14 +349,19 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                 }
                 Poll::Pending => return Ok(WaitingFor::Endpoint),
             }
+
             if self.exchange.scratch.outgoing.ended() {
                 self.request_sent = true;
                 break;
             }
-            let Poll::Ready(allows_large) = self.poll_read_allowed(cx, false) else { break };
+
+            let has_arrived = false;
+            let Poll::Ready(allows_large) = self.poll_read_allowed(cx, has_arrived) else { break };
             self.exchange.scratch.outgoing.allows_bulk_reads = allows_large;
             if self.poll_request_body(cx)?.is_pending() {
-                if self.exchange.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client()) {
+                let waits_for_filter =
+                    self.exchange.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client());
+                if waits_for_filter {
                     break;
                 }
                 return Ok(WaitingFor::Client);
@@ -332,27 +370,35 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Ok(WaitingFor::Response)
     }
 
+    /// Moves the next part of the request body from the client to `Outgoing`.
     fn poll_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         if self.exchange.filters.request_body.is_some() {
             return self.poll_filtered_request_body(cx);
         }
+
+        // Copying the body for mirrors counts against a CPU share. That is taken out while `outgoing` is borrowed.
         let Exchange { scratch, down, record, .. } = self.exchange;
-        let mut turns = scratch.outgoing.mirror_turns.take();
-        let moved = match &mut turns {
+        let mut mirror_turns = scratch.outgoing.mirror_turns.take();
+        let moved = match &mut mirror_turns {
             Some(cpu) => cpu.poll_in_turn(cx, |cx| down.poll_body(cx, &mut scratch.outgoing)),
             None => down.poll_body(cx, &mut scratch.outgoing),
         };
-        (scratch.outgoing.mirror_turns, record.received) = (turns, scratch.outgoing.body_bytes());
+        scratch.outgoing.mirror_turns = mirror_turns;
+
+        record.received = scratch.outgoing.body_bytes();
         moved
     }
 
+    /// Moves the next chunk of the request body from the filters to `Outgoing`.
     #[inline(never)]
     fn poll_filtered_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         let Exchange { scratch, down, record, filters, .. } = self.exchange;
         let Some(body) = &mut filters.request_body else { return Poll::Pending };
-        let chunk = ready!(body.poll_chunk(cx, *down, record));
-        let client_error = body.client_error();
-        let chunk = chunk.map_err(|stop| client_error.unwrap_or_else(|| filters.stop(stop)))?;
+        let chunk = match ready!(body.poll_chunk(cx, *down, record)) {
+            Ok(chunk) => chunk,
+            // Either the client has failed, or a filter has decided to end the request.
+            Err(stop) => return Poll::Ready(Err(body.client_error().unwrap_or_else(|| filters.stop(stop)))),
+        };
         scratch.outgoing.shared_data(chunk.data)?;
         if chunk.is_last {
             scratch.outgoing.end(&chunk.trailers.unwrap_or_default());
@@ -360,7 +406,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         Poll::Ready(Ok(()))
     }
 
-    /// Relays the part of the response that has arrived. `None` at its end.
+    /// Relays the part of the response that has arrived. Returns what the response waits for, or `None` at its end.
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
         loop {
             let waiting = match self.state {
@@ -376,6 +422,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                     }
                 }
             };
+
             // Flush what is buffered before waiting for more.
             match waiting {
                 None => {}
@@ -398,6 +445,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             self.on_final_head(framing)?;
             return Ok(None);
         }
+
         self.interim_count += 1;
         if self.interim_count > ctx.worker.shared.options.limits.interim_responses {
             return Err(protocol_error(Stage::ReceiveResponse));
@@ -409,13 +457,16 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
 
     /// Decides whether the final response head is rejected, retried or sent to the client.
     fn on_final_head(&mut self, framing: Framing) -> Result<(), ProxyError> {
-        self.exchange.record.capture().into_iter().for_each(RequestCapture::on_upstream_head);
+        if let Some(capture) = self.exchange.record.capture() {
+            capture.on_upstream_head();
+        }
         if let Some(endpoint) = &self.exchange.record.endpoint {
             endpoint.target.health.succeeded();
             if let Some(policy) = self.attempts.picker.policy() {
                 policy.on_response(&endpoint.target, &mut self.exchange.scratch.response);
             }
         }
+
         if framing == Framing::Tunnel && !self.request_sent {
             // The rest of the request would be parsed as the new protocol (RFC 9110 §7.8).
             return Err(protocol_error(Stage::ReceiveResponse));
@@ -425,12 +476,14 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         {
             return Err(protocol_error(Stage::ReceiveResponse));
         }
+
         if self.attempts.policy().is_some_and(|policy| self.should_retry(policy))
             && self.attempts.admit_retry()?
         {
             self.state = State::Retry;
             return Ok(());
         }
+
         let head_bytes = self.exchange.scratch.response.fields.text_len();
         if head_bytes > costs::SMALL_HEAD_BYTES {
             self.hold_response_head(head_bytes)?;
@@ -440,14 +493,17 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         {
             return Err(ProxyError::configuration(Reason::AccelRedirect));
         }
+
         scratch.outgoing.commit();
         scratch.response.strip_hop_by_hop();
         self.attempts.on_final_response(self.exchange.ctx, &mut scratch.response);
         scratch.decoder.start(framing);
-        (self.head.framing, self.state) = (framing, State::SendHead);
+        self.head.framing = framing;
+        self.state = State::SendHead;
         Ok(())
     }
 
+    /// Passes the final response head through the filters to the client. Returns what it waits for, if it is blocked.
     fn poll_send_head(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
         self.head.request_ended = self.request_sent;
         match self.exchange.poll_send_head(cx, &mut self.head) {
@@ -459,6 +515,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
             }
             Poll::Ready(sent) => sent?,
         }
+
         self.state = match self.head.framing {
             Framing::Tunnel => State::Switch,
             _ if self.exchange.filters.active.filters_response_body() => State::FilteredBody,
@@ -484,14 +541,17 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         let Exchange { scratch, down, record, .. } = self.exchange;
         let capacity = match capacity {
             Poll::Ready(capacity) => capacity,
+            // The end of the body needs no room.
             Poll::Pending if self.endpoint.is_at_end(scratch) => 0,
             Poll::Pending => return Ok(Some(WaitingFor::Client)),
         };
+
         match self.endpoint.poll_body(cx, scratch, capacity, *down)? {
             Poll::Ready(BodyProgress::Data(len)) => record.sent += len as u64,
             Poll::Ready(BodyProgress::End) => {
                 self.state = State::Flush;
-                // An error in the rest of the request must not overtake a complete response.
+                // A small response is flushed together with those of other requests. That wait is only safe once the request
+                // is sent: an error in the rest of it must not overtake a complete response.
                 if self.request_sent && down.has_small_write() && batching::requeue(cx) {
                     return Ok(Some(WaitingFor::Batch));
                 }
@@ -504,7 +564,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
     /// How many bytes of the response body may be read without large buffers: one small buffer at a time.
     #[cold]
     fn poll_small_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        // The head still leaves with the first part of the body.
+        // Flush each part before reading the next. The head is not flushed alone, so that it leaves with the first part.
         if self.exchange.record.sent > 0 {
             ready!(self.exchange.down.poll_flush(cx))?;
         }
@@ -525,6 +585,7 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
                 Ok(Some(WaitingFor::Client))
             };
         }
+
         let was_read = self.exchange.filters.active.has_response_end();
         self.state = if was_read { State::Flush } else { State::FlushReplacement };
         Ok(None)
@@ -537,20 +598,23 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         if !active.wants_response_body() {
             return Ok(Some(WaitingFor::Response));
         }
+
         let capacity = READ_BUFFER_BYTES.min(active.response_chunk_limit());
         while self.endpoint.poll_body(cx, self.exchange.scratch, capacity, active)?.is_ready() {
             if !active.batches_response_body() {
                 return Ok(None);
             }
         }
-        Ok(active.wants_response_body().then_some(WaitingFor::Response))
+
+        // No more has arrived. If the filters have been given something, they can go on.
+        if active.wants_response_body() { Ok(Some(WaitingFor::Response)) } else { Ok(None) }
     }
 
     /// The listener's deadline for the rest of the request, while the response has not started.
     fn receive_deadline(&self) -> Option<Instant> {
         let Exchange { ctx, scratch, down, record, .. } = &*self.exchange;
         let is_receiving = !scratch.outgoing.ended() && !down.response_started();
-        is_receiving.then(|| receive_deadline(ctx, record)).flatten()
+        if is_receiving { receive_deadline(ctx, record) } else { None }
     }
 
     /// Fails the exchange when a deadline passes, or when one side has been idle for too long: a client that should
@@ -561,40 +625,58 @@ impl<'a, 'e, D: Downstream, E: Endpoint> Relay<'a, 'e, D, E> {
         waits_for_client: bool,
         waits_for_endpoint: bool,
     ) -> Poll<Result<(), ProxyError>> {
-        let Exchange { ctx, scratch, down, .. } = &*self.exchange;
-        let progress = (scratch.outgoing.progress(), self.endpoint.received());
-        let idle_timeouts = match self.attempts.options.as_ref().filter(|options| options.has_idle_timeout())
-        {
-            None => {
-                let client = self.client_idle.until(waits_for_client, down.progress());
-                let client = client.into_iter().chain(self.receive_deadline()).min();
-                let endpoint = self.endpoint_idle.until(waits_for_endpoint, progress);
-                [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))]
-            }
-            Some(options) => {
-                options.select_idle_timeout(match (waits_for_client, waits_for_endpoint) {
-                    (true, _) => WaitingFor::Client,
-                    (false, true) => WaitingFor::Endpoint,
-                    (false, false) => WaitingFor::Response,
-                });
-                let until = options.idle_until(Some((down.progress(), progress.0, progress.1)));
-                let reason = if waits_for_client { Reason::ClientTimeout } else { Reason::Idle };
-                [self.receive_deadline().map(|at| (at, Reason::ClientTimeout)), until.map(|at| (at, reason))]
-            }
-        };
-        let earliest =
-            idle_timeouts.into_iter().chain([self.deadlines.first()]).flatten().min_by_key(|(at, _)| *at);
-        let Some((at, reason)) = earliest else {
-            ctx.timer.clear();
+        let [first_idle, second_idle] = self.idle_deadlines(waits_for_client, waits_for_endpoint);
+        let deadlines = [first_idle, second_idle, self.deadlines.first()];
+        let timer = self.exchange.ctx.timer;
+        let Some((at, reason)) = deadlines.into_iter().flatten().min_by_key(|(at, _)| *at) else {
+            timer.clear();
             return Poll::Pending;
         };
-        ctx.timer.set_at(at);
-        ready!(ctx.timer.poll_expired(cx));
+
+        timer.set_at(at);
+        ready!(timer.poll_expired(cx));
         Poll::Ready(Err(match reason {
             Reason::ClientTimeout => ProxyError::downstream(Stage::ReceiveBody, reason),
             Reason::SendTimeout => ProxyError::upstream(Stage::SendRequest, Replay::Never, reason),
             _ => ProxyError::upstream(Stage::ReceiveResponse, Replay::Never, reason),
         }))
+    }
+
+    /// Updates the idle timeouts, and returns the deadlines that are running, each with the reason code for exceeding it.
+    /// They include the listener's deadline for receiving the request.
+    #[inline]
+    fn idle_deadlines(
+        &mut self,
+        waits_for_client: bool,
+        waits_for_endpoint: bool,
+    ) -> [Option<(Instant, Reason)>; 2] {
+        let Exchange { scratch, down, .. } = &*self.exchange;
+        let request_progress = scratch.outgoing.progress();
+        let response_progress = self.endpoint.received();
+
+        // A backend's own idle timeout replaces the proxy's two, and covers all waits of the stream.
+        if let Some(options) = self.attempts.options.as_ref().filter(|options| options.has_idle_timeout()) {
+            let waiting_for = if waits_for_client {
+                WaitingFor::Client
+            } else if waits_for_endpoint {
+                WaitingFor::Endpoint
+            } else {
+                WaitingFor::Response
+            };
+            options.select_idle_timeout(waiting_for);
+
+            let idle_until = options.idle_until(Some((down.progress(), request_progress, response_progress)));
+            let reason = if waits_for_client { Reason::ClientTimeout } else { Reason::Idle };
+            return [
+                self.receive_deadline().map(|at| (at, Reason::ClientTimeout)),
+                idle_until.map(|at| (at, reason)),
+            ];
+        }
+
+        let client_idle = self.client_idle.until(waits_for_client, down.progress());
+        let client = client_idle.into_iter().chain(self.receive_deadline()).min();
+        let endpoint = self.endpoint_idle.until(waits_for_endpoint, (request_progress, response_progress));
+        [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))]
     }
 }
 

@@ -19,15 +19,17 @@ pub(super) struct FilteredRequestBody {
     client: ClientBody,
 }
 
+/// The part of the body that is still with the client.
 struct ClientBody {
     /// What the client's side has delivered and no filter has taken. `None` after the last chunk.
     received: Option<Outgoing>,
     /// The details of [`Stop::ClientFailed`].
     error: Option<ProxyError>,
-    /// The last poll found no data.
+    /// Whether the last poll found no data from the client.
     is_awaited: bool,
 }
 
+/// The client as the source of chunks for the first filter, during one poll.
 struct ClientSource<'c> {
     body: &'c mut ClientBody,
     down: &'c mut dyn Downstream,
@@ -41,14 +43,15 @@ impl FilteredRequestBody {
         request: &RequestHead,
         outgoing: &mut Outgoing,
     ) -> Result<FilteredRequestBody, ProxyError> {
-        let (mut filters, mut received) = (BodyFilters::default(), None);
+        let mut filters = BodyFilters::default();
+        let mut received = None;
         if let Some(whole) = outgoing.take_buffered() {
             filters.prepend(whole);
         } else if request.framing() != Framing::None {
             let limits = &worker.shared.options.limits;
-            received
-                .insert(Outgoing::new(&worker.buffers, &worker.body_budget(None), limits))
-                .start_chunks(request)?;
+            let mut from_client = Outgoing::new(&worker.buffers, &worker.body_budget(None), limits);
+            from_client.start_chunks(request)?;
+            received = Some(from_client);
         }
         Ok(FilteredRequestBody { filters, client: ClientBody { received, error: None, is_awaited: false } })
     }
@@ -80,6 +83,7 @@ impl BodySource for ClientSource<'_> {
         let Some(received) = &mut self.body.received else {
             return Poll::Ready(Ok(BodyChunk::last(Bytes::new())));
         };
+
         let moved = self.down.poll_body(cx, received);
         self.body.is_awaited = moved.is_pending();
         self.record.received = received.body_bytes();
@@ -87,6 +91,7 @@ impl BodySource for ClientSource<'_> {
             self.body.error = Some(error);
             return Poll::Ready(Err(Stop::ClientFailed));
         }
+
         let chunk = received.take_chunk();
         if chunk.is_last {
             self.body.received = None;

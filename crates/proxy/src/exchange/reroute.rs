@@ -18,25 +18,26 @@ use crate::telemetry::Record;
 const INVALID_CHANGE: ProxyError = ProxyError::configuration(Reason::RouteRecomputation);
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Leaves `matched` with the rule that the request ends up with, which may change once.
-    /// Breaks if a filter has replied.
+    /// Runs the request hooks of the matched rule. If a filter reroutes the request, replaces `matched` and runs the new
+    /// rule's hooks. Breaks if a filter has replied.
     pub(super) async fn run_rule_hooks(
         &mut self,
         matched: &mut RouteMatch,
     ) -> Result<ControlFlow<()>, RequestError> {
+        // The rule may change once. A second change fails the request.
         for _ in 0..2 {
-            let Some(hooks) = RequestHooks::of_rule(matched) else { return Ok(ControlFlow::Continue(())) };
+            let Some(hooks) = RequestHooks::for_rule(matched) else { return Ok(ControlFlow::Continue(())) };
             match self.run_request_hooks(hooks).await? {
                 HooksOutcome::Passed => return Ok(ControlFlow::Continue(())),
                 HooksOutcome::Replied => return Ok(ControlFlow::Break(())),
-                HooksOutcome::Rerouted(other) => {
-                    self.namespace = RouteNamespace::of(&other);
-                    self.detect_rule_client(&other);
+                HooksOutcome::Rerouted(new_match) => {
+                    self.namespace = RouteNamespace::new(&new_match);
+                    self.detect_rule_client(&new_match);
                     if self.filters.tunnel_access.is_some() {
-                        self.note_tunnel_match(&other);
+                        self.note_tunnel_match(&new_match);
                     }
-                    self.apply_forwarding(other.entry.rule());
-                    *matched = other;
+                    self.apply_forwarding(new_match.entry.rule());
+                    *matched = new_match;
                 }
             }
         }
@@ -44,9 +45,9 @@ impl<D: Downstream> Exchange<'_, D> {
     }
 }
 
-/// Matches the request again. `None` if it still has the same match.
+/// Routes the request again, after a filter has changed it. `None` if it still has the same match.
 ///
-/// It may not move to another listener, whose filters and client settings it has not passed. A CONNECT request may not
+/// The request may not move to another listener, whose filters and client settings it has not passed. A CONNECT request may not
 /// move at all, because its rule has already decided what the request is.
 pub(super) fn rematch(
     ctx: &ConnectionContext<'_>,
@@ -60,6 +61,7 @@ pub(super) fn rematch(
     if matched.entry.ptr_eq(&earlier.entry) && matched.prefix_len == earlier.prefix_len {
         return Ok(None);
     }
+
     if !matched.listener.ptr_eq(&earlier.listener) || head.form() == TargetForm::Authority {
         return Err(INVALID_CHANGE.into());
     }

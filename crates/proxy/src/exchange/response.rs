@@ -25,11 +25,12 @@ use crate::scratch::Scratch;
 use crate::telemetry::{Record, http_date};
 use crate::timer::with_timeout;
 
-/// How to send the response head that is in the scratch.
+/// How to send the response head that is in `Scratch`, the exchange's buffers.
 pub(super) struct HeadOptions<'a> {
     /// How the body is delimited. Filters may change it.
     pub(super) framing: Framing,
-    /// The router's steps that still have to be applied, the rule's first. `None` once the head has been edited.
+    /// The header modifiers that still have to be applied: the rule's, then the backend's. `None` once the head has been
+    /// edited, so that a repeated poll does not apply them twice.
     pub(super) routers: Option<[Option<&'a RouterStep>; 2]>,
     /// The proxy generated the response.
     pub(super) is_local: bool,
@@ -47,16 +48,23 @@ impl<D: Downstream> Exchange<'_, D> {
     ) -> Poll<Result<(), ProxyError>> {
         let Exchange { ctx, scratch, down, record, filters, .. } = self;
         let head = &mut scratch.response;
+
+        // The header modifiers of the filters, the rule and the backend.
         if let Some(routers) = options.routers.take()
             && !filters.active.keeps_edited_headers()
         {
             filters.active.edit_response(head);
-            routers.into_iter().flatten().for_each(|router| match record.expands_headers {
-                true => router
-                    .on_response_with(&RequestFormatter::new(ctx.client, &scratch.request, record), head),
-                false => router.on_response(head),
-            });
+            for router in routers.into_iter().flatten() {
+                if record.expands_headers {
+                    router
+                        .on_response_with(&RequestFormatter::new(ctx.client, &scratch.request, record), head);
+                } else {
+                    router.on_response(head);
+                }
+            }
         }
+
+        // The response hooks, which may wait, or stop the response.
         if !filters.active.is_empty() {
             let formatter = &RequestFormatter::new(ctx.client, &scratch.request, record);
             let context = ResponseContext {
@@ -68,22 +76,26 @@ impl<D: Downstream> Exchange<'_, D> {
             ready!(filters.active.poll_response_head(cx, head, &mut options.framing, context))
                 .map_err(|stop| filters.stop(stop))?;
         }
+
+        // The proxy's own headers, and last the listener's `lateResponseHeaders`.
         if options.is_local {
             head.fields.push(b"date", http_date().as_bytes());
         }
-        if let Some(name) =
-            ctx.worker.shared.options.debug_header.as_ref().filter(|_| record.wants_debug_header)
+        if record.wants_debug_header
+            && let Some(name) = &ctx.worker.shared.options.debug_header
         {
             head.fields.set(name.as_str().as_bytes(), record.debug_header().as_bytes());
         }
         advertise_http3(head, ctx);
-        if let Some(listener) = ctx.options()
+        if let Some(client_options) = ctx.options()
             && !filters.active.applies_late_headers()
         {
-            mutate_response(&listener.headers.late_response, ctx.client, scratch, record);
+            mutate_response(&client_options.headers.late_response, ctx.client, scratch, record);
         }
+
         record.set_response(&scratch.response);
-        if matches!(record.status, 301..=303 | 307 | 308) && !options.is_local {
+        let is_redirect = matches!(record.status, 301..=303 | 307 | 308);
+        if is_redirect && !options.is_local {
             record.is_self_redirect =
                 is_self_redirect(ctx.client.scheme, &scratch.request, &scratch.response);
         }
@@ -100,13 +112,15 @@ impl<D: Downstream> Exchange<'_, D> {
         if self.has_error_pages {
             local = browser_page::apply(local, &self.scratch.request);
         }
+
         loop {
-            let data;
-            (self.record.reason, data) = local.render(self.scratch)?;
+            let (reason, data) = local.render(self.scratch)?;
+            self.record.reason = reason;
             let Ok(_reservation) = self.reserve_local_body(&data) else {
                 local = LocalResponse::Error { status: 503, reason: Reason::BufferOverflow };
                 continue;
             };
+
             let has_body = has_body(self.scratch.request.method(), self.scratch.response.status());
             let mut options = HeadOptions {
                 framing: if has_body { Framing::Length(data.len() as u64) } else { Framing::None },
@@ -118,6 +132,7 @@ impl<D: Downstream> Exchange<'_, D> {
             self.filters.active.discard_response();
             let mut body =
                 BodyWriter::local(if has_body { data } else { Bytes::new() }, &mut self.filters.active);
+
             let timer = self.ctx.timer;
             timer.set(self.ctx.worker.shared.options.limits.body_timeout);
             let send = poll_fn(|cx| {
@@ -130,10 +145,11 @@ impl<D: Downstream> Exchange<'_, D> {
             });
             let sent = with_timeout(timer, send).await;
             timer.clear();
+
             // This repeats at most once: after a hook has stopped a request, responses bypass the hooks.
-            match self.filters.take_response().filter(|_| !self.down.response_started()) {
-                Some(replacement) => local = replacement,
-                None => {
+            match self.filters.take_response() {
+                Some(replacement) if !self.down.response_started() => local = replacement,
+                _ => {
                     let timeout = ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout);
                     return sent.unwrap_or(Err(timeout));
                 }
@@ -143,6 +159,7 @@ impl<D: Downstream> Exchange<'_, D> {
 
     /// Counts a large body that was made for this request against the budget, since the client may never read it.
     fn reserve_local_body(&self, body: &Bytes) -> Result<Option<Reservation>, ProxyError> {
+        // A shared body belongs to the configuration, and costs this request no memory.
         if body.len() <= READ_BUFFER_BYTES || !body.is_unique() {
             return Ok(None);
         }
@@ -191,7 +208,7 @@ impl<'a> LocalResponse<'a> {
         LocalResponse::Custom { reply: Box::new(reply), router }
     }
 
-    /// The same response in place of a backend's.
+    /// Makes a filter's reply the replacement of a backend's response, so that the rule's header modifiers apply to it.
     pub(super) fn with_router(self, router: Option<&'a RouterStep>) -> LocalResponse<'a> {
         match self {
             LocalResponse::Reply(reply) => LocalResponse::Custom { reply, router },
@@ -208,11 +225,13 @@ impl<'a> LocalResponse<'a> {
         }
     }
 
-    /// Writes the head into the scratch. Returns the reason code and the body.
+    /// Writes the response head into `Scratch`. Returns the reason code and the body.
     fn render(self, Scratch { request, response, .. }: &mut Scratch) -> Result<(Reason, Bytes), ProxyError> {
         match self {
             LocalResponse::Reply(reply) | LocalResponse::Custom { reply, .. } => {
                 response.start(Version::Http11, reply.status);
+
+                // The proxy sets the length and the date itself.
                 for (name, value, known) in reply.headers.iter() {
                     if !matches!(known, Some(Known::ContentLength | Known::Date)) {
                         response.fields.push(name, value);
@@ -263,7 +282,7 @@ enum Phase {
 }
 
 impl BodyWriter {
-    /// For the whole body of a local response.
+    /// A writer for the whole body of a local response. The body passes through the active filters, if there are any.
     fn local(data: Bytes, active: &mut ActiveFilters) -> BodyWriter {
         if active.is_empty() {
             return BodyWriter { chunk: BodyChunk::last(data), phase: Phase::Writing };
@@ -278,7 +297,7 @@ impl BodyWriter {
         self.chunk.data.len()
     }
 
-    /// Whether it waits for the filters rather than for the client.
+    /// Whether the writer waits for the filters rather than for the client.
     pub(super) fn is_filtering(&self) -> bool {
         self.phase == Phase::Filtering
     }
@@ -296,22 +315,25 @@ impl BodyWriter {
                     ready!(filters.active.poll_response_body(cx)).map_err(|stop| filters.stop(stop))?;
                 self.phase = Phase::Writing;
             }
+
             while !self.chunk.data.is_empty() {
                 let capacity = ready!(down.poll_capacity(cx))?.min(self.chunk.data.len());
                 record.sent += capacity as u64;
                 down.shared_data(self.chunk.data.split_to(capacity))?;
             }
-            self.phase = Phase::Filtering;
+
             if self.chunk.is_last {
                 self.phase = Phase::Ended;
                 down.end(self.chunk.trailers.as_ref())?;
+            } else {
+                self.phase = Phase::Filtering;
             }
         }
         Poll::Ready(Ok(()))
     }
 }
 
-/// Takes one chunk whenever [`ActiveFilters::wants_response_body`].
+/// Gives a backend's response body to the filters. They take a chunk whenever [`ActiveFilters::wants_response_body`].
 impl BodySink for ActiveFilters {
     fn write(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
         self.write_shared(Bytes::copy_from_slice(data))

@@ -13,25 +13,30 @@ const GRPC_UNAVAILABLE: u8 = 14;
 /// Whether a response is to be retried.
 pub(super) fn covers_response(policy: &Retry, response: &ResponseHead, is_idempotent: bool) -> bool {
     let status = response.status();
+    if policy.codes.contains(&status) {
+        return true;
+    }
+    if resend_policy(policy, is_idempotent).is_some_and(|resend| resend.codes.contains(&status)) {
+        return true;
+    }
+
     let grpc_status = grpc::status(&response.fields);
     let triggers =
         policy.options.triggers.as_deref().unwrap_or(&[RetryTrigger::GrpcStatus(GRPC_UNAVAILABLE)]);
-    policy.codes.contains(&status)
-        || resend_policy(policy, is_idempotent).is_some_and(|resend| resend.codes.contains(&status))
-        || triggers.iter().any(|trigger| match trigger {
-            RetryTrigger::ServerError => status >= 500,
-            RetryTrigger::GatewayError => matches!(status, 502..=504),
-            RetryTrigger::Conflict => status == 409,
-            RetryTrigger::GrpcStatus(code) => grpc_status == Some(*code),
-            RetryTrigger::Reset
-            | RetryTrigger::ResetBeforeRequest
-            | RetryTrigger::ConnectFailure
-            | RetryTrigger::RefusedStream => false,
-        })
+    triggers.iter().any(|trigger| match trigger {
+        RetryTrigger::ServerError => status >= 500,
+        RetryTrigger::GatewayError => matches!(status, 502..=504),
+        RetryTrigger::Conflict => status == 409,
+        RetryTrigger::GrpcStatus(code) => grpc_status == Some(*code),
+        RetryTrigger::Reset
+        | RetryTrigger::ResetBeforeRequest
+        | RetryTrigger::ConnectFailure
+        | RetryTrigger::RefusedStream => false,
+    })
 }
 
-/// Whether an attempt that got no response is to be retried. Without triggers, that is if the backend cannot have
-/// processed the request, or an idempotent request timed out.
+/// Whether an attempt that got no response is to be retried. A policy without triggers retries if the backend cannot
+/// have processed the request, or if an idempotent request timed out.
 pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: bool) -> bool {
     let is_resent = resend_policy(policy, is_idempotent).is_some_and(|resend| match error.reason {
         Reason::UpstreamReset => resend.after_reset,
@@ -41,11 +46,13 @@ pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: 
     if is_resent {
         return true;
     }
+
     let is_connect = error.stage == Stage::Connect;
     let is_refused = matches!(error.replay, Replay::Unprocessed | Replay::ConnectionLimit);
     let Some(triggers) = &policy.options.triggers else {
         return is_connect || is_refused || (error.reason == Reason::BackendTimeout && is_idempotent);
     };
+
     error.source_of_fault == Source::Upstream
         && triggers.iter().any(|trigger| match trigger {
             RetryTrigger::ServerError | RetryTrigger::GatewayError | RetryTrigger::Reset => true,
@@ -56,7 +63,7 @@ pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: 
         })
 }
 
-/// The policy for a request that an endpoint may have processed, if there is one for its method.
+/// The settings for resending a request that an endpoint may have processed, if they apply to the request's method.
 fn resend_policy(policy: &Retry, is_idempotent: bool) -> Option<&ResendPolicy> {
     policy.options.resend.as_ref().filter(|resend| is_idempotent || resend.any_method)
 }

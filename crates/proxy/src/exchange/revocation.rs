@@ -1,4 +1,7 @@
-//! Closes a tunnel, such as a WebSocket, whose request no longer has a route, or lacks a protection that its route has now.
+//! Closes a tunnel, such as a WebSocket, whose access has been revoked.
+//!
+//! After each change of the configuration, the request that opened the tunnel is routed again. The tunnel is closed if
+//! the request no longer has a route, or if its route now has a protection that the request has not passed.
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -20,11 +23,11 @@ use crate::worker::Worker;
 /// How often a tunnel is checked at most within `revoked-client-time`. Endpoints may change many times a second.
 const CHECKS_PER_GRACE_PERIOD: u32 = 10;
 
-/// On what terms a request for a tunnel was admitted.
+/// The request that opened a tunnel and the rules that admitted it, kept to check them against new configurations.
 pub(super) struct TunnelAccess {
     worker: Rc<Worker>,
     address: BindAddress,
-    /// Two, if a filter has had the route recomputed.
+    /// The request's match. There are two if a filter has had the route recomputed.
     matches: Vec<MatchedRequest>,
 }
 
@@ -45,10 +48,15 @@ impl<D> Exchange<'_, D> {
     #[cold]
     pub(super) fn note_tunnel_match(&mut self, matched: &RouteMatch) {
         let worker = self.ctx.worker;
-        let Some(&address) = self.ctx.address().filter(|_| worker.pod.is_none()) else { return };
-        let new =
-            || Box::new(TunnelAccess { worker: Rc::clone(worker), address, matches: Vec::with_capacity(1) });
-        self.filters.tunnel_access.get_or_insert_with(new).matches.push(MatchedRequest {
+        let Some(&address) = self.ctx.address() else { return };
+        if worker.pod.is_some() {
+            return;
+        }
+
+        let access = self.filters.tunnel_access.get_or_insert_with(|| {
+            Box::new(TunnelAccess { worker: Rc::clone(worker), address, matches: Vec::with_capacity(1) })
+        });
+        access.matches.push(MatchedRequest {
             head: self.scratch.request.clone(),
             scheme: if self.ctx.client.tls_listener.is_some() { Scheme::Https } else { Scheme::Http },
             client: self.record.client.ip().to_canonical(),
@@ -65,6 +73,7 @@ impl TunnelAccess {
     pub(super) async fn revoked(self) {
         let grace_period = self.worker.shared.options.limits.revoked_client_time;
         loop {
+            // Subscribe before checking, so that no change is missed.
             let changed = self.worker.refreshed.notified();
             if self.first_revoked().is_some() {
                 tokio::time::sleep(grace_period).await;
@@ -73,23 +82,24 @@ impl TunnelAccess {
                     return;
                 }
             }
+
             changed.await;
             tokio::time::sleep(grace_period / CHECKS_PER_GRACE_PERIOD).await;
         }
     }
 
+    /// The first of the matches that the newest configuration no longer serves.
     fn first_revoked(&self) -> Option<&MatchedRequest> {
         let config = self.worker.config();
-        let port = config.port(&self.address);
-        // If matching takes too long, a new request would fail too.
-        let is_served = |request: &MatchedRequest| {
-            port.and_then(|port| CpuLimit::Full.run(|| request.is_served_on(port))) == Some(true)
-        };
-        self.matches.iter().find(|request| !is_served(request))
+        let Some(port) = config.port(&self.address) else { return self.matches.first() };
+
+        // A match that exceeds the CPU limit counts as revoked, because a new request would fail too.
+        self.matches.iter().find(|request| CpuLimit::Full.run(|| request.is_served_on(port)) != Some(true))
     }
 }
 
 impl MatchedRequest {
+    /// Whether a new version of the port still serves this request, with no protection that the request has not passed.
     fn is_served_on(&self, port: &ServedPort) -> bool {
         let Ok(authority) = Authority::parse(text(self.head.authority().unwrap_or_default())) else {
             return false;
@@ -106,8 +116,9 @@ impl MatchedRequest {
             return false;
         }
 
-        // A broader rule that is left after a deletion does not stand for the deleted one, unless it leads to the same place.
-        let is_successor = self.is_for_no_more_hosts(listener, matched.entry().route(), &authority.host)
+        // The rule that matches now must be a new version of the original one. A broader rule that is left after a
+        // deletion does not stand for the deleted one, unless it leads to the same place.
+        let is_successor = self.names_host_as_precisely(listener, matched.entry().route(), &authority.host)
             && rule.matches.get(matched.match_index()).is_some_and(|used| self.had_match(rule, used));
         if !is_successor && !self.has_destination_of(rule) {
             return false;
@@ -124,7 +135,7 @@ impl MatchedRequest {
             // A rule from which the route is recomputed need not forward.
             action if *action == self.rule.action => true,
             Action::Forward(_) => true,
-            // That is how backends are drained.
+            // Backends are drained by these failures, and a drain lets open tunnels finish.
             Action::Fail(failure) => {
                 matches!(failure.reason, FailureReason::ZeroWeight | FailureReason::NoBackends)
             }
@@ -133,7 +144,7 @@ impl MatchedRequest {
     }
 
     /// Whether the listener and the route that match now name the request's host as precisely as the original ones did.
-    fn is_for_no_more_hosts(&self, listener: &Listener, route: &Route, host: &str) -> bool {
+    fn names_host_as_precisely(&self, listener: &Listener, route: &Route, host: &str) -> bool {
         listener.hostname.rank() >= self.listener.hostname.rank()
             && host_rank(route, host) >= host_rank(&self.route, host)
     }
@@ -141,8 +152,10 @@ impl MatchedRequest {
     /// Whether the original rule had the match by which `rule` takes the request, in the same namespace.
     fn had_match(&self, rule: &Rule, used: &Match) -> bool {
         // The default backend of an Ingress has the same match as the path `/`.
-        let ranks = rule.path_rank().zip(self.rule.path_rank());
-        let is_other_ingress_path = ranks.is_some_and(|(new, old)| new.source != old.source);
+        let is_other_ingress_path = match (rule.path_rank(), self.rule.path_rank()) {
+            (Some(new), Some(old)) => new.source != old.source,
+            _ => false,
+        };
         rule.id.route.namespace == self.rule.id.route.namespace
             && self.rule.matches.contains(used)
             && !is_other_ingress_path
@@ -157,6 +170,7 @@ impl MatchedRequest {
             && rewrites(rule).eq(rewrites(&self.rule))
     }
 
+    /// The path by which the request is routed. A CONNECT request has none, and is routed as `/`.
     fn path(&self) -> &str {
         if self.head.form() == TargetForm::Authority { "/" } else { text(self.head.path()) }
     }
@@ -171,10 +185,12 @@ impl OpenRequest for MatchedRequest {
         self.client
     }
 
+    /// Whether an authorization rule applies to this request's method and path.
     fn has_target_of(&self, rule: &AuthorizationRule) -> bool {
-        let is_own = |method: &Arc<str>| method.as_bytes().eq_ignore_ascii_case(self.head.method_name());
-        (rule.methods.is_empty() || rule.methods.iter().any(is_own))
-            && rule.matches_path(self.path(), self.query())
+        let method = self.head.method_name();
+        let has_method = rule.methods.is_empty()
+            || rule.methods.iter().any(|listed| listed.as_bytes().eq_ignore_ascii_case(method));
+        has_method && rule.matches_path(self.path(), self.query())
     }
 
     fn keeps_credential(&self, old: &Filter, new: &Filter) -> bool {
@@ -191,7 +207,7 @@ fn rewrites(rule: &Rule) -> impl Iterator<Item = &Filter> {
     rule.filters.iter().filter(|filter| matches!(filter, Filter::Rewrite(_) | Filter::DynamicRewrite(_)))
 }
 
-/// A request that has been matched is UTF-8.
+/// A part of the request as text. A request that has been matched is valid UTF-8, so the default is never used.
 fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_default()
 }

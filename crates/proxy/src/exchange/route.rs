@@ -28,7 +28,7 @@ use crate::view::Local;
 
 /// The rule that matches a request.
 pub(super) struct RouteMatch {
-    /// Without its routes.
+    /// The request's listener, without its routes.
     pub(super) listener: Local<portcullis_model::Listener>,
     pub(super) entry: Local<Entry<CompiledRule>>,
     /// The length in bytes of the matched path prefix.
@@ -46,13 +46,14 @@ impl RouteMatch {
     }
 }
 
-/// The namespace of a request's route, once it has one.
+/// The namespace of a request's route, once it has one. It is borrowed from the rule, which this worker can share
+/// without an atomic operation.
 #[derive(Default)]
 pub(super) struct RouteNamespace(Option<Local<Entry<CompiledRule>>>);
 
 impl RouteNamespace {
     #[inline]
-    pub(super) fn of(matched: &RouteMatch) -> RouteNamespace {
+    pub(super) fn new(matched: &RouteMatch) -> RouteNamespace {
         RouteNamespace(Some(matched.entry.clone()))
     }
 
@@ -67,7 +68,8 @@ pub(super) struct Headers<'h>(pub(super) &'h RequestHead);
 impl HeaderSource for Headers<'_> {
     fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         // Upgrade has been removed from the fields, as it is hop-by-hop.
-        self.0.fields.get_all(name.as_bytes()).chain(self.0.upgrade().filter(|_| name == "upgrade"))
+        let upgrade = if name == "upgrade" { self.0.upgrade() } else { None };
+        self.0.fields.get_all(name.as_bytes()).chain(upgrade)
     }
 }
 
@@ -78,18 +80,18 @@ pub(super) fn route(
     record: &mut Record,
     limit: CpuLimit,
 ) -> Result<RouteMatch, ProxyError> {
-    let found = limit.run(|| lookup(ctx, head, record)).ok_or(ProxyError::CPU_LIMIT)?;
-    accept(ctx, head, record, found)
+    let lookup_result = limit.run(|| lookup(ctx, head, record)).ok_or(ProxyError::CPU_LIMIT)?;
+    accept(ctx, head, record, lookup_result)
 }
 
-/// Like [`route`], for a request that has exceeded [`CpuLimit::Quick`]. Such requests take turns.
+/// Finds the rule as [`route`] does, for a request that has exceeded [`CpuLimit::Quick`]. Such requests take turns.
 pub(super) async fn route_in_turn(
     ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
     record: &mut Record,
 ) -> Result<RouteMatch, ProxyError> {
-    let found = ctx.worker.run_limited(None, || lookup(ctx, head, record)).await?;
-    accept(ctx, head, record, found)
+    let lookup_result = ctx.worker.run_limited(None, || lookup(ctx, head, record)).await?;
+    accept(ctx, head, record, lookup_result)
 }
 
 /// Applies the result of [`lookup`] to the request and its record.
@@ -98,12 +100,13 @@ fn accept(
     ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
     record: &mut Record,
-    found: Result<(RouteMatch, Option<String>), ProxyError>,
+    lookup_result: Result<(RouteMatch, Option<String>), ProxyError>,
 ) -> Result<RouteMatch, ProxyError> {
-    let (routed, changed_path) = found.map_err(|error| lookup_error(head, error))?;
+    let (routed, changed_path) = lookup_result.map_err(|error| lookup_error(head, error))?;
     if let Some(path) = changed_path {
         head.set_path(path.as_bytes());
     }
+
     let telemetry = routed.entry.compiled().telemetry.as_deref();
     if needs_match_details(record) || telemetry.is_some() {
         record.rule = Some(routed.entry.clone());
@@ -129,7 +132,8 @@ pub(super) fn find_listener<'s>(
     Ok(listener.listener())
 }
 
-/// A request's canonical host, which is empty if it is invalid, and its listener. For telemetry: it changes nothing.
+/// A request's canonical host and its listener, for telemetry. The host is empty if it is invalid. Unlike
+/// `find_listener`, this does not change the request.
 pub(super) fn host_and_listener<'s, 'h>(
     ctx: &ConnectionContext<'_>,
     served: Option<&'s ServedPort>,
@@ -156,10 +160,12 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
         head: &'h RequestHead,
         record: &mut Record,
     ) -> Result<RequestTarget<'s, 'h>, ProxyError> {
-        let authority = Authority::parse(text(head.authority().unwrap_or_default())?)
-            .or_else(|_| invalid_authority(ctx))?;
-        let path = if head.form() == TargetForm::Authority { b"/" } else { head.path() }; // CONNECT has none
-        let path = canonical_path(text(path)?).map_err(|_| BAD_REQUEST)?;
+        let authority_text = text(head.authority().unwrap_or_default())?;
+        let authority = Authority::parse(authority_text).or_else(|_| invalid_authority(ctx))?;
+
+        let raw_path = if head.form() == TargetForm::Authority { b"/" } else { head.path() }; // CONNECT has none
+        let path = canonical_path(text(raw_path)?).map_err(|_| BAD_REQUEST)?;
+
         let listener = listener(ctx, served, &authority.host)?;
         if needs_match_details(record) {
             record.listener = Some(ctx.worker.locals().listeners.get(listener.settings()));
@@ -171,13 +177,18 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
 const BAD_REQUEST: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
 const AMBIGUOUS_PATH: ProxyError = ProxyError::configuration(Reason::AmbiguousPath);
 
-/// In the mesh the host selects nothing, so it need not be a valid name.
+/// Handles an invalid authority, which is a bad request. In the mesh the host selects nothing, so there it counts as
+/// empty instead.
 #[cold]
 fn invalid_authority(ctx: &ConnectionContext<'_>) -> Result<Authority<'static>, ProxyError> {
-    ctx.worker.pod.as_ref().map(|_| Authority { host: Cow::Borrowed(""), port: None }).ok_or(BAD_REQUEST)
+    if ctx.worker.pod.is_none() {
+        return Err(BAD_REQUEST);
+    }
+    Ok(Authority { host: Cow::Borrowed(""), port: None })
 }
 
-/// CONNECT is unsupported unless a rule accepts it, whatever the reason why none does.
+/// The error to report for a failed lookup. A CONNECT request is always reported as unsupported, whatever the reason why
+/// no rule accepts it.
 #[cold]
 fn lookup_error(head: &RequestHead, error: ProxyError) -> ProxyError {
     if head.form() == TargetForm::Authority { CONNECT_UNSUPPORTED } else { error }
@@ -195,7 +206,8 @@ fn changed_path(path: Cow<'_, str>) -> Option<String> {
     }
 }
 
-/// The rule, and the canonical path if it is not the one received.
+/// Finds a request's rule without changing the request. Also returns the path that the request must go on with, if that
+/// is not the one received.
 pub(super) fn lookup(
     ctx: &ConnectionContext<'_>,
     head: &RequestHead,
@@ -203,10 +215,14 @@ pub(super) fn lookup(
 ) -> Result<(RouteMatch, Option<String>), ProxyError> {
     let served = ctx.served().ok_or(ProxyError::configuration(Reason::NoListener))?;
     let RequestTarget { authority, path, listener } = RequestTarget::find(ctx, &served, head, record)?;
+
     let headers = Headers(head);
     let query = head.query().map_or(Ok(""), text)?;
+    // The most common method is spared the UTF-8 check.
     let method = if head.method() == Method::Get { "GET" } else { text(head.method_name())? };
     let request = || Request::new(&authority.host, &path, query, method, &headers);
+
+    // A CORS preflight goes to the rule of the request that it announces, if that rule replies to preflights.
     let announced = match preflight_of(head, &headers) {
         Some(preflight) => listener.lookup(&request().announced(preflight)).filter(handles_preflight),
         None => None,
@@ -216,6 +232,7 @@ pub(super) fn lookup(
         Some(matched) => (matched, None),
         None => match_rule(listener, &request())?,
     };
+
     let locals = ctx.worker.locals();
     let routed = RouteMatch {
         listener: locals.listeners.get(listener.settings()),
@@ -241,6 +258,7 @@ fn match_rule<'s>(
     Ok((matched, None))
 }
 
+/// Matches a request again, with the path that an Ingress has normalized.
 #[cold]
 fn match_normalized<'s>(
     listener: &'s Listener,
@@ -251,7 +269,7 @@ fn match_normalized<'s>(
     Ok(matched)
 }
 
-/// What ends a request that no rule matches.
+/// The error for a request that no rule matches. A load balancer's probe of an Ingress gets 200 instead of 404.
 #[cold]
 fn no_rule(listener: &Listener, path: &str) -> ProxyError {
     ProxyError::configuration(if listener.is_probe(path) { Reason::HealthCheck } else { Reason::NoRule })
@@ -259,9 +277,10 @@ fn no_rule(listener: &Listener, path: &str) -> ProxyError {
 
 /// The actual request's method and header names, if this is a CORS preflight. Other requests cost one bit test.
 fn preflight_of<'h>(head: &RequestHead, headers: &'h Headers<'_>) -> Option<Preflight<'h>> {
-    let may_be_preflight =
-        head.method() == Method::Options && head.fields.has(Known::AccessControlRequestMethod);
-    may_be_preflight.then(|| Preflight::of("OPTIONS", headers)).flatten()
+    if head.method() != Method::Options || !head.fields.has(Known::AccessControlRequestMethod) {
+        return None;
+    }
+    Preflight::of("OPTIONS", headers)
 }
 
 /// Whether a rule replies to preflight requests: it has a CORS filter and does not fail all requests.
@@ -270,6 +289,7 @@ fn handles_preflight(matched: &Matched<'_, CompiledRule>) -> bool {
     rule.policy.filters.handles_preflight() && !matches!(rule.action, CompiledAction::Fail(_))
 }
 
+/// Whether anything will read the request's listener and rule from its record.
 fn needs_match_details(record: &Record) -> bool {
     record.is_logged() || record.wants_debug_header || record.has_operators
 }
@@ -280,24 +300,22 @@ fn listener<'s>(
     served: &'s ServedPort,
     host: &str,
 ) -> Result<&'s Arc<Listener>, ProxyError> {
-    let found = match &ctx.client.tls_listener {
-        Some(connection) => {
-            let misdirected = ProxyError::configuration(Reason::Misdirected);
-            let found = served.table.listener_for_host(Scheme::Https, host);
-            if let Some(own) = found.map(|found| found.listener())
-                && own.id != connection.id
-                && !coalescing::is_served(ctx, connection, own, host)
-            {
-                return Err(misdirected);
-            }
-            if found.is_some_and(|found| !admits_client(ctx, served, found.listener())) {
-                return Err(misdirected); // the connection predates the listener's requirements
-            }
-            found
-        }
-        None => served.table.listener_for_host(Scheme::Http, host),
+    const NO_LISTENER: ProxyError = ProxyError::configuration(Reason::NoListener);
+    const MISDIRECTED: ProxyError = ProxyError::configuration(Reason::Misdirected);
+
+    let Some(selected_by_sni) = &ctx.client.tls_listener else {
+        return served.table.listener_for_host(Scheme::Http, host).ok_or(NO_LISTENER);
     };
-    found.ok_or(ProxyError::configuration(Reason::NoListener))
+    let table = served.table.listener_for_host(Scheme::Https, host).ok_or(NO_LISTENER)?;
+    let requested = table.listener();
+
+    if requested.id != selected_by_sni.id && !coalescing::is_served(ctx, selected_by_sni, requested, host) {
+        return Err(MISDIRECTED);
+    }
+    if !admits_client(ctx, served, requested) {
+        return Err(MISDIRECTED); // the connection predates the listener's requirements
+    }
+    Ok(table)
 }
 
 /// Whether a listener's client certificate validation, as it is now, admits the connection.

@@ -1,4 +1,5 @@
-//! Redirects to the URL that was requested. An application sends them for ever if it takes HTTPS requests for plaintext.
+//! Detects redirects to the very URL that was requested. An application sends them for ever if it mistakes HTTPS
+//! requests for plaintext ones.
 
 use portcullis_http1::{Known, Method, RequestHead, ResponseHead};
 use portcullis_routing::Scheme;
@@ -12,7 +13,8 @@ pub(super) fn is_self_redirect(scheme: Scheme, request: &RequestHead, response: 
     }
 
     let prefix: &[u8] = if scheme == Scheme::Https { b"https://" } else { b"http://" };
-    let location = response.fields.known_value(Known::Location);
-    let target = location.and_then(|url| url.strip_prefix(prefix)?.strip_prefix(request.authority()?));
+    let Some(location) = response.fields.known_value(Known::Location) else { return false };
+    let Some(authority) = request.authority() else { return false };
+    let target = location.strip_prefix(prefix).and_then(|rest| rest.strip_prefix(authority));
     target.is_some_and(|target| *target == *request.path_and_query())
 }

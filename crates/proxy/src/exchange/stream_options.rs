@@ -20,13 +20,16 @@ type Progress = (u64, (u64, usize), u64);
 
 /// The state of a request whose backend has options.
 pub(super) struct StreamOptions<'r> {
+    /// The configured stream idle timeout.
     idle_timeout: Option<Duration>,
+    /// The running idle timeout. Its progress is `None` until the request has a connection.
     idle: RefCell<IdleTimeout<Option<Progress>>>,
+    /// The nginx-style settings, if the backend is that of an Ingress.
     proxying: Option<&'r IngressProxying>,
     /// The end of the maximum stream duration.
     pub(super) deadline: Option<Instant>,
     pub(super) session: Option<Session<'r>>,
-    /// The rewrite to an endpoint's hostname, and the Host before it.
+    /// The rewrite of the Host to the endpoint's hostname, and the request's original Host.
     host_rewrite: Option<(&'r DynamicRewrite, Vec<u8>)>,
 }
 
@@ -37,17 +40,19 @@ impl<'r> StreamOptions<'r> {
         request: &RequestHead,
         started: Instant,
     ) -> StreamOptions<'r> {
-        let read = |session| Session::read(session, &request.fields, &ctx.worker.shared.session_keys.load());
+        let read_session =
+            |session| Session::read(session, &request.fields, &ctx.worker.shared.session_keys.load());
+        let host_rewrite = config.host_rewrite.as_ref().and_then(|rewrite| {
+            let original_host = request.fields.known_value(Known::Host)?;
+            Some((rewrite, original_host.to_vec()))
+        });
         StreamOptions {
             idle_timeout: config.stream_idle_timeout,
             idle: RefCell::new(IdleTimeout::new(config.stream_idle_timeout.unwrap_or_default(), None)),
             proxying: config.proxying.as_ref(),
             deadline: config.max_stream_duration.and_then(|duration| started.checked_add(duration)),
-            session: config.session.as_ref().map(read),
-            host_rewrite: config
-                .host_rewrite
-                .as_ref()
-                .and_then(|rewrite| Some((rewrite, request.fields.known_value(Known::Host)?.to_vec()))),
+            session: config.session.as_ref().map(read_session),
+            host_rewrite,
         }
     }
 
@@ -58,7 +63,7 @@ impl<'r> StreamOptions<'r> {
 
     /// Sets the Host for an attempt. An endpoint without a hostname gets the request's own.
     pub(super) fn rewrite_host(&self, request: &mut RequestHead, target: &Target) {
-        if let Some(((rewrite, _), hostname)) = self.host_rewrite.as_ref().zip(target.hostname.as_ref()) {
+        if let (Some((rewrite, _)), Some(hostname)) = (&self.host_rewrite, &target.hostname) {
             replace_host(request, hostname.as_str().as_bytes(), rewrite.append_forwarded_host);
         }
     }
@@ -66,7 +71,8 @@ impl<'r> StreamOptions<'r> {
     /// Undoes `rewrite_host` before the next endpoint is selected.
     pub(super) fn restore_host(&self, request: &mut RequestHead) {
         if let Some((_, original)) = &self.host_rewrite {
-            replace_host(request, original, false);
+            let append_forwarded_host = false;
+            replace_host(request, original, append_forwarded_host);
         }
     }
 
@@ -77,7 +83,8 @@ impl<'r> StreamOptions<'r> {
 
     /// When the stream idle timeout expires. Any change of `progress` restarts it; `None` stands for no connection yet.
     pub(super) fn idle_until(&self, progress: Option<Progress>) -> Option<Instant> {
-        self.idle.borrow_mut().until(true, progress)
+        let is_waiting = true; // the timeout covers every wait of the stream
+        self.idle.borrow_mut().until(is_waiting, progress)
     }
 
     /// Selects the idle timeout for what the exchange now waits for. Only an Ingress has several.
@@ -91,14 +98,16 @@ impl<'r> StreamOptions<'r> {
         self.idle.borrow_mut().set_timeout(timeout);
     }
 
-    /// The idle timeouts of an Ingress apply to each attempt, and others to the whole request.
+    /// Restarts the idle timeout for a retry, if the backend is that of an Ingress. There it applies to each attempt,
+    /// and elsewhere to the whole request.
     pub(super) fn on_retry(&self) {
         if self.proxying.is_some() {
             self.idle.borrow_mut().restart();
         }
     }
 
-    /// Whether the backend of an Ingress expects the proxy to serve another path in place of this response.
+    /// Whether the backend of an Ingress expects the proxy to serve another path in place of this response, as nginx does
+    /// for `X-Accel-Redirect`.
     pub(super) fn is_accel_redirect(&self, response: &ResponseHead) -> bool {
         self.proxying.is_some()
             && response

@@ -23,6 +23,7 @@ use crate::overload::{Account, Descriptors, Priority};
 use crate::reason::Reason;
 use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
+use crate::timer::Timer;
 use crate::worker::Worker;
 
 /// The bytes in a queue at which its writer has to wait.
@@ -35,7 +36,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The request's side of a call. Dropping it half-closes the call.
 pub(super) struct CallHandle {
     state: Rc<RefCell<CallState>>,
-    /// What the task starts with. `None` once it has.
+    /// What the call's task needs to start. `None` once it has started.
     start: Option<CallStart>,
 }
 
@@ -47,6 +48,7 @@ struct CallStart {
     head: RequestHead,
 }
 
+/// What the request and the call's task share.
 #[derive(Default)]
 struct CallState {
     to_service: ChunkQueue,
@@ -57,7 +59,7 @@ struct CallState {
     aborted: Option<Reason>,
     /// Set when the service has ended the call, or cannot be reached.
     outcome: Option<Result<(), CallFailed>>,
-    /// It has failed for the proxy's own overload.
+    /// Whether the call has failed because the proxy itself is overloaded.
     is_shed: bool,
     request_waker: Option<Waker>,
     task_waker: Option<Waker>,
@@ -76,7 +78,9 @@ impl ChunkQueue {
     }
 
     fn pop(&mut self) -> Option<Bytes> {
-        self.chunks.pop_front().inspect(|data| self.bytes -= data.len())
+        let data = self.chunks.pop_front()?;
+        self.bytes -= data.len();
+        Some(data)
     }
 
     fn is_full(&self) -> bool {
@@ -98,8 +102,8 @@ impl CallHandle {
         backend: Option<&Arc<Backend>>,
         head: RequestHead,
     ) -> CallHandle {
-        let state =
-            CallState { outcome: backend.is_none().then_some(Err(CallFailed)), ..CallState::default() };
+        let outcome = if backend.is_none() { Some(Err(CallFailed)) } else { None };
+        let state = CallState { outcome, ..CallState::default() };
         let start = backend.map(|backend| CallStart {
             worker: Rc::clone(worker),
             account,
@@ -126,6 +130,8 @@ impl StreamingCall for CallHandle {
             state.to_service.push(data);
             wake(&mut state.task_waker);
         }
+
+        // The first message starts the task.
         if let Some(start) = self.start.take() {
             let state = Rc::clone(&self.state);
             let tasks = start.worker.tasks.clone();
@@ -135,6 +141,8 @@ impl StreamingCall for CallHandle {
 
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, CallFailed>> {
         let mut state = self.state.borrow_mut();
+
+        // The task may be waiting for the room that this makes.
         if state.from_service.is_full() {
             wake(&mut state.task_waker);
         }
@@ -150,6 +158,8 @@ impl StreamingCall for CallHandle {
 
     fn is_shed(&self) -> bool {
         let state = self.state.borrow();
+
+        // A call that has not ended may be waiting for a file descriptor, which is overload too.
         if state.outcome.is_some() { state.is_shed } else { Descriptors::delay_connections() }
     }
 
@@ -161,7 +171,8 @@ impl StreamingCall for CallHandle {
 impl Drop for CallHandle {
     fn drop(&mut self) {
         let mut state = self.state.borrow_mut();
-        (state.is_closed, state.from_service) = (true, ChunkQueue::default());
+        state.is_closed = true;
+        state.from_service = ChunkQueue::default();
         wake(&mut state.task_waker);
     }
 }
@@ -169,8 +180,11 @@ impl Drop for CallHandle {
 /// Forwards a call until it ends, is aborted, or outlasts its handle by [`CLOSE_TIMEOUT`].
 async fn run(start: CallStart, state: &RefCell<CallState>) {
     let CallStart { ref worker, account, ref backend, head } = start;
-    let (timer, close_timer, client) = (worker.timer(), worker.timer(), Client::internal());
+    let timer = worker.timer();
+    let close_timer = worker.timer();
+    let client = Client::internal();
     let ctx = ConnectionContext::new(worker, &timer, &client);
+
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let body_limit = scratch.outgoing.replace_body_limit(u64::MAX); // a call may carry two bodies
@@ -178,45 +192,65 @@ async fn run(start: CallStart, state: &RefCell<CallState>) {
     let mut record = Record::new(client.address, Version::Http2);
     let policy = RoutePolicy::default();
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut caller, &mut record);
+
     let is_forwarded = if exchange.admit_for(account, Priority::Required).is_err() {
         state.borrow_mut().is_shed = true;
         false
     } else {
         let mut forwarding = pin!(exchange.forward(&policy, backend, None));
         let mut is_closing = false;
-        let ended = poll_fn(|cx| {
-            let mut current = state.borrow_mut();
-            current.task_waker = Some(cx.waker().clone());
-            if current.is_closed && !std::mem::replace(&mut is_closing, true) {
-                close_timer.set(CLOSE_TIMEOUT);
-            }
-            if current.aborted.is_some() || (is_closing && close_timer.poll_expired(cx).is_ready()) {
+        poll_fn(|cx| {
+            if should_give_up(cx, state, &close_timer, &mut is_closing) {
                 return Poll::Ready(false);
             }
-            drop(current);
             let forwarded = ready!(forwarding.as_mut().poll(cx));
             if let Err(error) = &forwarded {
                 state.borrow_mut().is_shed = error.is_overload();
             }
             Poll::Ready(forwarded.is_ok())
-        });
-        ended.await
+        })
+        .await
     };
+
+    // A call that the service has not ended has failed.
     let mut state = state.borrow_mut();
     let outcome = *state.outcome.get_or_insert(Err(CallFailed));
     wake(&mut state.request_waker);
+
     // Failures to reach the service have been logged by `forward`.
-    let failure = state.aborted.or((is_forwarded && outcome.is_err()).then_some(Reason::ExtProcFailed));
+    let failure = match state.aborted {
+        Some(reason) => Some(reason),
+        None if is_forwarded && outcome.is_err() => Some(Reason::ExtProcFailed),
+        None => None,
+    };
     if let (Some(reason), CompiledTarget::Cluster(cluster)) = (failure, &backend.target) {
         let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
         cluster.log_failure(target, reason, &worker.shared.options);
     }
+
     if is_forwarded {
         scratch.outgoing.replace_body_limit(body_limit);
         worker.scratches.give_back(scratch);
     }
 }
 
+/// Whether the task must stop forwarding: the request has aborted the call, or the service has not ended it in time
+/// after its handle was dropped. Also registers the task's waker. `is_closing` remembers that the timer has started.
+fn should_give_up(
+    cx: &mut Context<'_>,
+    state: &RefCell<CallState>,
+    close_timer: &Timer,
+    is_closing: &mut bool,
+) -> bool {
+    let mut state = state.borrow_mut();
+    state.task_waker = Some(cx.waker().clone());
+
+    if state.is_closed && !*is_closing {
+        *is_closing = true;
+        close_timer.set(CLOSE_TIMEOUT);
+    }
+    state.aborted.is_some() || (*is_closing && close_timer.poll_expired(cx).is_ready())
+}
 /// The client's side of a call's exchange. `run` has registered the task's waker before any of this is polled.
 struct CallClient<'s> {
     state: &'s RefCell<CallState>,
@@ -227,6 +261,8 @@ struct CallClient<'s> {
 impl Downstream for CallClient<'_> {
     fn poll_body(&mut self, _: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         let mut state = self.state.borrow_mut();
+
+        // The request may be waiting for the room that this makes.
         if state.to_service.is_full() {
             wake(&mut state.request_waker);
         }
@@ -266,6 +302,8 @@ impl Downstream for CallClient<'_> {
     fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         let mut state = self.state.borrow_mut();
         self.progress += 1;
+
+        // The data is dropped if nobody reads it any more, or it is the body of an HTTP error.
         if !state.is_closed && self.head.as_ref().is_some_and(|head| head.status() == 200) {
             state.from_service.push(data);
             wake(&mut state.request_waker);
@@ -273,10 +311,14 @@ impl Downstream for CallClient<'_> {
         Ok(())
     }
 
+    /// Records the outcome. The call has succeeded if its HTTP status is 200 and its gRPC status is 0. A response
+    /// without trailers has that status in its head.
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
         let head = self.head.as_ref().filter(|head| head.status() == 200);
-        let status = head.and_then(|head| trailers.unwrap_or(&head.fields).known_value(Known::GrpcStatus));
-        self.state.borrow_mut().outcome = Some(if status == Some(b"0") { Ok(()) } else { Err(CallFailed) });
+        let grpc_status =
+            head.and_then(|head| trailers.unwrap_or(&head.fields).known_value(Known::GrpcStatus));
+        let outcome = if grpc_status == Some(b"0") { Ok(()) } else { Err(CallFailed) };
+        self.state.borrow_mut().outcome = Some(outcome);
         Ok(())
     }
 

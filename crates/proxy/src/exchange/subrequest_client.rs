@@ -13,6 +13,7 @@ use crate::outgoing::Outgoing;
 
 /// Sends a request on behalf of a real client, whose disconnect cancels it, or of the proxy itself.
 pub(super) struct SubrequestClient<'d> {
+    /// The real client, if there is one.
     down: Option<&'d mut dyn Downstream>,
     request_body: Bytes,
     head: Option<ResponseHead>,
@@ -40,6 +41,7 @@ impl<'d> SubrequestClient<'d> {
         }
     }
 
+    /// The collected response, with an empty body if that exceeded the limit. `None` if no response has arrived.
     pub(super) fn into_response(self) -> Option<Subresponse> {
         let body = if self.body.len() > self.limit { Bytes::new() } else { self.body.into() };
         let trailers = self.trailers;

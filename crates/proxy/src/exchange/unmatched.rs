@@ -8,15 +8,22 @@ use portcullis_telemetry::Outcome;
 
 use super::{ConnectionContext, route};
 
-/// Routing keeps nothing about a miss, so this finds the listener again.
+/// Counts a request that matched no listener or no rule. Routing keeps nothing about a miss, so this finds the listener
+/// again.
 #[cold]
 pub(super) fn count(ctx: &ConnectionContext<'_>, head: &RequestHead, now: Instant) {
     let served = ctx.served();
     let (host, listener) = route::host_and_listener(ctx, served.as_deref(), head);
-    let gateway =
-        listener.map(|table| &table.listener().id.gateway).or_else(|| served.as_ref()?.sole_gateway());
+
+    // Without a listener, the request can be attributed only if the port has a single Gateway.
+    let gateway = match listener {
+        Some(table) => Some(&table.listener().id.gateway),
+        None => served.as_ref().and_then(|served| served.sole_gateway()),
+    };
     let is_named = || listener.is_some_and(|table| table.names_host(&host));
     ctx.worker.shared.unmatched.count(gateway, &host, now, is_named);
+
+    // A request that names no hostname is also counted for its port.
     let is_address = host.is_empty() || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     if is_address && let Some(address) = ctx.address() {
         ctx.worker.count_unrouted(*address, Outcome::BareAddress);

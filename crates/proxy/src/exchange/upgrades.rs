@@ -1,4 +1,4 @@
-//! Which upgrades a rule allows, and CONNECT.
+//! Checks the upgrades and CONNECT requests that a rule allows, and responds to a CONNECT that the proxy terminates.
 //!
 //! Source: `BackendTrafficPolicy.spec.httpUpgrade`.
 
@@ -26,31 +26,39 @@ const FORBIDDEN: RequestError =
 #[cold]
 pub(super) fn check_upgrade(rule: &Rule, protocols: &[u8]) -> Result<(), RequestError> {
     let is_allowed = match rule.options.as_ref().and_then(|options| options.upgrades.as_ref()) {
-        Some(allowed) => protocols.split(|byte| *byte == b',').all(|protocol| {
-            allowed.iter().any(|upgrade| match upgrade {
-                Upgrade::Protocol(name) => name.as_bytes().eq_ignore_ascii_case(protocol.trim_ascii()),
-                Upgrade::Connect { .. } => false,
-            })
-        }),
+        Some(allowed) => protocols.split(|byte| *byte == b',').all(|protocol| is_listed(allowed, protocol)),
         // A tunnel would bypass the request buffer's limit.
         None => !rule.filter_kinds().contains(FilterKind::RequestBuffer),
     };
     if is_allowed { Ok(()) } else { Err(FORBIDDEN) }
 }
 
+/// Whether a protocol from an `Upgrade` header is among a rule's allowed upgrades.
+fn is_listed(allowed: &[Upgrade], protocol: &[u8]) -> bool {
+    allowed.iter().any(|upgrade| match upgrade {
+        Upgrade::Protocol(name) => name.as_bytes().eq_ignore_ascii_case(protocol.trim_ascii()),
+        Upgrade::Connect { .. } => false,
+    })
+}
 /// Checks a CONNECT request. Returns whether the proxy terminates it, instead of forwarding it.
 #[cold]
 pub(super) fn check_connect(rule: &Rule, request: &mut RequestHead) -> Result<bool, ProxyError> {
-    let mut allowed = rule.options.iter().flat_map(|options| options.upgrades.iter().flatten());
-    let terminate = allowed.find_map(|upgrade| match upgrade {
+    let allowed =
+        rule.options.as_ref().and_then(|options| options.upgrades.as_ref()).ok_or(CONNECT_UNSUPPORTED)?;
+    let terminate = allowed.iter().find_map(|upgrade| match upgrade {
         Upgrade::Connect { terminate } => Some(*terminate),
         Upgrade::Protocol(_) => None,
     });
-    // An internal redirect changes the method, and leaves no path to request.
-    let terminate = terminate.filter(|_| request.method() == Method::Connect).ok_or(CONNECT_UNSUPPORTED)?;
+    let Some(terminate) = terminate else { return Err(CONNECT_UNSUPPORTED) };
+
+    // After an internal redirect the method is no longer CONNECT, and there is no path to request instead.
+    if request.method() != Method::Connect {
+        return Err(CONNECT_UNSUPPORTED);
+    }
     if request.version() <= Version::Http11 && request.framing() != Framing::None {
         return Err(ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest)); // RFC 9110 §9.3.6
     }
+
     request.remove_body(); // the data of an HTTP/2 or 3 stream belongs to the tunnel
     Ok(terminate)
 }
@@ -68,6 +76,7 @@ impl<D: Downstream> Exchange<'_, D> {
             is_local: true,
             request_ended: true,
         };
+
         let timer = self.ctx.timer;
         timer.set(self.ctx.worker.shared.options.limits.body_timeout);
         let send = poll_fn(|cx| {

@@ -18,7 +18,8 @@ pub(crate) fn add_key(request: &mut RequestHead, nonce: [u8; 16]) {
 /// The upgrade protocol of a request, if it is exactly WebSocket. Other upgrades are not passed to HTTP/2
 /// endpoints, since any server may ignore them (RFC 9110 §7.8).
 pub(super) fn upgrade_protocol(request: &RequestHead) -> Option<&'static str> {
-    request.upgrade().filter(|upgrade| upgrade.eq_ignore_ascii_case(WEBSOCKET.as_bytes())).map(|_| WEBSOCKET)
+    let is_websocket = request.upgrade()?.eq_ignore_ascii_case(WEBSOCKET.as_bytes());
+    if is_websocket { Some(WEBSOCKET) } else { None }
 }
 
 /// Adds Sec-WebSocket-Accept for an HTTP/2 endpoint, which never saw the key.
@@ -38,12 +39,12 @@ pub(super) fn is_accepted(request: &RequestHead, response: &ResponseHead) -> boo
     if matches!(request.version(), Version::Http10 | Version::Http11) || request.method() == Method::Connect {
         return true;
     }
-    let mut keys = request.fields.get_all(b"sec-websocket-key");
+
+    let Some(key) = request.fields.get_all(b"sec-websocket-key").next() else { return false };
     let mut accepts = response.fields.get_all(b"sec-websocket-accept");
-    match (keys.next(), accepts.next(), accepts.next()) {
-        (Some(key), Some(value), None) => value == accept(key).as_bytes(),
-        _ => false,
-    }
+    let Some(value) = accepts.next() else { return false };
+    let is_repeated = accepts.next().is_some();
+    !is_repeated && value == accept(key).as_bytes()
 }
 
 /// The Sec-WebSocket-Accept value for a key (RFC 6455 §4.2.2).

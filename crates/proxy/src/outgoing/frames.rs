@@ -5,13 +5,14 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use portcullis_http1::Fields;
 
-/// The parts for which the queue keeps its memory from one request to the next.
+/// The number of parts for which the queue keeps its memory from one request to the next.
 const KEPT_CAPACITY: usize = 8;
 
 /// The pending part of the body, and the trailers.
 #[derive(Default)]
 pub(crate) struct Frames {
     waiting: VecDeque<Bytes>,
+    /// The total length of `waiting`, in bytes.
     pending: usize,
     trailers: Option<Fields>,
 }
@@ -29,7 +30,8 @@ impl Frames {
     fn discard(&mut self) {
         self.waiting.clear();
         self.waiting.shrink_to(KEPT_CAPACITY);
-        (self.pending, self.trailers) = (0, None);
+        self.pending = 0;
+        self.trailers = None;
     }
 
     pub(super) fn push(&mut self, data: Bytes) {
@@ -40,7 +42,7 @@ impl Frames {
     }
 
     pub(super) fn end(&mut self, trailers: &Fields) {
-        self.trailers = (!trailers.is_empty()).then(|| trailers.clone());
+        self.trailers = if trailers.is_empty() { None } else { Some(trailers.clone()) };
     }
 
     /// The pending bytes.

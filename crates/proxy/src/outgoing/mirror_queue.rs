@@ -15,6 +15,7 @@ pub(crate) struct Queue(RefCell<State>);
 
 struct State {
     chunks: VecDeque<Bytes>,
+    /// The memory of `chunks`.
     reservation: Reservation,
     /// The most bytes that may be queued.
     limit: usize,
@@ -25,6 +26,13 @@ struct State {
     waker: Option<Waker>,
 }
 
+/// What a mirror reads from its queue.
+pub(crate) enum MirroredPart {
+    Data(Bytes),
+    End,
+    /// The rest of the body will not come.
+    Cancelled,
+}
 /// The writing end of a queue. Dropping it before the end of the body cancels the mirror.
 pub(crate) struct MirrorSender(Rc<Queue>);
 
@@ -42,24 +50,24 @@ impl Queue {
         })))
     }
 
-    /// The next bytes, `Some(None)` at the end, or `None` if the mirror was dropped.
-    pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Option<Bytes>>> {
+    /// Takes the next part of the body.
+    pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<MirroredPart> {
         let mut state = self.0.borrow_mut();
         if state.cancelled {
-            return Poll::Ready(None);
+            return Poll::Ready(MirroredPart::Cancelled);
         }
         if let Some(data) = state.chunks.pop_front() {
             state.reservation.shrink(data.len());
-            return Poll::Ready(Some(Some(data)));
+            return Poll::Ready(MirroredPart::Data(data));
         }
         if state.ended {
-            return Poll::Ready(Some(None));
+            return Poll::Ready(MirroredPart::End);
         }
         state.register_waker(cx);
         Poll::Pending
     }
 
-    /// Ready when the mirror was dropped.
+    /// Ready when the mirror has been cancelled.
     pub(crate) fn poll_cancelled(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.0.borrow_mut();
         if state.cancelled {
@@ -105,13 +113,15 @@ impl MirrorSender {
         MirrorSender(Rc::clone(queue))
     }
 
-    /// Queues bytes of the body.
+    /// Queues bytes of the body. Cancels the mirror if they do not fit the queue's limit or the memory budget.
     pub(super) fn push(&self, data: &Bytes) {
         let mut state = self.0.0.borrow_mut();
         if state.cancelled || data.is_empty() {
             return;
         }
-        if state.reservation.reserved() + data.len() <= state.limit && state.reservation.grow(data.len()) {
+
+        let is_within_limit = state.reservation.reserved() + data.len() <= state.limit;
+        if is_within_limit && state.reservation.grow(data.len()) {
             state.chunks.push_back(data.clone());
         } else {
             state.cancel();

@@ -8,8 +8,9 @@ use portcullis_http1::Fields;
 use crate::budget::{Budget, Reservation};
 use crate::overload::{Account, Priority};
 
-/// The body from its start, as long as it may be retried and fits the limit.
+/// A request body from its start, kept as long as the request may be retried and the body fits the limit.
 pub(super) struct ReplayBuffer {
+    /// Whether arriving bytes are kept.
     enabled: bool,
     /// No part of the body is missing.
     complete: bool,
@@ -30,12 +31,11 @@ pub(super) struct ReplayBuffer {
 
 impl ReplayBuffer {
     pub(super) fn new(budget: &Rc<Budget>, limit: usize) -> ReplayBuffer {
-        let (data, trailers) = (Vec::new(), Fields::new());
         ReplayBuffer {
             enabled: false,
             complete: true,
-            data,
-            trailers,
+            data: Vec::new(),
+            trailers: Fields::new(),
             reservation: Reservation::new(budget),
             account: None,
             priority: Priority::Optional,
@@ -48,7 +48,9 @@ impl ReplayBuffer {
     /// Prepares for the next request, whose body is not kept by default.
     pub(super) fn reset(&mut self) {
         self.forget();
-        (self.enabled, self.complete, self.allowed) = (false, true, self.limit);
+        self.enabled = false;
+        self.complete = true;
+        self.allowed = self.limit;
         self.priority = Priority::Optional;
     }
 
@@ -80,9 +82,10 @@ impl ReplayBuffer {
         self.enabled = true;
     }
 
-    /// Keeps the body from now on, up to this many bytes.
+    /// Keeps the body from now on for a filter that needs it, up to this many bytes.
     pub(super) fn enable_up_to(&mut self, bytes: usize) {
-        (self.enabled, self.allowed) = (true, bytes);
+        self.enabled = true;
+        self.allowed = bytes;
         self.priority = Priority::Required;
     }
 
@@ -96,20 +99,26 @@ impl ReplayBuffer {
         self.enabled && self.complete
     }
 
+    /// Keeps the next part of the body. If it does not fit, the whole body is dropped, because a part is of no use.
     pub(super) fn push(&mut self, data: Bytes) {
-        if !self.enabled || data.is_empty() {
-            // Bytes that pass before the buffer is enabled are missing from a replay.
-            self.complete &= self.enabled || data.is_empty();
-        } else if self.complete
-            && self.reservation.reserved() + data.len() <= self.allowed
-            && self.reserve(data.len())
-        {
+        if data.is_empty() {
+            return;
+        }
+        if !self.enabled {
+            // Bytes that pass before the buffer is enabled would be missing from a replay.
+            self.complete = false;
+            return;
+        }
+
+        let is_within_limit = self.reservation.reserved() + data.len() <= self.allowed;
+        if self.complete && is_within_limit && self.reserve(data.len()) {
             self.data.push(data);
         } else {
             self.forget();
         }
     }
 
+    /// Reserves memory for more of the body. The first reservation also attaches the route's account.
     fn reserve(&mut self, bytes: usize) -> bool {
         if self.reservation.reserved() == 0
             && let Some(account) = &self.account
@@ -141,7 +150,7 @@ impl ReplayBuffer {
         self.reservation.shrink(self.reservation.reserved());
     }
 
-    /// The body so far, if it is complete.
+    /// The body so far and its trailers. `None` unless all of it has been kept.
     pub(super) fn body(&self) -> Option<(&[Bytes], &Fields)> {
         self.is_replayable().then_some((&*self.data, &self.trailers))
     }

@@ -1,7 +1,8 @@
-//! The permits of one route on one worker.
+//! Accounts: the permits that one route holds on one worker. A permit is the right to use some memory or descriptors.
 //!
-//! While the pools are not contended, a worker takes a [`Batch`] from them, and its accounts take their permits from that.
-//! Otherwise the batch is empty, so that each permit goes to the shared pools, and is decided by their rule.
+//! Permits come from pools that all workers share. The pools are *contended* when they are close to their limit. Until
+//! then, a worker takes a [`Batch`] of permits at once, and its accounts take from that without a lock. Under contention
+//! the batch stays empty, so that every permit comes from the shared pools, whose rule may refuse it.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -17,14 +18,16 @@ use super::pools::{Amount, Pools, SharedPools, Usage};
 use super::progress::OpenRequest;
 use crate::error::ProxyError;
 
-/// The permits that a worker has taken for no owner yet.
+/// The permits that a worker has taken from the pools and not yet given to any route.
 pub(super) struct Batch {
     pub(super) shared: Arc<SharedPools>,
+    /// The permits that are left in the batch.
     spare: Cell<Amount>,
-    /// More than this returns to the pools.
+    /// When `spare` exceeds this amount, it is returned to the pools.
     max_spare: Cell<Amount>,
-    /// As of the worker's last access to the pools.
+    /// Whether the pools were contended when the worker last accessed them.
     is_contended: Cell<bool>,
+    /// The size of the memory pool at that time, in bytes.
     memory_capacity: Cell<usize>,
 }
 
@@ -37,6 +40,8 @@ impl Batch {
             is_contended: Cell::new(false),
             memory_capacity: Cell::new(0),
         };
+
+        // There is nothing to give back yet. This reads the state of the pools.
         batch.give_back(&mut shared.lock(), Amount::ZERO);
         Rc::new(batch)
     }
@@ -45,9 +50,12 @@ impl Batch {
     pub(super) fn synchronize<'a>(&self, accounts: impl Iterator<Item = &'a Rc<Account>>) {
         let mut pools = self.shared.lock();
         self.give_back(&mut pools, Amount::ZERO);
-        accounts.for_each(|account| account.report(&mut pools));
+        for account in accounts {
+            account.report(&mut pools);
+        }
     }
 
+    /// Whether the pools are not contended, and the memory pool has at least this many bytes in all.
     pub(super) fn has_uncontended_memory(&self, bytes: usize) -> bool {
         !self.is_contended.get() && self.memory_capacity.get() >= bytes
     }
@@ -55,7 +63,7 @@ impl Batch {
     /// Returns the spare permits, and learns whether the pools are contended once `wanted` is granted.
     fn give_back(&self, pools: &mut Pools, wanted: Amount) {
         pools.release(self.spare.take());
-        self.max_spare.take();
+        self.max_spare.set(Amount::ZERO);
         self.is_contended.set(self.shared.update_contention(pools, wanted));
         self.memory_capacity.set(pools.capacity().bytes);
     }
@@ -79,9 +87,9 @@ pub(crate) struct Account {
     held: Cell<Amount>,
     /// The part of the held bytes with [`Priority::Buffered`].
     buffered_bytes: Cell<usize>,
-    /// What the pools have for it.
+    /// The usage that was last reported to the pools for this account.
     reported: Cell<Usage>,
-    /// Tunnels, L4 connections and UDP flows count as requests.
+    /// The route's open requests on this worker. Tunnels, L4 connections and UDP flows count as requests.
     pub(super) requests: RefCell<Slab<OpenRequest>>,
 }
 
@@ -97,17 +105,20 @@ impl Account {
         })
     }
 
-    /// Takes a permit, which must be given to [`Self::put_back`]. Fails with the resource that the route may not have.
+    /// Takes a permit, which must later be given to [`Self::put_back`]. Fails with the resource that the route may not
+    /// have more of.
     #[inline]
     pub(super) fn take(&self, wanted: Amount, priority: Priority) -> Result<(), Resource> {
         self.take_as(wanted, priority, Grant::ByRule)
     }
 
-    /// Takes a permit that the rule has allowed a moment ago, or that passes from another route to this one.
+    /// Takes a permit that cannot be refused: the pools' rule has allowed it a moment ago, or it passes from another
+    /// route to this one.
     pub(super) fn take_allowed(&self, wanted: Amount, priority: Priority) {
         let _always_granted = self.take_as(wanted, priority, Grant::Always);
     }
 
+    /// Takes a permit from the worker's batch, or from the pools if the batch has too little.
     #[inline]
     fn take_as(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
         let spare = self.batch.spare.get();
@@ -119,6 +130,7 @@ impl Account {
         Ok(())
     }
 
+    /// Takes a permit from the shared pools. Their rule is consulted only under contention.
     #[cold]
     fn take_from_pools(&self, wanted: Amount, priority: Priority, grant: Grant) -> Result<(), Resource> {
         let mut pools = self.batch.shared.lock();
@@ -127,6 +139,7 @@ impl Account {
             self.report(&mut pools);
             pools.check(&self.route, wanted, priority)?;
         }
+
         pools.grant(wanted);
         self.count(wanted, priority);
         self.report(&mut pools);
@@ -134,6 +147,7 @@ impl Account {
         Ok(())
     }
 
+    /// Adds a granted permit to what the account holds.
     #[inline]
     fn count(&self, amount: Amount, priority: Priority) {
         self.held.set(self.held.get() + amount);
@@ -149,6 +163,7 @@ impl Account {
         if priority == Priority::Buffered {
             self.buffered_bytes.set(self.buffered_bytes.get() - amount.bytes);
         }
+
         let spare = self.batch.spare.get() + amount;
         self.batch.spare.set(spare);
         if !spare.fits_into(self.batch.max_spare.get()) {
@@ -156,6 +171,7 @@ impl Account {
         }
     }
 
+    /// Returns the batch's surplus to the pools.
     #[cold]
     fn put_back_into_pools(&self) {
         let mut pools = self.batch.shared.lock();
@@ -181,13 +197,15 @@ impl Account {
         Ok(())
     }
 
+    /// Tells the pools what the account holds. They track routes only under contention, so otherwise this reports zero.
     fn report(&self, pools: &mut Pools) {
         let usage = if self.batch.is_contended.get() {
             Usage { total: self.held.get(), buffered_bytes: self.buffered_bytes.get() }
         } else {
             Usage::default()
         };
-        pools.report(&self.route, self.reported.replace(usage), usage);
+        let previous = self.reported.replace(usage);
+        pools.report(&self.route, previous, usage);
     }
 
     /// Whether a permit of this many bytes would be granted now.
@@ -201,7 +219,7 @@ impl Account {
         self.check(cost, Priority::Required).is_ok()
     }
 
-    /// Fails like [`Self::take`], but takes nothing.
+    /// Checks whether [`Self::take`] would succeed, without taking anything.
     #[inline]
     pub(super) fn check(&self, wanted: Amount, priority: Priority) -> Result<(), Resource> {
         if self.batch.is_contended.get() { self.ask_pools(wanted, priority) } else { Ok(()) }
@@ -212,13 +230,14 @@ impl Account {
         self.batch.shared.lock().check(&self.route, wanted, priority)
     }
 
-    /// Whether the route holds less than this fraction of the memory, if the other workers have as much of it as this one.
+    /// Whether the route holds less than one part in `divisor` of the memory pool. This is an estimate, which assumes
+    /// that the route holds as much on every other worker as on this one.
     pub(super) fn holds_less_than(&self, divisor: usize) -> bool {
         let estimate = self.held.get().bytes.saturating_mul(self.batch.shared.workers());
         estimate < self.batch.memory_capacity.get() / divisor
     }
 
-    /// Counts and logs that the route was refused a permit.
+    /// Counts and logs that the route was refused a permit, and returns the error for the request.
     #[cold]
     pub(super) fn refusal(&self, resource: Resource, priority: Priority) -> ProxyError {
         let actions = &self.batch.shared.actions;
@@ -230,25 +249,32 @@ impl Account {
         ProxyError::OVERLOADED
     }
 
-    /// Makes an empty reservation take permits for a body. One that is required is a filter's, and so may be copied.
+    /// Makes an empty reservation take permits from this account as it grows with a body. A required body is buffered for
+    /// a filter, which may copy it, so it is charged several times.
     pub(crate) fn charge_body(self: &Rc<Account>, reservation: &mut Reservation, priority: Priority) {
         let copies = if priority == Priority::Required { BODY_COPIES } else { 1 };
         reservation.charge_to(Some(Charge { account: Rc::<Account>::clone(self), priority, copies }));
     }
 }
 
-/// Whether the rule may refuse a permit.
+/// Whether the pools' rule may refuse a permit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Grant {
+    /// The rule decides.
     ByRule,
-    /// The rule has allowed it a moment ago.
+    /// The permit is granted without asking, because the rule has allowed it a moment ago.
     Always,
 }
 
 impl MemoryAccount for Account {
     fn try_acquire(&self, bytes: usize, priority: Priority) -> bool {
-        let taken = self.take(Amount::memory(bytes), priority);
-        taken.map_err(|resource| self.refusal(resource, priority)).is_ok()
+        match self.take(Amount::memory(bytes), priority) {
+            Ok(()) => true,
+            Err(resource) => {
+                self.refusal(resource, priority);
+                false
+            }
+        }
     }
 
     fn acquire(&self, bytes: usize, priority: Priority) {
@@ -260,7 +286,7 @@ impl MemoryAccount for Account {
     }
 
     fn affordable(&self, wanted: usize, priority: Priority) -> usize {
-        // At least half of the pool is free while it is not contended.
+        // Without contention `can_afford` accepts any amount. At least half of the pool is free then, so a quarter is safe.
         let mut bytes = wanted.min(self.batch.memory_capacity.get() / 4);
         while bytes > 0 && !self.can_afford(bytes, priority) {
             bytes /= 2;
@@ -269,7 +295,7 @@ impl MemoryAccount for Account {
     }
 }
 
-/// A permit that returns when it is dropped.
+/// A permit that is returned to its account when it is dropped.
 pub(crate) struct Permit {
     account: Rc<Account>,
     priority: Priority,
@@ -282,7 +308,7 @@ impl Permit {
         Permit { account: Rc::clone(account), priority, held: Amount::ZERO }
     }
 
-    /// Grows or shrinks. Fails if the route may not have that much, and then stays as it is.
+    /// Grows or shrinks the permit. Fails if the route may not have that much, and the permit then stays as it is.
     #[inline]
     pub(crate) fn resize(&mut self, wanted: Amount) -> Result<(), ProxyError> {
         let resized = self.account.resize(&mut self.held, wanted, self.priority, Grant::ByRule);

@@ -28,7 +28,9 @@ pub(super) async fn receive<D: Downstream>(
     if host.exchange.scratch.request.framing() == Framing::None {
         return Ok(());
     }
+
     if host.exchange.filters.request_body.is_some() {
+        // An earlier filter handles the body, so collect what comes out of that filter.
         let mut collected = BodyBuffer::with_limit(&*host, limit);
         let body = poll_fn(|cx| collected.poll_fill(cx, host)).await?;
         drop(collected);
@@ -42,13 +44,14 @@ pub(super) async fn receive<D: Downstream>(
         host.exchange.record.received = host.exchange.scratch.outgoing.body_bytes();
         buffered.map_err(|error| host.client_failed(error))?;
     }
+
     if host.exchange.scratch.outgoing.body_bytes() > limit as u64 {
         return Err(host.client_failed(TOO_LARGE)); // an earlier filter buffered it, with a higher limit
     }
     Ok(())
 }
 
-/// Like [`receive`], and returns the body.
+/// Buffers the whole body as [`receive`] does, and returns it.
 pub(super) async fn to_bytes<D: Downstream>(
     host: &mut FilterHost<'_, '_, D>,
     limit: usize,
@@ -60,13 +63,14 @@ pub(super) async fn to_bytes<D: Downstream>(
     host.exchange.scratch.outgoing.buffered().ok_or_else(|| host.client_failed(TOO_LARGE))
 }
 
-/// Replaces the whole body with a last chunk. Any other chunk goes before the rest of the body.
+/// Gives the request a new body. A last chunk replaces the whole body, and any other chunk is put before the rest.
 pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: BodyChunk) -> Result<(), Stop> {
     if !chunk.is_last {
         host.filtered_body()?.filters.prepend(chunk);
         host.exchange.scratch.request.set_chunked_body();
         return Ok(());
     }
+
     host.exchange.filters.request_body = None;
     let budget = host.exchange.body_budget();
     let Scratch { request, outgoing, .. } = &mut *host.exchange.scratch;
@@ -76,12 +80,18 @@ pub(super) fn replace<D: Downstream>(host: &mut FilterHost<'_, '_, D>, chunk: Bo
         Some(length) => request.set_body_length(length),
         None => request.set_chunked_body(),
     }
-    let replaced = outgoing
+
+    let buffered = outgoing
         .start_buffering(request, chunk.data.len(), &budget)
         .and_then(|()| outgoing.shared_data(chunk.data));
     outgoing.end(&chunk.trailers.unwrap_or_default());
-    let replaced = replaced.and(outgoing.can_rewind().then_some(()).ok_or(ProxyError::BUFFER_OVERFLOW));
-    replaced.map_err(|error| host.client_failed(error))
+
+    match buffered {
+        Err(error) => Err(host.client_failed(error)),
+        // The memory budget had no room for the body.
+        Ok(()) if !outgoing.can_rewind() => Err(host.client_failed(ProxyError::BUFFER_OVERFLOW)),
+        Ok(()) => Ok(()),
+    }
 }
 
 /// Passes the body through `filter` while it streams.
@@ -100,17 +110,21 @@ pub(super) fn add_filter<D: Downstream>(
 }
 
 impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
+    /// The next chunk of the request body. Fails if the client pauses for longer than the body timeout.
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
-        let progress = self.exchange.down.progress();
+        let progress_before = self.exchange.down.progress();
         self.exchange.send_continue();
         if let Poll::Ready(Err(error)) = self.exchange.down.poll_flush(cx) {
             return Poll::Ready(Err(self.client_failed(error)));
         }
+
+        // The body is created first and then borrowed again, together with the other fields of the exchange.
         self.filtered_body()?;
         let Exchange { ctx, down, record, filters, .. } = self.exchange;
         let Some(body) = filters.request_body.as_mut() else {
             return Poll::Ready(Ok(BodyChunk::last(Bytes::new())));
         };
+
         let was_waiting = body.waits_for_client();
         let chunk = body.poll_chunk(cx, *down, record);
         self.client_error = self.client_error.or(body.client_error());
@@ -118,9 +132,12 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
             ctx.timer.clear();
             return chunk;
         }
-        if !was_waiting || progress != down.progress() {
-            ctx.timer
-                .set(ingress_body_timeout(record).unwrap_or(ctx.worker.shared.options.limits.body_timeout));
+
+        // The timeout starts with the wait for the client, and restarts whenever the client makes progress.
+        if !was_waiting || progress_before != down.progress() {
+            let timeout =
+                ingress_body_timeout(record).unwrap_or(ctx.worker.shared.options.limits.body_timeout);
+            ctx.timer.set(timeout);
         }
         if ctx.timer.poll_expired(cx).is_pending() {
             self.note(Activity::Uploading);
@@ -133,7 +150,7 @@ impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
 /// How long the client of an Ingress may pause in its body, whether that is buffered or streamed.
 fn ingress_body_timeout(record: &Record) -> Option<Duration> {
     let options = record.rule.as_ref()?.rule().options.as_ref()?;
-    options.proxying.and(options.stream_idle_timeout)
+    if options.proxying.is_some() { options.stream_idle_timeout } else { None }
 }
 
 impl<D: Downstream> FilterHost<'_, '_, D> {
@@ -158,25 +175,29 @@ impl<D: Downstream> Exchange<'_, D> {
         if matches!(self.scratch.request.framing(), Framing::Length(length) if length > limit as u64) {
             return Err(TOO_LARGE);
         }
+
         let budget = self.body_budget();
         self.scratch.outgoing.start_buffering(&self.scratch.request, limit, &budget)?;
         self.send_continue();
+
         let idle_timeout = self.ctx.worker.shared.options.limits.body_timeout;
         self.ctx.timer.set(idle_timeout);
         let mut progress = self.down.progress();
         let mut cpu = self.ctx.worker.cpu_share(self.namespace.get());
         let buffered = poll_fn(|cx| {
+            // The timeout restarts whenever the client makes progress.
             if progress != self.down.progress() {
                 progress = self.down.progress();
                 self.ctx.timer.set(idle_timeout);
             }
             cpu.poll_in_turn(cx, |cx| self.poll_buffer(cx, limit))
-        });
-        let buffered = buffered.await;
+        })
+        .await;
         self.ctx.timer.clear();
         buffered
     }
 
+    /// Moves the client's body into the buffer until it ends. Fails if the timer expires, or the body does not fit.
     fn poll_buffer(&mut self, cx: &mut Context<'_>, limit: usize) -> Poll<Result<(), ProxyError>> {
         while !self.scratch.outgoing.ended() {
             let _pending = self.down.poll_flush(cx)?; // sends 100 Continue
@@ -187,6 +208,8 @@ impl<D: Downstream> Exchange<'_, D> {
                     return Poll::Ready(Err(TIMEOUT));
                 }
             }
+
+            // The buffer stops keeping the body when it exceeds the limit or the memory budget.
             if !self.scratch.outgoing.can_rewind() {
                 let is_too_large = self.scratch.outgoing.body_bytes() > limit as u64;
                 return Poll::Ready(Err(if is_too_large { TOO_LARGE } else { ProxyError::BUFFER_OVERFLOW }));
@@ -195,7 +218,7 @@ impl<D: Downstream> Exchange<'_, D> {
         Poll::Ready(Ok(()))
     }
 
-    /// Asks for the body, if the client waits for that.
+    /// Sends `100 Continue` if the client waits for that before it sends the body.
     fn send_continue(&mut self) {
         if self.scratch.request.expects_continue() {
             let mut interim = ResponseHead::new();

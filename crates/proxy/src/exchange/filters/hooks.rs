@@ -18,12 +18,13 @@ use crate::tables::BoundChain;
 /// A chain, and what its request hooks need to know about the route.
 pub(in crate::exchange) struct RequestHooks<'a> {
     pub(in crate::exchange) bound: &'a BoundChain,
-    /// `None` unless the chain is a rule's.
+    /// The rule that the chain belongs to. `None` for any other chain, such as a listener's.
     pub(in crate::exchange) matched: Option<&'a RouteMatch>,
 }
 
 /// How a request leaves the request hooks of a chain.
 pub(in crate::exchange) enum HooksOutcome {
+    /// All hooks let the request go on.
     Passed,
     /// A filter's reply has been sent.
     Replied,
@@ -33,7 +34,7 @@ pub(in crate::exchange) enum HooksOutcome {
 
 impl<'a> RequestHooks<'a> {
     /// The hooks of a rule, if it has any.
-    pub(in crate::exchange) fn of_rule(matched: &'a RouteMatch) -> Option<RequestHooks<'a>> {
+    pub(in crate::exchange) fn for_rule(matched: &'a RouteMatch) -> Option<RequestHooks<'a>> {
         let bound = matched.entry.compiled().policy.filters.request_hooks()?;
         Some(RequestHooks { bound, matched: Some(matched) })
     }
@@ -51,30 +52,39 @@ impl<'a> RequestHooks<'a> {
     /// The hooks that translate a gRPC-Web call, if this is one and the listener has them.
     #[inline]
     fn grpc_web(ctx: &ConnectionContext<'_>, request: &RequestHead) -> Option<RequestHooks<'static>> {
-        (ctx.options()?.grpc_web && is_grpc_web(request))
-            .then(|| RequestHooks { bound: BoundChain::grpc_web(), matched: None })
+        if !ctx.options()?.grpc_web || !is_grpc_web(request) {
+            return None;
+        }
+        Some(RequestHooks { bound: BoundChain::grpc_web(), matched: None })
     }
 
     /// The hooks that buffer a body of unknown length, if the request has one and the rule asks for that.
-    /// The client of a gRPC call or an upgrade may wait for the response before it ends its body.
+    ///
+    /// A gRPC call or an upgrade is not buffered, because its client may wait for the response before it ends its body.
     #[inline]
     fn unsized_body(matched: &RouteMatch, request: &RequestHead) -> Option<RequestHooks<'static>> {
         let is_buffered = request.framing() == Framing::Chunked
             && matched.entry.rule().proxying().is_some_and(|proxying| proxying.buffers_bodies)
             && request.upgrade().is_none()
             && !request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
-        is_buffered.then(|| RequestHooks { bound: BoundChain::unsized_body(), matched: None })
+        if !is_buffered {
+            return None;
+        }
+        Some(RequestHooks { bound: BoundChain::unsized_body(), matched: None })
     }
 }
 
 impl<D: Downstream> Exchange<'_, D> {
-    /// Whether the request has passed a rule's hooks at once, or the rule has none. A tap wants each filter's result.
+    /// The fast path for a rule's request hooks. Returns true if the rule has none, or they let the request pass without
+    /// waiting for anything. On false, the caller must run them in full.
     #[inline]
     pub(in crate::exchange) fn try_rule_hooks(&mut self, matched: &RouteMatch) -> bool {
-        matched.entry.compiled().policy.filters.request_hooks().is_none_or(|bound| {
-            self.record.tap.is_none()
-                && bound.chain.try_on_request(&mut self.scratch.request, self.record.client.ip())
-        })
+        let Some(bound) = matched.entry.compiled().policy.filters.request_hooks() else { return true };
+        // A tap shows each filter's result, which only the full run records.
+        if self.record.tap.is_some() {
+            return false;
+        }
+        bound.chain.try_on_request(&mut self.scratch.request, self.record.client.ip())
     }
 
     /// Runs the request hooks of a chain.
@@ -82,16 +92,19 @@ impl<D: Downstream> Exchange<'_, D> {
         &mut self,
         hooks: RequestHooks<'_>,
     ) -> Result<HooksOutcome, RequestError> {
-        let (ctx, chain) = (self.ctx, &hooks.bound.chain);
+        let ctx = self.ctx;
+        let chain = &hooks.bound.chain;
         let deadline = receive_deadline(ctx, self.record);
         if let Some(admission) = &mut self.admission {
             admission.grow(costs::filters_bytes(self.scratch.request.fields.text_len()))?;
         }
+
         // Taken out, because the chain adds to it while the host borrows the exchange.
         let mut active = std::mem::take(&mut self.filters.active);
         let mut host = FilterHost::new(self, hooks);
         let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut active))).await;
         host.exchange.filters.active = active;
+
         let Some(outcome) = outcome else { return Err(receive_timeout(self.scratch).into()) };
         match outcome {
             Ok(()) => match host.route {

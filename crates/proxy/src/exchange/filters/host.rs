@@ -35,17 +35,19 @@ const DEFAULT_BUFFER_LIMIT: usize = 1 << 20;
 
 /// The `limit` of a rule's `requestBuffer` in either mode, in bytes.
 fn request_buffer_limit(rule: &Rule) -> Option<u32> {
-    let of_filter = rule.filters.iter().find_map(|filter| match filter {
+    let filter_limit = rule.filters.iter().find_map(|filter| match filter {
         Filter::RequestBuffer(buffer) => Some(buffer.limit),
         _ => None,
     });
-    of_filter.or(rule.options.as_ref()?.body_buffer_bytes)
+    filter_limit.or(rule.options.as_ref()?.body_buffer_bytes)
 }
 
+/// Whether the filters of a chain have changed the request's route.
 pub(super) enum RouteState {
     Unchanged,
-    /// A filter has asked for it to be recomputed.
+    /// A filter has asked for the route to be recomputed, which has not happened yet.
     Stale,
+    /// The route was recomputed, and this other rule matches.
     Changed(RouteMatch),
 }
 
@@ -65,6 +67,7 @@ impl<'a, 'e, D> FilterHost<'a, 'e, D> {
         FilterHost { exchange, hooks, route: RouteState::Unchanged, trusted_headers, client_error: None }
     }
 
+    /// Keeps the error that ends the request, and returns the `Stop` that stands for it in the filters.
     pub(super) fn client_failed(&mut self, error: ProxyError) -> Stop {
         self.client_error = Some(error);
         Stop::ClientFailed
@@ -93,12 +96,17 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn identities(&self) -> ConnectionIdentities {
         let client = self.exchange.ctx.client;
-        let verified = client.client_auth.as_deref().and_then(ClientAuth::principal);
+        let client_principal = client.client_auth.as_deref().and_then(ClientAuth::principal);
+
         let certificate = client.tls_listener.as_deref().and_then(server_certificate);
-        let server = client.server_principal.as_deref().zip(certificate).map(|(cached, der)| cached.get(der));
+        let server_principal = match (&client.server_principal, certificate) {
+            (Some(cached), Some(certificate)) => cached.get(certificate),
+            _ => "",
+        };
+
         ConnectionIdentities {
-            client_principal: verified.unwrap_or_default().to_owned(),
-            server_principal: server.unwrap_or_default().to_owned(),
+            client_principal: client_principal.unwrap_or_default().to_owned(),
+            server_principal: server_principal.to_owned(),
             destination: Some(client.destination),
         }
     }
@@ -135,13 +143,16 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn has_route_changed(&mut self) -> Result<bool, Stop> {
-        let (RouteState::Stale, Some(earlier)) = (&self.route, self.hooks.matched) else {
-            return Ok(matches!(self.route, RouteState::Changed(_)));
-        };
-        let Exchange { ctx, scratch, record, .. } = self.exchange;
-        let changed = rematch(ctx, &mut scratch.request, record, earlier)
-            .map_err(|RequestError { error, status }| Stop::Error { status, reason: error.reason })?;
-        self.route = changed.map_or(RouteState::Unchanged, RouteState::Changed);
+        if let (RouteState::Stale, Some(earlier)) = (&self.route, self.hooks.matched) {
+            let Exchange { ctx, scratch, record, .. } = self.exchange;
+            self.route = match rematch(ctx, &mut scratch.request, record, earlier) {
+                Ok(Some(matched)) => RouteState::Changed(matched),
+                Ok(None) => RouteState::Unchanged,
+                Err(RequestError { error, status }) => {
+                    return Err(Stop::Error { status, reason: error.reason });
+                }
+            };
+        }
         Ok(matches!(self.route, RouteState::Changed(_)))
     }
 
@@ -155,10 +166,17 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn on_filter_result(&mut self, kind: FilterKind, stop: Option<&Stop>) {
         // A listener's filters run before there is a route to count their denials for.
-        if self.hooks.matched.is_some() {
-            let reason = |stop: &Stop| self.client_error.map_or(stop.reason(), |_| Reason::ClientClosed);
-            self.exchange.record.decisions.record(kind, stop.map(reason));
+        if self.hooks.matched.is_none() {
+            return;
         }
+
+        // A stop that follows an error on the client's side is not the filter's decision.
+        let reason = match stop {
+            None => None,
+            Some(_) if self.client_error.is_some() => Some(Reason::ClientClosed),
+            Some(stop) => Some(stop.reason()),
+        };
+        self.exchange.record.decisions.record(kind, reason);
     }
 
     fn is_draining(&self) -> bool {
@@ -213,11 +231,12 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         body::add_filter(self, filter)
     }
 
+    /// The larger of the listener's buffer limit and the rule's.
     fn buffer_limit(&self) -> usize {
-        let of_rule = self.hooks.matched.and_then(|it| request_buffer_limit(it.entry.rule()));
+        let rule_limit = self.hooks.matched.and_then(|matched| request_buffer_limit(matched.entry.rule()));
         let configured = self.exchange.ctx.served().and_then(|served| served.clients.socket.buffer_bytes);
-        let of_listener = configured.map_or(DEFAULT_BUFFER_LIMIT, |bytes| bytes as usize);
-        of_listener.max(of_rule.unwrap_or(0) as usize)
+        let listener_limit = configured.map_or(DEFAULT_BUFFER_LIMIT, |bytes| bytes as usize);
+        listener_limit.max(rule_limit.unwrap_or(0) as usize)
     }
 
     fn reservation(&self) -> Box<dyn portcullis_filters::Reservation> {
@@ -226,7 +245,8 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn spool(&self) -> Option<Box<dyn BodySpool>> {
         let namespace = self.exchange.namespace.get()?.clone();
-        Some(Box::new(Spool::new(namespace, &self.exchange.account()?)?))
+        let account = self.exchange.account()?;
+        Some(Box::new(Spool::new(namespace, &account)?))
     }
 
     fn route_account(&self) -> Option<Rc<dyn MemoryAccount>> {
@@ -251,7 +271,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
-        // Other filters use `wait_for` or `send`.
+        // Only an endpoint picker or an external processor waits this way. Other filters use `wait_for` or `send`.
         let wait = if self.hooks.bound.chain.is_endpoint_picker() { Wait::Picker } else { Wait::Processor };
         self.note(Activity::Waiting(wait));
         self.exchange.down.poll_disconnected(cx).map(|error| self.client_failed(error))
@@ -274,6 +294,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         let reason = subrequest.failure_reason;
         let wait = if reason == Reason::RateLimitFailed { Wait::RateLimit } else { Wait::Authorization };
         self.note(Activity::Waiting(wait));
+
         // Boxed, so that filters that send nothing do not pay for the size of this future.
         Box::pin(subrequest::forward(self, subrequest)).await.map_err(|failure| {
             if failure.error.is_client_fault() {

@@ -27,19 +27,24 @@ pub(super) async fn forward<D: Downstream>(
     let backend = host.hooks.bound.service(service).ok_or(ProxyError::internal(Stage::Route))?;
     let worker = host.exchange.ctx.worker;
     let limits = &worker.shared.options.limits;
+
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let account = host.exchange.account();
     let mut client = SubrequestClient::new(Some(host.exchange.down), body, limits.auth_answer_bytes.0);
-    let (timer, deadline) = (worker.timer(), worker.timer());
+
+    let timer = worker.timer();
+    let deadline = worker.timer();
     let ctx = ConnectionContext::new(worker, &timer, host.exchange.ctx.client);
     let mut record = Record::new(host.exchange.record.client, Version::Http11);
     record.started = host.exchange.record.started;
+
     // The rule's `timeouts.request` includes the time of subrequests.
     let request_timeout =
         host.hooks.matched.and_then(|matched| matched.entry.compiled().policy.request_timeout);
     let retry = host.hooks.bound.chain.retry(service).cloned().map(Box::new);
     let policy = RoutePolicy { request_timeout, retry, ..RoutePolicy::default() };
+
     let mut exchange = Exchange::new(&ctx, &mut scratch, &mut client, &mut record);
     exchange.admit_for(account, Priority::Required)?;
     deadline.set(timeout.unwrap_or(limits.auth_timeout));
@@ -51,6 +56,7 @@ pub(super) async fn forward<D: Downstream>(
         }
         return Err(RequestError { status: 504, error: ProxyError::configuration(failure_reason) });
     };
+
     forwarded?;
     worker.scratches.give_back(scratch);
     Ok(client.into_response().ok_or(ProxyError::internal(Stage::ReceiveResponse))?)
@@ -64,9 +70,11 @@ pub(super) fn defer(
     subrequest: Subrequest,
 ) -> DeferredSubrequest {
     let Subrequest { service, head, timeout, failure_reason, .. } = subrequest;
-    let (worker, backend) = (Rc::clone(worker), bound.service(service).cloned());
+    let worker = Rc::clone(worker);
+    let backend = bound.service(service).cloned();
     let timeout = timeout.unwrap_or(worker.shared.options.limits.auth_timeout);
     let tasks = worker.tasks.clone();
+
     let send = move |body| async move {
         let Some(backend) = backend else { return };
         if let Err(error) = call(&worker, account, &backend, (head, body), timeout).await {
@@ -84,7 +92,8 @@ pub(super) fn sender(
     timeout: Duration,
     limit: usize,
 ) -> SubrequestSender {
-    let (worker, backend) = (Rc::clone(worker), Arc::clone(backend));
+    let worker = Rc::clone(worker);
+    let backend = Arc::clone(backend);
     Box::new(move |head, body| {
         let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
         Box::pin(async move { send(&worker, account, (&policy, &backend), (head, body), limit).await.ok() })

@@ -13,7 +13,7 @@ use crate::telemetry::{ConnectionLog, LogContext, SessionRecord};
 use crate::worker::Worker;
 
 impl Client {
-    /// The record of its TCP connection.
+    /// A log record for the client's TCP connection.
     pub(crate) fn session_record(&self, protocol: L4Protocol, listener: Arc<Listener>) -> SessionRecord {
         SessionRecord {
             peer: (self.peer != self.address).then(|| Box::new(self.peer)),
@@ -22,8 +22,8 @@ impl Client {
         }
     }
 
-    /// Starts its line in the port's logs of connections, if there are any. The connection belongs to the port's first
-    /// listener until SNI selects another.
+    /// Starts the connection's entry in the port's connection logs, if the port has any. The connection belongs to the
+    /// port's first listener until SNI selects another.
     pub(crate) fn start_log(&mut self, worker: &Rc<Worker>, served: &ServedPort) {
         if served.logs.as_ref().is_some_and(|logs| logs.logs_connections())
             && let Some(listener) = served.first_listener()
@@ -34,14 +34,14 @@ impl Client {
         }
     }
 
-    /// Adds its TLS handshake to that line, if there has been one.
+    /// Adds the TLS handshake, if there has been one, to the connection's log entry.
     pub(crate) fn log_handshake(&self) {
-        if let Some((log, listener)) = self.log.as_ref().zip(self.tls_listener.as_ref()) {
+        if let (Some(log), Some(listener)) = (&self.log, &self.tls_listener) {
             log.on_handshake(listener, self.server_name.as_deref(), self.fingerprints.as_ref());
         }
     }
 
-    /// Captures the headers of one of its requests, and starts the trace.
+    /// Captures the headers of one of the client's requests for the logs, and starts its trace.
     pub(crate) fn log_context(
         &self,
         plan: &Arc<PortLogs>,

@@ -12,9 +12,9 @@ use crate::overload::allocator::tests::route;
 use crate::overload::pools::{Amount, SharedPools};
 
 const CAPACITY: Amount = Amount { bytes: 200 << 20, descriptors: 20_000 };
-/// The last two share a namespace.
+/// The greedy routes, as `namespace/name`. The last two share a namespace.
 const ROUTES: [&str; 5] = ["a/1", "b/1", "c/1", "d/1", "d/2"];
-/// A namespace of its own, and a small route in that of greedy ones.
+/// Routes with few requests: one in a namespace of its own, and one in a namespace with greedy routes.
 const SMALL_ROUTES: [&str; 2] = ["quiet/1", "d/quiet"];
 /// An ordinary request, with both of its connections.
 const SMALL_REQUEST: Amount = Amount { bytes: 14 << 10, descriptors: 2 };
@@ -22,14 +22,14 @@ const PRIORITIES: [Priority; 3] = [Priority::Optional, Priority::Required, Prior
 
 struct Worker {
     batch: Rc<Batch>,
-    /// For [`ROUTES`], and then [`SMALL_ROUTES`].
+    /// The accounts of [`ROUTES`], and then those of [`SMALL_ROUTES`].
     accounts: Vec<Rc<Account>>,
 }
 
 struct Simulation {
     pools: Arc<SharedPools>,
     workers: Vec<Worker>,
-    /// With the amount that each was granted.
+    /// The permits that are held, each with the amount that it was granted.
     permits: Vec<(Permit, Amount)>,
 }
 
@@ -56,6 +56,7 @@ enum Step {
     },
 }
 
+/// Generates a sequence of steps. `resizes` is the weight of `Step::Resize` among them.
 fn steps(priorities: &'static [Priority], resizes: u32) -> impl Strategy<Value = Vec<Step>> {
     let size = (0..512usize << 10, 0..40usize).prop_map(|(bytes, descriptors)| Amount { bytes, descriptors });
     let take = (0..16usize, 0..ROUTES.len(), size, 1..600usize, prop::sample::select(priorities)).prop_map(
@@ -119,7 +120,9 @@ impl Simulation {
     }
 
     fn synchronize_all(&self) {
-        (0..self.workers.len()).for_each(|worker| self.synchronize(worker));
+        for worker in 0..self.workers.len() {
+            self.synchronize(worker);
+        }
     }
 
     /// What the owners of the permits were granted.
