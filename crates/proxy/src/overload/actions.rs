@@ -8,10 +8,10 @@ use portcullis_telemetry::{OverloadAction, Resource};
 
 use super::lock;
 
-/// The most lines that are logged until shedding has ended.
+/// The most warnings that are logged in one period of load shedding.
 const MAX_LOGGED: usize = 16;
 
-/// The actions of all workers.
+/// The overload actions of all workers, counted by resource and action.
 #[derive(Default)]
 pub(super) struct ActionCounts {
     counts: [[AtomicU64; OverloadAction::ALL.len()]; Resource::ALL.len()],
@@ -22,13 +22,15 @@ pub(super) struct ActionCounts {
 }
 
 impl ActionCounts {
-    /// Counts an action against a route, or against a connection without a request. The first one of each is logged.
+    /// Counts an action against a route, or with `None` against a connection without a request. The first action against
+    /// each route is also logged.
     #[cold]
     pub(super) fn record(&self, resource: Resource, action: OverloadAction, route: Option<&Origin>) {
         let counter = self.counts.get(resource as usize).and_then(|actions| actions.get(action as usize));
         if let Some(counter) = counter {
             counter.fetch_add(1, Ordering::Relaxed);
         }
+
         // An idle connection that makes room for a new one is no fault.
         if action == OverloadAction::CloseIdleConnection || !self.is_first_against(route) {
             return;
@@ -41,6 +43,8 @@ impl ActionCounts {
         );
     }
 
+    /// Whether to log an action against a route: none was logged for it since shedding began, and the log is not full.
+    /// Remembers the route if so.
     fn is_first_against(&self, route: Option<&Origin>) -> bool {
         let mut logged = lock(&self.logged);
         if logged.len() >= MAX_LOGGED || logged.iter().any(|earlier| earlier.as_ref() == route) {
@@ -50,6 +54,7 @@ impl ActionCounts {
         true
     }
 
+    /// Counts that an optional permit was refused, so that a request goes on without something, such as its mirror.
     #[cold]
     pub(super) fn record_degraded(&self) {
         self.degraded.fetch_add(1, Ordering::Relaxed);
@@ -59,7 +64,7 @@ impl ActionCounts {
         self.degraded.load(Ordering::Relaxed)
     }
 
-    /// By resource and action.
+    /// The number of actions so far, indexed by resource and then by action.
     pub(super) fn counts(&self) -> [[u64; OverloadAction::ALL.len()]; Resource::ALL.len()] {
         self.counts.each_ref().map(|counts| counts.each_ref().map(|count| count.load(Ordering::Relaxed)))
     }

@@ -1,4 +1,6 @@
-//! The permits of one request. Tunnels, L4 connections, UDP flows and the calls of filters count as requests.
+//! The permits of one request: its right to use memory and descriptors, taken from its route's account.
+//!
+//! Tunnels, L4 connections, UDP flows and the calls of filters count as requests.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -21,7 +23,8 @@ use super::shared_connection::SharedConnection;
 use super::socket_buffers::{ReceiveBuffer, limit_socket_buffers, receive_buffer_growth};
 use crate::error::ProxyError;
 
-/// A route's new connections get the kernel's receive buffer until it holds this fraction of the memory.
+/// A route's new connections get the kernel's default receive buffer until the route holds one part in this many of the
+/// memory pool. After that they get a small one.
 const DEFAULT_BUFFERS_DIVISOR: usize = 8;
 
 /// The first and the longest pause of a transfer whose route may not have another buffer.
@@ -32,9 +35,10 @@ const MAX_READ_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) struct RequestCost<'c> {
     /// The memory of the request's state and head.
     pub(crate) bytes: usize,
-    /// The length of its body, or `usize::MAX` if that is unknown.
+    /// The length of the request's body, or `usize::MAX` if that is unknown.
     pub(crate) body_bytes: usize,
     pub(crate) client: ClientConnection<'c>,
+    /// The request's port, if that has a connection limit.
     pub(crate) port: Option<&'c LimitedPort>,
 }
 
@@ -43,51 +47,55 @@ pub(crate) struct RequestCost<'c> {
 pub(crate) enum ClientConnection<'c> {
     /// A request that the proxy makes for a route has none.
     None,
-    /// It carries no other request meanwhile.
-    Own {
-        is_tls: bool,
-    },
+    /// A connection that carries no other request meanwhile, as in HTTP/1.
+    Own { is_tls: bool },
+    /// A connection that carries several requests at once, as in HTTP/2 and HTTP/3.
     Shared(&'c Rc<SharedConnection>),
 }
 
 /// What a transfer holds while it waits.
 #[derive(Clone, Copy)]
 pub(crate) struct Backlog<'s> {
-    /// The memory of its buffers.
+    /// The memory of the transfer's buffers.
     pub(crate) bytes: usize,
-    /// A peer can add to those without being read, within an HTTP/2 or HTTP/3 window.
+    /// Whether a peer can add to these buffers without being read, within an HTTP/2 or HTTP/3 window.
     pub(crate) has_open_window: bool,
     /// The transfer's receiver does not keep up, so the kernel's buffers are full too.
     pub(crate) is_stalled: bool,
-    /// The sockets that it has to itself.
+    /// The sockets that only this transfer uses.
     pub(crate) sockets: [Option<&'s TcpStream>; 2],
 }
 
 /// A request's permits, and its entry in its route's account. Both end on drop.
 pub(crate) struct Admission {
     account: Rc<Account>,
+    /// The index of the request's entry in `account.requests`.
     key: usize,
     /// [`Priority::Optional`] for a mirrored request.
     priority: Priority,
-    /// The route was last refused large buffers for it.
+    /// Whether the route could not afford large buffers when the request last asked.
     has_small_buffers: bool,
-    /// A connection of its own has TLS.
+    /// Whether one of the request's own connections has TLS.
     uses_tls: bool,
     /// Set while the route may not have another buffer for the transfer.
     read_pause: Option<Box<ReadPause>>,
-    /// The request itself, and a client connection of its own.
+    /// The permit for the request itself, and for its client connection if it has that to itself.
     held: Amount,
     /// The part of `held` that is for the head and the usual state, in bytes.
     request_bytes: usize,
-    /// A connection of its own to an endpoint.
+    /// The permit for the request's own connection to an endpoint.
     endpoint: Amount,
+    /// The permit for the data that waits for a slow receiver.
     buffered_bytes: usize,
-    /// Set if it holds a slot of that port.
+    /// The port whose connection limit the request counts against, if any.
     port: Option<Box<LimitedPort>>,
+    /// The client's connection, if the request shares it with others.
     shared_client: Option<Rc<SharedConnection>>,
+    /// The connection to the endpoint, if the request shares it with others.
     shared_endpoint: Option<Rc<SharedConnection>>,
 }
 
+/// A wait before a transfer asks for a buffer again.
 struct ReadPause {
     end: Pin<Box<Sleep>>,
     length: Duration,
@@ -103,6 +111,8 @@ impl Admission {
     ) -> Result<Admission, ProxyError> {
         let mut held = Amount::memory(cost.bytes);
         let mut own_port = None;
+
+        // A request pays for a connection that it has to itself, and for the body that arrives there unasked.
         if let ClientConnection::Own { is_tls } = cost.client {
             held = held + costs::tcp_connection(is_tls);
             own_port = cost.port;
@@ -130,6 +140,8 @@ impl Admission {
             shared_client: None,
             shared_endpoint: None,
         };
+
+        // If this fails, dropping `admission` returns what has been taken so far.
         if let ClientConnection::Shared(connection) = cost.client {
             connection.enter(&admission.account, priority, cost.port)?;
             admission.shared_client = Some(Rc::clone(connection));
@@ -172,7 +184,7 @@ impl Admission {
         if is_affordable { ReceiveBuffer::Default } else { ReceiveBuffer::Small }
     }
 
-    /// Takes the permit for a connection of its own to an endpoint, in place of any earlier one.
+    /// Takes the permit for the request's own connection to an endpoint, in place of any earlier one.
     #[inline]
     pub(crate) fn use_own_endpoint(
         &mut self,
@@ -181,10 +193,12 @@ impl Admission {
     ) -> Result<(), ProxyError> {
         self.leave_shared_endpoint();
         self.uses_tls |= is_tls;
+
         let mut cost = costs::tcp_connection(is_tls);
         if self.account.batch.shared.reserves_socket_buffers() {
             cost.bytes += receive_buffer().bytes();
         }
+
         let resized = self.account.resize(&mut self.endpoint, cost, self.priority, Grant::ByRule);
         resized.map_err(|resource| self.account.refusal(resource, self.priority))
     }
@@ -218,8 +232,10 @@ impl Admission {
         self.account.put_back(freed, self.priority);
     }
 
-    /// Whether the next read of a body may fill large buffers. When that ends, so does the growth of the kernel's buffers
-    /// for the transfer's own `sockets`, if those count too.
+    /// Whether the next read of a body may use large buffers.
+    ///
+    /// When the answer turns to no, the kernel's buffers for the transfer's own `sockets` are limited too, if they count
+    /// against the memory limit.
     #[inline]
     pub(crate) fn allows_large_buffers<'s>(
         &mut self,
@@ -236,7 +252,9 @@ impl Admission {
     #[cold]
     fn use_small_buffers(&mut self, sockets: [Option<&TcpStream>; 2]) {
         if !self.has_small_buffers && self.account.batch.shared.counts_socket_backlog {
-            sockets.into_iter().flatten().for_each(limit_socket_buffers);
+            for socket in sockets.into_iter().flatten() {
+                limit_socket_buffers(socket);
+            }
         }
         self.has_small_buffers = true;
     }
@@ -248,6 +266,7 @@ impl Admission {
         if self.has_small_buffers { self.poll_small_buffers(cx) } else { Poll::Ready(()) }
     }
 
+    /// Ready when the route can afford a transfer's small buffers. Until then it asks again after ever longer pauses.
     #[cold]
     fn poll_small_buffers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
@@ -266,8 +285,10 @@ impl Admission {
         }
     }
 
-    /// Takes the permit for what a transfer holds while it waits. What it has [read](Self::poll_read_allowed) was allowed, so
-    /// this fails only for data that a peer has sent within its window. The transfer must then end.
+    /// Takes the permit for what a transfer holds while it waits.
+    ///
+    /// Data that the transfer has [read](Self::poll_read_allowed) was allowed beforehand. So this fails only for data
+    /// that a peer has sent on its own, within its window. The transfer must then end.
     #[inline]
     pub(crate) fn hold(&mut self, backlog: Backlog<'_>) -> Result<(), ProxyError> {
         let bytes =
@@ -284,7 +305,7 @@ impl Admission {
         Ok(())
     }
 
-    /// What TLS and the kernel hold for a stalled transfer.
+    /// The bytes that TLS and the kernel hold for a stalled transfer.
     fn stalled_bytes(&self, backlog: Backlog<'_>) -> usize {
         let tls_bytes = if self.uses_tls { TLS_INPUT_BYTES } else { 0 };
         if !self.account.batch.shared.counts_socket_backlog {
@@ -303,7 +324,7 @@ impl Admission {
         }
     }
 
-    /// Lets a survey wake the request's task for its details.
+    /// Registers the request's task, so that a survey of the waiting requests can wake it and ask for its details.
     #[inline]
     pub(crate) fn register_waker(&self, cx: &Context<'_>) {
         if let Some(request) = self.account.requests.borrow_mut().get_mut(self.key) {

@@ -1,7 +1,8 @@
 //! The rule by which routes share one pool. It is pure: no clock, no lock and no I/O.
 //!
-//! An owner's *allowance* falls with the square of what is free. With a linear rule, each greedy owner would take the same
-//! fraction of what the previous one left, and a few would leave next to nothing.
+//! The *owners* of a pool are namespaces and their routes. An owner's *allowance* is the most that it may hold, and falls
+//! with the square of what is free. With a linear rule, each greedy owner would take the same fraction of what the
+//! previous one left, and a few would leave next to nothing.
 
 use std::sync::Arc;
 
@@ -9,14 +10,16 @@ use hashbrown::HashMap;
 use portcullis_filters::budget::Priority;
 use portcullis_model::Origin;
 
-/// A route may grow whatever the rest of its namespace holds, while it has at most these fractions of the allowance and of
-/// the pool. The latter keeps a namespace from gaining much by having many routes.
+/// A *small* route may grow whatever the rest of its namespace holds. A route is small while it has at most one part in
+/// this many of the allowance.
 const SMALL_ROUTE_ALLOWANCE_DIVISOR: u128 = 4;
+/// A small route also has at most one part in this many of the pool. That keeps a namespace from gaining much by having
+/// many routes.
 const SMALL_ROUTE_POOL_DIVISOR: u128 = 64;
 /// In a pool of a few units, a small route may still have the descriptors of one request.
 const SMALL_ROUTE_MIN_UNITS: u128 = 2;
 
-/// A pool that shrinks keeps this fraction of what is granted free, so that small owners are still served.
+/// A pool that shrinks keeps one part in this many of what is granted free, so that small owners are still served.
 const KEPT_FREE_DIVISOR: usize = 16;
 
 /// What a route or a namespace holds of one pool.
@@ -28,8 +31,8 @@ pub(super) struct Holding {
 }
 
 impl Holding {
-    /// What counts against a further permit. Data for a slow receiver is judged by itself, so that a route with many
-    /// working requests loses none of them when a neighbour grows.
+    /// The amount that counts against a further permit of this priority. Data for a slow receiver is judged by itself,
+    /// so that a route with many working requests loses none of them when a neighbour grows.
     fn relevant_to(self, priority: Priority) -> usize {
         match priority {
             Priority::Optional | Priority::Required => self.total,
@@ -37,6 +40,7 @@ impl Holding {
         }
     }
 
+    /// Updates a sum after one of its parts has changed from `previous` to `current`.
     fn replace_part(&mut self, previous: Holding, current: Holding) {
         self.total = self.total - previous.total + current.total;
         self.buffered = self.buffered - previous.buffered + current.buffered;
@@ -46,7 +50,7 @@ impl Holding {
 /// The allowance as a share of the pool is this factor times the square of the free share. A lone owner thus gets 84 %.
 const ALLOWANCE_FACTOR: u128 = 32;
 
-/// An owner gets what is optional only within this fraction of its allowance, and within half of the pool.
+/// An owner gets optional permits only within one part in this many of its allowance, and within half of the pool.
 const OPTIONAL_DIVISOR: u128 = 4;
 
 #[derive(Debug, Default)]
@@ -57,12 +61,12 @@ struct NamespaceHoldings {
 
 /// One pool: bytes of memory, file descriptors, or the connections of a port.
 ///
-/// What is granted and who holds it are told apart, because far from the limit the workers do not name the owners.
+/// The granted total is kept apart from who holds it, because far from the limit the workers do not report the owners.
 #[derive(Debug)]
 pub(super) struct Allocator {
     capacity: usize,
     granted: usize,
-    /// Only those that hold something.
+    /// The holdings of each namespace that is known to hold something.
     namespaces: HashMap<Arc<str>, NamespaceHoldings>,
 }
 
@@ -79,11 +83,13 @@ impl Allocator {
         self.granted
     }
 
-    /// Follows a limit. No permit is revoked, so the pool shrinks only as fast as permits return. Meanwhile at least
-    /// `min_free` stays free, if it was.
+    /// Sets a new capacity. No permit is revoked, so the pool shrinks only as fast as permits return. Meanwhile at least
+    /// `min_free` stays free, if that much was free before.
     pub(super) fn resize(&mut self, capacity: usize, min_free: usize) {
-        let needed = self.granted.saturating_add(min_free.max(self.granted / KEPT_FREE_DIVISOR));
-        self.capacity = capacity.max(needed.min(self.capacity));
+        let kept_free = min_free.max(self.granted / KEPT_FREE_DIVISOR);
+        let needed = self.granted.saturating_add(kept_free);
+        let lowest = needed.min(self.capacity); // what is needed may delay shrinking, but never grows the pool
+        self.capacity = capacity.max(lowest);
     }
 
     /// Whether a route may have `wanted` more.
@@ -91,14 +97,20 @@ impl Allocator {
         if wanted == 0 {
             return true;
         }
-        let Some(left) = self.capacity.saturating_sub(self.granted).checked_sub(wanted) else { return false };
+        let free = self.capacity.saturating_sub(self.granted);
+        let Some(free_after_grant) = free.checked_sub(wanted) else { return false };
 
-        let allowance = self.allowance(left, priority);
-        let (namespace_holds, route_holds) = self.holdings(route);
-        let after = |holding: Holding| holding.relevant_to(priority) as u128 + wanted as u128;
-        let small_route = self.capacity as u128 / SMALL_ROUTE_POOL_DIVISOR + SMALL_ROUTE_MIN_UNITS;
-        after(namespace_holds) <= allowance
-            || after(route_holds) <= small_route.min(allowance / SMALL_ROUTE_ALLOWANCE_DIVISOR)
+        let allowance = self.allowance(free_after_grant, priority);
+        let (namespace_holding, route_holding) = self.holdings(route);
+        let after_grant = |holding: Holding| holding.relevant_to(priority) as u128 + wanted as u128;
+        if after_grant(namespace_holding) <= allowance {
+            return true;
+        }
+
+        // The namespace has used up its allowance, so only a small route may still grow.
+        let limit_by_pool = self.capacity as u128 / SMALL_ROUTE_POOL_DIVISOR + SMALL_ROUTE_MIN_UNITS;
+        let limit_by_allowance = allowance / SMALL_ROUTE_ALLOWANCE_DIVISOR;
+        after_grant(route_holding) <= limit_by_pool.min(limit_by_allowance)
     }
 
     /// The most that a namespace may hold if that leaves this much free.
@@ -113,7 +125,7 @@ impl Allocator {
         }
     }
 
-    /// What the route's namespace holds, and what the route does.
+    /// What the route's namespace holds, and what the route itself holds.
     fn holdings(&self, route: &Origin) -> (Holding, Holding) {
         let Some(namespace) = self.namespaces.get(&route.namespace) else { return Default::default() };
         (namespace.sum, namespace.routes.get(route).copied().unwrap_or_default())

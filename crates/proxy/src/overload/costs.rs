@@ -10,18 +10,20 @@ const HEAD_COPIES: usize = 4;
 const FILTERS_BYTES: usize = 4 << 10;
 /// A response head of up to this size is part of [`REQUEST_BYTES`].
 pub(crate) const SMALL_HEAD_BYTES: usize = 1 << 10;
-/// A larger one is kept as received and as sent.
+/// A larger response head is kept as received and as sent, which counts as this many copies.
 pub(crate) const RESPONSE_HEAD_COPIES: usize = 3;
 /// A body that a filter buffers is kept in parts, joined, and encoded for a service.
 pub(crate) const BODY_COPIES: usize = 3;
 /// The state of an L4 connection or a UDP flow.
 pub(crate) const SESSION_BYTES: usize = 4 << 10;
 
+/// The state of a TCP socket in the process.
 const SOCKET_BYTES: usize = 512;
 /// The keys of a TLS connection, and its buffer for one record.
 const TLS_BYTES: usize = 12 << 10;
 /// The HPACK tables of an HTTP/2 connection, and its buffer for one frame.
 const HTTP2_BYTES: usize = 8 << 10;
+/// The state of a QUIC connection.
 const QUIC_BYTES: usize = 64 << 10;
 
 /// What TLS keeps for a socket that is full. It is the default buffer limit of rustls, and one record.
@@ -32,8 +34,9 @@ pub(super) const READ_AHEAD_BYTES: usize = 16 << 10;
 
 /// What TLS has received for a transfer that is stalled: one record, and its plaintext.
 pub(super) const TLS_INPUT_BYTES: usize = 40 << 10;
-/// The chunk that a body's filters work on. They hold up to this many when its receiver does not keep up.
+/// The size of the chunk that a body's filters work on.
 pub(crate) const FILTERED_CHUNK_BYTES: usize = 16 << 10;
+/// How many chunks a body's filters hold at most when its receiver does not keep up.
 pub(crate) const STALLED_FILTERED_CHUNKS: usize = 3;
 
 /// About what the small buffers of one transfer hold when it stalls.
@@ -48,22 +51,22 @@ pub(super) const LARGE_BUFFERS_BYTES: usize = 512 << 10;
 /// What the kernel holds for a receiver that does not keep up: data that is unsent or in flight, and the sender's
 /// receive buffer at its first size.
 pub(super) const SOCKET_BACKLOG_BYTES: usize = 384 << 10;
-/// The same once the socket takes only [`MIN_UNSENT_BYTES`].
+/// What the kernel holds for such a receiver once its socket takes only [`MIN_UNSENT_BYTES`].
 pub(super) const SMALL_SOCKET_BACKLOG_BYTES: usize = 32 << 10;
 /// What the kernel may buffer for a client whose route may not have large buffers.
 pub(super) const MIN_UNSENT_BYTES: u32 = 16 << 10;
 
-/// A request whose head has this many bytes.
+/// The memory of a request whose head has this many bytes.
 pub(crate) const fn request_bytes(head_bytes: usize) -> usize {
     REQUEST_BYTES + HEAD_COPIES * head_bytes
 }
 
-/// The filters of a request whose head has this many bytes.
+/// The memory of the filters of a request whose head has this many bytes.
 pub(crate) const fn filters_bytes(head_bytes: usize) -> usize {
     FILTERS_BYTES + head_bytes
 }
 
-/// This much data that quinn keeps until it is acknowledged, with the records of its packets.
+/// The memory that quinn needs to keep this much data until it is acknowledged, with the records of its packets.
 pub(crate) const fn quic_sent_bytes(data_bytes: usize) -> usize {
     data_bytes + data_bytes / 16
 }

@@ -10,15 +10,16 @@ use super::lock;
 use super::pressure::{DESCRIPTORS_FOR_TRAFFIC, share};
 use super::socket_buffers::ReceiveBuffer;
 
-/// With more sockets than this, listing all descriptors takes too long, and the others hardly matter.
+/// With more sockets than this, the descriptors are not listed. That would take too long, and the descriptors that are
+/// not sockets hardly matter then.
 const MAX_LISTED_SOCKETS: usize = 1024;
 
-/// How often, and how many times, a connection to an endpoint checks for a free descriptor. In that time
-/// connections without a request have been evicted.
+/// How often a new connection to an endpoint checks for a free descriptor.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// How many times it checks before it gives up. In that time, connections without a request have been evicted.
 const ROOM_CHECKS: usize = 100;
 
-/// How long after a connection has waited for a descriptor a timeout is put down to that.
+/// For this long after a connection has waited for a descriptor, timeouts are attributed to that wait.
 const WAIT_AFTERMATH: Duration = Duration::from_secs(1);
 
 static SOCKETS: AtomicUsize = AtomicUsize::new(0);
@@ -30,9 +31,9 @@ static LAST_WAIT: Mutex<Option<Instant>> = Mutex::new(None);
 /// The descriptors of the process at one moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Descriptors {
-    /// Those of connections with clients and endpoints.
+    /// The descriptors of connections with clients and endpoints.
     pub(super) sockets: usize,
-    /// Those of listeners, files and everything else.
+    /// The descriptors of listeners, files and everything else.
     pub(super) others: usize,
     /// The soft `RLIMIT_NOFILE`.
     pub(super) limit: usize,
@@ -56,12 +57,13 @@ impl Descriptors {
         self.limit.saturating_sub(self.others)
     }
 
-    /// Whether a connection to an endpoint may take one.
+    /// Whether a new connection to an endpoint may take a descriptor.
     fn has_room(self) -> bool {
         self.sockets < share(self.capacity(), DESCRIPTORS_FOR_TRAFFIC)
     }
 
-    /// Whether connections to endpoints wait for a descriptor, or just have. A timeout then says nothing about an endpoint.
+    /// Whether connections to endpoints are waiting for a descriptor, or just have been. A timeout then says nothing
+    /// about an endpoint.
     #[cold]
     pub(crate) fn delay_connections() -> bool {
         let last_wait = *lock(&LAST_WAIT);
@@ -108,14 +110,16 @@ fn note_wait() {
     *lock(&LAST_WAIT) = Some(Instant::now());
 }
 
-/// Reads the limit, and counts the descriptors that are no [`CountedSocket`].
+/// Reads the limit, and counts the descriptors that do not belong to a [`CountedSocket`].
 pub(super) fn refresh() {
     let limit = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok());
     LIMIT.store(limit.unwrap_or(usize::MAX), Ordering::Relaxed);
+
     let before = SOCKETS.load(Ordering::Relaxed);
     if before > MAX_LISTED_SOCKETS {
         return;
     }
+
     let Ok(entries) = std::fs::read_dir("/dev/fd") else { return };
     let open = entries.count();
     // Sockets that come and go during the listing must not count as others.

@@ -14,9 +14,10 @@ use crate::timer::{ClientHash, ClientWait, WaitingClient, Wheel};
 
 /// A connection is not evicted before it has waited this long, so that a distant client can complete its handshake.
 const MIN_WAIT: Duration = Duration::from_secs(1);
-/// The same when new connections would otherwise have to wait.
+/// The minimum wait before eviction when new connections would otherwise have to wait.
 const URGENT_MIN_WAIT: Duration = Duration::from_millis(100);
-/// The same for the unfinished connections of an address that has most of them. They must be evicted as fast as they arrive.
+/// The urgent minimum wait for the unfinished connections of an address that has most of them. They must be evicted as
+/// fast as they arrive.
 const DOMINANT_MIN_WAIT: Duration = Duration::from_millis(20);
 
 /// A search of the wheel is followed by a pause that is this many times as long, which bounds its share of the worker.
@@ -25,8 +26,9 @@ pub(super) const SEARCH_REST_FACTOR: u32 = 20;
 /// The most connections that an [`EvictionQueue`] keeps from one search.
 const MAX_QUEUED: usize = 1024;
 
-/// The estimated memory of an idle connection with TLS, and of one with an unfinished head of the largest size. In bytes.
+/// The estimated memory of an idle connection with TLS, in bytes.
 const IDLE_BYTES: usize = 12 << 10;
+/// The estimated memory of a connection with an unfinished head of the largest size, in bytes.
 const HEAD_BYTES: usize = 80 << 10;
 
 /// Connections without a request, at one moment.
@@ -37,13 +39,13 @@ impl WaitingConnections {
         WaitingConnections(wheel.waiting_clients())
     }
 
-    /// Only those that have a descriptor.
+    /// Keeps only the TCP connections, because only they have a descriptor each.
     pub(super) fn over_tcp(mut self) -> WaitingConnections {
         self.0.retain(|connection| connection.transport == Transport::Tcp);
         self
     }
 
-    /// Only those of a port, on any of the addresses that have its number.
+    /// Keeps only the connections of a port, on any of the addresses that have its number.
     pub(super) fn on_port(mut self, address: &BindAddress) -> WaitingConnections {
         self.0.retain(|connection| {
             connection.transport == address.transport && connection.port == address.port
@@ -55,7 +57,7 @@ impl WaitingConnections {
         self.0.len()
     }
 
-    /// About the most memory that they hold together, in bytes.
+    /// An estimate of the most memory that the connections hold together, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let bytes = |connection: &WaitingClient| match connection.wait {
             ClientWait::NextRequest => IDLE_BYTES,
@@ -68,21 +70,24 @@ impl WaitingConnections {
     pub(super) fn evict(self, count: usize, level: Level) -> usize {
         let mut evicted = 0;
         for connection in self.oldest(count, level) {
-            evicted += usize::from(connection.evict());
+            if connection.evict() {
+                evicted += 1;
+            }
         }
         evicted
     }
 
     /// Up to `count` of the oldest connections that may be evicted at this level, in no order.
     ///
-    /// If most are unfinished connections of one address, as in a Slowloris attack, only those may. They would otherwise
-    /// push out everybody's idle connections, which are older.
+    /// If most are unfinished connections of one address, as in a Slowloris attack, only those are candidates. They would
+    /// otherwise push out everybody's idle connections, which are older.
     fn oldest(mut self, count: usize, level: Level) -> Vec<WaitingClient> {
         let mut urgent_min_wait = URGENT_MIN_WAIT;
         if let Some(client) = self.dominant_slow_client() {
             self.0.retain(|connection| connection.client == client && connection.wait == ClientWait::Head);
             urgent_min_wait = DOMINANT_MIN_WAIT;
         }
+
         let min_wait = if level >= Level::High { urgent_min_wait } else { MIN_WAIT };
         self.0.retain(|connection| connection.waited >= min_wait);
 
@@ -104,7 +109,8 @@ impl WaitingConnections {
     }
 }
 
-/// The connections that new ones replace. A search visits every timer, so one search serves many new connections.
+/// The connections that are next to be evicted for new ones. A search visits every timer, so the result of one search
+/// serves many new connections.
 #[derive(Default)]
 pub(super) struct EvictionQueue {
     /// The oldest is last.
@@ -130,6 +136,7 @@ impl EvictionQueue {
         self.evict_queued()
     }
 
+    /// Evicts the oldest queued connection, skipping those that have stopped waiting. False if none is left.
     fn evict_queued(&mut self) -> bool {
         while let Some(connection) = self.connections.pop() {
             if connection.evict() {

@@ -1,7 +1,8 @@
-//! One worker's accounts, and the eviction of its connections without a request.
+//! A worker's overload manager: it keeps the worker's accounts of permits, one for each route, and evicts connections
+//! without a request when their room is needed.
 //!
-//! Far from a limit it has no timer. New connections check the descriptors and the memory, and wake all managers if either
-//! is short.
+//! Far from a limit the manager has no timer. New connections check the descriptors and the memory, and wake the
+//! managers of all workers if either is short.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -30,7 +31,7 @@ const STEPS_PER_MEMORY_CHECK: usize = 8;
 /// When memory is short, a search evicts one in this many of the connections without a request.
 const EVICTED_FOR_MEMORY: usize = 8;
 
-/// A walk over the open requests looks at this many of an account's places at a time. It lets other tasks run after about
+/// A walk over the open requests looks at this many of an account's slots at a time. It lets other tasks run after about
 /// as many requests.
 const VISITED_AT_ONCE: usize = 1024;
 
@@ -45,24 +46,25 @@ pub(crate) struct OverloadManager {
     wheel: Rc<Wheel>,
     batch: Rc<Batch>,
     accounts: RefCell<HashMap<RouteKey, Rc<Account>, foldhash::fast::RandomState>>,
-    /// What stands for a route in the accounts of scripts.
+    /// For each namespace, the made-up route that owns the account of its scripts.
     script_owners: ByNamespace<Origin>,
-    /// Since memory was last checked.
+    /// The steps that have taken memory without a permit since the memory was last checked.
     steps: Cell<usize>,
     /// The level of the measured memory.
     memory_level: Cell<Level>,
-    /// The level of the measured memory if this worker's connections without a request hold enough of the memory, and otherwise normal.
+    /// The level at which connections are evicted for memory. It equals `memory_level` if this worker's connections
+    /// without a request hold enough memory to be worth evicting, and is normal otherwise.
     eviction_memory_level: Cell<Level>,
     descriptor_level: Cell<Level>,
     /// Memory is short, and traffic holds enough of it that spare buffers are worth freeing again and again.
     needs_spare_memory: Cell<bool>,
     /// No search for connections to evict starts before this.
     next_search: Cell<Instant>,
-    /// The manager was woken before that time.
+    /// Whether the manager was woken before `next_search`, and so still owes a search.
     is_search_postponed: Cell<bool>,
-    /// What new connections replace near a limit of the process.
+    /// The connections that new ones replace near a limit of the process.
     process_evictions: RefCell<EvictionQueue>,
-    /// What new connections replace near the limit of their port.
+    /// The connections that new ones replace near the limit of their port.
     port_evictions: RefCell<HashMap<BindAddress, EvictionQueue>>,
 }
 
@@ -91,8 +93,8 @@ impl OverloadManager {
     #[inline]
     pub(crate) fn account(&self, route: &Origin) -> Rc<Account> {
         let key = (route.namespace.as_ptr().addr(), route.name.as_ptr().addr());
-        let known = self.accounts.borrow().get(&key).cloned();
-        known.unwrap_or_else(|| self.open_account(key, route))
+        let existing = self.accounts.borrow().get(&key).cloned();
+        existing.unwrap_or_else(|| self.open_account(key, route))
     }
 
     #[cold]
@@ -186,7 +188,8 @@ impl OverloadManager {
         }
     }
 
-    /// Has all workers evict connections of a port that has its `limit`. False if all of them have a request.
+    /// Asks all workers to evict connections of a port that has reached its `limit`. False if that is futile, because
+    /// every connection of the port has a request.
     #[cold]
     pub(crate) fn make_room_on(&self, address: &BindAddress, limit: usize) -> bool {
         if self.shared.pools.ports.granted(address) >= limit {
@@ -222,6 +225,7 @@ impl OverloadManager {
         self.batch.has_uncontended_memory(bytes)
     }
 
+    /// Whether memory is so short that the worker should keep freeing its spare buffers.
     pub(crate) fn needs_spare_memory(&self) -> bool {
         self.needs_spare_memory.get()
     }
@@ -241,8 +245,8 @@ impl OverloadManager {
         }
     }
 
-    /// Names the owners of the worker's permits if the pools need that, and evicts connections if their room is needed.
-    /// Returns false if it is too soon to search for those again.
+    /// Reports what each route holds if the pools are contended, and evicts connections if their room is needed.
+    /// Returns false if it is too soon to search for connections to evict.
     pub(crate) fn evaluate(&self) -> bool {
         self.batch.synchronize(self.accounts.borrow().values());
         let now = Instant::now();
@@ -259,6 +263,7 @@ impl OverloadManager {
         true
     }
 
+    /// Evicts this worker's share of the sockets by which the process exceeds the elevated level.
     fn evict_for_descriptors(&self) {
         let descriptors = Descriptors::now();
         let level = DESCRIPTORS.level(descriptors.sockets, descriptors.capacity());
@@ -266,16 +271,19 @@ impl OverloadManager {
         if level == Level::Normal {
             return;
         }
+
         let excess = descriptors.sockets - share(descriptors.capacity(), DESCRIPTORS.elevated) + 1;
         let waiting = WaitingConnections::all(&self.wheel).over_tcp();
         let evicted = waiting.evict(excess.div_ceil(self.shared.pools.workers()), level);
         self.count_evictions(Resource::Descriptors, evicted);
     }
 
+    /// Updates the memory levels, and evicts some connections if memory is short and that would free enough of it.
     fn evict_for_memory(&self, now: Instant) {
         self.memory_level.set(Level::Normal);
         self.eviction_memory_level.set(Level::Normal);
         self.needs_spare_memory.set(false);
+
         let Some(memory) = self.shared.sample_memory(now) else { return };
         let level = MEMORY.level(memory.used, memory.limit);
         self.memory_level.set(level);
@@ -289,12 +297,14 @@ impl OverloadManager {
             self.needs_spare_memory.set(self.shared.pools.lock().granted().bytes >= worthwhile);
             return;
         }
+
         self.eviction_memory_level.set(level);
         self.needs_spare_memory.set(true);
         let count = waiting.len().div_ceil(EVICTED_FOR_MEMORY);
         self.count_evictions(Resource::Memory, waiting.evict(count, level));
     }
 
+    /// Evicts this worker's share of the connections that full ports have asked for.
     fn evict_for_ports(&self) {
         for (address, wanted) in self.shared.wanted_port_room() {
             let waiting = WaitingConnections::all(&self.wheel).on_port(&address);
@@ -310,7 +320,7 @@ impl OverloadManager {
         }
     }
 
-    /// Returns the worker's spare permits, and forgets the routes that hold none and the results of searches.
+    /// Returns the worker's spare permits, and forgets the results of searches and the accounts that nothing uses.
     pub(crate) fn sweep(&self) {
         self.process_evictions.take();
         self.port_evictions.take();
@@ -334,21 +344,23 @@ impl OverloadManager {
         tokio::task::yield_now().await; // tasks run in the order in which they were woken
     }
 
+    /// Calls `visit` for each open request. It goes by slot, because requests come and go while other tasks run.
     async fn walk(&self, mut visit: impl FnMut(&Origin, &mut OpenRequest)) {
         let accounts: Vec<_> = self.accounts.borrow().values().cloned().collect();
-        let mut visited = 0;
+        let mut visited_since_yield = 0;
         for account in accounts {
-            let mut place = 0;
-            while place < account.requests.borrow().capacity() {
-                for place in place..place + VISITED_AT_ONCE {
-                    if let Some(request) = account.requests.borrow_mut().get_mut(place) {
-                        visited += 1;
+            let mut first_slot = 0;
+            while first_slot < account.requests.borrow().capacity() {
+                for slot in first_slot..first_slot + VISITED_AT_ONCE {
+                    if let Some(request) = account.requests.borrow_mut().get_mut(slot) {
+                        visited_since_yield += 1;
                         visit(&account.route, request);
                     }
                 }
-                place += VISITED_AT_ONCE;
-                if visited >= VISITED_AT_ONCE {
-                    visited = 0;
+                first_slot += VISITED_AT_ONCE;
+
+                if visited_since_yield >= VISITED_AT_ONCE {
+                    visited_since_yield = 0;
                     tokio::task::yield_now().await;
                 }
             }

@@ -1,4 +1,5 @@
-//! Measures the memory in use. That is the backstop of the permits: what they do not explain is taken from their pool.
+//! Measures the memory in use, as a backstop for the permits, which are only estimates. Memory that is in use and that no
+//! permit explains is subtracted from the pool of permits.
 
 use std::time::{Duration, Instant};
 
@@ -15,17 +16,18 @@ const GROWTH_PER_MILLISECOND: usize = 2 << 20;
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Having passed the limit stays a problem for this long, so that a scrape sees a short peak.
+/// For this long after the limit was last exceeded, that is still reported as a problem, so that a scrape sees a short
+/// peak.
 const EXCESS_REPORT_TIME: Duration = Duration::from_secs(60);
 
 /// A measurement, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MemorySample {
     pub(super) used: usize,
-    /// What permits cover and is not in use, if socket buffers count against the limit.
+    /// The memory that permits cover and that is not in use. Zero unless socket buffers count against the limit.
     pub(super) reserved: usize,
     pub(super) limit: usize,
-    /// Until then the use cannot have become critical.
+    /// Until this time, the use cannot have become critical.
     valid_until: Instant,
 }
 
@@ -37,7 +39,7 @@ pub(super) struct MemoryMonitor {
     last: Option<MemorySample>,
     /// The bytes in use when there were last hardly any permits.
     baseline: usize,
-    /// Fails while the limit is passed.
+    /// Reports a problem of the process while the limit is exceeded.
     within_limit: Retry,
     last_excess: Option<Instant>,
 }
@@ -63,10 +65,12 @@ impl MemoryMonitor {
         if self.last.is_some_and(|last| now < last.valid_until) {
             return self.last;
         }
+
         let meter = self.meter.as_ref()?;
         let limit = meter.limit();
         let MemoryUse { total: used, socket_buffers, .. } = meter.measure().ok()?;
 
+        // The pool gets the usable memory that nothing else takes, and never less than its minimum.
         let granted = pools.lock().granted().bytes;
         let without_permit = self.bytes_without_permit(used, granted, limit);
         let capacity = share(limit, USABLE_MEMORY).saturating_sub(without_permit);
@@ -82,9 +86,11 @@ impl MemoryMonitor {
         self.last
     }
 
-    /// The memory of the configuration, idle connections, the allocator and the cgroup's other processes.
+    /// The memory that is in use without a permit: that of the configuration, idle connections, the allocator and the
+    /// cgroup's other processes.
     ///
-    /// A permit may not be used yet, which would hide that much. So the result stays at least at the baseline.
+    /// A permit that is not used yet would hide as much of this memory. So the result is at least the baseline, which is
+    /// measured while there are hardly any permits.
     fn bytes_without_permit(&mut self, used: usize, granted: usize, limit: usize) -> usize {
         let unexplained = used.saturating_sub(granted);
         if granted <= share(limit, MIN_MEMORY_POOL) {
@@ -94,17 +100,19 @@ impl MemoryMonitor {
         unexplained.max(self.baseline)
     }
 
-    /// Logs that the limit is passed, and makes that a problem of the process.
+    /// Reports a problem of the process when the limit is exceeded, and withdraws it after `EXCESS_REPORT_TIME`.
     fn report_excess(&mut self, used: usize, limit: usize, now: Instant) {
         if used >= share(limit, EXHAUSTED_MEMORY) {
-            if self.last_excess.replace(now).is_none() {
+            if self.last_excess.is_none() {
                 self.within_limit.failed(format_args!(
                     "it has used {} of {} MiB, so raise the limit",
                     used >> 20,
                     limit >> 20
                 ));
             }
-        } else if self.last_excess.take_if(|at| now.duration_since(*at) >= EXCESS_REPORT_TIME).is_some() {
+            self.last_excess = Some(now);
+        } else if self.last_excess.is_some_and(|at| now.duration_since(at) >= EXCESS_REPORT_TIME) {
+            self.last_excess = None;
             self.within_limit.succeeded();
         }
     }
