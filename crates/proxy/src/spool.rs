@@ -1,6 +1,7 @@
-//! Keeps large request bodies in unlinked files, until their length is known.
+//! The spool: keeps a large request body in an unlinked file until its length is known.
 //!
-//! The disk is the process's, and so are the settings and the [`budget`]. Other threads than the workers wait for it.
+//! The disk belongs to the whole process, and so do the settings and the [`budget`]. Disk I/O runs on blocking threads,
+//! never on a worker.
 
 mod budget;
 
@@ -27,8 +28,9 @@ use crate::reason::Reason;
 
 /// The most bytes of one read.
 const READ_BYTES: usize = 256 << 10;
+/// The most blocking threads that do disk I/O for one worker at a time.
 const THREADS_PER_WORKER: usize = 2;
-/// A fifth of a file system stays free for others, or else this many bytes.
+/// The spool leaves a fifth of a file system free for others, but never needs to leave more than this many bytes.
 const ENOUGH_FREE_BYTES: u64 = 2 << 30;
 /// An upload that could not be spooled stays a problem for this long.
 const PROBLEM_TIME: Duration = Duration::from_secs(60);
@@ -36,7 +38,7 @@ const PROBLEM_TIME: Duration = Duration::from_secs(60);
 static OPTIONS: OnceLock<SpoolOptions> = OnceLock::new();
 static BUDGET: DiskBudget = DiskBudget::new();
 static FAILURES: AtomicU64 = AtomicU64::new(0);
-/// With the time of the last failure.
+/// The reported problem of uploads that could not be spooled, with the time of the last failure.
 static PROBLEM: Mutex<Option<(Retry, Instant)>> = Mutex::new(None);
 
 thread_local! {
@@ -48,7 +50,7 @@ thread_local! {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SpoolOptions {
-    /// By default `/var/tmp`, which unlike `/tmp` is usually on a disk.
+    /// The directory of the spool files. By default `/var/tmp`, which unlike `/tmp` is usually on a disk.
     pub directory: PathBuf,
     /// The bytes that one namespace may use, less half of what the others use. All together stay below twice this.
     pub bytes: u64,
@@ -86,11 +88,12 @@ type DiskOperation<T> = Pin<Box<dyn Future<Output = Result<T, SpoolError>>>>;
 /// The spool of one request.
 pub(crate) struct Spool {
     namespace: Arc<str>,
-    /// Shared with the operation in progress, which outlives a request that is cancelled.
+    /// The file, shared with the operation in progress, which outlives a request that is cancelled. `None` only during
+    /// the drop.
     file: Option<Arc<Mutex<SpoolFile>>>,
     writing: Option<DiskOperation<()>>,
     reading: Option<DiskOperation<Bytes>>,
-    /// For the file's descriptor, and the buffer of one read.
+    /// The permit for the file's descriptor, and for the buffer of one read.
     _permit: Permit,
 }
 
@@ -98,13 +101,14 @@ struct SpoolFile {
     /// Created by the first write.
     file: Option<(File, CountedSocket)>,
     reservation: DiskReservation<'static>,
-    /// In bytes.
+    /// The bytes written so far.
     written: u64,
+    /// The bytes read back so far.
     read: u64,
 }
 
 impl Spool {
-    /// `None` if the route may not have another file.
+    /// An empty spool. `None` if the route may not have another file.
     pub(crate) fn new(namespace: Arc<str>, account: &Rc<Account>) -> Option<Spool> {
         let mut permit = Permit::new(account, Priority::Optional);
         permit.resize(Amount { bytes: READ_BYTES, descriptors: 1 }).ok()?;
@@ -118,11 +122,15 @@ impl Spool {
         })
     }
 
+    /// Counts an upload that could not be spooled, and reports it as a problem of the process.
     fn report(&self, error: &SpoolError) {
         FAILURES.fetch_add(1, Ordering::Relaxed);
+
         let mut problem = PROBLEM.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = || Retry::new(Operation::SpoolUpload, SpoolOptions::current().directory.display());
-        let mut retry = problem.take().map_or_else(new, |(retry, _)| retry);
+        let mut retry = match problem.take() {
+            Some((retry, _)) => retry,
+            None => Retry::new(Operation::SpoolUpload, SpoolOptions::current().directory.display()),
+        };
         retry.failed(format_args!("one to namespace {} was sent without a length: {error}", self.namespace));
         *problem = Some((retry, Instant::now()));
     }
@@ -135,15 +143,21 @@ impl BodySpool for Spool {
             self.writing.get_or_insert_with(|| start(self.file.clone(), move |file| file.append(&data)));
         let written = ready!(writing.as_mut().poll(cx));
         self.writing = None;
-        Poll::Ready(written.inspect_err(|error| self.report(error)).is_ok())
+
+        if let Err(error) = &written {
+            self.report(error);
+        }
+        Poll::Ready(written.is_ok())
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Stop>> {
         let reading = self.reading.get_or_insert_with(|| start(self.file.clone(), SpoolFile::read));
         let read = ready!(reading.as_mut().poll(cx));
         self.reading = None;
+
         Poll::Ready(match read {
-            Ok(data) => Ok(Some(data).filter(|data| !data.is_empty())),
+            Ok(data) if data.is_empty() => Ok(None),
+            Ok(data) => Ok(Some(data)),
             Err(error) => {
                 tracing::warn!(%error, "cannot read a spooled upload");
                 Err(Stop::Error { status: 500, reason: Reason::Internal })
@@ -152,7 +166,7 @@ impl BodySpool for Spool {
     }
 }
 
-/// Closing a large file takes a while too.
+/// Closes the file on a blocking thread, because closing a large file takes a while too.
 impl Drop for Spool {
     fn drop(&mut self) {
         self.writing = None;
@@ -164,7 +178,7 @@ impl Drop for Spool {
     }
 }
 
-/// Runs an operation on another thread.
+/// Starts an operation on the file, on a blocking thread.
 fn start<T: Send + 'static>(
     file: Option<Arc<Mutex<SpoolFile>>>,
     operation: impl FnOnce(&mut SpoolFile) -> Result<T, SpoolError> + Send + 'static,
@@ -181,28 +195,33 @@ fn start<T: Send + 'static>(
 }
 
 impl SpoolFile {
+    /// Appends data, if the namespace's budget and the disk have room for it.
     fn append(&mut self, data: &[u8]) -> Result<(), SpoolError> {
         let options = SpoolOptions::current();
         let bytes = data.len() as u64;
         if !self.reservation.grow(bytes, options.bytes) {
             return Err(SpoolError::Budget);
         }
+
         let (file, _) = match &mut self.file {
             Some(open) => open,
-            none => none.insert((tempfile::tempfile_in(&options.directory)?, CountedSocket::new())),
+            no_file => no_file.insert((tempfile::tempfile_in(&options.directory)?, CountedSocket::new())),
         };
 
         let disk = rustix::fs::fstatvfs(&*file).map_err(io::Error::from)?;
-        let kept_free = (disk.f_blocks.saturating_mul(disk.f_frsize) / 5).min(ENOUGH_FREE_BYTES);
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < kept_free + bytes {
+        let disk_bytes = disk.f_blocks.saturating_mul(disk.f_frsize);
+        let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let kept_free = (disk_bytes / 5).min(ENOUGH_FREE_BYTES);
+        if free_bytes < kept_free + bytes {
             return Err(SpoolError::DiskFull);
         }
+
         file.write_all_at(data, self.written)?;
         self.written += bytes;
         Ok(())
     }
 
-    /// Empty at the end.
+    /// Reads the next part of the body. The result is empty at the end.
     fn read(&mut self) -> Result<Bytes, SpoolError> {
         let Some((file, _)) = &self.file else { return Ok(Bytes::new()) };
         let left = usize::try_from(self.written - self.read).unwrap_or(usize::MAX);
@@ -213,9 +232,12 @@ impl SpoolFile {
     }
 }
 
-/// Ends the problem of an upload that could not be spooled, once that is old.
+/// Withdraws the problem of uploads that could not be spooled, once the last failure is old enough.
 pub(crate) fn expire_problem() {
-    PROBLEM.lock().unwrap_or_else(PoisonError::into_inner).take_if(|(_, at)| at.elapsed() >= PROBLEM_TIME);
+    let mut problem = PROBLEM.lock().unwrap_or_else(PoisonError::into_inner);
+    if problem.as_ref().is_some_and(|(_, failed_at)| failed_at.elapsed() >= PROBLEM_TIME) {
+        *problem = None;
+    }
 }
 
 pub(crate) fn metrics() -> [MetricFamily; 2] {

@@ -58,11 +58,8 @@ impl Config {
         &'c self,
         model: &'c Model,
     ) -> impl Iterator<Item = &'c Arc<portcullis_model::Listener>> {
-        model
-            .ports
-            .keys()
-            .filter_map(|address| self.ports.get(address))
-            .flat_map(|port| &port.representatives.listeners)
+        let ports = model.ports.keys().filter_map(|address| self.ports.get(address));
+        ports.flat_map(|port| &port.representatives.listeners)
     }
 }
 
@@ -79,21 +76,24 @@ pub(crate) struct ServedPort {
     pub(crate) clients: PortClients,
     /// The L4 listeners.
     pub(crate) l4: L4Port,
-    /// If this is a UDP port, it serves HTTP/3.
+    /// Whether the port serves HTTP/3, if it is a UDP port.
     pub(crate) quic: bool,
     /// Some listener serves plaintext HTTP.
     pub(crate) has_plaintext: bool,
     /// One listener for each distinct combination of protocol, access logs and client certificate on this port.
     representatives: Port,
+    /// The query parameters from which the port's rules read credentials.
     secret_names: SecretNames,
+    /// Computed on first use, as is `has_several_routes`.
     sole_gateway: OnceLock<Option<Origin>>,
     has_several_routes: OnceLock<bool>,
 }
 
 impl ServedPort {
-    /// Whether its listeners have more than one route together.
+    /// Whether the port's listeners together have more than one distinct route.
     pub(crate) fn has_several_routes(&self) -> bool {
         *self.has_several_routes.get_or_init(|| {
+            // Two routes of each list are enough to tell, however many it has.
             let mut origins = Vec::new();
             for table in self.table.listeners() {
                 let listener = table.listener();
@@ -105,13 +105,15 @@ impl ServedPort {
         })
     }
 
-    /// The Gateway of its listeners, unless they have several.
+    /// The Gateway of the port's listeners. `None` if they belong to several, or there is no listener.
     pub(crate) fn sole_gateway(&self) -> Option<&Origin> {
-        let find = || {
-            let mut gateways = self.table.listeners().into_iter().map(|table| &table.listener().id.gateway);
-            gateways.next().filter(|first| gateways.all(|other| other == *first)).cloned()
-        };
-        self.sole_gateway.get_or_init(find).as_ref()
+        self.sole_gateway.get_or_init(|| self.find_sole_gateway()).as_ref()
+    }
+
+    fn find_sole_gateway(&self) -> Option<Origin> {
+        let mut gateways = self.table.listeners().into_iter().map(|table| &table.listener().id.gateway);
+        let first = gateways.next()?;
+        if gateways.all(|other| other == first) { Some(first.clone()) } else { None }
     }
 
     /// The listener with the highest precedence.

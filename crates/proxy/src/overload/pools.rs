@@ -1,4 +1,8 @@
 //! The pools that all workers share: memory, file descriptors, and the connections of each port that has a limit.
+//!
+//! Routes take permits from the pools. While the pools have plenty of room, each worker takes a *batch* of permits at
+//! once, and nobody tracks which route holds what. Once they are *contended*, workers report what each route holds, and
+//! the allocator's rule decides on every permit.
 
 use std::ops::{Add, Sub};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +24,7 @@ const CONTENDED_PERCENT: usize = 50;
 /// The pools stay contended until they are below this percentage, so that workers do not keep switching.
 const UNCONTENDED_PERCENT: usize = 40;
 
-/// The batches of all workers together are this fraction of a pool.
+/// The batches of all workers together are one part in this many of a pool.
 const BATCH_DIVISOR: usize = 32;
 
 /// Some memory and descriptors.
@@ -42,7 +46,7 @@ impl Amount {
         self.bytes <= other.bytes && self.descriptors <= other.descriptors
     }
 
-    /// What it has more than `other`, of each resource.
+    /// How much this amount exceeds `other`, in each resource. Zero for a resource of which it has less.
     #[inline]
     pub(super) fn beyond(self, other: Amount) -> Amount {
         Amount {
@@ -74,7 +78,7 @@ impl Sub for Amount {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Usage {
     pub(super) total: Amount,
-    /// The part of its bytes with [`Priority::Buffered`].
+    /// The part of the bytes of `total` that has [`Priority::Buffered`].
     pub(super) buffered_bytes: usize,
 }
 
@@ -93,11 +97,12 @@ pub(super) struct SharedPools {
     pools: Mutex<Pools>,
     pub(super) ports: PortSlots,
     pub(super) actions: ActionCounts,
-    /// Socket buffers can get the process killed, so even empty ones need permits.
+    /// Whether even empty socket buffers need permits, because filling them could get the process killed.
     reserves_socket_buffers: AtomicBool,
-    /// The limit is not that of the process's own memory, so socket buffers need permits once they are full.
+    /// Whether socket buffers need permits once they are full. They do unless the limit covers only the process's own
+    /// memory.
     pub(super) counts_socket_backlog: bool,
-    /// One for each worker's manager.
+    /// Wakes the overload managers, one for each worker.
     wakeups: Box<[Notify]>,
 }
 
@@ -105,7 +110,7 @@ pub(super) struct SharedPools {
 pub(super) struct Pools {
     memory: Allocator,
     descriptors: Allocator,
-    /// One of them is so full that each permit is decided by the rule.
+    /// Whether one of the pools is so full that each permit is decided by the allocator's rule.
     is_contended: bool,
 }
 
@@ -131,7 +136,7 @@ impl SharedPools {
         lock(&self.pools)
     }
 
-    /// Follows a limit. A pool that is left half full by that becomes contended. See [`Allocator::resize`].
+    /// Sets a pool's capacity: see [`Allocator::resize`]. If that leaves it half full, the pools become contended.
     pub(super) fn resize(&self, resource: Resource, capacity: usize, min_free: usize) {
         let mut pools = self.lock();
         match resource {
@@ -141,8 +146,8 @@ impl SharedPools {
         self.update_contention(&mut pools, Amount::ZERO);
     }
 
-    /// Returns whether the pools are contended once `wanted` is granted. If they only become so, all workers are woken to
-    /// name the owners of their permits.
+    /// Returns whether the pools are contended once `wanted` is granted. If they were not contended before, all workers
+    /// are woken to report what their routes hold.
     pub(super) fn update_contention(&self, pools: &mut Pools, wanted: Amount) -> bool {
         let percent = if pools.is_contended { UNCONTENDED_PERCENT } else { CONTENDED_PERCENT };
         let capacity = pools.capacity();
@@ -150,6 +155,7 @@ impl SharedPools {
             bytes: share(capacity.bytes, percent),
             descriptors: share(capacity.descriptors, percent),
         };
+
         let is_contended = !(pools.granted() + wanted).fits_into(threshold);
         if is_contended && !pools.is_contended {
             self.wake_workers();
@@ -171,14 +177,16 @@ impl SharedPools {
     }
 
     pub(super) fn set_reserves_socket_buffers(&self, reserves: bool) {
-        // Requests read it, so it is written only when it changes.
+        // Every worker reads the flag for its requests, so it is written only when it changes.
         if reserves != self.reserves_socket_buffers() {
             self.reserves_socket_buffers.store(reserves, Ordering::Relaxed);
         }
     }
 
     pub(super) fn wake_workers(&self) {
-        self.wakeups.iter().for_each(Notify::notify_one);
+        for wakeup in &self.wakeups {
+            wakeup.notify_one();
+        }
     }
 
     /// Completes once [`Self::wake_workers`] has been called since it last completed for this worker.
@@ -195,7 +203,7 @@ impl Pools {
         Amount { bytes: self.memory.capacity(), descriptors: self.descriptors.capacity() }
     }
 
-    /// Including the unused parts of the workers' batches.
+    /// All permits that are granted, including the unused parts of the workers' batches.
     pub(super) fn granted(&self) -> Amount {
         Amount { bytes: self.memory.granted(), descriptors: self.descriptors.granted() }
     }
@@ -204,7 +212,7 @@ impl Pools {
         self.is_contended
     }
 
-    /// Fails with the resource of which the route may not have that much more.
+    /// Checks whether a route may have `wanted` more. Fails with the resource that it may not have more of.
     pub(super) fn check(&self, route: &Origin, wanted: Amount, priority: Priority) -> Result<(), Resource> {
         if !self.descriptors.may_grant(route, wanted.descriptors, priority) {
             return Err(Resource::Descriptors);

@@ -1,4 +1,6 @@
-//! The pools of ports, if `connections-per-port` is set. A connection holds a slot for as long as it has a request.
+//! Shares the connections of a port among its routes, if `connections-per-port` is set.
+//!
+//! Each such port has a pool of slots. A connection holds a slot for as long as it has a request.
 
 use std::sync::Mutex;
 
@@ -15,9 +17,9 @@ const ONE_SLOT: Holding = Holding { total: 1, buffered: 0 };
 #[derive(Clone, Copy)]
 pub(crate) struct LimitedPort {
     pub(crate) address: BindAddress,
-    /// In connections.
+    /// The most connections that the port may have.
     pub(crate) limit: usize,
-    /// It has several routes. An only route need not leave room for others.
+    /// Whether the port has several routes. A single route need not leave room for others.
     pub(crate) is_shared: bool,
 }
 
@@ -31,8 +33,10 @@ impl PortSlots {
     /// Whether the route may have another slot.
     pub(super) fn may_acquire(&self, port: &LimitedPort, route: &Origin) -> bool {
         let pools = lock(&self.pools);
-        let is_within_share = |pool: &Allocator| pool.may_grant(route, 1, Priority::Required);
-        !port.is_shared || pools.get(&port.address).is_none_or(is_within_share)
+        if !port.is_shared {
+            return true;
+        }
+        pools.get(&port.address).is_none_or(|pool| pool.may_grant(route, 1, Priority::Required))
     }
 
     /// Takes a slot for a connection that is open already, and so within the port's limit.

@@ -29,9 +29,9 @@ pub(super) enum Level {
     Normal,
     /// Connections without a request are closed once they have waited for a second.
     Elevated,
-    /// So are younger ones, and connections close after their last response.
+    /// Younger connections without a request are closed too, and connections close after their last response.
     High,
-    /// New connections wait until that has made room.
+    /// New connections wait until evictions have made room.
     Critical,
 }
 
@@ -42,10 +42,10 @@ pub(super) struct Thresholds {
     pub(super) critical: usize,
 }
 
-/// The measured memory.
+/// The thresholds of the measured memory.
 pub(super) const MEMORY: Thresholds = Thresholds { elevated: 70, high: 80, critical: 88 };
 
-/// The descriptors of all connections, with a request or without.
+/// The thresholds of the descriptors of all connections, with a request or without.
 pub(super) const DESCRIPTORS: Thresholds = Thresholds { elevated: 80, high: 88, critical: 92 };
 
 impl Thresholds {
@@ -64,6 +64,7 @@ impl Thresholds {
 
 /// This percentage of an amount, rounded down.
 pub(super) fn share(amount: usize, percent: usize) -> usize {
+    // Divided first, so that a huge amount cannot overflow.
     amount / 100 * percent + amount % 100 * percent / 100
 }
 

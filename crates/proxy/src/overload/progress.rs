@@ -1,7 +1,8 @@
-//! How far an open request has come. It is kept in the request's account, and read only when somebody looks.
+//! The progress of an open request. It is kept in the account of the request's route, and read only when metrics or the
+//! list of waiting requests are asked for.
 //!
-//! An ordinary request notes its series and one change of stage. Its method, host and path stay in its task, which copies
-//! them when it is asked to.
+//! An ordinary request notes only its metrics series and one change of activity. Its *details*, such as method, host and
+//! path, stay in its task, which copies them when it is asked to.
 
 use std::net::SocketAddr;
 use std::task::{Context, Waker};
@@ -24,7 +25,7 @@ impl OpenRequest {
         }
     }
 
-    /// Wakes its task to describe it, if it waits and has not done so.
+    /// Wakes the request's task to provide its details, if the request is waiting and they are not current.
     pub(super) fn ask_for_details(&mut self) {
         if self.progress.ask_for_details()
             && let Some(waker) = &self.waker
@@ -37,14 +38,14 @@ impl OpenRequest {
 /// What a request is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Activity {
-    /// It is being processed, or its response has started.
+    /// The request is being processed, or its response has started.
     #[default]
     Running,
     /// The client has not sent the rest of the body.
     Uploading,
-    /// It has no response head, and its client is not the cause.
+    /// The request has no response head yet, and its client is not the cause.
     Waiting(Wait),
-    /// Its backend owes the rest of a response that is no stream.
+    /// The backend owes the rest of a response that is not a stream.
     Downloading,
 }
 
@@ -72,7 +73,7 @@ pub(crate) enum Wait {
 }
 
 impl Wait {
-    /// Its name in `/tap/waiting`.
+    /// The name of the wait in `/tap/waiting`.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Wait::Authorization => "authorization",
@@ -93,7 +94,7 @@ impl Wait {
 pub(crate) struct RequestDetails {
     pub(crate) client: SocketAddr,
     pub(crate) client_pod: Option<Box<str>>,
-    /// Its query may hold credentials.
+    /// The request's head. Its query may hold credentials.
     pub(crate) summary: RequestSummary,
     pub(crate) endpoint: Option<Box<str>>,
 }
@@ -101,18 +102,21 @@ pub(crate) struct RequestDetails {
 /// The state of an open request.
 #[derive(Default)]
 pub(crate) struct RequestProgress {
-    /// Where it is counted, and since when it waits if it does. `None` until it first can wait, and for L4 traffic.
+    /// The series in which the request is counted, and when its current wait began. `None` until the request first can
+    /// wait, and for L4 traffic.
     counted: Option<(OpenKey, Instant)>,
     activity: Activity,
-    /// The body bytes that it had received when it last waited to send them, or from its backend.
+    /// The body bytes that had been received when the request last waited: from the client while it waits to send them,
+    /// or from the backend while it downloads.
     received: u64,
     pub(crate) details: Option<Box<RequestDetails>>,
     details_state: DetailsState,
 }
 
+/// Whether a request's details are up to date.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum DetailsState {
-    /// There are none, or their endpoint may have changed.
+    /// The request has no details, or its endpoint may have changed.
     #[default]
     Stale,
     /// The task has been woken to provide them.
@@ -121,7 +125,7 @@ enum DetailsState {
 }
 
 impl RequestProgress {
-    /// Says where the request is counted from now on. Its wait includes the time since it `started`.
+    /// Sets the series in which the request is counted from now on. Its first wait counts from when it `started`.
     #[inline]
     pub(crate) fn count_in(&mut self, key: OpenKey, started: Instant) {
         match &mut self.counted {
@@ -134,7 +138,7 @@ impl RequestProgress {
         self.counted.as_ref().map(|(key, _)| key)
     }
 
-    /// What it waits for, and since when.
+    /// What the request waits for, and since when. `None` if it is not waiting.
     pub(crate) fn wait(&self) -> Option<(Wait, Instant)> {
         match (self.activity, &self.counted) {
             (Activity::Waiting(wait), Some((_, since))) => Some((wait, *since)),
@@ -142,12 +146,16 @@ impl RequestProgress {
         }
     }
 
-    /// Since when its backend has sent nothing of a response that is no stream.
+    /// Since when the backend has sent nothing of a response that is not a stream. `None` in any other activity.
     pub(crate) fn silent_since(&self) -> Option<Instant> {
-        self.counted.as_ref().filter(|_| self.activity == Activity::Downloading).map(|(_, since)| *since)
+        if self.activity != Activity::Downloading {
+            return None;
+        }
+        self.counted.as_ref().map(|(_, since)| *since)
     }
 
-    /// Notes that it waits for more of its response, of which it has `received` this much.
+    /// Notes that the request waits for more of its response, of which it has `received` this much. The wait restarts
+    /// whenever that number changes.
     #[inline(never)]
     pub(crate) fn note_download(&mut self, received: u64) {
         let has_moved = self.activity != Activity::Downloading || self.received != received;
@@ -168,9 +176,13 @@ impl RequestProgress {
         if has_changed && self.details_state == DetailsState::Current {
             self.details_state = DetailsState::Stale;
         }
-        let has_sent_more =
-            activity == SENDING && std::mem::replace(&mut self.received, received) != received;
-        let has_moved = has_sent_more || (has_changed && matches!(earlier, Activity::Uploading | SENDING));
+
+        let has_sent_more = activity == SENDING && self.received != received;
+        if has_sent_more {
+            self.received = received;
+        }
+        let was_held_up = matches!(earlier, Activity::Uploading | SENDING);
+        let has_moved = has_sent_more || (has_changed && was_held_up);
         if has_moved && let Some((_, since)) = &mut self.counted {
             *since = Instant::now();
         }
@@ -190,9 +202,11 @@ impl RequestProgress {
         self.details_state == DetailsState::Wanted
     }
 
-    /// Sets the current endpoint. `details` is called the first time, so later changes of the head do not show.
+    /// Updates the request's details with its current endpoint. `details` is called only the first time, so later changes
+    /// of the head do not show.
     pub(crate) fn describe(&mut self, endpoint: Option<&str>, details: impl FnOnce() -> RequestDetails) {
-        self.details.get_or_insert_with(|| Box::new(details())).endpoint = endpoint.map(Into::into);
+        let details = self.details.get_or_insert_with(|| Box::new(details()));
+        details.endpoint = endpoint.map(Into::into);
         self.details_state = DetailsState::Current;
     }
 }

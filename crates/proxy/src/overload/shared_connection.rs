@@ -11,18 +11,19 @@ use super::pools::Amount;
 use super::port_slots::LimitedPort;
 use crate::error::ProxyError;
 
-/// An HTTP/2 or HTTP/3 connection. Of the routes that have a request on it, the earliest holds its permit.
+/// The permit of an HTTP/2 or HTTP/3 connection. It is held by the earliest of the routes that have a request on it.
 ///
-/// Any one request keeps it open. So a further route may join only if it could have that permit too, and takes it over when
-/// the earlier ones have left.
+/// Any one request keeps the connection open. So a further route may join only if it could afford that permit too, and it
+/// takes the permit over when the earlier routes have left.
 pub(crate) struct SharedConnection {
     cost: Amount,
-    /// Earliest first.
+    /// The routes that have a request on the connection, earliest first.
     users: RefCell<Vec<User>>,
-    /// Set while the earliest route holds a slot of that port.
+    /// The port with a connection limit, while the earliest route holds one of its slots.
     port: Cell<Option<Box<LimitedPort>>>,
 }
 
+/// A route with open requests on a connection.
 struct User {
     account: Rc<Account>,
     requests: usize,
@@ -33,8 +34,8 @@ impl SharedConnection {
         Rc::new(SharedConnection { cost, users: RefCell::default(), port: Cell::new(None) })
     }
 
-    /// Adds a request, which must [`leave`](Self::leave). Fails if it is its route's first, and that may have no further
-    /// connection.
+    /// Adds a request, which must later [`leave`](Self::leave). Fails if it is its route's first request on this
+    /// connection, and the route may not have another connection.
     #[inline]
     pub(super) fn enter(
         &self,
@@ -49,6 +50,7 @@ impl SharedConnection {
             user.requests += 1;
             return Ok(());
         } else {
+            // A further route takes nothing yet, but must be able to take the permit over.
             account.check(self.cost, priority).map_err(|resource| account.refusal(resource, priority))?;
             account.check_port(port, priority)?;
         }
@@ -59,6 +61,7 @@ impl SharedConnection {
         Ok(())
     }
 
+    /// Removes a request. When the route that holds the permit has none left, the permit passes to the next route.
     pub(super) fn leave(&self, account: &Rc<Account>) {
         let mut users = self.users.borrow_mut();
         let Some(index) = users.iter().position(|user| Rc::ptr_eq(&user.account, account)) else { return };
@@ -67,8 +70,10 @@ impl SharedConnection {
         if user.requests > 0 {
             return;
         }
+
         users.remove(index);
-        if index > 0 {
+        let held_the_permit = index == 0;
+        if !held_the_permit {
             return;
         }
 
@@ -85,7 +90,7 @@ impl SharedConnection {
 }
 
 impl Account {
-    /// Takes a permit, and a slot if the connection's port has a limit. Returns that port.
+    /// Takes the permit for a connection, and a slot if its port has a limit. Returns that port, to give the slot back.
     #[inline]
     pub(super) fn take_connection(
         &self,
@@ -101,7 +106,8 @@ impl Account {
         Ok(Some(Box::new(*port)))
     }
 
-    /// Fails if the port has a limit, and the route may have no further connection of it. Metrics count those as descriptors.
+    /// Fails if the port has a limit, and the route may not have another of its connections. Metrics count such a
+    /// refusal as a lack of descriptors.
     #[inline]
     fn check_port(&self, port: Option<&LimitedPort>, priority: Priority) -> Result<(), ProxyError> {
         match port {

@@ -13,15 +13,15 @@ use crate::platform::tcp;
 /// The size of a socket's receive buffer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ReceiveBuffer {
-    /// The kernel's, which grows only while the proxy reads.
+    /// The kernel's default size, which grows only while the proxy reads.
     #[default]
     Default,
-    /// Fixed, and enough for a local network.
+    /// A fixed size that is enough for a local network.
     Small,
 }
 
 impl ReceiveBuffer {
-    /// What it holds while the proxy does not read. Source: the default of `tcp_rmem` in Linux.
+    /// The bytes that the buffer holds while the proxy does not read. Source: the default of `tcp_rmem` in Linux.
     pub(super) const fn bytes(self) -> usize {
         match self {
             ReceiveBuffer::Default => 128 << 10,
@@ -29,7 +29,7 @@ impl ReceiveBuffer {
         }
     }
 
-    /// The value for `SO_RCVBUF`, which Linux doubles (socket(7)).
+    /// The value for `SO_RCVBUF`, which Linux doubles (socket(7)). `None` if the option is left alone.
     pub(crate) fn socket_option(self) -> Option<usize> {
         (self == ReceiveBuffer::Small).then_some(self.bytes() / 2)
     }
@@ -45,7 +45,8 @@ pub(super) fn receive_buffer_growth(socket: &TcpStream) -> usize {
 pub(super) fn limit_socket_buffers(socket: &TcpStream) {
     tcp::limit_unsent(socket, MIN_UNSENT_BYTES);
 
-    // One that has grown may be full. If it were made smaller, nothing would show how much it holds.
+    // Setting the size stops its growth. A buffer that has already grown is left alone: it may be full, and if it were
+    // made smaller, nothing would show how much it holds.
     let socket = SockRef::from(socket);
     if let Ok(bytes) = socket.recv_buffer_size()
         && bytes <= ReceiveBuffer::Default.bytes()

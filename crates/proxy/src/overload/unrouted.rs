@@ -7,14 +7,14 @@ use std::cell::Cell;
 
 use super::costs;
 
-/// The memory of a worker's unrouted requests from which its connections wait, in bytes.
+/// When a worker's unrouted requests take this many bytes, its connections stop reading.
 const MAX_UNROUTED_BYTES: usize = 4 << 20;
 
 thread_local! {
     static UNROUTED_BYTES: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Counts a request until it is dropped.
+/// Counts a request as unrouted until this is dropped.
 pub(crate) struct UnroutedRequest {
     bytes: usize,
 }

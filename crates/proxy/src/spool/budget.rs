@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The bytes of the namespaces that have any.
+/// The spooled bytes of each namespace that has any.
 pub(super) struct DiskBudget(Mutex<BTreeMap<Arc<str>, u64>>);
 
-/// One request's part. It is released on drop.
+/// The disk space that one request has reserved. It is released on drop.
 pub(super) struct DiskReservation<'b> {
     budget: &'b DiskBudget,
     namespace: Arc<str>,
@@ -22,7 +22,7 @@ impl DiskBudget {
         DiskReservation { budget: self, namespace: Arc::clone(namespace), bytes: 0 }
     }
 
-    /// In bytes.
+    /// The spooled bytes of all namespaces together.
     pub(super) fn used(&self) -> u64 {
         self.lock().values().sum()
     }
@@ -36,11 +36,11 @@ impl DiskReservation<'_> {
     /// Reserves more bytes, if the namespace then has at most `limit` less half of what the others have.
     pub(super) fn grow(&mut self, bytes: u64, limit: u64) -> bool {
         let mut used = self.budget.lock();
-        let own = used.get(&self.namespace).copied().unwrap_or(0);
-        let others = used.values().sum::<u64>() - own;
-        let fits = own + bytes + others / 2 <= limit;
+        let by_namespace = used.get(&self.namespace).copied().unwrap_or(0);
+        let by_others = used.values().sum::<u64>() - by_namespace;
+        let fits = by_namespace + bytes + by_others / 2 <= limit;
         if fits {
-            used.insert(Arc::clone(&self.namespace), own + bytes);
+            used.insert(Arc::clone(&self.namespace), by_namespace + bytes);
             self.bytes += bytes;
         }
         fits

@@ -15,8 +15,9 @@ pub(crate) struct BackendOptions {
     /// How long a request may pass no data. If set, it replaces `body-timeout` and `upstream-send-timeout`; zero
     /// disables it.
     pub(crate) stream_idle_timeout: Option<Duration>,
+    /// The nginx-style settings, if the rule is that of an Ingress.
     pub(crate) proxying: Option<IngressProxying>,
-    /// Never zero.
+    /// The longest that a request may last. Never zero.
     pub(crate) max_stream_duration: Option<Duration>,
     pub(crate) session: Option<SessionPersistence>,
     /// A rewrite of the Host to the hostname of each attempt's endpoint.
@@ -26,15 +27,15 @@ pub(crate) struct BackendOptions {
 }
 
 impl BackendOptions {
-    /// What all backends of a rule have in common.
-    pub(super) fn of_rule(listener: &Listener, rule: &Rule) -> BackendOptions {
-        let (own, inherited) = (rule.options.as_deref(), &listener.client);
-        let max_stream_duration =
-            own.and_then(|own| own.max_stream_duration).or(inherited.connection.max_stream_duration);
+    /// The options that all backends of a rule have in common. The rule's timeouts override the listener's.
+    pub(super) fn for_rule(listener: &Listener, rule: &Rule) -> BackendOptions {
+        let rule_options = rule.options.as_deref();
+        let rule_idle_timeout = rule_options.and_then(|options| options.stream_idle_timeout);
+        let rule_max_duration = rule_options.and_then(|options| options.max_stream_duration);
+        let max_stream_duration = rule_max_duration.or(listener.client.connection.max_stream_duration);
+
         BackendOptions {
-            stream_idle_timeout: own
-                .and_then(|own| own.stream_idle_timeout)
-                .or(inherited.timeouts.stream_idle),
+            stream_idle_timeout: rule_idle_timeout.or(listener.client.timeouts.stream_idle),
             proxying: rule.proxying().copied(),
             max_stream_duration: max_stream_duration.filter(|duration| !duration.is_zero()),
             session: session(&rule.filters),
@@ -43,18 +44,22 @@ impl BackendOptions {
         }
     }
 
-    /// These and the backend's own. `None` if nothing is set.
+    /// The rule's options, overridden by those of one backend. `None` if nothing is set, which is the usual case.
     pub(super) fn for_backend(&self, backend: &WeightedBackend) -> Option<Box<BackendOptions>> {
         let session = session(&backend.filters).or_else(|| self.session.clone());
         let host_rewrite = host_rewrite(&backend.filters).or_else(|| self.host_rewrite.clone());
         let has_timeout = self.stream_idle_timeout.is_some()
             || self.proxying.is_some()
             || self.max_stream_duration.is_some();
-        (has_timeout || session.is_some() || host_rewrite.is_some() || self.fallback.is_some())
-            .then(|| Box::new(BackendOptions { session, host_rewrite, ..self.clone() }))
+
+        if !has_timeout && session.is_none() && host_rewrite.is_none() && self.fallback.is_none() {
+            return None;
+        }
+        Some(Box::new(BackendOptions { session, host_rewrite, ..self.clone() }))
     }
 }
 
+/// The first filter that rewrites the Host to the endpoint's hostname.
 fn host_rewrite(filters: &[Filter]) -> Option<DynamicRewrite> {
     filters.iter().find_map(|filter| match filter {
         Filter::DynamicRewrite(rewrite) if rewrite.host == Some(HostSource::Endpoint) => {
@@ -65,7 +70,8 @@ fn host_rewrite(filters: &[Filter]) -> Option<DynamicRewrite> {
 }
 
 fn session(filters: &[Filter]) -> Option<SessionPersistence> {
-    filters
-        .iter()
-        .find_map(|filter| if let Filter::Session(session) = filter { Some(session.clone()) } else { None })
+    filters.iter().find_map(|filter| match filter {
+        Filter::Session(session) => Some(session.clone()),
+        _ => None,
+    })
 }

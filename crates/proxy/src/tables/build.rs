@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashMap;
 use portcullis_filters::StateRegistry;
-use portcullis_model::{BindAddress, Listener, Locality, Model, Port, Route, Rule};
+use portcullis_model::{BindAddress, L4Route, Listener, Locality, Model, Port, Route, Rule};
 use portcullis_routing::{PortTable, Scheme};
 
 use super::backend_options::BackendOptions;
@@ -18,7 +18,8 @@ use crate::options::ProxyOptions;
 use crate::tls::TicketKeys;
 use crate::upstream::{Cluster, EndpointSets, GatewayTls, UpstreamServices};
 
-/// Addresses that serve the same port share its table.
+/// The tables that one build has compiled, by the address of their port in memory. Bind addresses that serve the same
+/// port share its table.
 type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast::RandomState>;
 
 /// The state that is kept between configurations.
@@ -70,27 +71,29 @@ impl Builder {
     /// to it.
     pub(crate) fn build(&mut self, model: Arc<Model>) -> Arc<Config> {
         self.clusters.update(&model);
-        let (mut config, mut tables) = (Config::default(), Tables::default());
-        config.registry = Arc::clone(&self.config.registry);
+
+        let mut config = Config { registry: Arc::clone(&self.config.registry), ..Config::default() };
+        let mut tables = Tables::default();
         for (address, port) in &model.ports {
-            let served = match self.model.ports.get(address).zip(self.config.ports.get(address)) {
-                Some((old, previous)) if Arc::ptr_eq(port, old) => Arc::clone(previous),
-                Some((old, previous)) => self.port(port, address, (old, previous), &mut tables),
-                None => self.port(port, address, (&Port::default(), &ServedPort::default()), &mut tables),
+            let served = match (self.model.ports.get(address), self.config.ports.get(address)) {
+                (Some(old), Some(previous)) if Arc::ptr_eq(port, old) => Arc::clone(previous),
+                (Some(old), Some(previous)) => self.compile_port(port, address, old, previous, &mut tables),
+                _ => self.compile_port(port, address, &Port::default(), &ServedPort::default(), &mut tables),
             };
             config.ports.insert(*address, served);
         }
         config.sinks =
             Sinks::new(config.representatives(&model), &|target| ExportChannel::open(target, &self.clusters));
         config.secret_parameters = SecretNames::union(config.ports.values().map(|port| &port.secret_names));
+
         self.model = model;
         self.config = Arc::new(config);
         Arc::clone(&self.config)
     }
 
     /// Sets the proxy's locality for endpoint selection.
-    pub(crate) fn set_locality(&mut self, at: Locality) {
-        self.clusters.set_locality(at);
+    pub(crate) fn set_locality(&mut self, locality: Locality) {
+        self.clusters.set_locality(locality);
     }
 
     /// The clusters whose endpoints have changed since the last call.
@@ -99,11 +102,12 @@ impl Builder {
     }
 
     /// Compiles a port. `old` is the port in the last model, and `previous` is what was compiled from it.
-    fn port(
+    fn compile_port(
         &self,
         port: &Arc<Port>,
         address: &BindAddress,
-        (old, previous): (&Port, &ServedPort),
+        old: &Port,
+        previous: &ServedPort,
         tables: &mut Tables,
     ) -> Arc<ServedPort> {
         let registry = &self.config.registry;
@@ -118,26 +122,21 @@ impl Builder {
         };
         let table =
             tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(previous.table.update(port, compile)));
+
         let changes = port.since(old);
         let representatives = representatives(port, &previous.representatives, &changes);
-        let has_plaintext =
-            representatives.listeners.iter().any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http));
+        let has_plaintext = representatives
+            .listeners
+            .iter()
+            .any(|listener| Scheme::of(&listener.protocol) == Some(Scheme::Http));
+
         Arc::new(ServedPort {
             table: Arc::clone(table),
             logs: PortLogs::new(&representatives, &|target| ExportChannel::open(target, &self.clusters)),
             listener_filters: previous.listener_filters.update(&changes, &self.clusters, registry),
             tls: previous.tls.update(&changes, address, self.port_offset, &self.ticket_keys),
             clients: previous.clients.update(port, &changes, has_plaintext, &self.client_limits),
-            l4: previous.l4.update(&changes, |listener, route| {
-                let gateway = GatewayTls::for_listener(listener);
-                WeightedBackends::compile(
-                    &route.backends,
-                    BackendOptions::default(),
-                    &self.clusters,
-                    &gateway,
-                    self.round_robin,
-                )
-            }),
+            l4: previous.l4.update(&changes, |listener, route| self.compile_l4_backends(listener, route)),
             quic: representatives.serves_http3(),
             has_plaintext,
             has_several_routes: OnceLock::new(),
@@ -147,6 +146,16 @@ impl Builder {
         })
     }
 
+    fn compile_l4_backends(&self, listener: &Listener, route: &L4Route) -> WeightedBackends {
+        let gateway = GatewayTls::for_listener(listener);
+        WeightedBackends::compile(
+            &route.backends,
+            BackendOptions::default(),
+            &self.clusters,
+            &gateway,
+            self.round_robin,
+        )
+    }
     /// Forgets clusters that no rule uses any more. Call it once the previous configuration is out of use.
     pub(crate) fn remove_unused(&mut self) {
         self.clusters.remove_unused();

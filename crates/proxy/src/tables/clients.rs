@@ -40,23 +40,33 @@ impl PortClients {
         let mut listeners = self.listeners.clone();
         for change in changes {
             let Some(id) = change.id() else { continue };
-            let options = change.new.as_ref().map(|listener| &listener.client);
-            if options.zip(change.old.as_ref()).is_some_and(|(new, old)| Arc::ptr_eq(new, &old.client)) {
+            let Some(listener) = &change.new else {
+                listeners.set(id, None);
+                continue;
+            };
+            let options = &listener.client;
+            if change.old.as_ref().is_some_and(|old| Arc::ptr_eq(options, &old.client)) {
                 continue;
             }
-            let options = options.filter(|options| ***options != ClientOptions::default());
-            let settings = options.map(|options| ClientSettings {
-                listener: id.clone(),
-                options: Arc::clone(options),
-                limits: overridden(defaults, options),
-            });
-            listeners.set(id, settings.map(Arc::new));
+
+            if **options == ClientOptions::default() {
+                listeners.set(id, None);
+            } else {
+                let limits = overridden(defaults, options);
+                let settings = ClientSettings { listener: id.clone(), options: Arc::clone(options), limits };
+                listeners.set(id, Some(Arc::new(settings)));
+            }
         }
-        let is_plaintext = |protocol: &ListenerProtocol| matches!(protocol, ListenerProtocol::Http);
-        let plaintext = (has_plaintext && !listeners.is_empty())
-            .then(|| port.listeners.iter().find(|listener| is_plaintext(&listener.protocol)))
-            .flatten()
-            .and_then(|first| listeners.get(&first.id).cloned());
+
+        // A plaintext connection has no SNI to select a listener, so it gets the settings of the first HTTP listener.
+        let mut plaintext = None;
+        if has_plaintext
+            && !listeners.is_empty()
+            && let Some(first) =
+                port.listeners.iter().find(|listener| matches!(listener.protocol, ListenerProtocol::Http))
+        {
+            plaintext = listeners.get(&first.id).cloned();
+        }
         let proxy_protocol_peers =
             if listeners.is_empty() { None } else { port.proxy_protocol_peers().cloned() };
         PortClients { socket: port.socket_options(), proxy_protocol_peers, plaintext, listeners }
@@ -78,13 +88,16 @@ impl PortClients {
     }
 }
 
+/// The process-wide limits, with those that a listener's options set replaced. Sizes are clamped to the allowed range.
 fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
     let ClientOptions { connection, timeouts, http2, .. } = options;
     let size = |bytes: Option<u32>, (least, most): (Bytes, Bytes)| {
         bytes.map(|bytes| Bytes(bytes as usize).clamp(least, most))
     };
     let keepalive = http2.keepalive.unwrap_or_default();
-    let sets_window = http2.stream_window.or(http2.connection_window).is_some();
+
+    // A window whose size is configured does not grow.
+    let sets_window = http2.stream_window.is_some() || http2.connection_window.is_some();
     let h2 = defaults.growing_windows.h2 && !sets_window;
     Limits {
         head_bytes: size(connection.max_head_bytes, HEAD_SIZE_RANGE).unwrap_or(defaults.head_bytes),

@@ -143,7 +143,7 @@ impl CompiledRule {
         let action = match &rule.action {
             Action::Forward(forward) => CompiledAction::Forward(WeightedBackends::compile(
                 &forward.backends,
-                BackendOptions::of_rule(listener, rule),
+                BackendOptions::for_rule(listener, rule),
                 clusters,
                 &gateway,
                 round_robin,
