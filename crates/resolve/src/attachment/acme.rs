@@ -1,8 +1,11 @@
 //! Automatic certificates (ACME, RFC 8555).
 //!
-//! As with [`downloads`](crate::references::downloads), reading a certificate's report from the store is the request for it: the
-//! controller obtains what [`Resolver::acme_requests`](crate::Resolver::acme_requests) lists. Its reports become ordinary
-//! parts of the model: certificates here, and routes in [`http_challenges`].
+//! Reading a certificate's report from the store is what requests the certificate: the controller obtains whatever
+//! [`Resolver::acme_requests`](crate::Resolver::acme_requests) lists. [`downloads`](crate::references::downloads) work
+//! the same way. The controller's reports become ordinary parts of the model: certificates here, and routes in
+//! [`http_challenges`].
+//!
+//! The *owner* of a listener is the Gateway or ListenerSet that declares it.
 
 mod credentials;
 pub(crate) mod http_challenges;
@@ -51,7 +54,9 @@ impl AcmeOutcome {
     }
 }
 
-/// Asks for the certificate of the listener with this index, if its options say so and it is accepted.
+/// The ACME certificate of the listener that `owner` declares at `index`, or why there is none.
+///
+/// If the listener has ACME options and is accepted, this call is also what requests the certificate.
 pub(crate) fn outcome(
     view: &View<'_>,
     owner: &ObjectKey,
@@ -61,25 +66,30 @@ pub(crate) fn outcome(
         return AcmeOutcome::default();
     };
     let Some(gateway) = parent_of(view, owner) else { return AcmeOutcome::default() };
+
     let path = listener.path.fields("tls.options");
-    let Order { request, dns, reference_error } = match order(view, (owner, gateway), listener, options) {
+    let Order { request, dns, reference_error } = match order(view, owner, gateway, listener, options) {
         Ok(order) => order,
         Err((cause, message)) => return AcmeOutcome::without_certificate(Finding::new(cause, path, message)),
     };
     let reference_finding = reference_error.map(|why| Finding::new(&ACME_LISTENER_UNFIT, path.clone(), why));
+
     // An order for a listener that is not served would only use up the CA's rate limits.
     let decisions = view.get(&Decisions { owner: owner.clone() });
     if decisions.get(index) != Some(&Decision::Accepted) || !is_eligible(view, &request.gateway) {
         return AcmeOutcome { finding: reference_finding, ..AcmeOutcome::default() };
     }
+
     let mut outcome = match view.acme_state(&request) {
-        Some(state) => from_state(&request, state, path.clone()),
+        Some(state) => outcome_from_state(&request, state, path.clone()),
         None if view.engine().assume_bound => {
             let message = format!("the certificate for {} was not ordered", request.hostname);
             AcmeOutcome::without_certificate(Finding::new(&ACME_SKIPPED, path.clone(), message))
         }
-        None => from_state(&request, &AcmeState::default(), path.clone()),
+        None => outcome_from_state(&request, &AcmeState::default(), path.clone()),
     };
+
+    // A problem that keeps the CA from being contacted explains more than the state of the order does.
     if reference_finding.is_some() {
         outcome.finding = reference_finding;
     } else if request.challenge.is_none() && dns.is_none() {
@@ -90,22 +100,25 @@ pub(crate) fn outcome(
     outcome
 }
 
-/// How those of `requests` are validated that use DNS-01. Of several listeners with one request, the first decides.
+/// The DNS-01 settings of those `requests` that use DNS-01. If several listeners make the same request, the first
+/// listener's settings apply.
 pub(crate) fn dns_challenges(view: &View<'_>, requests: &BTreeSet<AcmeKey>) -> DnsChallenges {
     let candidates = requests.iter().filter(|request| request.challenge.is_none());
     let gateways: BTreeSet<&ObjectKey> = candidates.map(|request| &request.gateway).collect();
 
     let mut challenges = DnsChallenges::new();
     for gateway in gateways {
-        for owner in [gateway.clone()].into_iter().chain(view.attached(Kind::ListenerSet, gateway)) {
+        let listener_sets = view.attached(Kind::ListenerSet, gateway);
+        for owner in std::iter::once(gateway.clone()).chain(listener_sets) {
             let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
             let decisions = view.get(&Decisions { owner: owner.clone() });
             for (listener, decision) in listeners.iter().zip(decisions.iter()) {
                 let Some(options) = listener.tls.as_ref().and_then(|tls| tls.acme.as_ref()) else { continue };
-                if *decision == Decision::Accepted
-                    && let Ok(Order { request, dns: Some(dns), .. }) =
-                        order(view, (&owner, gateway.clone()), listener, options)
-                {
+                if *decision != Decision::Accepted {
+                    continue;
+                }
+                let order = order(view, &owner, gateway.clone(), listener, options);
+                if let Ok(Order { request, dns: Some(dns), .. }) = order {
                     challenges.entry(request).or_insert(dns);
                 }
             }
@@ -117,16 +130,18 @@ pub(crate) fn dns_challenges(view: &View<'_>, requests: &BTreeSet<AcmeKey>) -> D
 /// What to order for a listener.
 struct Order {
     request: AcmeKey,
+    /// The settings of the DNS-01 challenge, if the listener uses it.
     dns: Option<DnsChallenge>,
-    /// Why its CA bundle or a Secret cannot be used. It has no challenge then: a stored certificate stays in service, and no CA
-    /// is contacted.
+    /// Why the CA bundle or a Secret cannot be used. The order then has no challenge: a stored certificate stays in
+    /// service, and no CA is contacted.
     reference_error: Option<String>,
 }
 
-/// Fails if the listener can have no certificate at all.
+/// Builds the order for a listener from its ACME options. Fails if the listener can have no certificate at all.
 fn order(
     view: &View<'_>,
-    (owner, gateway): (&ObjectKey, ObjectKey),
+    owner: &ObjectKey,
+    gateway: ObjectKey,
     listener: &DeclaredListener,
     options: &AcmeOptions,
 ) -> Result<Order, (&'static Cause, String)> {
@@ -134,28 +149,34 @@ fn order(
         return Err((&ACME_IN_CLUSTER, "acmeDirectory has no effect in a cluster: use cert-manager".into()));
     }
     let hostname = orderable_hostname(listener, options).map_err(|why| (&ACME_LISTENER_UNFIT, why.into()))?;
+
     let trust = trust(view, owner, options).map_err(|why| format!("acmeCABundle: {why}"));
-    let account = options
-        .external_account
-        .as_ref()
-        .map(|name| credentials::external_account(view, owner, name))
-        .transpose();
-    let account = account.map_err(|why| format!("acmeExternalAccount: {why}"));
+    let account = match &options.external_account {
+        Some(name) => credentials::external_account(view, owner, name)
+            .map(Some)
+            .map_err(|why| format!("acmeExternalAccount: {why}")),
+        None => Ok(None),
+    };
     let mut reference_error = trust.as_ref().err().or(account.as_ref().err()).cloned();
 
     let mut challenge = None;
     let mut dns = None;
-    match &options.validation {
-        _ if reference_error.is_some() => {}
-        Validation::Listener(wanted) => {
-            let can_respond = *wanted == AcmeChallenge::TlsAlpn01
-                || [owner, &gateway].into_iter().any(|owner| has_http_listener(view, owner, &hostname));
-            challenge = can_respond.then_some(*wanted);
+    if reference_error.is_none() {
+        match &options.validation {
+            Validation::Listener(wanted) => {
+                // The listener itself responds to TLS-ALPN-01. HTTP-01 needs an HTTP listener beside it.
+                let can_respond = *wanted == AcmeChallenge::TlsAlpn01
+                    || has_http_listener(view, owner, &hostname)
+                    || has_http_listener(view, &gateway, &hostname);
+                if can_respond {
+                    challenge = Some(*wanted);
+                }
+            }
+            Validation::Dns(dns_options) => match credentials::dns_provider(view, owner, dns_options) {
+                Ok(provider) => dns = Some(DnsChallenge::new(provider, dns_options.resolvers.clone())),
+                Err(why) => reference_error = Some(format!("acmeDNSSecret: {why}")),
+            },
         }
-        Validation::Dns(options) => match credentials::dns_provider(view, owner, options) {
-            Ok(provider) => dns = Some(DnsChallenge::new(provider, options.resolvers.clone())),
-            Err(why) => reference_error = Some(format!("acmeDNSSecret: {why}")),
-        },
     }
 
     let request = AcmeRequest {
@@ -189,8 +210,8 @@ fn orderable_hostname(listener: &DeclaredListener, options: &AcmeOptions) -> Res
         return Err("tls-alpn-01 needs an HTTPS listener: use http-01");
     }
 
-    let own = listener.hostname.to_string();
-    if own.parse::<std::net::IpAddr>().is_ok() {
+    let hostname = listener.hostname.to_string();
+    if hostname.parse::<std::net::IpAddr>().is_ok() {
         return Err("an ACME certificate needs a DNS name as the listener's hostname, not an IP address");
     }
     match (&listener.hostname, &options.validation) {
@@ -198,18 +219,20 @@ fn orderable_hostname(listener: &DeclaredListener, options: &AcmeOptions) -> Res
         (HostPattern::Suffix(_), Validation::Listener(_)) => {
             Err("a wildcard hostname needs the dns-01 challenge")
         }
-        (HostPattern::Exact(_), Validation::Listener(_)) => Ok(own),
+        (HostPattern::Exact(_), Validation::Listener(_)) => Ok(hostname),
         (_, Validation::Dns(dns)) => {
-            let Some(wildcard) = &dns.wildcard else { return Ok(own) };
+            let Some(wildcard) = &dns.wildcard else { return Ok(hostname) };
             // A certificate's wildcard stands for one label (RFC 9525 §6.3).
-            let covering = own.split_once('.').map(|(_, parent)| format!("*.{parent}"));
-            covering
-                .filter(|name| name.eq_ignore_ascii_case(wildcard))
-                .ok_or("acmeWildcard must be the listener's hostname with * as its first label")
+            let covering_name = hostname.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+            match covering_name {
+                Some(name) if name.eq_ignore_ascii_case(wildcard) => Ok(name),
+                _ => Err("acmeWildcard must be the listener's hostname with * as its first label"),
+            }
         }
     }
 }
 
+/// Whether `owner` has an accepted HTTP listener for `hostname`, which could respond to an HTTP-01 challenge.
 fn has_http_listener(view: &View<'_>, owner: &ObjectKey, hostname: &str) -> bool {
     let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
     let decisions = view.get(&Decisions { owner: owner.clone() });
@@ -220,8 +243,10 @@ fn has_http_listener(view: &View<'_>, owner: &ObjectKey, hostname: &str) -> bool
     })
 }
 
-fn from_state(request: &AcmeRequest, state: &AcmeState, path: FieldPath) -> AcmeOutcome {
+/// Turns the controller's report on a request into certificates, and a finding at `path` unless all is well.
+fn outcome_from_state(request: &AcmeRequest, state: &AcmeState, path: FieldPath) -> AcmeOutcome {
     let AcmeRequest { hostname, directory, .. } = request;
+
     // The controller reports only certificates that it has parsed.
     let parse = |kind: &str, KeyedChain(pem): &KeyedChain| {
         let origin =
@@ -230,6 +255,7 @@ fn from_state(request: &AcmeRequest, state: &AcmeState, path: FieldPath) -> Acme
     };
     let certificate = state.certificate.as_ref().and_then(|pem| parse("ACMECertificate", pem));
     let challenge = state.challenge_certificate.as_ref().and_then(|pem| parse("ACMEChallenge", pem));
+
     let problem = match (&certificate, &state.error) {
         (Some(_), None) => None,
         (Some(_), Some(error)) => {

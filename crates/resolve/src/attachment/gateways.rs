@@ -36,7 +36,7 @@ pub(crate) struct ManagedGateway {
 pub(crate) struct GatewayInfo {
     pub(crate) class: ManagedClass,
     pub(crate) creation_order: CreationOrder,
-    /// The finding about its `parametersRef`, if any.
+    /// What is wrong with the Gateway's `infrastructure.parametersRef`, if anything.
     pub(crate) parameters: Option<Finding>,
 }
 
@@ -47,7 +47,7 @@ impl Query for ManagedGateway {
         let gateway = view.gateway(&self.key)?;
         let name = gateway.spec.gateway_class_name.shared();
         let class = (*view.get(&Class { name })).clone()?;
-        let parameters = parameters(view, &self.key, &gateway, &class);
+        let parameters = check_parameters(view, &self.key, &gateway, &class);
         Some(GatewayInfo {
             class,
             creation_order: CreationOrder::new(&self.key, &gateway.metadata),
@@ -58,7 +58,12 @@ impl Query for ManagedGateway {
 
 /// Validates `infrastructure.parametersRef`, alone and merged with the class's. Merged Gateways may not have their
 /// own parameters.
-fn parameters(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, class: &ManagedClass) -> Option<Finding> {
+fn check_parameters(
+    view: &View<'_>,
+    key: &ObjectKey,
+    gateway: &Gateway,
+    class: &ManagedClass,
+) -> Option<Finding> {
     let own_parameters = envoy_proxy::gateway_parameters(view, key, gateway, class.for_other_controller);
     let path = FieldPath::of("spec").fields("infrastructure.parametersRef");
     if class.merges_gateways && own_parameters.proxy.is_some() {
@@ -68,21 +73,27 @@ fn parameters(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, class: &Manag
         );
         return Some(Finding::new(&INVALID_GATEWAY_PARAMETERS, path, message));
     }
-    own_parameters.finding.or_else(|| {
-        let effective = view.get(&ProxyConfigOf { gateway: key.clone() });
-        let message = effective.as_ref().as_ref().err()?;
-        Some(Finding::new(&INVALID_GATEWAY_PARAMETERS, path, message.as_str()))
-    })
+
+    if own_parameters.finding.is_some() {
+        return own_parameters.finding;
+    }
+
+    match &*view.get(&ProxyConfigOf { gateway: key.clone() }) {
+        Ok(_) => None,
+        Err(message) => Some(Finding::new(&INVALID_GATEWAY_PARAMETERS, path, message.as_str())),
+    }
 }
 
 impl GatewayInfo {
-    /// A finding whose cause has no condition reason is only a warning.
+    /// Whether the parameters make the Gateway invalid. A finding whose cause has no condition reason is only a
+    /// warning.
     pub(crate) fn has_invalid_parameters(&self) -> bool {
         self.parameters.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
     }
 }
 
-/// The Gateway itself, or the Gateway in a ListenerSet's `parentRef`.
+/// The Gateway to which the listeners of `owner` belong: `owner` itself if it is a Gateway, or the Gateway in a
+/// ListenerSet's `parentRef`. `None` if the ListenerSet does not exist, or its parent is not a Gateway.
 pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey> {
     match owner.kind {
         Kind::Gateway => Some(owner.clone()),
@@ -90,8 +101,11 @@ pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey>
             let set = view.listener_set(owner)?;
             let parent = &set.spec.parent_ref;
             let kind = Kind::of(parent.group.as_str(), parent.kind.as_str())?;
+            if kind != Kind::Gateway {
+                return None;
+            }
             let namespace = namespace_or(parent.namespace.as_ref(), &owner.namespace);
-            (kind == Kind::Gateway).then(|| ObjectKey::new(kind, namespace, parent.name.shared()))
+            Some(ObjectKey::new(kind, namespace, parent.name.shared()))
         }
         _ => None,
     }
@@ -101,11 +115,11 @@ pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey>
 /// one, it and its ListenerSets are accepted but not programmed.
 pub(crate) fn is_eligible(view: &View<'_>, gateway: &ObjectKey) -> bool {
     let info = view.get(&ManagedGateway { key: gateway.clone() });
-    let has_valid_parameters = info
-        .as_ref()
-        .as_ref()
-        .is_some_and(|info| !info.has_invalid_parameters() && !info.class.lacks_settings);
-    has_valid_parameters && view.get(&Addresses { gateway: gateway.clone() }).unsupported.is_empty()
+    let Some(info) = info.as_ref() else { return false };
+    if info.has_invalid_parameters() || info.class.lacks_settings {
+        return false;
+    }
+    view.get(&Addresses { gateway: gateway.clone() }).unsupported.is_empty()
 }
 
 /// Query: the namespaces from which ListenerSets may attach to a Gateway.
@@ -118,11 +132,9 @@ impl Query for AllowedSets {
     type Value = AllowedNamespaces;
 
     fn compute(&self, view: &View<'_>) -> AllowedNamespaces {
-        let gateway = view.gateway(&self.gateway);
-        let allowed = gateway.as_ref().and_then(|gateway| gateway.spec.allowed_listeners.as_ref());
-        allowed.map_or(AllowedNamespaces::None, |allowed| {
-            let namespaces = &allowed.namespaces;
-            AllowedNamespaces::read(&namespaces.from, namespaces.selector.as_ref(), &self.gateway.namespace)
-        })
+        let Some(gateway) = view.gateway(&self.gateway) else { return AllowedNamespaces::None };
+        let Some(allowed) = &gateway.spec.allowed_listeners else { return AllowedNamespaces::None };
+        let namespaces = &allowed.namespaces;
+        AllowedNamespaces::read(&namespaces.from, namespaces.selector.as_ref(), &self.gateway.namespace)
     }
 }

@@ -21,16 +21,22 @@ struct SecretEntries {
 }
 
 impl SecretEntries {
+    /// Reads the Secret `name` in the namespace of `owner`. Entries that are empty or not UTF-8 are left out.
     fn read(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> Result<SecretEntries, String> {
         let key = ObjectKey::new(Kind::Secret, Arc::clone(&owner.namespace), Arc::clone(name));
         let Some(Object::Secret(secret)) = view.object(&key) else {
             return Err(format!("{key} does not exist"));
         };
-        let entries = secret.data.iter().filter_map(|(name, value)| {
-            let text = str::from_utf8(value.expose()).ok()?.trim();
-            (!text.is_empty()).then(|| (name.to_string(), text.to_owned()))
-        });
-        Ok(SecretEntries { entries: entries.collect(), key })
+
+        let mut entries = BTreeMap::new();
+        for (name, value) in &secret.data {
+            let Ok(text) = str::from_utf8(value.expose()) else { continue };
+            let text = text.trim();
+            if !text.is_empty() {
+                entries.insert(name.to_string(), text.to_owned());
+            }
+        }
+        Ok(SecretEntries { key, entries })
     }
 
     fn text(&self, entry: &str) -> Result<&str, String> {
@@ -38,17 +44,19 @@ impl SecretEntries {
         text.ok_or_else(|| format!("{} has no value under the key {entry}", self.key))
     }
 
-    /// It reads both alphabets of base64. The error names the one that is `usual`.
-    fn decoded(&self, entry: &str, usual: &str) -> Result<Vec<u8>, String> {
+    /// Decodes an entry from base64, in either alphabet. The error calls the expected encoding `encoding_name`.
+    fn decoded(&self, entry: &str, encoding_name: &str) -> Result<Vec<u8>, String> {
         let text = self.text(entry)?.trim_end_matches('=').replace('+', "-").replace('/', "_");
-        BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_| self.invalid(entry, usual))
+        BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_| self.invalid(entry, encoding_name))
     }
 
+    /// The error message for an entry whose value does not have the `expected` form.
     fn invalid(&self, entry: &str, expected: &str) -> String {
         format!("the {entry} of {} is not {expected}", self.key)
     }
 }
 
+/// Reads the credentials of an external account binding (RFC 8555 §7.3.4) from the Secret `name`.
 pub(super) fn external_account(
     view: &View<'_>,
     owner: &ObjectKey,
@@ -59,6 +67,7 @@ pub(super) fn external_account(
     Ok(ExternalAccount { key_id: secret.text("key-id")?.into(), hmac_key: hmac_key.into() })
 }
 
+/// The DNS provider for DNS-01 challenges, with the credentials from its Secret. Only a program needs no Secret.
 pub(super) fn dns_provider(
     view: &View<'_>,
     owner: &ObjectKey,
@@ -67,7 +76,7 @@ pub(super) fn dns_provider(
     let secret = options.secret.as_ref().map(|name| SecretEntries::read(view, owner, name)).transpose()?;
     match (options.provider, secret) {
         (ProviderKind::Program, secret) => {
-            Ok(DnsProvider::Program(secret.map(|it| it.entries).unwrap_or_default()))
+            Ok(DnsProvider::Program(secret.map(|secret| secret.entries).unwrap_or_default()))
         }
         (_, None) => Err("it must name a Secret with the provider's credentials".to_owned()),
         (ProviderKind::Cloudflare, Some(secret)) => {
@@ -77,6 +86,7 @@ pub(super) fn dns_provider(
     }
 }
 
+/// Reads the name server and the TSIG key for dynamic DNS updates (RFC 2136).
 fn rfc2136(secret: &SecretEntries) -> Result<DnsProvider, String> {
     let (host, port) =
         host_and_port(secret.text("server")?).ok_or_else(|| secret.invalid("server", "HOST or HOST:PORT"))?;
@@ -85,6 +95,7 @@ fn rfc2136(secret: &SecretEntries) -> Result<DnsProvider, String> {
     if !TSIG_ALGORITHMS.contains(&algorithm.as_str()) {
         return Err(secret.invalid("algorithm", &format!("one of {}", TSIG_ALGORITHMS.join(", "))));
     }
+
     Ok(DnsProvider::Rfc2136 {
         host: host.to_owned(),
         port,
@@ -94,8 +105,13 @@ fn rfc2136(secret: &SecretEntries) -> Result<DnsProvider, String> {
     })
 }
 
+/// Splits `HOST` or `HOST:PORT`. `None` if the port is not a valid number.
 fn host_and_port(text: &str) -> Option<(&str, u16)> {
-    match text.rsplit_once(':').filter(|_| text.parse::<IpAddr>().is_err()) {
+    // The colons of a bare IPv6 address do not introduce a port.
+    if text.parse::<IpAddr>().is_ok() {
+        return Some((text, DNS_PORT));
+    }
+    match text.rsplit_once(':') {
         Some((host, port)) => Some((host.trim_matches(['[', ']']), port.parse().ok()?)),
         None => Some((text, DNS_PORT)),
     }

@@ -16,7 +16,7 @@ use crate::attachment::listeners::DeclaredListener;
 use crate::base::protocol::Protocol;
 use crate::base::view::View;
 
-/// A listener's routes, and one more for each challenge that it can respond to.
+/// Returns a listener's `routes`, with one more route for each pending challenge that the listener can respond to.
 pub(crate) fn added_to(
     mut routes: SharedList<Route>,
     view: &View<'_>,
@@ -26,23 +26,29 @@ pub(crate) fn added_to(
     if listener.protocol != Some(Protocol::Http) {
         return routes;
     }
-    let is_served_here = |challenge: &&HttpChallenge| {
-        challenge.gateway == *gateway && listener.hostname.matches(&challenge.hostname)
-    };
-    for route in view.http_challenges().iter().filter(is_served_here).map(route) {
-        routes.set(routes.search(|other| other.origin.cmp(&route.origin)), Some(Arc::new(route)));
+
+    for challenge in view.http_challenges() {
+        if challenge.gateway != *gateway || !listener.hostname.matches(&challenge.hostname) {
+            continue;
+        }
+        let route = challenge_route(challenge);
+        let position = routes.search(|other| other.origin.cmp(&route.origin));
+        routes.set(position, Some(Arc::new(route)));
     }
     routes
 }
 
-/// With an exact host, an exact path and the greatest age, it takes precedence in either route order.
-fn route(challenge: &HttpChallenge) -> Route {
+/// The route that responds to a challenge with its key authorization.
+///
+/// It has an exact host, an exact path and the greatest age, so it takes precedence in either route order.
+fn challenge_route(challenge: &HttpChallenge) -> Route {
     let HttpChallenge { gateway, hostname, token, key_authorization } = challenge;
     let origin = Origin {
         kind: "ACMEChallenge".into(),
         namespace: Arc::clone(&gateway.namespace),
         name: Arc::clone(hostname),
     };
+
     let path = PathMatch::Exact(format!("/.well-known/acme-challenge/{token}").into());
     let response = CustomResponse {
         status: None,
@@ -50,6 +56,7 @@ fn route(challenge: &HttpChallenge) -> Route {
         headers: HeaderMutations::default(),
         body: Some(ResponseBody::Binary(key_authorization.as_bytes().to_vec())),
     };
+
     let rule = Rule {
         id: RuleId { route: origin.clone(), index: 0, name: None },
         matches: vec![Match {
@@ -65,6 +72,7 @@ fn route(challenge: &HttpChallenge) -> Route {
         retry: None,
         options: None,
     };
+
     Route {
         origin,
         age: Age::created_at(0),

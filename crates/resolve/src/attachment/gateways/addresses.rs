@@ -28,6 +28,7 @@ pub(crate) struct Addresses {
     pub(crate) gateway: ObjectKey,
 }
 
+/// What a Gateway binds and where clients reach it. An *entry* is an element of `spec.addresses`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AddressPlan {
     /// The addresses to bind, in order and without duplicates.
@@ -89,23 +90,21 @@ impl Query for Addresses {
         let Some(gateway) = view.gateway(&self.gateway) else { return AddressPlan::default() };
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
-        let (defaults, mut published) = match fleet.as_ref() {
-            Some(fleet) => {
-                let assigned =
-                    view.default_addresses(&self.gateway).into_iter().filter(|ip| !ip.is_unspecified());
-                let assigned = || assigned.map(PublishedAddress::Ip).collect();
-                let reachable =
-                    view.fleet_addresses(fleet).map_or_else(assigned, <[PublishedAddress]>::to_vec);
-                (settings.wildcards(view.fleet_wildcards(fleet)), Some(reachable))
-            }
-            None => {
-                let mut defaults = view.default_addresses(&self.gateway);
-                defaults.retain(|address| settings.admits(address));
-                (defaults, view.published().map(<[PublishedAddress]>::to_vec))
-            }
+
+        let mut defaults;
+        let mut published;
+        if let Some(fleet) = fleet.as_ref() {
+            published = Some(fleet_published_addresses(view, &self.gateway, fleet));
+            defaults = settings.wildcards(view.fleet_wildcards(fleet));
+        } else {
+            defaults = view.default_addresses(&self.gateway);
+            defaults.retain(|address| settings.admits(address));
+            published = view.published().map(<[PublishedAddress]>::to_vec);
+        }
+        let of_unbound_family = match &mut published {
+            Some(published) => remove_unbound_families(published, &defaults),
+            None => Vec::new(),
         };
-        let of_unbound_family =
-            published.as_mut().map(|all| remove_unbound_families(all, &defaults)).unwrap_or_default();
         let sources = AddressSources {
             defaults,
             in_fleet: fleet.is_some(),
@@ -115,9 +114,13 @@ impl Query for Addresses {
             requested_ips: gateway.spec.addresses.iter().filter_map(GatewayAddress::ip).collect(),
             has_cluster: view.engine().source != Source::Files,
         };
+
         let requests_routability = gateway.spec.addresses.iter().any(|address| address.routability.is_some());
-        // The fleet's addresses are unknown until it has a Service.
-        let is_pending = fleet.as_ref().as_ref().is_some_and(|fleet| view.fleet_addresses(fleet).is_none());
+        let is_pending = match fleet.as_ref() {
+            // The fleet's addresses are unknown until it has a Service.
+            Some(fleet) => view.fleet_addresses(fleet).is_none(),
+            None => false,
+        };
         let mut plan =
             AddressPlan { of_unbound_family, requests_routability, is_pending, ..AddressPlan::default() };
         for (index, address) in gateway.spec.addresses.iter().enumerate() {
@@ -126,6 +129,7 @@ impl Query for Addresses {
         if gateway.spec.addresses.is_empty() {
             plan.add_defaults(&sources, "");
         }
+
         if sources.in_fleet {
             plan.bind = sources.defaults; // a fleet always binds the wildcard addresses
         }
@@ -136,6 +140,19 @@ impl Query for Addresses {
     }
 }
 
+/// The published addresses of a Gateway that `fleet` serves. While the fleet's own are unknown, they are the Gateway's
+/// default addresses, without wildcards.
+fn fleet_published_addresses(
+    view: &View<'_>,
+    gateway: &ObjectKey,
+    fleet: &ObjectKey,
+) -> Vec<PublishedAddress> {
+    let assigned = view.default_addresses(gateway);
+    match view.fleet_addresses(fleet) {
+        Some(addresses) => addresses.to_vec(),
+        None => assigned.into_iter().filter(|ip| !ip.is_unspecified()).map(PublishedAddress::Ip).collect(),
+    }
+}
 /// Whether one of the `bound` addresses has the IP family of `ip`.
 fn has_family(bound: &[IpAddr], ip: IpAddr) -> bool {
     bound.iter().any(|bound| bound.is_ipv4() == ip.is_ipv4())
@@ -174,7 +191,8 @@ struct AddressSources<'a> {
 }
 
 impl AddressSources<'_> {
-    /// The published addresses that satisfy an entry: all of its type if it has no value.
+    /// The published addresses that satisfy an entry. An entry without a value is satisfied by all of its type, and one
+    /// of type `IPAddress` by published hostnames too.
     fn published(&self, address: &GatewayAddress) -> Vec<PublishedAddress> {
         let value = address.value.as_deref().unwrap_or_default();
         let satisfies = |published: &&PublishedAddress| match (published, &address.address_type) {
@@ -187,7 +205,7 @@ impl AddressSources<'_> {
             }
             _ => false,
         };
-        self.published.iter().flatten().filter(satisfies).cloned().collect()
+        self.published.as_deref().unwrap_or_default().iter().filter(satisfies).cloned().collect()
     }
 }
 
@@ -202,56 +220,55 @@ fn deduplicated<T: Clone + PartialEq>(items: &[T]) -> Vec<T> {
 }
 
 impl AddressPlan {
+    /// Adds the entry at `path` of `spec.addresses` to the plan.
+    ///
     /// Source: `GatewaySpec.addresses`, GEP-5093: each entry is evaluated independently.
     fn add(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
-        let reject = |message: String| Finding::new(&ADDRESS_UNSUPPORTED, path.clone(), message);
         let published = sources.published(address);
         if address.address_type != AddressType::IpAddress && published.is_empty() {
-            self.unsupported
-                .push(reject(format!("addresses of type {} are not supported", address.address_type)));
+            self.reject(path, format!("addresses of type {} are not supported", address.address_type));
             return;
         }
-        let routability = match routability(address) {
-            Some(CLUSTER_ROUTABILITY) => return self.add_in_cluster(sources, address, path),
-            Some(routability) => routability,
-            None => {
-                let requested = address.routability.as_deref().unwrap_or_default();
-                return self
-                    .skip(path, format!("{path} requests routability {requested}, which is not supported"));
-            }
+
+        let Some(routability) = routability(address) else {
+            let requested = address.routability.as_deref().unwrap_or_default();
+            self.skip(path, format!("{path} requests routability {requested}, which is not supported"));
+            return;
         };
+        if routability == CLUSTER_ROUTABILITY {
+            self.add_in_cluster(sources, address, path);
+            return;
+        }
+
         if !published.is_empty() {
             self.bind.extend(&sources.defaults);
-            self.reachable.extend(
-                published
-                    .into_iter()
-                    .map(|at| ReachableAddress { at: AddressLocation::Published(at), routability }),
-            );
+            let locations = published.into_iter().map(AddressLocation::Published);
+            self.reachable.extend(locations.map(|at| ReachableAddress { at, routability }));
             return;
         }
+
         match address.value.as_deref() {
             None | Some("") => self.add_defaults(sources, routability),
             Some(value) => match value.parse() {
-                Ok(address) if sources.conflicting.contains(&address) => self.conflicting.push(address),
-                Ok(address) if sources.in_fleet || self.of_unbound_family.contains(&address) => {
-                    self.missing.push(address);
-                }
-                // The entry requests no routability, so the status shows the actual one.
-                Ok(address) if sources.in_cluster.unwrap_or_default().contains(&address) => {
-                    self.bind.extend(&sources.defaults);
-                    self.reachable.push(ReachableAddress {
-                        at: AddressLocation::Local(address),
-                        routability: CLUSTER_ROUTABILITY,
-                    });
-                }
-                Ok(address) => {
-                    self.bind.push(address);
-                    self.requested.push(address);
-                    self.reachable
-                        .push(ReachableAddress { at: AddressLocation::Local(address), routability });
-                }
-                Err(_) => self.unsupported.push(reject(format!("{value:?} is not an IP address"))),
+                Ok(ip) => self.add_requested_ip(sources, ip, routability),
+                Err(_) => self.reject(path, format!("{value:?} is not an IP address")),
             },
+        }
+    }
+
+    /// Adds an address that an entry requests by value, and that is not among the published ones.
+    fn add_requested_ip(&mut self, sources: &AddressSources<'_>, ip: IpAddr, routability: &'static str) {
+        if sources.conflicting.contains(&ip) {
+            self.conflicting.push(ip);
+        } else if sources.in_fleet || self.of_unbound_family.contains(&ip) {
+            self.missing.push(ip);
+        } else if sources.in_cluster.unwrap_or_default().contains(&ip) {
+            // The entry does not request cluster routability, but the status shows the actual one.
+            self.add_cluster_ip(sources, ip);
+        } else {
+            self.bind.push(ip);
+            self.requested.push(ip);
+            self.reachable.push(ReachableAddress { at: AddressLocation::Local(ip), routability });
         }
     }
 
@@ -259,35 +276,47 @@ impl AddressPlan {
     /// the bound address.
     fn add_in_cluster(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
         let Some(cluster_ips) = sources.in_cluster else {
-            self.is_pending |= sources.has_cluster;
-            if !sources.has_cluster {
+            if sources.has_cluster {
+                self.is_pending = true;
+            } else {
                 self.skip(path, format!("{path} requests a cluster address, but there is no cluster"));
             }
             return;
         };
-        let mut served = cluster_ips.iter().filter(|ip| has_family(&sources.defaults, **ip));
-        let found = match address.is_unspecified() {
-            true => served.find(|ip| !sources.requested_ips.contains(ip)),
-            false => served.find(|ip| address.ip() == Some(**ip)),
+
+        let mut candidates = cluster_ips.iter().filter(|ip| has_family(&sources.defaults, **ip));
+        let cluster_ip = if address.is_unspecified() {
+            // Addresses that other entries request by value are left to those entries.
+            candidates.find(|ip| !sources.requested_ips.contains(ip))
+        } else {
+            candidates.find(|ip| address.ip() == Some(**ip))
         };
-        match found {
-            Some(ip) => {
-                self.bind.extend(&sources.defaults);
-                self.reachable.push(ReachableAddress {
-                    at: AddressLocation::Local(*ip),
-                    routability: CLUSTER_ROUTABILITY,
-                });
-            }
+        match cluster_ip {
+            Some(ip) => self.add_cluster_ip(sources, *ip),
             None => {
                 self.skip(path, format!("{path} requests an address that no Service of the Gateway has"));
             }
         }
     }
 
+    /// Lists a Service's cluster IP as reachable, and binds the default addresses to which the Service forwards.
+    fn add_cluster_ip(&mut self, sources: &AddressSources<'_>, ip: IpAddr) {
+        self.bind.extend(&sources.defaults);
+        self.reachable
+            .push(ReachableAddress { at: AddressLocation::Local(ip), routability: CLUSTER_ROUTABILITY });
+    }
+
+    /// Reports an entry that makes the Gateway invalid.
+    fn reject(&mut self, path: &FieldPath, message: String) {
+        self.unsupported.push(Finding::new(&ADDRESS_UNSUPPORTED, path.clone(), message));
+    }
+
+    /// Reports an entry that cannot be satisfied. The other entries still apply.
     fn skip(&mut self, path: &FieldPath, message: String) {
         self.unassigned.push(Finding::new(&ADDRESSES_PARTLY_ASSIGNED, path.clone(), message));
     }
 
+    /// Binds the default addresses. Clients reach them at the published addresses if there are any, else directly.
     fn add_defaults(&mut self, sources: &AddressSources<'_>, routability: &'static str) {
         self.bind.extend(&sources.defaults);
         let locations: Vec<AddressLocation> = match &sources.published {
@@ -308,11 +337,11 @@ pub(crate) struct BindStateOf {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BindState {
-    /// It is bound on every address that this machine has.
+    /// The port is bound on each of the Gateway's addresses that this machine has.
     Bound,
     /// The engine has not reported on every address yet.
     AwaitingConfirmation,
-    /// No proxy is running that could bind it.
+    /// No proxy is running that could bind the port. Holds the reason.
     AwaitingProxy(Arc<str>),
     /// The engine rejected the port's configuration.
     Rejected(String),
@@ -328,33 +357,39 @@ impl Query for BindStateOf {
     fn compute(&self, view: &View<'_>) -> BindState {
         let plan = view.get(&Addresses { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
-        if let Some(pending_message) =
-            fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet))
-        {
+        let fleet = Option::as_ref(&fleet);
+        if let Some(pending_message) = fleet.and_then(|fleet| view.fleet_pending_reason(fleet)) {
             return BindState::AwaitingProxy(Arc::clone(pending_message));
         }
-        let (mut errors, mut engine_errors, mut pending, mut bound) = (Vec::new(), None, false, false);
+
+        let mut bind_errors = Vec::new();
+        let mut engine_error = None;
+        let mut is_any_pending = false;
+        let mut is_any_bound = false;
         for ip in &plan.bind {
             let address = BindAddress { ip: *ip, port: self.port, transport: self.transport };
-            match view.bind_outcome(fleet.as_ref().as_ref(), address) {
-                None => pending = true,
-                Some(BindOutcome::Bound) => bound = true,
+            match view.bind_outcome(fleet, address) {
+                None => is_any_pending = true,
+                Some(BindOutcome::Bound) => is_any_bound = true,
                 // Not the listener's fault: the other addresses are served, and the Gateway's status reports it.
                 Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }) => {}
                 Some(BindOutcome::Failed { failure: BindFailure::Refused, message }) => {
-                    engine_errors = Some(message);
+                    engine_error = Some(message);
                 }
-                Some(BindOutcome::Failed { message, .. }) => errors.push(message),
+                Some(BindOutcome::Failed { message, .. }) => bind_errors.push(message),
             }
         }
-        if let Some(message) = engine_errors.filter(|_| errors.is_empty()) {
-            return BindState::Rejected(message.to_string());
-        }
-        match (errors.is_empty(), pending, bound) {
-            (false, _, _) => BindState::Unavailable(errors.join("; ")),
-            (true, true, _) => BindState::AwaitingConfirmation,
-            (true, false, true) => BindState::Bound,
-            (true, false, false) => BindState::NoAddress,
+
+        if !bind_errors.is_empty() {
+            BindState::Unavailable(bind_errors.join("; "))
+        } else if let Some(message) = engine_error {
+            BindState::Rejected(message.to_string())
+        } else if is_any_pending {
+            BindState::AwaitingConfirmation
+        } else if is_any_bound {
+            BindState::Bound
+        } else {
+            BindState::NoAddress
         }
     }
 }

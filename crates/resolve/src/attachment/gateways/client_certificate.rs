@@ -32,24 +32,30 @@ impl Query for ClientCertificate {
         let backend = gateway.spec.tls.as_ref().and_then(|tls| tls.backend.as_ref());
         if let Some(reference) = backend.and_then(|backend| backend.client_certificate_ref.as_ref()) {
             let path = FieldPath::of("spec").fields("tls.backend.clientCertificateRef");
-            return Some(read(view, &self.gateway, reference, path));
+            return Some(load_certificate(view, &self.gateway, reference, path));
         }
+
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
         let (proxy, reference) = settings.client_certificate.as_ref()?;
-        Some(read(view, proxy, reference, FieldPath::of("spec").fields("infrastructure.parametersRef")))
+        Some(load_certificate(
+            view,
+            proxy,
+            reference,
+            FieldPath::of("spec").fields("infrastructure.parametersRef"),
+        ))
     }
 }
 
 /// Loads the certificate that `referrer` refers to. An error is reported at `path` of the Gateway.
-fn read(
+fn load_certificate(
     view: &View<'_>,
     referrer: &ObjectKey,
     reference: &SecretObjectRef,
     path: FieldPath,
 ) -> Result<Arc<Certificate>, Finding> {
     certificate(view, &Referrer::of(referrer), reference).map_err(|(cause, message)| {
-        let permitted = cause != &CERTIFICATE_NOT_PERMITTED;
-        let cause = if permitted { &INVALID_CLIENT_CERTIFICATE_REF } else { cause };
+        // A missing ReferenceGrant keeps its own cause.
+        let cause = if cause == &CERTIFICATE_NOT_PERMITTED { cause } else { &INVALID_CLIENT_CERTIFICATE_REF };
         Finding::new(cause, path, message)
     })
 }

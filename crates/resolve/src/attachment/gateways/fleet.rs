@@ -21,11 +21,13 @@ impl Query for FleetOf {
         if view.engine().placement != Placement::Fleets {
             return None;
         }
+
         let info = view.get(&ManagedGateway { key: self.gateway.clone() });
-        let class = &info.as_ref().as_ref()?.class;
-        Some(match class.merges_gateways {
-            true => ObjectKey::new(Kind::GatewayClass, "", std::sync::Arc::clone(&class.name)),
-            false => self.gateway.clone(),
-        })
+        let class = &Option::as_ref(&info)?.class;
+        if class.merges_gateways {
+            Some(ObjectKey::new(Kind::GatewayClass, "", std::sync::Arc::clone(&class.name)))
+        } else {
+            Some(self.gateway.clone())
+        }
     }
 }

@@ -18,7 +18,7 @@ pub struct FleetSettings {
     pub fleet: ObjectKey,
     /// The merged EnvoyProxy spec, if there is one. On an error the fleet is left unchanged.
     pub settings: Result<Option<Arc<EnvoyProxySpec>>, Arc<str>>,
-    /// The collectors that its Envoys push metrics to.
+    /// The collectors to which the fleet's Envoys push metrics.
     pub metric_collectors: Vec<MetricCollector>,
 }
 
@@ -34,13 +34,16 @@ impl Query for FleetSettingsOf {
     fn compute(&self, view: &View<'_>) -> Option<FleetSettings> {
         let fleet = (*view.get(&FleetOf { gateway: self.gateway.clone() })).clone()?;
         let info = view.get(&ManagedGateway { key: self.gateway.clone() });
-        let info = info.as_ref().as_ref()?;
+        let info = Option::as_ref(&info)?;
+
         let unusable = |why: String| FleetSettings {
             fleet: fleet.clone(),
             settings: Err(why.into()),
             metric_collectors: Vec::new(),
         };
-        if let Some(finding) = info.parameters.as_ref().filter(|_| info.has_invalid_parameters()) {
+        if info.has_invalid_parameters()
+            && let Some(finding) = &info.parameters
+        {
             return Some(unusable(finding.message.to_string()));
         }
         if info.class.has_invalid_parameters {
@@ -49,6 +52,7 @@ impl Query for FleetSettingsOf {
                 info.class.name
             )));
         }
+
         let config = view.get(&ProxyConfigOf { gateway: self.gateway.clone() });
         let config = match config.as_ref() {
             Ok(config) => config.as_ref(),
@@ -57,7 +61,7 @@ impl Query for FleetSettingsOf {
         Some(FleetSettings {
             fleet,
             settings: Ok(config.map(|config| Arc::new(config.spec.clone()))),
-            metric_collectors: config.map(|one| metric_collectors(view, one)).unwrap_or_default(),
+            metric_collectors: config.map(|config| metric_collectors(view, config)).unwrap_or_default(),
         })
     }
 }

@@ -18,14 +18,15 @@ pub(crate) struct Group {
     pub(crate) members: Vec<Member>,
 }
 
+/// A Gateway in a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) gateway: ObjectKey,
-    /// Its addresses, including those of the Gateways that it is merged with.
+    /// The addresses that the Gateway binds, including those of the Gateways that it is merged with.
     pub(crate) addresses: Vec<IpAddr>,
-    /// The class that merges its Gateways, if it does.
+    /// The name of the Gateway's class, if that class merges its Gateways.
     merging_class: Option<Arc<str>>,
-    /// The fleet that serves it, if the engine runs in fleets.
+    /// The fleet (set of proxy pods) that serves the Gateway, if the engine runs in fleets.
     pub(crate) fleet: Option<ObjectKey>,
 }
 
@@ -44,9 +45,10 @@ impl Member {
     /// Whether the Gateway receives traffic sent to `address`: it binds that address, or the wildcard of its
     /// family.
     pub(crate) fn covers(&self, address: IpAddr) -> bool {
-        self.addresses
-            .iter()
-            .any(|bound| *bound == address || bound.is_unspecified() && bound.is_ipv4() == address.is_ipv4())
+        self.addresses.iter().any(|bound| {
+            let is_wildcard_of_family = bound.is_unspecified() && bound.is_ipv4() == address.is_ipv4();
+            *bound == address || is_wildcard_of_family
+        })
     }
 }
 
@@ -69,9 +71,9 @@ impl Group {
         if one.merging_class.is_some() && one.merging_class == other.merging_class {
             return Relation::Merged;
         }
-        let share = one.addresses.iter().any(|address| other.covers(*address))
+        let share_address = one.addresses.iter().any(|address| other.covers(*address))
             || other.addresses.iter().any(|address| one.covers(*address));
-        if share { Relation::SharedAddress } else { Relation::Unrelated }
+        if share_address { Relation::SharedAddress } else { Relation::Unrelated }
     }
 }
 
@@ -86,17 +88,14 @@ impl Query for GroupOf {
 
     fn compute(&self, view: &View<'_>) -> Arc<Group> {
         let groups = view.get(&Groups);
-        groups.get(&self.gateway).cloned().unwrap_or_else(|| {
-            let addresses = view.get(&Addresses { gateway: self.gateway.clone() }).bind.clone();
-            Arc::new(Group {
-                members: vec![Member {
-                    gateway: self.gateway.clone(),
-                    addresses,
-                    merging_class: None,
-                    fleet: (*view.get(&FleetOf { gateway: self.gateway.clone() })).clone(),
-                }],
-            })
-        })
+        if let Some(group) = groups.get(&self.gateway) {
+            return Arc::clone(group);
+        }
+
+        let addresses = view.get(&Addresses { gateway: self.gateway.clone() }).bind.clone();
+        let fleet = (*view.get(&FleetOf { gateway: self.gateway.clone() })).clone();
+        let member = Member { gateway: self.gateway.clone(), addresses, merging_class: None, fleet };
+        Arc::new(Group { members: vec![member] })
     }
 }
 
@@ -121,9 +120,11 @@ impl Query for Groups {
                 gateways.push((info.creation_order.clone(), member));
             }
         }
+
         gateways.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut members: Vec<Member> = gateways.into_iter().map(|(_, member)| member).collect();
         pool_addresses(&mut members);
+
         let mut groups = BTreeMap::new();
         for members in components(members) {
             let group = Arc::new(Group { members });
@@ -141,8 +142,11 @@ fn pool_addresses(members: &mut [Member]) {
     for member in members.iter() {
         let Some(class) = &member.merging_class else { continue };
         let pool = pools.entry(Arc::clone(class)).or_default();
-        pool.extend(member.addresses.iter().filter(|address| !pool.contains(address)).collect::<Vec<_>>());
+        let new_addresses: Vec<&IpAddr> =
+            member.addresses.iter().filter(|address| !pool.contains(address)).collect();
+        pool.extend(new_addresses);
     }
+
     for member in members {
         if let Some(pool) = member.merging_class.as_ref().and_then(|class| pools.get(class)) {
             member.addresses.clone_from(pool);
@@ -160,9 +164,11 @@ fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     for (index, member) in members.iter().enumerate() {
         let by_address = by_network.entry(member.fleet.clone()).or_default();
         for address in &member.addresses {
-            sets.join(*by_address.entry(*address).or_insert(index), index);
+            let first_with_address = *by_address.entry(*address).or_insert(index);
+            sets.join(first_with_address, index);
         }
     }
+
     // A wildcard address overlaps every address of its family.
     for by_address in by_network.values() {
         for (address, wildcard_index) in by_address.iter().filter(|(address, _)| address.is_unspecified()) {
@@ -171,6 +177,7 @@ fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
             }
         }
     }
+
     let mut parts: BTreeMap<usize, Vec<Member>> = BTreeMap::new();
     for (index, member) in members.into_iter().enumerate() {
         parts.entry(sets.root(index)).or_default().push(member);
@@ -182,6 +189,7 @@ fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
 struct DisjointSets(Vec<usize>);
 
 impl DisjointSets {
+    /// The root of the set that holds `element`. Halves the path on the way, which speeds up later calls.
     fn root(&mut self, mut element: usize) -> usize {
         while let Some(parent) = self.0.get(element).copied()
             && parent != element
@@ -195,6 +203,7 @@ impl DisjointSets {
         element
     }
 
+    /// Merges the sets of two elements. The smaller root becomes the root, so a set's root is its first element.
     fn join(&mut self, one: usize, other: usize) {
         let (one, other) = (self.root(one), self.root(other));
         if let Some(slot) = self.0.get_mut(one.max(other)) {
