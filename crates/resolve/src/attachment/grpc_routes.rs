@@ -13,8 +13,8 @@ use crate::base::view::View;
 /// Resolves a GRPCRoute. `None` if it does not exist.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.grpc_route(key)?;
-    http_routes::resolve(view, key, blocked, &route.spec.rules, ServedRoute::Grpc, |at, rule| {
+    http_routes::resolve(view, key, blocked, &route.spec.rules, ServedRoute::Grpc, |rule_ref, rule| {
         let any_method = || PathMatch::Call(CallMatch::default());
-        at.read(view, &rules::as_http(rule), &rule.matches, any_method, matches::read)
+        rule_ref.read(view, &rules::as_http(rule), &rule.matches, any_method, matches::read)
     })
 }

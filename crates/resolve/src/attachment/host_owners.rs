@@ -1,8 +1,10 @@
 //! Host ownership: a Gateway may name a ConfigMap that reserves hostnames for namespaces.
 //!
-//! Read in this order: [`syntax`] (the text), [`config_map`] (one Gateway's list), [`table`] (the lists of all Gateways on
-//! an address), and [`host_access`] here. What gets none of its hosts is not attached. The rest is kept from listed hosts
-//! when the model's ports are assembled.
+//! Read in this order: [`syntax`] (the text), [`config_map`] (one Gateway's list), [`table`] (the lists of all Gateways
+//! on an address), and [`host_access`] here.
+//!
+//! A route or listener whose namespace gets none of its hosts is not attached. One that gets some of them is attached,
+//! and is kept from the other listed hosts when the model's ports are assembled.
 
 mod config_map;
 mod syntax;
@@ -28,13 +30,13 @@ const MAX_NAMED_HOSTS: usize = 3;
 /// What a namespace may serve of the hosts that a pattern matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostAccess {
-    /// Whom the most specific entry that covers all of the hosts names.
+    /// Who owns the hosts, according to the most specific entry that covers all of them.
     pub(crate) owner: Owner,
-    /// Whether a narrower entry gives some of them to the namespace.
+    /// Whether a narrower entry gives some of the hosts to the namespace.
     has_narrower_entry: bool,
-    /// Whether some of them, but not all, have an entry of their own.
+    /// Whether some of the hosts, but not all, have an entry of their own.
     pub(crate) covers_listed_name: bool,
-    /// Why the namespace does not get some or all of them.
+    /// Why the namespace does not get some or all of the hosts. `None` if it gets them all.
     pub(crate) exclusion: Option<Arc<str>>,
 }
 
@@ -70,15 +72,16 @@ pub(crate) fn host_access(
     HostAccess::clone(&view.get(&query))
 }
 
-/// The table that applies to a Gateway.
+/// The table of host owners that applies to a Gateway. `None` if no Gateway on its addresses has opted in.
 pub(crate) fn host_owners(view: &View<'_>, gateway: &ObjectKey) -> Option<Arc<HostOwners>> {
     let group_key = view.get(&GroupOf { gateway: gateway.clone() }).key()?.clone();
     Option::clone(&view.get(&HostOwnersOf { group_key }))
 }
 
-/// Query: the table of a group of Gateways. `None` if none of them has opted in.
+/// Query: the merged table of host owners of a group of Gateways. `None` if none of the Gateways has opted in.
 ///
-/// A client cannot tell the Gateways of an address apart, so a list that bound only its own Gateway would reserve nothing.
+/// A client cannot tell the Gateways of an address apart, so a list that applied only to its own Gateway would reserve
+/// nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HostOwnersOf {
     group_key: ObjectKey,
@@ -92,11 +95,14 @@ impl Query for HostOwnersOf {
         let list_of =
             |gateway: &ObjectKey| Option::clone(&view.get(&HostListOf { gateway: gateway.clone() }));
         let lists: Vec<_> = gateways.iter().filter_map(list_of).collect();
-        (!lists.is_empty()).then(|| Arc::new(HostOwners::merge(&lists)))
+        if lists.is_empty() {
+            return None;
+        }
+        Some(Arc::new(HostOwners::merge(&lists)))
     }
 }
 
-/// Query: see [`has_host_owners`]. It is all that the objects of a Gateway without ownership read.
+/// Query: see [`has_host_owners`]. The objects of a Gateway without host ownership depend on this result alone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HasHostOwners {
     gateway: ObjectKey,
@@ -114,7 +120,8 @@ impl Query for HasHostOwners {
     }
 }
 
-/// Query: see [`host_access`]. An edit of one entry leaves most results equal, and so resolves only its own routes again.
+/// Query: see [`host_access`]. An edit of one entry leaves most results equal, so only the routes that the entry
+/// concerns are resolved again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HostAccessOf {
     gateway: ObjectKey,
@@ -128,37 +135,48 @@ impl Query for HostAccessOf {
     fn compute(&self, view: &View<'_>) -> HostAccess {
         let HostAccessOf { gateway, namespace, hosts } = self;
         let own_list = view.get(&HostListOf { gateway: gateway.clone() });
-        let is_closed = own_list.as_ref().as_ref().is_some_and(|list| list.is_closed);
+        let is_closed = own_list.as_deref().is_some_and(|list| list.is_closed);
         if is_closed && *namespace != gateway.namespace {
             let exclusion = "the Gateway cannot read its host owners, so it serves only its own namespace";
-            let exclusion = Some(exclusion.into());
-            return HostAccess { owner: Owner::Others, exclusion, ..HostAccess::default() };
+            return HostAccess {
+                owner: Owner::Others,
+                exclusion: Some(exclusion.into()),
+                ..HostAccess::default()
+            };
         }
+
         let Some(owners) = host_owners(view, gateway) else { return HostAccess::default() };
         let owner = owners.owner(hosts, namespace);
-        let (own, foreign): (Vec<_>, Vec<_>) =
+
+        // The entries for only some of the hosts: those that include the namespace, and those that do not.
+        let (granted, withheld): (Vec<_>, Vec<_>) =
             owners.within(hosts).partition(|name| owners.owner(name, namespace) == Owner::Namespace);
         let exclusion = match owner {
-            Owner::Others if own.is_empty() => {
+            Owner::Others if granted.is_empty() => {
                 Some(format!("{hosts} is reserved, and no valid entry gives it to namespace {namespace}"))
             }
-            Owner::Others => Some(format!("of {hosts}, namespace {namespace} gets only {}", named(&own))),
-            Owner::Nobody | Owner::Namespace if foreign.is_empty() => None,
-            Owner::Nobody | Owner::Namespace => {
-                Some(format!("namespace {namespace} does not get these reserved hosts: {}", named(&foreign)))
+            Owner::Others => {
+                Some(format!("of {hosts}, namespace {namespace} gets only {}", first_names(&granted)))
             }
+            Owner::Nobody | Owner::Namespace if withheld.is_empty() => None,
+            Owner::Nobody | Owner::Namespace => Some(format!(
+                "namespace {namespace} does not get these reserved hosts: {}",
+                first_names(&withheld)
+            )),
         };
+
         HostAccess {
             owner,
-            has_narrower_entry: !own.is_empty(),
-            covers_listed_name: !own.is_empty() || !foreign.is_empty(),
+            has_narrower_entry: !granted.is_empty(),
+            covers_listed_name: !granted.is_empty() || !withheld.is_empty(),
             exclusion: exclusion.map(Arc::from),
         }
     }
 }
 
-/// The first few names. The rest are not counted, so that adding an entry does not rewrite statuses.
-fn named(names: &[&HostPattern]) -> String {
+/// Lists the first few names for a message. The rest are not counted, so that adding an entry does not rewrite
+/// statuses.
+fn first_names(names: &[&HostPattern]) -> String {
     let first: Vec<String> = names.iter().take(MAX_NAMED_HOSTS).map(ToString::to_string).collect();
     let rest = if names.len() > MAX_NAMED_HOSTS { " and more" } else { "" };
     format!("{}{rest}", first.join(", "))

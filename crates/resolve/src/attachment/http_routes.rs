@@ -24,14 +24,17 @@ use rules::{ResolvedRule, RuleRef};
 /// Resolves an HTTPRoute. `None` if it does not exist.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&RouteBlock>) -> Option<ResolvedRoute> {
     let route = view.http_route(key)?;
-    resolve(view, key, blocked, &route.spec.rules, ServedRoute::Http, |at, rule| {
-        let mut resolved = at.read(view, rule, &rule.matches, || PathMatch::Prefix("".into()), matches::read);
-        resolved.notes.extend(matches::wildcard_warnings(&rule.matches, at.index));
+    resolve(view, key, blocked, &route.spec.rules, ServedRoute::Http, |rule_ref, rule| {
+        let any_path = || PathMatch::Prefix("".into());
+        let mut resolved = rule_ref.read(view, rule, &rule.matches, any_path, matches::read);
+        resolved.notes.extend(matches::wildcard_warnings(&rule.matches, rule_ref.index));
         resolved
     })
 }
 
-/// Resolves a route that carries requests, given how to resolve each of its rules.
+/// Resolves an HTTPRoute or GRPCRoute. `None` if it does not exist.
+///
+/// `read_rule` resolves one of the `rules`, and `served` wraps the model's route in the variant for its kind.
 pub(crate) fn resolve<R>(
     view: &View<'_>,
     key: &ObjectKey,
@@ -47,13 +50,19 @@ pub(crate) fn resolve<R>(
         .enumerate()
         .map(|(index, rule)| read_rule(RuleRef { route: key, index, blocked, annotations }, rule))
         .collect();
+
     let mut findings = annotations.findings.clone();
     let mut model_rules = Vec::with_capacity(rules.len());
     for rule in &rules {
-        model_rules.extend(rule.rule.clone());
+        if let Some(model_rule) = &rule.rule {
+            model_rules.push(Arc::clone(model_rule));
+        }
+
+        // Every rule repeats the errors of the annotations, which are reported only once.
         let own_errors = rule.invalid.iter().filter(|error| !annotations.findings.contains(error));
         findings.extend(own_errors.chain(&rule.unresolved).chain(&rule.notes).cloned());
     }
+
     let route = Route {
         origin: origin(key),
         age: age(common.metadata),

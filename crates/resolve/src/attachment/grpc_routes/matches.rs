@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use portcullis_api::FieldPath;
 use portcullis_api::grpc_route::{GrpcMethodMatch, GrpcRouteMatch};
-use portcullis_model::{CallMatch, Match, PathMatch, ValueMatch};
+use portcullis_model::{CallMatch, Match, PathMatch};
 
-use crate::attachment::http_routes::matches::{Header, read_headers, value};
+use crate::attachment::http_routes::matches::{Header, read_headers, read_value};
 use crate::base::causes::UNSUPPORTED_RULE_VALUE;
 use crate::base::finding::Finding;
 use crate::base::pattern_budget::PatternCompiler;
@@ -20,16 +20,26 @@ pub(crate) fn read(
     let mut errors = Vec::new();
     let mut report =
         |path: FieldPath, error: String| errors.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path, error));
-    let call = source.method.as_ref().map_or_else(
-        || Some(CallMatch::default()),
-        |method| read_method(method, patterns).map_err(|error| report(path.field("method"), error)).ok(),
-    );
+
+    let call = match &source.method {
+        Some(method) => read_method(method, patterns),
+        None => Ok(CallMatch::default()),
+    };
+    let call = match call {
+        Ok(call) => Some(call),
+        Err(error) => {
+            report(path.field("method"), error);
+            None
+        }
+    };
+
     let headers = source.headers.iter().map(|header| Header {
         match_type: &header.match_type,
         name: header.name.as_str(),
         value: header.value.as_str(),
     });
     let headers = read_headers(headers, &path.field("headers"), patterns, &mut report);
+
     match call {
         Some(call) if errors.is_empty() => Ok(Match {
             path: PathMatch::Call(call),
@@ -42,11 +52,13 @@ pub(crate) fn read(
     }
 }
 
+/// Resolves the match of the gRPC service and method names.
+///
 /// Source: GRPCMethodMatch: an empty name is the same as none.
 fn read_method(source: &GrpcMethodMatch, patterns: &PatternCompiler<'_>) -> Result<CallMatch, String> {
-    let read = |name: &Option<Arc<str>>| -> Result<Option<ValueMatch>, String> {
-        let name = name.as_deref().filter(|name| !name.is_empty());
-        name.map(|name| value(&source.match_type, name, |text| patterns.compile(text))).transpose()
+    let read_name = |name: &Option<Arc<str>>| match name.as_deref() {
+        None | Some("") => Ok(None),
+        Some(name) => read_value(&source.match_type, name, |text| patterns.compile(text)).map(Some),
     };
-    Ok(CallMatch { service: read(&source.service)?, method: read(&source.method)? })
+    Ok(CallMatch { service: read_name(&source.service)?, method: read_name(&source.method)? })
 }

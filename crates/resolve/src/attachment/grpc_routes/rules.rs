@@ -9,15 +9,15 @@ pub(crate) fn as_http(rule: &GrpcRouteRule) -> HttpRouteRule {
     HttpRouteRule {
         name: rule.name.clone(),
         matches: Vec::new(),
-        filters: rule.filters.iter().map(filter).collect(),
-        backend_refs: rule.backend_refs.iter().map(backend).collect(),
+        filters: rule.filters.iter().map(as_http_filter).collect(),
+        backend_refs: rule.backend_refs.iter().map(as_http_backend).collect(),
         timeouts: None,
         retry: None,
         session_persistence: rule.session_persistence.clone(),
     }
 }
 
-fn backend(backend: &GrpcBackendRef) -> HttpBackendRef {
+fn as_http_backend(backend: &GrpcBackendRef) -> HttpBackendRef {
     HttpBackendRef {
         group: backend.group.clone(),
         kind: backend.kind.clone(),
@@ -25,12 +25,13 @@ fn backend(backend: &GrpcBackendRef) -> HttpBackendRef {
         namespace: backend.namespace.clone(),
         port: backend.port,
         weight: backend.weight,
-        filters: backend.filters.iter().map(filter).collect(),
+        filters: backend.filters.iter().map(as_http_filter).collect(),
     }
 }
 
-/// A type that GRPCRoute does not know stays unknown, even if HTTPRoute has a filter of that name.
-fn filter(filter: &GrpcFilter) -> HttpFilter {
+/// The equivalent HTTPRoute filter. A type that GRPCRoute does not know stays unknown, even if HTTPRoute has a filter
+/// of that name.
+fn as_http_filter(filter: &GrpcFilter) -> HttpFilter {
     HttpFilter {
         filter_type: match &filter.filter_type {
             GrpcFilterType::RequestHeaderModifier => HttpFilterType::RequestHeaderModifier,

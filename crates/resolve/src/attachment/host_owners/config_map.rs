@@ -1,5 +1,7 @@
 //! Finds and reads the ConfigMap with a Gateway's host owners.
-
+//!
+//! Errors fail closed. A host with an invalid entry is served only for the Gateway's own namespace. If it is unknown
+//! which hosts were meant, the whole list is *closed*: the Gateway then serves no other namespace at all.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -14,12 +16,12 @@ use crate::base::finding::Finding;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// The most invalid entries that are reported. The others close their hosts all the same.
+/// The most invalid entries that are reported. The hosts of further invalid entries are withheld all the same.
 const MAX_REPORTED_ENTRIES: usize = 16;
 /// The most edits by which an annotation's key counts as a misspelling.
 const MAX_TYPOS: usize = 4;
 
-/// What one Gateway lists.
+/// The host owners that one Gateway lists.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HostList {
     /// The Gateway's namespace, which may serve every host.
@@ -27,7 +29,7 @@ pub(crate) struct HostList {
     pub(super) entries: Entries,
     /// Whether a host may be missing from `entries`. The Gateway then serves no other namespace.
     pub(super) is_closed: bool,
-    /// The most severe first.
+    /// The problems of the list, the most severe first.
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -35,10 +37,12 @@ impl HostList {
     /// The namespaces that may serve all of `hosts`. `None` if no entry covers them.
     pub(super) fn namespaces_of(&self, hosts: &HostPattern) -> Option<BTreeSet<Arc<str>>> {
         let entry = hosts.covering().find_map(|name| self.entries.get(&name))?;
-        let listed = entry.iter().flat_map(|namespaces| namespaces.iter());
+        // An invalid entry lists no namespace, which leaves only the Gateway's own.
+        let listed = entry.as_deref().into_iter().flatten();
         Some(listed.chain([&self.namespace]).cloned().collect())
     }
 
+    /// Closes the list because of `problem`. Only the first such problem is reported.
     fn close(&mut self, problem: &str) {
         if !self.is_closed {
             let message = format!("{problem}; only namespace {} is served", self.namespace);
@@ -47,11 +51,18 @@ impl HostList {
         self.is_closed = true;
     }
 
+    /// Adds the entries and the problems of the ConfigMap `key` to the list.
     fn read(&mut self, view: &View<'_>, key: &ObjectKey) {
-        let Some(map) = view.config_map(key) else { return self.close(&format!("{key} does not exist")) };
-        if let Some(name) = map.binary_data.iter().flat_map(|data| data.keys()).next() {
+        let Some(map) = view.config_map(key) else {
+            self.close(&format!("{key} does not exist"));
+            return;
+        };
+        if let Some(binary_data) = &map.binary_data
+            && let Some(name) = binary_data.keys().next()
+        {
             self.close(&format!("{key} has {name:?} in binaryData: save the file as UTF-8"));
         }
+
         for (name, text) in map.data.iter().flatten() {
             for (line, error) in add_entries(&mut self.entries, text) {
                 let problem = format!("{key}, key {name:?}, line {line}: {error}");
@@ -62,6 +73,7 @@ impl HostList {
                 }
             }
         }
+
         if self.entries.len() > MAX_LISTED_HOSTS {
             self.entries.clear();
             self.close(&format!("{key} lists more than {MAX_LISTED_HOSTS} hostnames"));
@@ -84,7 +96,13 @@ impl Query for HostListOf {
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let gateway = view.gateway(&self.gateway)?;
-        let reference = config_map(&gateway).or_else(|| on_class(view, &self.gateway, &gateway).map(Err))?;
+
+        let reference = match named_config_map(&gateway) {
+            Some(reference) => reference,
+            // An annotation in the wrong place shows the wish to reserve hosts, so it closes the list too.
+            None => Err(annotation_on_class(view, &self.gateway, &gateway)?),
+        };
+
         let mut list = HostList {
             namespace: Arc::clone(&self.gateway.namespace),
             entries: Entries::new(),
@@ -100,33 +118,38 @@ impl Query for HostListOf {
 }
 
 /// The ConfigMap that a Gateway names, or what is wrong with its attempt to name one. `None` if it makes none.
-fn config_map(gateway: &Gateway) -> Option<Result<ObjectKey, String>> {
+fn named_config_map(gateway: &Gateway) -> Option<Result<ObjectKey, String>> {
     let annotations = gateway.metadata.annotations.as_ref();
     if annotations.is_some_and(|annotations| annotations.contains_key(HOST_OWNERS_ANNOTATION)) {
         let problem = || format!("{HOST_OWNERS_ANNOTATION} must name a ConfigMap in the Gateway's namespace");
         return Some(gateway.host_owners().ok_or_else(problem));
     }
-    let in_metadata = [annotations, gateway.metadata.labels.as_ref()].into_iter().flatten();
-    let in_metadata = in_metadata.flat_map(|map| map.keys()).map(String::as_str);
-    let for_infrastructure = gateway.spec.infrastructure.iter().flat_map(|spec| spec.annotations.keys());
-    let mut keys = in_metadata.chain(for_infrastructure.map(|key| &**key));
+
+    // Look for the annotation misspelled, or in a place where it has no effect.
+    let metadata_maps = [annotations, gateway.metadata.labels.as_ref()].into_iter().flatten();
+    let metadata_keys = metadata_maps.flat_map(|map| map.keys()).map(String::as_str);
+    let infrastructure_annotations = gateway.spec.infrastructure.as_ref().map(|spec| &spec.annotations);
+    let infrastructure_keys = infrastructure_annotations.into_iter().flat_map(|map| map.keys());
+    let mut keys = metadata_keys.chain(infrastructure_keys.map(|key| &**key));
     let key = keys.find(|key| is_meant_as_annotation(key))?;
     Some(Err(format!(
         "{key:?} has no effect there: the annotation is {HOST_OWNERS_ANNOTATION}, in metadata.annotations"
     )))
 }
 
-/// The problem, if the annotation is on the Gateway's class or on one of its IngressClasses.
-fn on_class(view: &View<'_>, key: &ObjectKey, gateway: &Gateway) -> Option<String> {
-    let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.shared());
+/// The error message, if the annotation is misplaced on the Gateway's class or on one of its IngressClasses.
+fn annotation_on_class(view: &View<'_>, key: &ObjectKey, gateway: &Gateway) -> Option<String> {
+    let gateway_class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.shared());
     let has_annotation = |class: &ObjectKey| {
         let annotations = view.object(class).and_then(|class| class.metadata().annotations.as_ref());
         annotations.is_some_and(|annotations| annotations.contains_key(HOST_OWNERS_ANNOTATION))
     };
-    let class = std::iter::once(class).chain(view.attached(Kind::IngressClass, key)).find(has_annotation)?;
+    let ingress_classes = view.attached(Kind::IngressClass, key);
+    let class = std::iter::once(gateway_class).chain(ingress_classes).find(has_annotation)?;
     Some(format!("{HOST_OWNERS_ANNOTATION} has no effect on {class}: it belongs on the Gateway"))
 }
 
+/// Whether `key` is the host owners annotation, possibly misspelled or without its prefix.
 fn is_meant_as_annotation(key: &str) -> bool {
     let is_without_prefix = HOST_OWNERS_ANNOTATION.split_once('/').is_some_and(|(_, name)| name == key);
     is_without_prefix || nearest_within(MAX_TYPOS, key, std::iter::once(HOST_OWNERS_ANNOTATION)).is_some()

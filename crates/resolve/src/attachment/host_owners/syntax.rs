@@ -1,7 +1,7 @@
 //! The text of a list of host owners: one entry a line, as in `shop.example, *.shop.example: shop, checkout`.
 //!
-//! It is no map in the ConfigMap's `data`, whose keys cannot contain `*`. Nor is it parsed as YAML, where a line that
-//! starts with `*` is an alias, and one error would hide every entry.
+//! The list is not a map in the ConfigMap's `data`, whose keys cannot contain `*`. Nor is it parsed as YAML, where a
+//! line that starts with `*` is an alias, and one error would hide every entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,7 +26,7 @@ pub(super) type Entries = BTreeMap<HostPattern, Option<Namespaces>>;
 /// What is wrong with a line.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum EntryError {
-    /// It is unknown which host it was meant to reserve.
+    /// The line has no valid hostname, so it is unknown which host it was meant to reserve.
     NoHostname,
     NoColon,
     InvalidNamespace(String),
@@ -50,6 +50,7 @@ impl fmt::Display for EntryError {
 /// Adds the entries of a text. Returns its errors, each with a line number.
 pub(super) fn add_entries(entries: &mut Entries, text: &str) -> Vec<(usize, EntryError)> {
     let text = text.replace('\u{feff}', "").replace("\r\n", "\n").to_ascii_lowercase();
+
     let mut errors = Vec::new();
     for (line, number) in text.split(['\n', '\r']).zip(1..) {
         let line = line.split_once('#').map_or(line, |(entry, _comment)| entry).trim();
@@ -63,44 +64,63 @@ pub(super) fn add_entries(entries: &mut Entries, text: &str) -> Vec<(usize, Entr
     errors
 }
 
+/// Adds the entry of one line. The hostnames of an invalid line are marked as invalid in `entries`.
 fn add_entry(entries: &mut Entries, line: &str) -> Result<(), EntryError> {
-    let (left, right) = line.split_once(':').unwrap_or((line, ""));
-    let hostnames: Option<Vec<HostPattern>> = words(left).map(hostname).collect();
-    let hostnames = hostnames.filter(|names| !names.is_empty()).ok_or(EntryError::NoHostname)?;
-    let namespaces = if line.contains(':') { namespaces(right) } else { Err(EntryError::NoColon) };
-    let namespaces = namespaces.map_err(|error| close_hosts(entries, line, error))?;
+    let (before_colon, after_colon) = line.split_once(':').unwrap_or((line, ""));
+    let hostnames = parse_hostnames(words(before_colon)).ok_or(EntryError::NoHostname)?;
+    let parsed = if line.contains(':') { parse_namespaces(after_colon) } else { Err(EntryError::NoColon) };
+    let namespaces = match parsed {
+        Ok(namespaces) => namespaces,
+        Err(error) => return Err(invalidate_hosts(entries, line, error)),
+    };
+
     let mut result = Ok(());
     for name in hostnames {
         let entry = entries.entry(name.clone()).or_insert_with(|| Some(Arc::clone(&namespaces)));
-        if entry.take_if(|earlier| *earlier != namespaces).is_some() {
+        let contradicts_earlier_entry = entry.as_ref().is_some_and(|earlier| *earlier != namespaces);
+        if contradicts_earlier_entry {
+            *entry = None;
             result = Err(EntryError::Repeated(name));
         }
     }
     result
 }
 
-/// Closes whatever looks like a hostname in an invalid line, also after the colon: its sides may be swapped, or two lines
-/// joined. A word without a dot may be a namespace or the scheme of a URL, and so does not tell which host was meant.
-fn close_hosts(entries: &mut Entries, line: &str, error: EntryError) -> EntryError {
-    let with_dot = line.split(':').flat_map(words).filter(|word| word.contains('.'));
-    let hostnames: Option<Vec<HostPattern>> = with_dot.map(hostname).collect();
-    let Some(hostnames) = hostnames.filter(|names| !names.is_empty()) else { return EntryError::NoHostname };
+/// Marks whatever looks like a hostname in an invalid line as invalid. Returns `error`, or `NoHostname` if it is
+/// unknown which hosts the line meant.
+///
+/// Words after the colon count too: the sides may be swapped, or two lines joined. A word without a dot may be a
+/// namespace or the scheme of a URL, and so does not tell which host was meant.
+fn invalidate_hosts(entries: &mut Entries, line: &str, error: EntryError) -> EntryError {
+    let words_with_dot = line.split(':').flat_map(words).filter(|word| word.contains('.'));
+    let Some(hostnames) = parse_hostnames(words_with_dot) else { return EntryError::NoHostname };
     entries.extend(hostnames.into_iter().map(|name| (name, None)));
     error
 }
 
-/// Quotes and brackets separate words too, for those who write the list as they would in YAML.
+/// Splits text at white space and commas. Quotes and brackets separate words too, for those who write the list as they
+/// would in YAML.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let is_separator = |c: char| c.is_whitespace() || matches!(c, ',' | '"' | '\'' | '[' | ']');
     text.split(is_separator).filter(|word| !word.is_empty())
 }
 
-fn hostname(word: &str) -> Option<HostPattern> {
-    let name = Hostname::new(word.strip_suffix('.').unwrap_or(word)).ok()?;
-    (!name.is_ip_address()).then(|| HostPattern::parse(name.as_str()))
+/// Parses each word as a hostname. `None` if there is no word, or any word is not a hostname.
+fn parse_hostnames<'w>(words: impl Iterator<Item = &'w str>) -> Option<Vec<HostPattern>> {
+    let hostnames: Vec<HostPattern> = words.map(parse_hostname).collect::<Option<_>>()?;
+    if hostnames.is_empty() { None } else { Some(hostnames) }
 }
 
-fn namespaces(text: &str) -> Result<Namespaces, EntryError> {
+/// Parses a DNS name, which may have a wildcard or a trailing dot. An IP address is not accepted.
+fn parse_hostname(word: &str) -> Option<HostPattern> {
+    let name = Hostname::new(word.strip_suffix('.').unwrap_or(word)).ok()?;
+    if name.is_ip_address() {
+        return None;
+    }
+    Some(HostPattern::parse(name.as_str()))
+}
+
+fn parse_namespaces(text: &str) -> Result<Namespaces, EntryError> {
     let namespace = |word: &str| match Namespace::new(word) {
         Ok(_) => Ok(Arc::from(word)),
         Err(_) => Err(EntryError::InvalidNamespace(word.chars().take(MAX_QUOTED_CHARS).collect())),

@@ -7,15 +7,15 @@ use portcullis_model::HostPattern;
 
 use super::config_map::HostList;
 
-/// Whom hosts are listed for, from the point of view of one namespace.
+/// Who owns some hosts, from the point of view of one namespace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Owner {
-    /// They are not listed.
+    /// The hosts are not listed.
     #[default]
     Nobody,
-    /// This namespace, and possibly others.
+    /// The hosts are listed for this namespace, and possibly for others.
     Namespace,
-    /// Only other namespaces.
+    /// The hosts are listed only for other namespaces.
     Others,
 }
 
@@ -24,11 +24,12 @@ pub(crate) enum Owner {
 pub struct HostOwners(BTreeMap<HostPattern, BTreeSet<Arc<str>>>);
 
 impl HostOwners {
-    /// A host that several lists cover is left to the namespaces that all of them allow, so that none can override another.
+    /// Merges the lists of Gateways that share an address. A host that several lists cover is left to the namespaces that
+    /// all of those lists allow, so that no list can override another.
     pub(super) fn merge(lists: &[Arc<HostList>]) -> HostOwners {
         let namespaces_of = |name: &HostPattern| {
             let allowed = lists.iter().filter_map(|list| list.namespaces_of(name));
-            allowed.reduce(|one, other| &one & &other).unwrap_or_default()
+            allowed.reduce(|common, namespaces| &common & &namespaces).unwrap_or_default()
         };
         let names = lists.iter().flat_map(|list| list.entries.keys());
         HostOwners(names.map(|name| (name.clone(), namespaces_of(name))).collect())
@@ -45,7 +46,7 @@ impl HostOwners {
         hosts.covering().find_map(|name| self.0.get(&name))
     }
 
-    /// Whom the most specific entry that covers all of `hosts` names.
+    /// Who owns `hosts` from the point of view of `namespace`, according to the most specific entry that covers them all.
     pub(crate) fn owner(&self, hosts: &HostPattern, namespace: &str) -> Owner {
         match self.namespaces(hosts) {
             None => Owner::Nobody,
@@ -56,7 +57,9 @@ impl HostOwners {
 
     /// The listed names that match only some of `hosts`.
     pub(crate) fn within<'o>(&'o self, hosts: &HostPattern) -> impl Iterator<Item = &'o HostPattern> {
-        let candidates = if matches!(hosts, HostPattern::Exact(_)) { 0 } else { self.0.len() };
-        self.names().take(candidates).filter(move |name| name.intersects(hosts) && name.rank() > hosts.rank())
+        // Nothing is narrower than an exact name, so the search is skipped for one.
+        let candidate_count = if matches!(hosts, HostPattern::Exact(_)) { 0 } else { self.0.len() };
+        let candidates = self.names().take(candidate_count);
+        candidates.filter(move |name| name.intersects(hosts) && name.rank() > hosts.rank())
     }
 }

@@ -14,21 +14,20 @@ use crate::base::finding::Finding;
 /// How much of an invalid value a message quotes, in characters.
 const MAX_QUOTED_CHARS: usize = 40;
 
-/// What they set for all rules of the route.
+/// What the annotations set for all rules of the route.
 #[derive(Default)]
 pub(crate) struct RouteAnnotations {
     pub(super) body_limit: Option<BodyLimit>,
     pub(super) error_pages: bool,
     pub(super) extras: RuleExtras,
-    /// An error makes every rule invalid.
+    /// The problems of the annotations. An error among them makes every rule invalid.
     pub(super) findings: Vec<Finding>,
 }
 
 impl RouteAnnotations {
     pub(super) fn read(metadata: &ObjectMeta) -> RouteAnnotations {
-        let value = |name| Some(metadata.annotations.as_ref()?.get(name)?.trim());
         let mut annotations = RouteAnnotations::default();
-        if let Some(size) = value(MAX_BODY_SIZE_ANNOTATION) {
+        if let Some(size) = annotation_value(metadata, MAX_BODY_SIZE_ANNOTATION) {
             match parse_bytes(size) {
                 Some(limit @ 1..) => annotations.body_limit = Some(BodyLimit { limit }),
                 _ => annotations.report(
@@ -39,19 +38,24 @@ impl RouteAnnotations {
                 ),
             }
         }
-        let mut is_on = |name, cause| match value(name) {
+
+        annotations.error_pages =
+            annotations.read_flag(metadata, ERROR_PAGES_ANNOTATION, &INVALID_ERROR_PAGES);
+        annotations.extras.keeps_accept_encoding =
+            annotations.read_flag(metadata, KEEP_ACCEPT_ENCODING_ANNOTATION, &INVALID_FLAG_ANNOTATION);
+        annotations
+    }
+
+    /// Whether the annotation `name` is `true`. A value other than `true` or `false` is reported with `cause`.
+    fn read_flag(&mut self, metadata: &ObjectMeta, name: &'static str, cause: &'static Cause) -> bool {
+        match annotation_value(metadata, name) {
             None | Some("false") => false,
             Some("true") => true,
             Some(other) => {
-                annotations.report(cause, name, other, "true or false");
+                self.report(cause, name, other, "true or false");
                 false
             }
-        };
-        let error_pages = is_on(ERROR_PAGES_ANNOTATION, &INVALID_ERROR_PAGES);
-        annotations.extras.keeps_accept_encoding =
-            is_on(KEEP_ACCEPT_ENCODING_ANNOTATION, &INVALID_FLAG_ANNOTATION);
-        annotations.error_pages = error_pages;
-        annotations
+        }
     }
 
     pub(super) fn errors(&self) -> impl Iterator<Item = &Finding> {
@@ -67,4 +71,9 @@ impl RouteAnnotations {
             format!("{name} is {quoted:?}, and should be {expected}"),
         ));
     }
+}
+
+/// The value of an annotation, without the white space around it.
+fn annotation_value<'m>(metadata: &'m ObjectMeta, name: &str) -> Option<&'m str> {
+    Some(metadata.annotations.as_ref()?.get(name)?.trim())
 }

@@ -1,4 +1,6 @@
 //! Resolves the backendRefs of an HTTPRoute or GRPCRoute rule, with their filters, sessions and fallback.
+//!
+//! A *picker* is the endpoint picker of an InferencePool: an external service that chooses each request's endpoint.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +17,7 @@ use crate::base::view::View;
 use crate::references::backends::{self, UnresolvedBackend};
 use crate::references::gateway_api_filters::{Filters, Scope};
 
+/// Resolves the backendRefs of one rule.
 pub(super) struct BackendReader<'a> {
     pub(super) view: &'a View<'a>,
     pub(super) route: &'a ObjectKey,
@@ -24,11 +27,16 @@ pub(super) struct BackendReader<'a> {
 }
 
 impl BackendReader<'_> {
+    /// The rule's backends, one for each reference. Their findings are added to `resolved_rule`.
     pub(super) fn read(&self, resolved_rule: &mut ResolvedRule) -> Vec<WeightedBackend> {
-        let references = self.rule.backend_refs.iter().enumerate();
-        let (mut backends, priorities): (Vec<WeightedBackend>, Vec<u32>) = references
-            .map(|(index, reference)| self.read_one(reference, self.path.index(index), resolved_rule))
-            .unzip();
+        let mut backends = Vec::with_capacity(self.rule.backend_refs.len());
+        let mut priorities = Vec::with_capacity(self.rule.backend_refs.len());
+        for (index, reference) in self.rule.backend_refs.iter().enumerate() {
+            let (backend, priority) = self.read_one(reference, self.path.index(index), resolved_rule);
+            backends.push(backend);
+            priorities.push(priority);
+        }
+
         assign_levels(&mut backends, &priorities);
         if has_picker(&backends) {
             self.disable_fallbacks(&mut backends, resolved_rule);
@@ -37,7 +45,7 @@ impl BackendReader<'_> {
         backends
     }
 
-    /// The backend, and its priority.
+    /// Resolves one backendRef. Returns the backend and its priority, where 0 is the highest.
     fn read_one(
         &self,
         reference: &HttpBackendRef,
@@ -54,8 +62,11 @@ impl BackendReader<'_> {
         let protocol = RouteProtocol::of(self.route.kind);
         let (origin, resolved) =
             backends::resolve_backend(self.view, self.route, &reference.into(), protocol);
+
+        // Unless a filter sets the priority, it is 1 for a Backend marked as fallback, and 0 otherwise.
         let is_fallback = resolved.as_ref().is_ok_and(|backend| backend.is_fallback);
         let priority = filters.priorities.first().copied().unwrap_or(is_fallback.into());
+
         let target = match resolved {
             Ok(backend) if backend.is_dynamic_resolver && self.rule.backend_refs.len() > 1 => {
                 let message =
@@ -65,9 +76,14 @@ impl BackendReader<'_> {
             }
             Ok(backend) if filters.unresolved.is_empty() => {
                 // The rule's own session persistence takes precedence.
-                let session = backend.session.as_deref().filter(|_| self.rule.session_persistence.is_none());
-                filters.filters.extend(session.cloned().map(Filter::Session));
-                filters.filters.extend(backend.picker.map(|picker| Filter::EndpointPicker(*picker)));
+                if self.rule.session_persistence.is_none()
+                    && let Some(session) = backend.session.as_deref()
+                {
+                    filters.filters.push(Filter::Session(session.clone()));
+                }
+                if let Some(picker) = backend.picker {
+                    filters.filters.push(Filter::EndpointPicker(*picker));
+                }
                 Target::Cluster(backend.cluster)
             }
             Ok(_) => Target::Fail(Failure {
@@ -77,12 +93,14 @@ impl BackendReader<'_> {
             }),
             Err(error) => fail(error, path, resolved_rule),
         };
+
         resolved_rule.invalid.extend(filters.invalid);
         resolved_rule.unresolved.extend(filters.unresolved);
         resolved_rule.notes.extend(filters.notes);
+
         // The port of a reference to a pool is ignored: the pool has its own.
-        let port =
-            reference.port.map(PortNumber::get).filter(|_| *origin.kind != *Kind::InferencePool.as_str());
+        let is_pool = *origin.kind == *Kind::InferencePool.as_str();
+        let port = if is_pool { None } else { reference.port.map(PortNumber::get) };
         let backend = WeightedBackend {
             origin,
             port,
@@ -95,7 +113,8 @@ impl BackendReader<'_> {
         (backend, priority)
     }
 
-    /// A picker decides over the pool's requests before it is known whether they would fall back.
+    /// Takes all traffic from the fallback backends, and says so. A picker decides where the pool's requests go before it
+    /// is known whether they would fall back.
     fn disable_fallbacks(&self, backends: &mut [WeightedBackend], resolved_rule: &mut ResolvedRule) {
         for (index, backend) in backends.iter_mut().enumerate().filter(|(_, backend)| backend.is_fallback) {
             backend.weight = 0;
@@ -109,17 +128,16 @@ impl BackendReader<'_> {
         }
     }
 
-    /// What the engine cannot combine with the fallback backends of a rule.
+    /// A finding if the rule combines fallback backends with something that the engine cannot combine them with.
     fn fallback_limit(&self, backends: &[WeightedBackend]) -> Option<Finding> {
         let fallback = backends.iter().find(|backend| backend.is_fallback && backend.weight > 0)?;
         if self.view.engine().capabilities.filters_fallback_backends {
             return None;
         }
+
+        let mut backend_filters = backends.iter().flat_map(|backend| &backend.filters);
         let has_session = self.rule.session_persistence.is_some()
-            || backends
-                .iter()
-                .flat_map(|backend| &backend.filters)
-                .any(|filter| matches!(filter, Filter::Session(_)));
+            || backend_filters.any(|filter| matches!(filter, Filter::Session(_)));
         let message = if has_session {
             "Envoy cannot combine session persistence with a fallback backend"
         } else if backends.iter().any(|backend| backend.filters != fallback.filters) {
@@ -136,14 +154,17 @@ pub(super) fn has_picker(backends: &[WeightedBackend]) -> bool {
     backends.iter().any(|backend| backend.weight > 0 && backend.picker().is_some())
 }
 
-/// The backends of the highest priority that has any weight are the primaries. Each further priority is a level of fallbacks.
+/// Marks the fallback backends and sets their levels. `priorities` has one element for each backend.
+///
+/// The backends of the highest priority (the lowest number) that has any weight are the primaries. Each further
+/// priority is a level of fallbacks, counted from 0.
 fn assign_levels(backends: &mut [WeightedBackend], priorities: &[u32]) {
     let with_weight = backends.iter().zip(priorities).filter(|(backend, _)| backend.weight > 0);
     let in_use: BTreeSet<u32> = with_weight.map(|(_, priority)| *priority).collect();
     for (backend, priority) in backends.iter_mut().zip(priorities) {
-        let higher = in_use.range(..priority).count();
-        backend.is_fallback = higher > 0;
-        backend.fallback_level = u8::try_from(higher.saturating_sub(1)).unwrap_or(u8::MAX);
+        let higher_priority_count = in_use.range(..priority).count();
+        backend.is_fallback = higher_priority_count > 0;
+        backend.fallback_level = u8::try_from(higher_priority_count.saturating_sub(1)).unwrap_or(u8::MAX);
     }
 }
 

@@ -22,26 +22,37 @@ pub(super) fn read(
     let mut errors = Vec::new();
     let mut report =
         |path: FieldPath, error: String| errors.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path, error));
-    let path_match =
-        read_path(&source.path, patterns).map_err(|error| report(path.field("path"), error)).ok();
+
+    let path_match = match read_path(&source.path, patterns) {
+        Ok(path_match) => Some(path_match),
+        Err(error) => {
+            report(path.field("path"), error);
+            None
+        }
+    };
+
     let headers = source.headers.iter().map(|header| Header {
         match_type: &header.match_type,
         name: header.name.as_str(),
         value: header.value.as_str(),
     });
     let headers = read_headers(headers, &path.field("headers"), patterns, &mut report);
+
     let mut query: Vec<QueryMatch> = Vec::new();
     for (index, parameter) in source.query_params.iter().enumerate() {
         match read_query(parameter, patterns) {
+            // If a name has several matches, only the first is used.
             Ok(parameter) if query.iter().any(|earlier| earlier.name == parameter.name) => {}
             Ok(parameter) => query.push(parameter),
             Err(error) => report(path.field("queryParams").index(index), error),
         }
     }
+
     if let Some(HttpMethod::Other(method)) = &source.method {
         report(path.field("method"), format!("method {method} is not supported"));
     }
     let method = source.method.as_ref().map(|method| Arc::from(method.as_str()));
+
     match path_match {
         Some(path) if errors.is_empty() => Ok(Match { path, method, headers, query, cookies: Vec::new() }),
         _ => Err(errors),
@@ -49,20 +60,26 @@ pub(super) fn read(
 }
 
 /// The warnings for the paths of a rule's matches that are written like globs.
-pub(super) fn wildcard_warnings(matches: &[HttpRouteMatch], rule: usize) -> impl Iterator<Item = Finding> {
+pub(super) fn wildcard_warnings(
+    matches: &[HttpRouteMatch],
+    rule_index: usize,
+) -> impl Iterator<Item = Finding> {
     matches.iter().enumerate().filter_map(move |(index, HttpRouteMatch { path, .. })| {
-        let field =
-            || FieldPath::of("spec").field("rules").index(rule).field("matches").index(index).field("path");
-        literal_wildcard(&path.match_type, &path.value, field)
+        let field_path = || {
+            FieldPath::of("spec").field("rules").index(rule_index).field("matches").index(index).field("path")
+        };
+        literal_wildcard(&path.match_type, &path.value, field_path)
     })
 }
 
 fn read_path(path: &HttpPathMatch, patterns: &PatternCompiler<'_>) -> Result<PathMatch, String> {
     match &path.match_type {
         PathMatchType::Exact => Ok(PathMatch::Exact(Arc::clone(&path.value))),
-        PathMatchType::PathPrefix => Ok(PathMatch::Prefix(
-            path.value.strip_suffix('/').map_or_else(|| Arc::clone(&path.value), Arc::from),
-        )),
+        // Source: PathMatchPathPrefix: a trailing slash is ignored.
+        PathMatchType::PathPrefix => match path.value.strip_suffix('/') {
+            Some(prefix) => Ok(PathMatch::Prefix(prefix.into())),
+            None => Ok(PathMatch::Prefix(Arc::clone(&path.value))),
+        },
         PathMatchType::RegularExpression => patterns.compile(&path.value).map(PathMatch::Regex),
         PathMatchType::Other(other) => Err(format!("path match type {other} is not supported")),
     }
@@ -96,21 +113,19 @@ pub(crate) fn read_headers<'a>(
 fn read_header(header: &Header<'_>, patterns: &PatternCompiler<'_>) -> Result<HeaderMatch, String> {
     let name =
         HeaderName::new(header.name).ok_or_else(|| format!("{} is not a valid header name", header.name))?;
-    Ok(HeaderMatch {
-        name,
-        value: value(header.match_type, header.value, |text| patterns.compile_value(header.name, text))?,
-    })
+    let compile = |text: &str| patterns.compile_value(header.name, text);
+    let value = read_value(header.match_type, header.value, compile)?;
+    Ok(HeaderMatch { name, value })
 }
 
 fn read_query(parameter: &HttpQueryParamMatch, patterns: &PatternCompiler<'_>) -> Result<QueryMatch, String> {
-    let value = value(&parameter.match_type, parameter.value.as_str(), |text| {
-        patterns.compile_value(parameter.name.as_str(), text)
-    })?;
+    let compile = |text: &str| patterns.compile_value(parameter.name.as_str(), text);
+    let value = read_value(&parameter.match_type, parameter.value.as_str(), compile)?;
     Ok(QueryMatch { name: parameter.name.shared(), value })
 }
 
 /// Resolves an exact or regular expression value.
-pub(crate) fn value(
+pub(crate) fn read_value(
     match_type: &ValueMatchType,
     value: &str,
     compile: impl FnOnce(&str) -> Result<Pattern, String>,

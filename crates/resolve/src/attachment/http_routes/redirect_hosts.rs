@@ -9,18 +9,24 @@ use crate::attachment::route_attachment::{CommonRouteSpec, RouteParent};
 use crate::base::memo::Query;
 use crate::base::view::View;
 
-/// For a redirect of `route`. `None` if nothing names the host, but a route for all hosts may serve it.
-pub(super) fn of(view: &View<'_>, route: &ObjectKey, hostname: &Hostname) -> Option<RedirectHost> {
+/// Whether this configuration serves the `hostname` to which a rule of `route` redirects. `None` if that is unknown:
+/// nothing names the host, but a route for all hosts may serve it.
+pub(super) fn classify(view: &View<'_>, route: &ObjectKey, hostname: &Hostname) -> Option<RedirectHost> {
     let host = HostPattern::Exact(hostname.clone());
-    let has_route = |pattern| *view.get(&HasRoute { pattern });
     let patterns: Vec<HostPattern> = host.covering().filter(|pattern| *pattern != HostPattern::Any).collect();
-    if patterns.iter().cloned().any(has_route) {
-        Some(RedirectHost::Own)
-    } else if !has_route(HostPattern::Any) {
-        Some(RedirectHost::Foreign)
-    } else {
-        has_listener(view, route, &patterns).then_some(RedirectHost::Own)
+    if patterns.iter().any(|pattern| has_route(view, pattern.clone())) {
+        return Some(RedirectHost::Own);
     }
+    if !has_route(view, HostPattern::Any) {
+        return Some(RedirectHost::Foreign);
+    }
+
+    // A route without hostnames serves those of its listeners.
+    if has_listener(view, route, &patterns) { Some(RedirectHost::Own) } else { None }
+}
+
+fn has_route(view: &View<'_>, pattern: HostPattern) -> bool {
+    *view.get(&HasRoute { pattern })
 }
 
 /// Whether a parent of the route has a listener with one of these hostnames.
@@ -31,7 +37,8 @@ fn has_listener(view: &View<'_>, route: &ObjectKey, hostnames: &[HostPattern]) -
     parents.any(|parent| parent.listeners(view).iter().any(|listener| hostnames.contains(&listener.hostname)))
 }
 
-/// Query: whether a route or an Ingress has exactly this hostname. Its result spares the redirects most changes of those.
+/// Query: whether a route or an Ingress has exactly this hostname. The result rarely changes, so most changes of routes
+/// and Ingresses do not resolve the redirects again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HasRoute {
     pattern: HostPattern,
@@ -42,6 +49,7 @@ impl Query for HasRoute {
 
     fn compute(&self, view: &View<'_>) -> bool {
         let name: Arc<str> = match &self.pattern {
+            // The store lists routes without hostnames under the empty name.
             HostPattern::Any => Arc::default(),
             named => named.to_string().into(),
         };

@@ -1,5 +1,8 @@
 //! Resolves the rules of HTTPRoutes and GRPCRoutes, which differ only in their matches.
 //!
+//! An invalid match of a *protected* rule (one with a security filter or policy) is not dropped, because its requests
+//! might then reach an unprotected rule. It is *widened*: replaced by a valid match that covers at least its requests.
+//!
 //! The `RULE_*` constants are [causes](crate::Cause) of findings. Their `rule` field is the diagnostic (code,
 //! summary and hint), not a route rule.
 
@@ -39,10 +42,12 @@ use crate::references::sessions;
 pub(crate) struct RuleRef<'a> {
     pub(crate) route: &'a ObjectKey,
     pub(crate) index: usize,
+    /// What makes rules of the route respond with an error, such as a security policy that is not in effect.
     pub(crate) blocked: Option<&'a RouteBlock>,
     pub(super) annotations: &'a RouteAnnotations,
 }
 
+/// A rule of the model, and the findings about it.
 #[derive(Default)]
 pub(crate) struct ResolvedRule {
     /// The rule in the model. `None` if it has no valid match.
@@ -58,7 +63,9 @@ pub(crate) struct ResolvedRule {
 }
 
 impl RuleRef<'_> {
-    /// Resolves a rule with the matches of its own kind of route, in place of `rule.matches`.
+    /// Resolves a rule. `matches` are those of the rule's own kind of route, and are used in place of `rule.matches`.
+    ///
+    /// `read_match` resolves one of them. `any_path` gives the match for all requests, which a rule without matches has.
     pub(crate) fn read<M: Widen>(
         &self,
         view: &View<'_>,
@@ -70,6 +77,7 @@ impl RuleRef<'_> {
         let path = FieldPath::of("spec").field("rules").index(self.index);
         let mut resolved_rule = ResolvedRule::default();
         resolved_rule.invalid.extend(self.annotations.errors().cloned());
+
         let patterns = PatternCompiler::new(view, self.route);
         let is_protected = || self.is_protected(view, rule);
         let matches = if matches.is_empty() {
@@ -80,16 +88,23 @@ impl RuleRef<'_> {
         self.resolve_with_matches(view, rule, matches, resolved_rule)
     }
 
-    /// Whether a security filter or policy applies, or is required. Its invalid matches then still capture requests.
+    /// Whether a security filter or policy applies to the rule, or is required for it. The rule's invalid matches then
+    /// still capture requests.
     fn is_protected(&self, view: &View<'_>, rule: &HttpRouteRule) -> bool {
         let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
-        let mut blocks = self.blocked.iter().flat_map(|blocked| &blocked.policies);
+        if rule.filters.iter().chain(backend_filters).any(|filter| filter.filter_type.may_protect()) {
+            return true;
+        }
+        if let Some(blocked) = self.blocked
+            && blocked.policies.iter().any(|block| block.covers(rule.name.as_ref()))
+        {
+            return true;
+        }
+
         let name = rule.name.as_ref().map(SectionName::shared);
-        let has_policy = |kind| !section_policies(view, kind, self.route, name.as_ref()).is_empty();
-        rule.filters.iter().chain(backend_filters).any(|filter| filter.filter_type.may_protect())
-            || blocks.any(|block| block.covers(rule.name.as_ref()))
-            || protecting_kinds().any(has_policy)
-            || restrictions::requirements(view, self.route).is_some()
+        let has_policy = protecting_kinds()
+            .any(|kind| !section_policies(view, kind, self.route, name.as_ref()).is_empty());
+        has_policy || restrictions::requirements(view, self.route).is_some()
     }
 
     /// Resolves the rest of a rule, given its matches.
@@ -104,11 +119,15 @@ impl RuleRef<'_> {
         let mut filters =
             Filters::resolve(view, self.route, &rule.filters, Scope::Rule, &path.field("filters"));
         resolved_rule.invalid.extend_from_slice(&filters.invalid);
+
         let reader = BackendReader { view, route: self.route, rule, path: path.field("backendRefs") };
         let backends = reader.read(&mut resolved_rule);
-        filters.filters.extend(self.session(view, rule, &backends, &path, &mut resolved_rule));
+        if let Some(session) = self.session(view, rule, &backends, &path, &mut resolved_rule) {
+            filters.filters.push(session);
+        }
         resolved_rule.check_rewrites(&filters, &backends, &matches, &path);
         resolved_rule.add_notes(rule, &filters, &path);
+
         let action = match self.blocked.and_then(|blocked| blocked.failure(rule.name.as_ref())) {
             Some(failure) => {
                 filters.filters.clear();
@@ -116,36 +135,43 @@ impl RuleRef<'_> {
             }
             None => resolved_rule.action(&filters, backends),
         };
-        if let (Action::Forward(_), Some(limit)) = (&action, self.annotations.body_limit) {
+        if matches!(action, Action::Forward(_))
+            && let Some(limit) = self.annotations.body_limit
+        {
             filters.filters.push(Filter::BodyLimit(limit));
         }
+
         resolved_rule.unresolved.extend(filters.unresolved);
-        let unavailable = filters.unavailable.into_iter().map(|(finding, _)| finding);
-        filters
-            .dropped
-            .into_iter()
-            .chain(unavailable)
-            .for_each(|finding| resolved_rule.record_backend_error(finding));
-        resolved_rule.notes.extend(filters.notes);
-        if !matches.is_empty() {
-            let name = rule.name.as_ref().map(SectionName::shared);
-            resolved_rule.rule = Some(Arc::new(Rule {
-                id: RuleId { route: origin(self.route), index: self.index, name },
-                matches: with_cookies(matches, filters.cookie_matches.first()),
-                filters: filters.filters,
-                options: self.options(view, &resolved_rule, &action),
-                action,
-                timeouts: timeouts(rule.timeouts.as_deref()),
-                retry: rule
-                    .retry
-                    .as_deref()
-                    .map(|source| Box::new(retry(source, &path, &mut resolved_rule.notes))),
-            }));
+        for finding in filters.dropped {
+            resolved_rule.record_backend_error(finding);
         }
+        for (finding, _) in filters.unavailable {
+            resolved_rule.record_backend_error(finding);
+        }
+        resolved_rule.notes.extend(filters.notes);
+        if matches.is_empty() {
+            return resolved_rule;
+        }
+
+        let name = rule.name.as_ref().map(SectionName::shared);
+        let options = self.options(view, &resolved_rule, &action);
+        let mut retry = None;
+        if let Some(source) = rule.retry.as_deref() {
+            retry = Some(Box::new(read_retry(source, &path, &mut resolved_rule.notes)));
+        }
+        resolved_rule.rule = Some(Arc::new(Rule {
+            id: RuleId { route: origin(self.route), index: self.index, name },
+            matches: with_cookies(matches, filters.cookie_matches.first()),
+            filters: filters.filters,
+            options,
+            action,
+            timeouts: read_timeouts(rule.timeouts.as_deref()),
+            retry,
+        }));
         resolved_rule
     }
 
-    /// `None` if all are the default, as for most rules.
+    /// The options of the rule in the model. `None` if all have their default, as for most rules.
     fn options(
         &self,
         view: &View<'_>,
@@ -154,30 +180,35 @@ impl RuleRef<'_> {
     ) -> Option<Arc<RuleOptions>> {
         let mut options = RuleOptions::default();
         options.set_extras(&self.annotations.extras);
-        // A widened rule closes no rule of another namespace, unless its own namespace has all of the route's parents.
+
+        // A widened rule must not capture the requests of another namespace's rules, so it becomes a fallback.
+        // That is not needed if all of the route's parents are in its own namespace.
         if resolved_rule.exceeds_path && self.has_foreign_parent(view) {
             options.catch_all = Some(CatchAll::Fallback);
         }
+
         match action {
             Action::Forward(_) | Action::Fail(_) => options.error_pages = self.annotations.error_pages,
             Action::Redirect(Redirect { hostname: Some(hostname), .. }) => {
-                options.redirect_host = redirect_hosts::of(view, self.route, hostname);
+                options.redirect_host = redirect_hosts::classify(view, self.route, hostname);
             }
             Action::Redirect(_) | Action::Respond(_) => {}
         }
-        (options != RuleOptions::default()).then(|| Arc::new(options))
+
+        if options == RuleOptions::default() { None } else { Some(Arc::new(options)) }
     }
 
     /// Whether a parent of the route is in another namespace.
     fn has_foreign_parent(&self, view: &View<'_>) -> bool {
         let Some(spec) = CommonRouteSpec::read(view, self.route) else { return false };
-        let own = &self.route.namespace;
+        let route_namespace = &self.route.namespace;
         spec.all_parents(view, self.route)
             .iter()
-            .any(|parent| namespace_or(parent.namespace.as_ref(), own) != *own)
+            .any(|parent| namespace_or(parent.namespace.as_ref(), route_namespace) != *route_namespace)
     }
 
-    /// The rule's own session persistence, if it forwards requests.
+    /// The filter for the rule's own `sessionPersistence`. `None` if the rule has no backends, or the setting is absent,
+    /// ignored or invalid. Findings are added to `resolved_rule`.
     fn session(
         &self,
         view: &View<'_>,
@@ -186,7 +217,10 @@ impl RuleRef<'_> {
         path: &FieldPath,
         resolved_rule: &mut ResolvedRule,
     ) -> Option<Filter> {
-        let source = rule.session_persistence.as_ref().filter(|_| !backends.is_empty())?;
+        let source = rule.session_persistence.as_ref()?;
+        if backends.is_empty() {
+            return None;
+        }
         let path = path.field("sessionPersistence");
         if has_picker(backends) {
             let message =
@@ -194,18 +228,22 @@ impl RuleRef<'_> {
             resolved_rule.notes.push(Finding::new(&PICKER_TAKES_PRECEDENCE, path, message));
             return None;
         }
-        let owner = format!(
-            "{}/{}",
-            self.route,
-            rule.name.as_ref().map_or_else(|| self.index.to_string(), ToString::to_string)
-        );
-        let session = sessions::resolve(view, source, &owner, &path, &mut resolved_rule.notes);
-        session.map(Filter::Session).map_err(|error| resolved_rule.invalid.push(error)).ok()
+
+        let rule_label = rule.name.as_ref().map_or_else(|| self.index.to_string(), ToString::to_string);
+        let owner = format!("{}/{rule_label}", self.route);
+        match sessions::resolve(view, source, &owner, &path, &mut resolved_rule.notes) {
+            Ok(session) => Some(Filter::Session(session)),
+            Err(error) => {
+                resolved_rule.invalid.push(error);
+                None
+            }
+        }
     }
 }
 
 impl ResolvedRule {
-    /// The valid matches, and for a protected rule the widened invalid ones.
+    /// Resolves a rule's matches, and records their errors. Returns the valid matches, and for a protected rule also
+    /// the invalid ones, widened.
     fn read_matches<M: Widen>(
         &mut self,
         source: &[M],
@@ -217,13 +255,16 @@ impl ResolvedRule {
         let mut matches = Vec::with_capacity(source.len());
         for (index, source) in source.iter().enumerate() {
             match read(source, &path.field("matches").index(index), &patterns) {
-                Ok(read) => matches.push(read),
+                Ok(valid_match) => matches.push(valid_match),
                 Err(errors) => {
                     self.invalid.extend(errors);
                     if is_protected() {
-                        let widened = source.widened(&|part| read(part, path, &patterns).is_ok());
+                        let is_valid = |candidate: &M| read(candidate, path, &patterns).is_ok();
+                        let widened = source.widened(&is_valid);
                         self.exceeds_path |= !source.stays_within_path(&widened);
-                        matches.extend(read(&widened, path, &patterns).ok());
+                        if let Ok(widened_match) = read(&widened, path, &patterns) {
+                            matches.push(widened_match);
+                        }
                     }
                 }
             }
@@ -246,12 +287,15 @@ impl ResolvedRule {
         matches: &[Match],
         path: &FieldPath,
     ) {
-        let prefix =
+        let is_prefix_replaced =
             filters.replaces_prefix() || backends.iter().any(|backend| replaces_prefix(&backend.filters));
-        if prefix && !matches.iter().all(|one| matches!(one.path, PathMatch::Prefix(_))) {
+        if is_prefix_replaced
+            && !matches.iter().all(|route_match| matches!(route_match.path, PathMatch::Prefix(_)))
+        {
             let message = "ReplacePrefixMatch requires matches of type PathPrefix";
             self.invalid.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path.clone(), message));
         }
+
         if let Some(message) =
             backends.iter().find_map(|backend| rewrite_conflict(&filters.filters, &backend.filters))
         {
@@ -259,19 +303,15 @@ impl ResolvedRule {
         }
     }
 
+    /// Notes filters that have no effect, and a rule that has nowhere to send its requests.
     fn add_notes(&mut self, rule: &HttpRouteRule, filters: &Filters, path: &FieldPath) {
+        // If the rule fails anyway, these notes would only add noise.
         if !self.invalid.is_empty() || !filters.unresolved.is_empty() {
-            // The rule fails anyway, so the notes below would only add noise.
-        } else if filters.redirect.is_some() || !filters.responses.is_empty() {
-            let needs_backend_request = |filter: &Filter| {
-                matches!(
-                    filter,
-                    Filter::RequestHeaders(_)
-                        | Filter::Mirror(_)
-                        | Filter::Credential(_)
-                        | Filter::DynamicRewrite(_)
-                )
-            };
+            return;
+        }
+
+        let responds_itself = filters.redirect.is_some() || !filters.responses.is_empty();
+        if responds_itself {
             if filters.filters.iter().any(needs_backend_request) {
                 self.notes.push(Finding::from_cause(&RULE_FILTER_UNUSED_BY_REDIRECT, path.field("filters")));
             }
@@ -282,7 +322,8 @@ impl ResolvedRule {
         }
     }
 
-    /// A rule that is invalid or has an unresolved filter responds with an error. It is never partially applied.
+    /// What the rule does with its requests. A rule that is invalid or has an unresolved filter responds with an error:
+    /// it is never partially applied.
     fn action(&self, filters: &Filters, backends: Vec<WeightedBackend>) -> Action {
         let fail = |status, reason, message: String| {
             Action::Fail(Failure { status, reason, message: message.into() })
@@ -307,6 +348,13 @@ impl ResolvedRule {
     }
 }
 
+/// Whether a filter acts only on a request that is sent to a backend.
+fn needs_backend_request(filter: &Filter) -> bool {
+    matches!(
+        filter,
+        Filter::RequestHeaders(_) | Filter::Mirror(_) | Filter::Credential(_) | Filter::DynamicRewrite(_)
+    )
+}
 fn path_only_match(path: PathMatch) -> Match {
     Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() }
 }
@@ -314,32 +362,35 @@ fn path_only_match(path: PathMatch) -> Match {
 /// Each match of a rule combined with each alternative of its HTTPRouteFilter's `matches`.
 fn with_cookies(matches: Vec<Match>, alternatives: Option<&Vec<Vec<CookieMatch>>>) -> Vec<Match> {
     let Some(alternatives) = alternatives else { return matches };
-    let combine = |one: Match| {
-        alternatives.iter().map(move |cookies| Match { cookies: cookies.clone(), ..one.clone() })
-    };
-    matches.into_iter().flat_map(combine).collect()
+    let mut combined = Vec::with_capacity(matches.len() * alternatives.len());
+    for route_match in &matches {
+        for cookies in alternatives {
+            combined.push(Match { cookies: cookies.clone(), ..route_match.clone() });
+        }
+    }
+    combined
 }
 
-/// Source: HTTPRouteTimeouts; zero is no limit.
-fn timeouts(source: Option<&HttpRouteTimeouts>) -> Timeouts {
+/// Resolves a rule's `timeouts`. Source: HTTPRouteTimeouts; zero is no limit.
+fn read_timeouts(source: Option<&HttpRouteTimeouts>) -> Timeouts {
+    let Some(source) = source else { return Timeouts::default() };
     let limit = |duration: Option<ApiDuration>| -> Option<Duration> {
         duration.filter(|duration| !duration.is_zero()).map(ApiDuration::get)
     };
-    source.map_or_else(Timeouts::default, |source| Timeouts {
-        request: limit(source.request),
-        backend_request: limit(source.backend_request),
-    })
+    Timeouts { request: limit(source.request), backend_request: limit(source.backend_request) }
 }
 
-/// Source: HTTPRouteRetry. Admission has checked the ranges.
-fn retry(source: &HttpRouteRetry, rule: &FieldPath, notes: &mut Vec<Finding>) -> model::Retry {
+/// Resolves a rule's `retry`, and notes if its attempts are capped. Source: HTTPRouteRetry. Admission has checked the
+/// ranges.
+fn read_retry(source: &HttpRouteRetry, rule_path: &FieldPath, notes: &mut Vec<Finding>) -> model::Retry {
     const MAX: u32 = model::Retry::MAX_ATTEMPTS;
     let attempts = u32::try_from(source.attempts).unwrap_or(u32::MAX);
     if attempts > MAX {
-        let path = rule.fields("retry.attempts");
+        let path = rule_path.fields("retry.attempts");
         let message = format!("{path}: a request is retried at most {MAX} times");
         notes.push(Finding::new(&RULE_RETRIES_LIMITED, path, message));
     }
+
     model::Retry {
         codes: source.codes.iter().filter_map(|code| u16::try_from(*code).ok()).collect(),
         attempts: attempts.min(MAX),
