@@ -1,8 +1,10 @@
 //! Lowers Ingresses to routes, with the meaning that ingress-nginx gives them.
 //!
-//! Read in this order: [`class`] (which Ingresses are ours), [`Annotation`] (the table), [`reader`] and
-//! [`settings`] (their values), [`hosts`] (what a namespace's Ingresses of a host share), [`host_users`] (what namespaces
-//! cannot but share), [`paths`] and [`rules`] (the result).
+//! Read in this order: [`class`] (which Ingresses are ours), [`Annotation`] (the table of annotations), [`reader`] and
+//! [`settings`] (their values), [`hosts`] (what a namespace's Ingresses of a host share), [`host_users`] (what even
+//! different namespaces must share), [`paths`] and [`rules`] (the result).
+//!
+//! An error *closes* an Ingress: its paths respond with an error, rather than being served without a protection.
 
 mod access;
 mod affinity;
@@ -70,11 +72,14 @@ pub use reference::ingress_reference;
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<ResolvedRoute> {
     let ingress = view.ingress(key)?;
     let class = ingress_class(view, &ingress)?;
+
     let mut reader = AnnotationReader::new(view, key, &ingress, &class);
     reader.report_problems();
     reader.report_forbidden();
+
     let hosts = hosts::attached(&mut reader);
     let routes = if reader.is_on(Annotation::Canary, false) {
+        // A canary has no routes of its own: its backends are part of the main Ingress's rules.
         canary::check(&mut reader, &hosts);
         IngressRoutes { origin: origin(key), hosts: Vec::new(), passthrough: None, clusters: Vec::new() }
     } else {

@@ -21,30 +21,39 @@ pub(crate) trait Widen: Sized {
 
 impl Widen for HttpRouteMatch {
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self {
-        let any = || Self { path: prefix("/"), headers: Vec::new(), query_params: Vec::new(), method: None };
-        let mut paths = paths(&self.path).into_iter();
-        let path = paths.find(|path| is_valid(&Self { path: path.clone(), ..any() }));
+        // Each condition is tested alone, in a match that is otherwise empty.
+        let empty =
+            || Self { path: prefix("/"), headers: Vec::new(), query_params: Vec::new(), method: None };
+        let mut candidates = path_candidates(&self.path).into_iter();
+        let path = candidates.find(|path| is_valid(&Self { path: path.clone(), ..empty() }));
+
         let mut widened = Self { path: path.unwrap_or_else(|| prefix("/")), ..self.clone() };
-        widened.headers.retain(|header| is_valid(&Self { headers: vec![header.clone()], ..any() }));
-        widened.query_params.retain(|query| is_valid(&Self { query_params: vec![query.clone()], ..any() }));
-        widened.method.take_if(|method| !is_valid(&Self { method: Some(method.clone()), ..any() }));
+        widened.headers.retain(|header| is_valid(&Self { headers: vec![header.clone()], ..empty() }));
+        widened.query_params.retain(|query| is_valid(&Self { query_params: vec![query.clone()], ..empty() }));
+        if widened.method.is_some() && !is_valid(&Self { method: widened.method.clone(), ..empty() }) {
+            widened.method = None;
+        }
         widened
     }
 
     fn stays_within_path(&self, widened: &Self) -> bool {
         let keeps_conditions = *widened == Self { path: widened.path.clone(), ..self.clone() };
-        keeps_conditions && literal_prefix(&widened.path.value).len() > 1
+        let names_more_than_root = literal_prefix(&widened.path.value).len() > 1;
+        keeps_conditions && names_more_than_root
     }
 }
 
 impl Widen for GrpcRouteMatch {
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self {
-        let service = self.method.clone().map(|method| GrpcMethodMatch { method: None, ..method });
-        let mut methods = [self.method.clone(), service].into_iter();
-        let method = methods.find(|method| is_valid(&Self { method: method.clone(), headers: Vec::new() }));
+        // An invalid method match is widened to its whole service, or else to all calls.
+        let whole_service = self.method.clone().map(|method| GrpcMethodMatch { method: None, ..method });
+        let mut candidates = [self.method.clone(), whole_service].into_iter().flatten();
+        let method =
+            candidates.find(|method| is_valid(&Self { method: Some(method.clone()), headers: Vec::new() }));
+
         let mut headers = self.headers.clone();
         headers.retain(|header| is_valid(&Self { method: None, headers: vec![header.clone()] }));
-        Self { method: method.flatten(), headers }
+        Self { method, headers }
     }
 
     fn stays_within_path(&self, widened: &Self) -> bool {
@@ -54,7 +63,7 @@ impl Widen for GrpcRouteMatch {
 
 /// The path match followed by wider ones. A regular expression stays one if possible, because it ranks above every
 /// prefix.
-fn paths(path: &HttpPathMatch) -> Vec<HttpPathMatch> {
+fn path_candidates(path: &HttpPathMatch) -> Vec<HttpPathMatch> {
     if path.match_type != PathMatchType::RegularExpression {
         return vec![path.clone(), prefix(&path.value)];
     }
@@ -71,6 +80,8 @@ fn prefix(value: &str) -> HttpPathMatch {
 /// The literal prefix of every path that an expression, valid or not, could have been meant to match.
 fn literal_prefix(pattern: &str) -> &str {
     let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
+
+    // With an alternative at the top level, the paths need not have a common beginning.
     let mut depth = 0_usize;
     for character in pattern.chars() {
         match character {
@@ -80,10 +91,14 @@ fn literal_prefix(pattern: &str) -> &str {
             _ => {}
         }
     }
-    let is_special = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '/' | '-' | '_');
-    let (literal, rest) = pattern.split_at(pattern.find(is_special).unwrap_or(pattern.len()));
-    let is_last_optional = rest.starts_with(['*', '?', '{']);
-    literal.get(..literal.len().saturating_sub(usize::from(is_last_optional))).unwrap_or_default()
+
+    let literal_end = pattern.find(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '/' | '-' | '_'));
+    let (literal, rest) = pattern.split_at(literal_end.unwrap_or(pattern.len()));
+    // These quantifiers may make the last literal character optional.
+    if rest.starts_with(['*', '?', '{']) {
+        return literal.get(..literal.len().saturating_sub(1)).unwrap_or_default();
+    }
+    literal
 }
 
 #[cfg(test)]

@@ -1,11 +1,13 @@
-//! Address lists, rate limits, body limits and basic authentication.
+//! The access controls of an Ingress: address lists, rate limits, body limits and basic authentication.
+//!
+//! The *ConfigMap* is that of the IngressClass, which holds ingress-nginx's global settings.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
 use portcullis_api::ingress::{Annotation, ConfigKey};
-use portcullis_api::{Kind, Object};
+use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::AuthorizationAction::{self, Allow, Deny};
 use portcullis_model::{
     AuthorizationRule, AuthorizationRules, BodyLimit, ClientConcurrencyLimit, ClientNetworks,
@@ -20,34 +22,43 @@ use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
 use crate::base::engine::Capability;
 use crate::base::origin::origin;
+use crate::base::view::View;
 use crate::references::filter_builders::basic_auth;
 use crate::references::object_data;
 
+/// The default of `proxy-body-size` in ingress-nginx.
 const DEFAULT_BODY_BYTES: u64 = 1 << 20;
+/// The default of `limit-burst-multiplier` in ingress-nginx.
+const DEFAULT_BURST_MULTIPLIER: u32 = 5;
 const MAX_REALM_BYTES: usize = 200;
 /// The highest rate or number of requests in a limit.
 pub(super) const MAX_LIMIT_REQUESTS: u32 = 1_000_000;
 
-/// The rules of the annotations and the ConfigMap, in nginx's order.
+/// The rules that allow or deny client addresses, from the annotations and the ConfigMap. As in nginx, the deny list
+/// comes first, and an allow list denies everyone else.
 pub(super) fn address_rules(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRule> {
     let mut rules = Vec::new();
     if let Some(denied) = reader.inherited(Annotation::DenylistSourceRange) {
         rules.extend(address_rule(reader, &denied, Deny));
     }
-    if let Some(allowed) = reader
+
+    let allowed = reader
         .get(Annotation::AllowlistSourceRange)
-        .or_else(|| reader.inherited(Annotation::WhitelistSourceRange))
-    {
+        .or_else(|| reader.inherited(Annotation::WhitelistSourceRange));
+    if let Some(allowed) = allowed {
         rules.extend(address_rule(reader, &allowed, Allow));
         rules.extend(address_rule(reader, &Setting { text: "all", ..allowed }, Deny));
     }
-    if let Some(satisfy) = reader.get(Annotation::Satisfy).filter(|value| value.text != "all") {
+
+    if let Some(satisfy) = reader.get(Annotation::Satisfy)
+        && satisfy.text != "all"
+    {
         reader.ignored::<()>(&satisfy, "a client must pass every check");
     }
     rules
 }
 
-/// The rule for `all`, or for a list of addresses and CIDRs.
+/// The rule that applies `action` to `all`, or to a list of addresses and CIDRs. `None` if the list is invalid.
 pub(super) fn address_rule(
     reader: &mut AnnotationReader<'_>,
     value: &Setting<'_>,
@@ -64,82 +75,95 @@ pub(super) fn blocked(reader: &mut AnnotationReader<'_>) -> Vec<AuthorizationRul
     reader.class.blocked_headers.iter().cloned().chain(addresses).collect()
 }
 
-/// As in nginx, a block inherits `allow` and `deny` only if it has none.
+/// The address filter of a location, if it has any rules. `blocked` are the rules of the `block-` keys, which come first.
+///
+/// As in nginx, a location inherits the server's `allow` and `deny` only if it has none.
 pub(super) fn address_filter(
     blocked: &[AuthorizationRule],
     location: &Snippet,
     server: &Snippet,
 ) -> Option<Filter> {
-    let outer = if location.addresses.is_empty() { &server.addresses } else { &location.addresses };
+    let address_rules = if location.addresses.is_empty() { &server.addresses } else { &location.addresses };
     let mut rules = blocked.to_vec();
-    match location.limit_except.as_ref().filter(|(_, inner)| !inner.is_empty()) {
-        None => rules.extend_from_slice(outer),
-        Some((methods, inner)) => {
-            let rest =
-                AuthorizationRule { name: "allow".into(), action: Allow, ..AuthorizationRule::default() };
-            let listed = outer.iter().cloned().chain([rest]);
-            rules.extend(listed.map(|rule| AuthorizationRule { methods: methods.clone(), ..rule }));
-            rules.extend_from_slice(inner);
-        }
+    if let Some((methods, rules_for_other_methods)) = &location.limit_except
+        && !rules_for_other_methods.is_empty()
+    {
+        // The methods that `limit_except` lists get the usual rules. A final `allow` keeps them from reaching the rules
+        // for all other methods.
+        let allow_rest =
+            AuthorizationRule { name: "allow".into(), action: Allow, ..AuthorizationRule::default() };
+        let usual_rules = address_rules.iter().cloned().chain([allow_rest]);
+        rules.extend(usual_rules.map(|rule| AuthorizationRule { methods: methods.clone(), ..rule }));
+        rules.extend_from_slice(rules_for_other_methods);
+    } else {
+        rules.extend_from_slice(address_rules);
     }
-    let has_rules = !rules.is_empty();
-    has_rules.then(|| {
-        Filter::AddressFilter(Arc::new(AuthorizationRules {
-            rules,
-            default_action: Allow,
-            ..AuthorizationRules::default()
-        }))
-    })
+
+    if rules.is_empty() {
+        return None;
+    }
+    let rules = AuthorizationRules { rules, default_action: Allow, ..AuthorizationRules::default() };
+    Some(Filter::AddressFilter(Arc::new(rules)))
 }
 
+/// Parses a CIDR, or a single address as a network of its own.
 pub(super) fn parse_network(text: &str) -> Option<IpNet> {
     text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
 }
 
+/// Parses a list of addresses and CIDRs. `None` after reporting that it is invalid, or cannot be enforced.
 fn networks(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<ClientNetworks> {
-    let parse = |text: &str| {
-        parse_network(text)
-            .or_else(|| reader.invalid(value, format_args!("{text:?} is neither an address nor a CIDR")))
-    };
-    let networks: Vec<IpNet> = value.items().map(parse).collect::<Option<_>>()?;
+    let mut networks = Vec::new();
+    for text in value.items() {
+        let Some(network) = parse_network(text) else {
+            return reader.invalid(value, format_args!("{text:?} is neither an address nor a CIDR"));
+        };
+        networks.push(network);
+    }
     if networks.is_empty() {
         return reader.invalid(value, "it lists no address");
     }
-    // cert-manager's solver allows all addresses.
-    if networks.iter().any(|network| network.prefix_len() > 0)
-        && let Some(problem) = client_address_problem(reader)
-    {
+
+    // A list of all addresses, as cert-manager's solver has, does not depend on the client's address being right.
+    let depends_on_address = networks.iter().any(|network| network.prefix_len() > 0);
+    if depends_on_address && let Some(problem) = client_address_problem(reader) {
         return reader.invalid(value, problem);
     }
     Some(networks.into())
 }
 
-/// Says so if ingress-nginx took the client's address from a load balancer, and a listener does not. An allow list of
-/// private networks would then admit everyone.
+/// An error message if the ConfigMap makes ingress-nginx take the client's address from a load balancer, and one of the
+/// Ingress's listeners does not do so. An allow list of private networks would then admit everyone.
 pub(super) fn client_address_problem(reader: &mut AnnotationReader<'_>) -> Option<String> {
     let key = CLIENT_ADDRESS_KEYS.into_iter().find(|key| reader.is_configured(*key, false))?;
+
     let view = reader.validator.view;
-    let by_default = view.get(&DefaultsOf(reader.class.gateway.clone())).iter().any(|it| it.finds_clients());
-    let is_configured = |listener: &Arc<str>| {
-        let policies = listener_policies(view, Kind::ClientTrafficPolicy, &reader.class.gateway, listener);
-        let Some(Object::ClientTrafficPolicy(policy)) =
-            policies.first().and_then(|first| view.object(&first.policy))
-        else {
-            return by_default;
-        };
-        let spec = &policy.spec;
+    let gateway = &reader.class.gateway;
+    let detects_by_default =
+        view.get(&DefaultsOf(gateway.clone())).iter().any(|defaults| defaults.finds_clients());
+    let listeners = ingress_attachment(view, reader.key)?.listeners.ok()?;
+    for listener in listeners {
+        let detects_clients = policy_detects_clients(view, gateway, &listener).unwrap_or(detects_by_default);
+        if !detects_clients {
+            return Some(format!(
+                "the ConfigMap has {key}, but listener {listener} has no ClientTrafficPolicy with clientIPDetection or proxyProtocol"
+            ));
+        }
+    }
+    None
+}
+
+/// Whether a listener's ClientTrafficPolicy takes the client's address from a header or from the PROXY protocol. `None`
+/// if the listener has no such policy.
+fn policy_detects_clients(view: &View<'_>, gateway: &ObjectKey, listener: &Arc<str>) -> Option<bool> {
+    let policies = listener_policies(view, Kind::ClientTrafficPolicy, gateway, listener);
+    let Object::ClientTrafficPolicy(policy) = view.object(&policies.first()?.policy)? else { return None };
+    let spec = &policy.spec;
+    Some(
         spec.client_ip_detection.is_some()
             || spec.proxy_protocol.is_some()
-            || spec.enable_proxy_protocol == Some(true)
-    };
-    let listener = ingress_attachment(view, reader.key)?
-        .listeners
-        .ok()?
-        .into_iter()
-        .find(|name| !is_configured(name))?;
-    Some(format!(
-        "the ConfigMap has {key}, but listener {listener} has no ClientTrafficPolicy with clientIPDetection or proxyProtocol"
-    ))
+            || spec.enable_proxy_protocol == Some(true),
+    )
 }
 
 /// The limits of `limit-rps` and `limit-rpm`.
@@ -154,17 +178,20 @@ fn rate_limit(
     name: Annotation,
     unit: RateLimitUnit,
 ) -> Option<RequestLimit> {
-    let ClientLimit { requests, exempt, status } = limit(reader, name, ConfigKey::LimitReqStatusCode)?;
-    let burst = requests * reader.number(Annotation::LimitBurstMultiplier, 1..=1000).unwrap_or(5);
+    let ClientLimit { requests, exempt, status } = client_limit(reader, name, ConfigKey::LimitReqStatusCode)?;
+    let multiplier =
+        reader.number(Annotation::LimitBurstMultiplier, 1..=1000).unwrap_or(DEFAULT_BURST_MULTIPLIER);
+    let burst = requests * multiplier;
     let limit = ClientRateLimit { owner: origin(reader.key), requests, unit, burst, exempt, status };
     Some(RequestLimit::per_client(limit))
 }
 
+/// The filter for `limit-connections`. A value of 0 is no limit.
 pub(super) fn concurrency_limit(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let value = reader.get(Annotation::LimitConnections).filter(|value| value.text != "0")?;
     reader.require_native(&value);
     let ClientLimit { requests, exempt, status } =
-        limit(reader, Annotation::LimitConnections, ConfigKey::LimitConnStatusCode)?;
+        client_limit(reader, Annotation::LimitConnections, ConfigKey::LimitConnStatusCode)?;
     let limit = ClientConcurrencyLimit { owner: origin(reader.key), requests, exempt, status };
     Some(Filter::ClientConcurrencyLimit(Arc::new(limit)))
 }
@@ -172,16 +199,28 @@ pub(super) fn concurrency_limit(reader: &mut AnnotationReader<'_>) -> Option<Fil
 /// What the limits on rates and on concurrent requests have in common.
 struct ClientLimit {
     requests: u32,
+    /// The clients to which the limit does not apply.
     exempt: ClientNetworks,
+    /// The status of the response to a request that exceeds the limit.
     status: u16,
 }
 
-fn limit(reader: &mut AnnotationReader<'_>, name: Annotation, status_key: ConfigKey) -> Option<ClientLimit> {
+/// Reads the limit in the annotation `name`. `None` if it is absent, 0 or invalid.
+fn client_limit(
+    reader: &mut AnnotationReader<'_>,
+    name: Annotation,
+    status_key: ConfigKey,
+) -> Option<ClientLimit> {
     let value = reader.get(name).filter(|value| value.text != "0")?;
-    let requests =
-        reader.validator.integer(&value.path, value.text.parse().unwrap_or(0i64), 1..=MAX_LIMIT_REQUESTS)?;
-    let exempt = reader.get(Annotation::LimitAllowlist).or_else(|| reader.get(Annotation::LimitWhitelist));
-    let exempt = exempt.map_or_else(|| Some(Vec::new().into()), |value| networks(reader, &value))?;
+    // Text that is no number is reported as out of range.
+    let number: i64 = value.text.parse().unwrap_or(0);
+    let requests = reader.validator.integer(&value.path, number, 1..=MAX_LIMIT_REQUESTS)?;
+
+    let allowlist = reader.get(Annotation::LimitAllowlist).or_else(|| reader.get(Annotation::LimitWhitelist));
+    let exempt = match allowlist {
+        Some(allowlist) => networks(reader, &allowlist)?,
+        None => Vec::new().into(),
+    };
     Some(ClientLimit { requests, exempt, status: limit_status(reader, status_key) })
 }
 
@@ -191,7 +230,10 @@ pub(super) fn limit_status(reader: &mut AnnotationReader<'_>, key: ConfigKey) ->
     status.unwrap_or(503)
 }
 
-/// Envoy rejects a whole route table for a status that its `HttpStatus` does not list, such as nginx's 444.
+/// Parses the status for requests that exceed a limit. `None` if it is not an error status.
+///
+/// Envoy rejects a whole route table for a status that its `HttpStatus` does not list, such as nginx's 444. With Envoy,
+/// such a status is replaced by 429.
 pub(super) fn read_limit_status(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<u16> {
     let status = reader.in_range(value, 400..=599)?;
     let is_known_to_envoy =
@@ -204,26 +246,35 @@ pub(super) fn read_limit_status(reader: &mut AnnotationReader<'_>, value: &Setti
     Some(429)
 }
 
-/// The limit of a path, in bytes. Every path has its own, so that of a server snippet covers only the snippet's locations.
+/// The body limit of a path from `proxy-body-size`, in bytes. Every path has its own limit, so the limit in a server
+/// snippet covers only the snippet's locations.
 pub(super) fn body_size(reader: &mut AnnotationReader<'_>) -> u64 {
     let Some(value) = reader.inherited(Annotation::ProxyBodySize) else { return DEFAULT_BODY_BYTES };
     let limit = size(value.text).or_else(|| reader.ignored(&value, "it is not a size such as 8m"));
     limit.unwrap_or(DEFAULT_BODY_BYTES)
 }
 
+/// The filter that limits a location's request bodies. `None` if the limit is 0, which nginx reads as no limit.
 pub(super) fn body_limit(location: &Snippet, server: &Snippet) -> Option<Filter> {
     let limit = location.body_limit.or(server.body_limit).unwrap_or(DEFAULT_BODY_BYTES);
-    (limit > 0).then_some(Filter::BodyLimit(BodyLimit { limit }))
+    if limit == 0 { None } else { Some(Filter::BodyLimit(BodyLimit { limit })) }
 }
 
-/// A size in nginx's notation, in bytes.
+/// Parses a size in nginx's notation, such as `8m`, into bytes.
 pub(super) fn size(text: &str) -> Option<u64> {
-    let units = [(['k', 'K'], 10), (['m', 'M'], 20), (['g', 'G'], 30)];
-    let with_unit = units.into_iter().find_map(|(unit, shift)| Some((text.strip_suffix(unit)?, shift)));
-    let (number, shift) = with_unit.unwrap_or((text, 0));
-    number.parse::<u64>().ok()?.checked_mul(1 << shift)
+    let (number, unit_bytes) = if let Some(number) = text.strip_suffix(['k', 'K']) {
+        (number, 1 << 10)
+    } else if let Some(number) = text.strip_suffix(['m', 'M']) {
+        (number, 1 << 20)
+    } else if let Some(number) = text.strip_suffix(['g', 'G']) {
+        (number, 1 << 30)
+    } else {
+        (text, 1)
+    };
+    number.parse::<u64>().ok()?.checked_mul(unit_bytes)
 }
 
+/// The filter for `auth-type: basic`. `None` if the Ingress does not ask for it, or after reporting an error.
 pub(super) fn basic_auth(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let is_map = reader.get(Annotation::AuthSecretType).is_some_and(|value| value.text == "auth-map");
     let value = match (reader.get(Annotation::AuthType), reader.get(Annotation::AuthSecret)) {
@@ -233,17 +284,22 @@ pub(super) fn basic_auth(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
             return reader.invalid(&value, "it needs both auth-type: basic and auth-secret");
         }
     };
+
     let secret = reader.object(&value, Kind::Secret)?;
     let validator = &mut reader.validator;
     if !is_map {
         return basic_auth::filter(validator, &value.path, &secret, "auth", None);
     }
+
+    // In an `auth-map`, each key is a user and its value the hash. They are joined into an htpasswd file.
     let users = object_data::read(validator, &value.path, &secret)?;
     let lines =
         users.iter().flat_map(|(user, hash)| [user.as_bytes(), b":", hash.trim_ascii(), b"\n"].concat());
-    basic_auth::from_file(validator, &value.path, (&secret, "the data"), &lines.collect::<Vec<u8>>(), None)
+    let htpasswd: Vec<u8> = lines.collect();
+    basic_auth::from_file(validator, &value.path, (&secret, "the data"), &htpasswd, None)
 }
 
+/// The value of `auth-realm`, if the Ingress has basic authentication and the value fits in a header.
 pub(super) fn realm(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {
     if !reader.ingress.has(Annotation::AuthType) {
         return None;

@@ -1,6 +1,7 @@
 //! Cookie affinity and consistent hashing, which keep a client on one endpoint.
 //!
-//! In ingress-nginx both belong to a Service's port, whichever Ingress sets them. Here the Ingresses of one host share them.
+//! In ingress-nginx both belong to a Service's port, whichever Ingress sets them. Here the Ingresses of one host share
+//! them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,19 +29,19 @@ pub(super) struct Affinity {
 }
 
 impl Affinity {
+    /// Reads `affinity` and the `session-cookie-` annotations. `None` if the Ingress has no cookie affinity.
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<Affinity> {
         let kind = reader.get(Annotation::Affinity)?;
         if kind.text != "cookie" {
             return reader.ignored(&kind, "it must be cookie");
         }
+
         let name = reader.get(Annotation::SessionCookieName).and_then(|value| cookie_name(reader, &value));
-        let path = reader.get(Annotation::SessionCookiePath).and_then(|value| {
-            if is_cookie_path(value.text) {
-                Some(value.text.into())
-            } else {
-                reader.ignored(&value, "it is not a path")
-            }
-        });
+        let path = match reader.get(Annotation::SessionCookiePath) {
+            Some(value) if is_cookie_path(value.text) => Some(value.text.into()),
+            Some(value) => reader.ignored(&value, "it is not a path"),
+            None => None,
+        };
         let max_age = seconds(reader, Annotation::SessionCookieMaxAge);
         let expires = seconds(reader, Annotation::SessionCookieExpires);
         let name = name.unwrap_or_else(|| DEFAULT_COOKIE_NAME.into());
@@ -57,8 +58,13 @@ impl Affinity {
         Filter::Session(SessionPersistence { carrier, absolute_timeout: self.max_age })
     }
 
+    /// The cookie's `Path`: the configured one, else the rule's path if a cookie can have it, else `/`.
     fn cookie_path<'s>(&'s self, rule_path: &'s str) -> &'s str {
-        self.path.as_deref().unwrap_or(if is_cookie_path(rule_path) { rule_path } else { "/" })
+        match &self.path {
+            Some(path) => path,
+            None if is_cookie_path(rule_path) => rule_path,
+            None => "/",
+        }
     }
 }
 
@@ -75,13 +81,14 @@ pub(super) struct StickyPath {
 }
 
 impl StickyPath {
-    /// Those of an Ingress.
+    /// The paths of the reader's Ingress if it has affinity or a consistent hash, and otherwise none.
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Vec<StickyPath> {
         let affinity = Affinity::read(reader);
         let hash = consistent_hash(reader);
         if affinity.is_none() && hash.is_none() {
             return Vec::new();
         }
+
         let cookie_attributes = session_attributes(reader);
         let paths = reader.ingress.rules.iter().flat_map(|rule| {
             rule.paths.iter().map(|path| StickyPath {
@@ -101,34 +108,36 @@ impl StickyPath {
         *self.namespace == *namespace
     }
 
-    /// Its affinity, if browsers send the cookie with the requests for `path`. Otherwise each of those would replace it.
+    /// This path's affinity, if browsers also send its cookie with the requests for `path`. Otherwise each of those
+    /// requests would replace the cookie.
     fn affinity_for(&self, path: &str) -> Option<&Affinity> {
-        self.affinity.as_ref().filter(|affinity| {
-            let rest = path.strip_prefix(affinity.cookie_path(&self.path).trim_end_matches('/'));
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        })
+        let affinity = self.affinity.as_ref()?;
+        let cookie_path = affinity.cookie_path(&self.path).trim_end_matches('/');
+        let rest = path.strip_prefix(cookie_path)?;
+        let is_within_cookie_path = rest.is_empty() || rest.starts_with('/');
+        is_within_cookie_path.then_some(affinity)
     }
 }
 
-/// Gives the filters of a path the session of the first sticky path with the same backend.
+/// Adds to the `filters` of `path` the session of the first sticky path that has the same backend, and whose cookie
+/// reaches `path`.
 pub(super) fn share_session<'s>(
     filters: &mut Vec<Filter>,
     path: &str,
     backend: &IngressBackend,
     sticky_paths: impl Iterator<Item = &'s StickyPath>,
 ) {
-    let mut same_backend = sticky_paths.filter(|sticky| sticky.backend == *backend);
-    let Some((sticky, affinity)) = same_backend.find_map(|sticky| Some((sticky, sticky.affinity_for(path)?)))
-    else {
+    for sticky in sticky_paths.filter(|sticky| sticky.backend == *backend) {
+        let Some(affinity) = sticky.affinity_for(path) else { continue };
+        filters.push(affinity.filter(&sticky.path));
+        if let Some(attributes) = &sticky.cookie_attributes {
+            add_cookie_attributes(filters, &affinity.name, attributes);
+        }
         return;
-    };
-    filters.push(affinity.filter(&sticky.path));
-    if let Some(attributes) = &sticky.cookie_attributes {
-        add_cookie_attributes(filters, &affinity.name, attributes);
     }
 }
 
-/// Has a rule add attributes, such as `; Secure`, to a cookie.
+/// Makes a rule's `filters` add attributes, such as `; Secure`, to the cookie `name` in responses.
 pub(super) fn add_cookie_attributes(filters: &mut Vec<Filter>, name: &Arc<str>, attributes: &Arc<str>) {
     let edit = Directive::Response(ResponseEdit::CookieAttributes(Arc::clone(name), Arc::clone(attributes)));
     for filter in &mut *filters {
@@ -140,7 +149,7 @@ pub(super) fn add_cookie_attributes(filters: &mut Vec<Filter>, name: &Arc<str>, 
     filters.push(Filter::Directives(Arc::new(Directives { location: vec![edit], ..Directives::default() })));
 }
 
-/// What a rule adds to its session cookie.
+/// The attributes that a rule's `filters` add to a cookie, if any.
 pub(super) fn cookie_attributes(filters: &[Filter], cookie: &str) -> Option<Arc<str>> {
     let directives = filters.iter().find_map(|filter| match filter {
         Filter::Directives(directives) => Some(directives),
@@ -154,14 +163,18 @@ pub(super) fn cookie_attributes(filters: &[Filter], cookie: &str) -> Option<Arc<
     })
 }
 
-/// That of `upstream-hash-by`.
+/// The consistent hash that `upstream-hash-by` asks for. `None` if the annotation is absent or not supported.
 pub(super) fn consistent_hash(reader: &mut AnnotationReader<'_>) -> Option<ConsistentHash> {
     let value = reader.get(Annotation::UpstreamHashBy)?;
-    hash_key(value.text).map(ConsistentHash::by).or_else(|| {
-        reader.ignored(&value, "its key must be $remote_addr, or one $http_, $cookie_ or $arg_ variable")
-    })
+    match hash_key(value.text) {
+        Some(key) => Some(ConsistentHash::by(key)),
+        None => {
+            reader.ignored(&value, "its key must be $remote_addr, or one $http_, $cookie_ or $arg_ variable")
+        }
+    }
 }
 
+/// What to hash for a single nginx variable, such as `$http_x_user`. `None` for any other text.
 fn hash_key(text: &str) -> Option<HashKey> {
     let variable = text.strip_prefix('$').filter(|name| name.chars().all(is_name_character))?;
     match variable.split_once('_')? {
@@ -176,11 +189,12 @@ fn hash_key(text: &str) -> Option<HashKey> {
     }
 }
 
-/// A cookie's name is a token, like a header's, but keeps its case.
+/// Validates the name of a cookie. It is a token, like a header's name, but keeps its case.
 pub(super) fn cookie_name(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<Arc<str>> {
-    HeaderName::new(value.text)
-        .map(|_| value.text.into())
-        .or_else(|| reader.ignored(value, "it is not the name of a cookie"))
+    if HeaderName::new(value.text).is_none() {
+        return reader.ignored(value, "it is not the name of a cookie");
+    }
+    Some(value.text.into())
 }
 
 fn is_cookie_path(text: &str) -> bool {

@@ -1,4 +1,4 @@
-//! The `proxy-ssl-` annotations.
+//! TLS to the backends of an Ingress: the `proxy-ssl-` annotations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,23 +17,32 @@ use crate::base::origin::origin;
 use crate::references::ca_bundles::entry;
 use crate::references::certificates::SecretCertificate;
 
-/// By default nginx connects without SNI or verification. `snippet_name` is the `proxy_ssl_name` of a snippet.
+/// The TLS settings for the backends of the reader's Ingress. By default nginx connects without SNI or verification.
+///
+/// `snippet_name` is the `proxy_ssl_name` of a snippet, which applies unless the annotation has a valid name.
 pub(super) fn read(
     reader: &mut AnnotationReader<'_>,
     protocol: UpstreamProtocol,
     snippet_name: Option<Hostname>,
 ) -> UpstreamTls {
-    let name = reader
-        .get(Annotation::ProxySslName)
-        .and_then(|value| host_name(value.text).or_else(|| reader.ignored(&value, "it is not a DNS name")));
-    let name = name.or(snippet_name);
+    let annotated_name = match reader.get(Annotation::ProxySslName) {
+        Some(value) => host_name(value.text).or_else(|| reader.ignored(&value, "it is not a DNS name")),
+        None => None,
+    };
+    let name = annotated_name.or(snippet_name);
+
     let secret = reader.get(Annotation::ProxySslSecret);
-    let verify = reader.get(Annotation::ProxySslVerify).filter(|value| !is_off(value.text));
-    let trust = verify.and_then(|verify| match (&secret, &name) {
-        (Some(secret), Some(_)) => authorities(reader, secret),
-        _ => reader.invalid(&verify, "it needs proxy-ssl-secret and proxy-ssl-name"),
-    });
-    let identity = secret.and_then(|named| identity(reader, &named));
+    let mut trust = None;
+    if let Some(verify) = reader.get(Annotation::ProxySslVerify)
+        && !is_off(verify.text)
+    {
+        trust = match (&secret, &name) {
+            (Some(secret), Some(_)) => authorities(reader, secret),
+            _ => reader.invalid(&verify, "it needs proxy-ssl-secret and proxy-ssl-name"),
+        };
+    }
+    let identity = secret.and_then(|secret| identity(reader, &secret));
+
     let mut options = TlsOptions::for_backends();
     if reader.get(Annotation::ProxySslProtocols).is_some_and(|versions| versions.text == "TLSv1.3") {
         options.min_version = TlsVersion::V1_3;
@@ -50,41 +59,46 @@ pub(super) fn read(
     }
 }
 
-/// The client certificate of a Secret, unless that has only CAs.
-fn identity(reader: &mut AnnotationReader<'_>, named: &Setting<'_>) -> Option<Arc<Certificate>> {
+/// The client certificate in the Secret that `secret_name` names. `None` if the Secret has only CAs, or after reporting
+/// an error.
+fn identity(reader: &mut AnnotationReader<'_>, secret_name: &Setting<'_>) -> Option<Arc<Certificate>> {
     let view = reader.validator.view;
-    let key = reader.object(named, Kind::Secret)?;
+    let key = reader.object(secret_name, Kind::Secret)?;
     if view.secret(&key).is_some() && entry(view, &key, "tls.crt").is_err() {
         return None;
     }
     let loaded = Result::clone(&view.get(&SecretCertificate { key: key.clone() }));
-    reader.valid(named, loaded.map_err(|problem| format!("{key} {problem}")))
+    reader.valid(secret_name, loaded.map_err(|problem| format!("{key} {problem}")))
 }
 
 /// The settings of an Ingress with `proxy-ssl-secret`, for the Ingresses of its hosts that have none.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct HostBackendTls {
     pub(super) owner: ObjectKey,
-    /// `None` if they ask for verification, and have an error.
+    /// `None` if the owner asks for verification, but an error keeps it from being enforced.
     tls: Option<UpstreamTls>,
 }
 
 impl HostBackendTls {
-    /// `server` is the Ingress's server snippet.
+    /// `None` if the reader's Ingress has no `proxy-ssl-secret`. `server` is the Ingress's server snippet.
     pub(super) fn read(reader: &mut AnnotationReader<'_>, server: &Snippet) -> Option<HostBackendTls> {
         reader.get(Annotation::ProxySslSecret)?;
         let snippet_name = snippets::configuration(reader, Snippet::default()).backend_name;
         let tls = read(reader, UpstreamProtocol::Http1, snippet_name.or_else(|| server.backend_name.clone()));
+
         let must_verify = reader.get(Annotation::ProxySslVerify).is_some_and(|value| !is_off(value.text));
         let is_enforced = !must_verify || matches!(tls.trust, Trust::Given(_));
         Some(HostBackendTls { owner: reader.key.clone(), tls: is_enforced.then_some(tls) })
     }
 
+    /// Whether these settings ask for the backend's certificate to be verified, even if that cannot be enforced.
     pub(super) fn verifies(&self) -> bool {
         self.tls.as_ref().is_none_or(|tls| matches!(tls.trust, Trust::Given(_)))
     }
 
-    /// The settings of the reader's Ingress under these, given its own. The error says why there are none.
+    /// Applies these settings of the host to `own`, the settings of the reader's Ingress.
+    ///
+    /// Fails, and closes that Ingress, if the host's verification cannot be enforced.
     pub(super) fn cover(
         &self,
         reader: &mut AnnotationReader<'_>,
@@ -95,13 +109,15 @@ impl HostBackendTls {
             reader.validator.invalid::<()>(&FieldPath::of("spec").field("rules"), &problem);
             return Err(problem.into());
         };
+
         let mut tls = own.clone();
         tls.trust = shared.trust.clone();
         tls.options.min_version = shared.options.min_version.max(own.options.min_version);
         if self.verifies() || !matches!(own.server_name, UpstreamName::Given(_)) {
             tls.server_name = shared.server_name.clone();
         }
-        // With it, another namespace could log in to any backend that it can name.
+
+        // With the client certificate, another namespace could log in to any backend that it can name.
         if self.owner.namespace == reader.key.namespace {
             tls.identity.clone_from(&shared.identity);
         }
@@ -109,6 +125,7 @@ impl HostBackendTls {
     }
 }
 
+/// Parses a DNS name without a wildcard.
 pub(super) fn host_name(text: &str) -> Option<Hostname> {
     Hostname::new(text).filter(|name| portcullis_api::ingress::is_host(name.as_str()) && !text.contains('*'))
 }

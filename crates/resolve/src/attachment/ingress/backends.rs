@@ -1,4 +1,6 @@
 //! The backends of an Ingress, and the annotations about how they are reached.
+//!
+//! A *cluster variant* is a Service's cluster with the TLS and traffic settings of one Ingress.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,41 +35,37 @@ pub(super) struct BackendResolver<'a> {
     tls: Option<Arc<UpstreamTls>>,
     /// What replaces `tls` on the current host, and the Ingress that it comes from.
     host_tls: Option<(ObjectKey, Arc<UpstreamTls>)>,
-    /// What replaces a backend without endpoints.
+    /// The Service of `default-backend`, which replaces a backend without endpoints.
     fallback: Option<EndpointsKey>,
     allows_external_names: bool,
     uses_cluster_ip: bool,
     traffic: TrafficPolicy,
-    /// The backends that other Ingresses of its hosts hash requests for, the oldest first.
+    /// The backends for which Ingresses of the same hosts set `upstream-hash-by`, the oldest first.
     shared_hashes: Vec<(IngressBackend, ConsistentHash)>,
     pub(super) variants: BTreeMap<ClusterKey, Arc<Cluster>>,
 }
 
 impl<'a> BackendResolver<'a> {
+    /// Reads the annotations about backends. `snippet_name` is the `proxy_ssl_name` of a snippet.
     pub(super) fn read(
         reader: &mut AnnotationReader<'a>,
         snippet_name: Option<Hostname>,
     ) -> BackendResolver<'a> {
-        let protocol = reader.get(Annotation::BackendProtocol).and_then(|value| {
-            match value.text.to_ascii_uppercase().as_str() {
-                "HTTP" => None,
-                "HTTPS" => Some((UpstreamProtocol::Http1, true)),
-                "GRPC" => Some((UpstreamProtocol::Http2, false)),
-                "GRPCS" => Some((UpstreamProtocol::Http2, true)),
-                _ => reader.invalid(&value, "it must be HTTP, HTTPS, GRPC or GRPCS"),
-            }
-        });
-        let (protocol, uses_tls) = protocol.unwrap_or((UpstreamProtocol::Http1, false));
-        if let Some(verify) =
-            reader.get(Annotation::ProxySslVerify).filter(|value| !uses_tls && !is_off(value.text))
+        let BackendProtocol { protocol, uses_tls } = backend_protocol(reader);
+        if let Some(verify) = reader.get(Annotation::ProxySslVerify)
+            && !uses_tls
+            && !is_off(verify.text)
         {
             reader.invalid::<()>(&verify, "it needs backend-protocol HTTPS or GRPCS");
         }
+        let tls =
+            if uses_tls { Some(Arc::new(backend_tls::read(reader, protocol, snippet_name))) } else { None };
+
         BackendResolver {
             view: reader.validator.view,
             ingress: reader.key,
             protocol,
-            tls: uses_tls.then(|| Arc::new(backend_tls::read(reader, protocol, snippet_name))),
+            tls,
             host_tls: None,
             fallback: default_backend(reader),
             allows_external_names: reader.class.allows_external_names,
@@ -82,7 +80,8 @@ impl<'a> BackendResolver<'a> {
         }
     }
 
-    /// Adopts the `upstream-hash-by` that other Ingresses of these hosts have for a backend, unless it has its own.
+    /// Adopts the `upstream-hash-by` that the namespace's other Ingresses of these hosts have for a backend, unless this
+    /// Ingress has its own.
     pub(super) fn share_hashes(&mut self, hosts: &[Host]) {
         if matches!(self.traffic.load_balancer, LoadBalancer::ConsistentHash(_)) {
             return;
@@ -94,27 +93,31 @@ impl<'a> BackendResolver<'a> {
             .collect();
     }
 
-    /// Applies a host's `proxy-ssl-` settings to the backends that follow. The error closes the Ingress's paths there.
+    /// Applies a host's `proxy-ssl-` settings to the backends that are resolved next, if they use TLS and the Ingress has
+    /// no `proxy-ssl-secret` of its own. An error closes the Ingress's paths on that host.
     pub(super) fn enter_host(
         &mut self,
         reader: &mut AnnotationReader<'_>,
         shared: Option<&HostBackendTls>,
     ) -> Result<(), Arc<str>> {
         self.host_tls = None;
-        if let Some((own, shared)) = self.tls.as_ref().zip(shared)
+        if let Some(own_tls) = &self.tls
+            && let Some(shared) = shared
             && !reader.ingress.has(Annotation::ProxySslSecret)
         {
-            self.host_tls = Some((shared.owner.clone(), Arc::new(shared.cover(reader, own)?)));
+            let tls = shared.cover(reader, own_tls)?;
+            self.host_tls = Some((shared.owner.clone(), Arc::new(tls)));
         }
         Ok(())
     }
 
-    /// A backend of the Ingress.
+    /// Resolves a backend of the Ingress, with the effect of its annotations.
     pub(super) fn resolve(&mut self, backend: &IngressBackend) -> WeightedBackend {
         if let Some(fallback) = self.replacement(backend) {
             let cluster = |key| ClusterKey::new(key, UpstreamProtocol::Http1);
             return weighted(fallback.origin.clone(), Ok(fallback), cluster);
         }
+
         let mut traffic = self.traffic.clone();
         if let Some((_, hash)) = self.shared_hashes.iter().find(|(hashed, _)| hashed == backend) {
             traffic.load_balancer = LoadBalancer::ConsistentHash(hash.clone());
@@ -127,8 +130,8 @@ impl<'a> BackendResolver<'a> {
     /// The Service of `default-backend`, while it takes the place of a backend without endpoints.
     pub(super) fn replacement(&self, backend: &IngressBackend) -> Option<EndpointsKey> {
         let fallback = self.fallback.as_ref()?;
-        let is_down = match service_endpoints(self.view, self.ingress, backend, self.allows_external_names).1
-        {
+        let (_, endpoints) = service_endpoints(self.view, self.ingress, backend, self.allows_external_names);
+        let is_down = match endpoints {
             Ok(key) => self.view.get(&EndpointsOf { key }).endpoints.is_empty(),
             Err(error) => error.reason != FailureReason::BackendGuarded,
         };
@@ -142,7 +145,10 @@ impl<'a> BackendResolver<'a> {
         backend: &IngressBackend,
     ) -> Option<WeightedBackend> {
         let (service, endpoints) = service_endpoints(self.view, canary, backend, self.allows_external_names);
-        let endpoints = endpoints.ok().filter(|key| !lacks_endpoints(self.view, key))?;
+        let endpoints = endpoints.ok()?;
+        if lacks_endpoints(self.view, &endpoints) {
+            return None;
+        }
         let traffic = self.traffic.clone();
         Some(weighted(service, Ok(endpoints), |key| self.cluster(key, traffic)))
     }
@@ -157,6 +163,8 @@ impl<'a> BackendResolver<'a> {
         weighted(service, endpoints, |key| ClusterKey::new(key, protocol))
     }
 
+    /// The key of the cluster for `endpoints`. If the Ingress has TLS or traffic settings, that is a variant of the plain
+    /// cluster, which is added to `variants`.
     fn cluster(&mut self, endpoints: EndpointsKey, traffic: TrafficPolicy) -> ClusterKey {
         let endpoints = if self.uses_cluster_ip {
             with_routing(self.view, &endpoints, Routing::ClusterIp)
@@ -167,22 +175,47 @@ impl<'a> BackendResolver<'a> {
         if self.tls.is_none() && traffic.is_default() {
             return key;
         }
+
         let plain = self.view.get(&ClusterOf { key: key.clone() });
         let (variant, tls) = match &self.host_tls {
             Some((owner, tls)) => (format!("{};{owner}", self.ingress), Some(Arc::clone(tls))),
             None => (self.ingress.to_string(), self.tls.clone()),
         };
         let key = ClusterKey { variant: Some(variant.into()), ..key };
+
+        // TLS settings that the plain cluster has take precedence over the annotations.
         let tls = plain.tls.clone().or(tls);
         let policy = Arc::new(TrafficPolicy { retry_budget: plain.policy.retry_budget, ..traffic });
-        self.variants.insert(
-            key.clone(),
-            Arc::new(Cluster { key: key.clone(), tls, policy, ..Cluster::clone(&plain) }),
-        );
+        let cluster = Cluster { key: key.clone(), tls, policy, ..Cluster::clone(&plain) };
+        self.variants.insert(key.clone(), Arc::new(cluster));
         key
     }
 }
 
+/// How an Ingress's backends are spoken to.
+struct BackendProtocol {
+    protocol: UpstreamProtocol,
+    uses_tls: bool,
+}
+
+/// Reads `backend-protocol`. The default is plain HTTP/1.1.
+fn backend_protocol(reader: &mut AnnotationReader<'_>) -> BackendProtocol {
+    let plain_http = BackendProtocol { protocol: UpstreamProtocol::Http1, uses_tls: false };
+    let Some(value) = reader.get(Annotation::BackendProtocol) else { return plain_http };
+    match value.text.to_ascii_uppercase().as_str() {
+        "HTTP" => plain_http,
+        "HTTPS" => BackendProtocol { protocol: UpstreamProtocol::Http1, uses_tls: true },
+        "GRPC" => BackendProtocol { protocol: UpstreamProtocol::Http2, uses_tls: false },
+        "GRPCS" => BackendProtocol { protocol: UpstreamProtocol::Http2, uses_tls: true },
+        _ => {
+            reader.invalid::<()>(&value, "it must be HTTP, HTTPS, GRPC or GRPCS");
+            plain_http
+        }
+    }
+}
+
+/// Whether a Service is known to have no endpoints.
+///
 /// Manifests usually have no EndpointSlices, which says nothing about the endpoints that their Services will have.
 fn lacks_endpoints(view: &View<'_>, key: &EndpointsKey) -> bool {
     let service = ObjectKey::new(Kind::Service, &key.origin.namespace, Arc::clone(&key.origin.name));
@@ -191,6 +224,7 @@ fn lacks_endpoints(view: &View<'_>, key: &EndpointsKey) -> bool {
     is_known && view.get(&EndpointsOf { key: key.clone() }).endpoints.is_empty()
 }
 
+/// A backend of weight 1 that leads to the `cluster` of its endpoints, or fails its requests if they are unresolved.
 fn weighted(
     origin: Origin,
     endpoints: Result<EndpointsKey, UnresolvedBackend>,
@@ -215,6 +249,7 @@ fn weighted(
     }
 }
 
+/// The Service that a backend of the Ingress `owner` names, and its endpoints or why they cannot be used.
 fn service_endpoints(
     view: &View<'_>,
     owner: &ObjectKey,
@@ -225,8 +260,10 @@ fn service_endpoints(
         let message = "the backend is not a service with a name and a port".to_owned();
         return (origin(owner), Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     };
+
     let service = ObjectKey::new(Kind::Service, &owner.namespace, Arc::clone(name));
-    let endpoints = match view.service(&service).and_then(|service| external_name_endpoints(&service, port)) {
+    let external = view.service(&service).and_then(|service| external_name_endpoints(&service, port));
+    let endpoints = match external {
         Some(external) if allows_external_names => Ok(external),
         Some(_) => {
             let message = format!(
@@ -245,7 +282,9 @@ fn service_endpoints(
 
 /// The endpoints of a Service's first port, which is what ingress-nginx takes of a default backend.
 pub(super) fn first_port(view: &View<'_>, service: &ObjectKey) -> Option<EndpointsKey> {
-    let port = view.service(service)?.spec.as_ref()?.ports.as_ref()?.first()?.port.try_into().ok()?;
+    let object = view.service(service)?;
+    let ports = object.spec.as_ref()?.ports.as_ref()?;
+    let port = ports.first()?.port.try_into().ok()?;
     let backend = IngressBackend::Service(Arc::clone(&service.name), BackendPort::Number(port));
     let (_, endpoints) = service_endpoints(view, service, &backend, false);
     endpoints.ok()
@@ -258,7 +297,7 @@ pub(super) fn backend_of_class(reader: &AnnotationReader<'_>) -> Option<Weighted
     Some(weighted(service, Ok(endpoints), |key| ClusterKey::new(key, UpstreamProtocol::Http1)))
 }
 
-/// That of the annotation.
+/// The endpoints of the Service that the `default-backend` annotation names. `None` if it is absent or unusable.
 pub(super) fn default_backend(reader: &mut AnnotationReader<'_>) -> Option<EndpointsKey> {
     let value = reader.get(Annotation::DefaultBackend)?;
     let service = reader.ingress.local_object(Kind::Service, value.text);
@@ -269,27 +308,37 @@ pub(super) fn default_backend(reader: &mut AnnotationReader<'_>) -> Option<Endpo
 
 /// Reports the backends that cannot be used. Only their own paths fail.
 pub(super) fn report_unresolved(reader: &mut AnnotationReader<'_>) {
-    let mut check = |backend, path: &dyn Fn() -> FieldPath| {
-        if let (_, Err(error)) =
-            service_endpoints(reader.validator.view, reader.key, backend, reader.class.allows_external_names)
-        {
-            reader.validator.add([Finding::new(error.cause, path(), error.message)]);
-        }
-    };
-    for (rule, of_rule) in reader.ingress.rules.iter().enumerate() {
-        for (index, path) in of_rule.paths.iter().enumerate() {
-            check(&path.backend, &|| path_field((rule, index)).field("backend"));
+    let ingress = reader.ingress;
+    for (rule_index, rule) in ingress.rules.iter().enumerate() {
+        for (path_index, path) in rule.paths.iter().enumerate() {
+            report_if_unresolved(reader, &path.backend, || {
+                path_field((rule_index, path_index)).field("backend")
+            });
         }
     }
-    if let Some(backend) = &reader.ingress.default_backend {
-        check(backend, &|| FieldPath::of("spec").field("defaultBackend"));
+    if let Some(backend) = &ingress.default_backend {
+        report_if_unresolved(reader, backend, || FieldPath::of("spec").field("defaultBackend"));
     }
 }
 
+fn report_if_unresolved(
+    reader: &mut AnnotationReader<'_>,
+    backend: &IngressBackend,
+    field: impl FnOnce() -> FieldPath,
+) {
+    let (_, endpoints) =
+        service_endpoints(reader.validator.view, reader.key, backend, reader.class.allows_external_names);
+    if let Err(error) = endpoints {
+        reader.validator.add([Finding::new(error.cause, field(), error.message)]);
+    }
+}
+
+/// An annotation, or its default in the ConfigMap, that is a positive number of seconds.
 pub(super) fn seconds(reader: &mut AnnotationReader<'_>, name: Annotation) -> Option<Duration> {
     reader.number(name, 1..=u32::MAX).map(|seconds| Duration::from_secs(seconds.into()))
 }
 
+/// The load balancer that `upstream-hash-by` asks for, or else `load-balance`.
 fn load_balancer(reader: &mut AnnotationReader<'_>) -> Option<LoadBalancer> {
     if reader.get(Annotation::UpstreamHashBy).is_some() {
         return consistent_hash(reader).map(LoadBalancer::ConsistentHash);

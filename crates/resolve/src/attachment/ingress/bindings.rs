@@ -1,6 +1,7 @@
-//! The variables whose values are known before any request, such as `$namespace` and `$server_port`.
+//! The nginx variables whose values are known before any request, such as `$namespace` and `$server_port`.
 //!
-//! One that is the same for the whole Ingress becomes text at once. Any other is a placeholder until its rule is built.
+//! A variable that has one value for the whole Ingress becomes text at once. Any other is a *placeholder* until its rule
+//! is built. It is then *bound*: replaced by its value for the rule's backend or listener.
 
 use std::sync::Arc;
 
@@ -13,15 +14,15 @@ use super::hosts::Host;
 use super::reader::AnnotationReader;
 use crate::attachment::routes::HostRoute;
 
-/// No variable of a snippet starts with it.
+/// Marks a template's variable as a placeholder. No variable of a snippet starts with this character.
 const PLACEHOLDER_PREFIX: char = '@';
 
-/// What a variable stands for, if it is one of these.
+/// The text or placeholder that the variable `name` stands for. `None` if its value is not known before the request.
 pub(super) fn part(reader: &AnnotationReader<'_>, name: &str) -> Option<TemplatePart> {
     let text = |text: &str| Some(TemplatePart::Text(text.into()));
     let placeholder = || Some(TemplatePart::Variable(format!("{PLACEHOLDER_PREFIX}{name}").into()));
     match name {
-        // No placeholder is ever bound in a key.
+        // Placeholders in the key of a rate limit would never be bound.
         "server_port" | "https" if reader.uses.is_in_limit_key => None,
         "server_port" | "https" => placeholder(),
         "upstream_cache_status" => text(""),
@@ -34,8 +35,9 @@ pub(super) fn part(reader: &AnnotationReader<'_>, name: &str) -> Option<Template
         "namespace" => text(&reader.key.namespace),
         "ingress_name" => text(&reader.key.name),
         _ => {
-            let mut values = backends(reader.ingress).map(|one| of_backend(&reader.key.namespace, one, name));
-            let first = values.next()??;
+            let mut values = backends(reader.ingress)
+                .map(|backend| backend_variable(&reader.key.namespace, backend, name));
+            let first = values.next().flatten()?;
             if values.all(|other| other.as_ref() == Some(&first)) { text(&first) } else { placeholder() }
         }
     }
@@ -46,7 +48,9 @@ fn backends(ingress: &Ingress) -> impl Iterator<Item = &IngressBackend> {
     paths.map(|path| &path.backend).chain(&ingress.default_backend)
 }
 
-fn of_backend(namespace: &str, backend: &IngressBackend, name: &str) -> Option<String> {
+/// The value of the variable `name` for a backend. `None` if the variable does not describe a backend, or the backend is
+/// not a Service.
+fn backend_variable(namespace: &str, backend: &IngressBackend, name: &str) -> Option<String> {
     let IngressBackend::Service(service, port) = backend else { return None };
     let port = match port {
         BackendPort::Number(number) => number.to_string(),
@@ -78,20 +82,20 @@ pub(super) fn bind_backend<'f>(
     namespace: &str,
     backend: &IngressBackend,
 ) {
-    let value = |name: &str| of_backend(namespace, backend, name);
+    let value = |name: &str| backend_variable(namespace, backend, name);
     let binder = Binder(&value);
     for filter in filters {
-        binder.filter(filter);
+        binder.bind_filter(filter);
     }
 }
 
-/// Replaces those that depend on the listener, in the routes for these hosts.
+/// Replaces the placeholders that depend on the listener, in the routes for these hosts.
 pub(super) fn bind_listeners(
     reader: &AnnotationReader<'_>,
     hosts: &[Host],
     mut routes: Vec<HostRoute>,
 ) -> Vec<HostRoute> {
-    // A server snippet may be that of another Ingress.
+    // A server snippet may come from another Ingress, whose placeholders this reader has not seen.
     let has_server_snippet = hosts.iter().any(|host| host.shared.protections.server.is_some());
     if reader.uses.has_placeholders || has_server_snippet {
         routes.iter_mut().for_each(bind_listener);
@@ -99,7 +103,8 @@ pub(super) fn bind_listeners(
     routes
 }
 
-/// ingress-nginx listens on 80 and 443, whatever the ports of its Service are.
+/// Binds `$server_port` and `$https` in a route. ingress-nginx listens on 80 and 443, whatever the ports of its Service
+/// are.
 fn bind_listener(route: &mut HostRoute) {
     let port = if route.is_tls { "443" } else { "80" };
     let https = if route.is_tls { "on" } else { "" };
@@ -108,84 +113,90 @@ fn bind_listener(route: &mut HostRoute) {
         "https" => Some(https.to_owned()),
         _ => None,
     };
+
     let binder = Binder(&value);
     for rule in &mut Arc::make_mut(&mut route.route).rules {
         for filter in &mut Arc::make_mut(rule).filters {
-            binder.filter(filter);
+            binder.bind_filter(filter);
         }
     }
 }
 
-/// Gives the values of some placeholders, by name.
+/// Replaces placeholders by text. Its function gives a placeholder's value by name, or `None` to leave the placeholder.
 struct Binder<'v>(&'v dyn Fn(&str) -> Option<String>);
 
 impl Binder<'_> {
-    /// A filter without such a placeholder stays shared with other rules.
-    fn filter(&self, filter: &mut Filter) {
+    /// Binds all templates of a filter. A filter that does not change stays shared with other rules.
+    fn bind_filter(&self, filter: &mut Filter) {
         let mut bound = filter.clone();
         match &mut bound {
-            Filter::ProxyHeaders(headers) => self.headers(Arc::make_mut(headers)),
+            Filter::ProxyHeaders(headers) => self.bind_headers(Arc::make_mut(headers)),
             Filter::Directives(directives) => {
                 let directives = Arc::make_mut(directives);
-                self.block(&mut directives.server);
-                self.block(&mut directives.location);
-                for (_, replacement) in directives.body.iter_mut().flat_map(|body| &mut body.replacements) {
-                    self.template(replacement);
+                self.bind_block(&mut directives.server);
+                self.bind_block(&mut directives.location);
+                if let Some(body) = &mut directives.body {
+                    for (_, replacement) in &mut body.replacements {
+                        self.bind_template(replacement);
+                    }
                 }
             }
             Filter::ForwardAuth(auth) => {
                 let auth = Arc::make_mut(auth);
-                self.headers(&mut auth.headers);
-                self.template(&mut auth.target);
+                self.bind_headers(&mut auth.headers);
+                self.bind_template(&mut auth.target);
                 if let Some(url) = &mut auth.sign_in {
-                    self.template(url);
+                    self.bind_template(url);
                 }
             }
             Filter::ErrorPages(pages) => {
                 for (_, page) in &mut Arc::make_mut(pages).pages {
                     if let ErrorPage::Directives(block) = page {
-                        self.block(block);
+                        self.bind_block(block);
                     }
                 }
             }
             _ => return,
         }
+
         if bound != *filter {
             *filter = bound;
         }
     }
 
-    fn headers(&self, headers: &mut ProxyHeaders) {
+    fn bind_headers(&self, headers: &mut ProxyHeaders) {
         for (_, value) in &mut headers.0 {
-            self.template(value);
+            self.bind_template(value);
         }
     }
 
-    fn block(&self, block: &mut [Directive]) {
+    fn bind_block(&self, block: &mut [Directive]) {
         for directive in block {
             match directive {
                 Directive::If { value, test, block, .. } => {
-                    self.template(value);
+                    self.bind_template(value);
                     if let ValueTest::Equals(other) = test {
-                        self.template(other);
+                        self.bind_template(other);
                     }
-                    self.block(block);
+                    self.bind_block(block);
                 }
                 Directive::Set(_, value)
                 | Directive::RequestHeader(_, value)
                 | Directive::Rewrite { target: value, .. }
                 | Directive::Return(_, value)
                 | Directive::Response(ResponseEdit::Set(_, value) | ResponseEdit::Add(_, value)) => {
-                    self.template(value);
+                    self.bind_template(value);
                 }
                 Directive::Response(_) | Directive::GeoIp(_) => {}
             }
         }
     }
 
-    fn template(&self, template: &mut Template) {
+    /// Replaces the placeholders of a template. One whose value is empty is removed.
+    fn bind_template(&self, template: &mut Template) {
+        let Binder(value_of) = self;
         template.0.retain_mut(|part| {
-            let Some(text) = placeholder_name(part).and_then(self.0) else { return true };
+            let Some(text) = placeholder_name(part).and_then(value_of) else { return true };
             *part = TemplatePart::Text(text.as_str().into());
             !text.is_empty()
         });

@@ -1,4 +1,5 @@
-//! Canaries: Ingresses that have no rules of their own, and take some requests from the one with the same path.
+//! Canaries: Ingresses that have no rules of their own, and take some requests from the *main* Ingress, which has the
+//! same host and path.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ const SESSION_COOKIE_SUFFIX: &str = "-canary";
 /// Which requests a canary gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Canary {
-    /// In order, each with the side that its requests go to. They precede the weight.
+    /// The conditions in order, each with the side that its requests go to. They take precedence over the weight.
     conditions: Vec<(Condition, Side)>,
     /// At most `total_weight`.
     weight: u32,
@@ -55,42 +56,50 @@ pub(super) struct CanaryBackends {
 impl Canary {
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Canary {
         let mut conditions = header_conditions(reader).unwrap_or_default();
-        if let Some(name) =
-            reader.get(Annotation::CanaryByCookie).and_then(|value| cookie_name(reader, &value))
+        if let Some(value) = reader.get(Annotation::CanaryByCookie)
+            && let Some(name) = cookie_name(reader, &value)
         {
-            conditions
-                .extend(switches(|value| Condition::Cookie(CookieMatch { name: Arc::clone(&name), value })));
+            let cookie_condition = |value| Condition::Cookie(CookieMatch { name: Arc::clone(&name), value });
+            conditions.extend(always_and_never(cookie_condition));
         }
+
         let total = reader.number(Annotation::CanaryWeightTotal, 1..=1_000_000);
         let total_weight = total.unwrap_or_default().max(MIN_TOTAL_WEIGHT);
         let weight = reader.number(Annotation::CanaryWeight, 0..=u32::MAX).unwrap_or(0);
         Canary { conditions, weight: weight.min(total_weight), total_weight }
     }
 
-    /// What replaces the rule of the main Ingress: a rule for the sessions of each side, one for each condition, and one
-    /// with the weights.
+    /// The rules that replace a rule of the main Ingress: one for the sessions of each side, one for each condition, and
+    /// last one with the weights.
     pub(super) fn split(&self, mut rule: HostRule, backends: &CanaryBackends) -> Vec<HostRule> {
         let sessions = Sessions::take(&mut rule.filters);
-        let to_side = |side, weight| {
+        let backend_for = |side, weight| {
             let backend = if side == Side::Main { &backends.main } else { &backends.canary };
-            let filters = sessions.iter().map(|sessions| sessions.filter(side)).collect();
+            let filters = match &sessions {
+                Some(sessions) => vec![sessions.filter(side)],
+                None => Vec::new(),
+            };
             WeightedBackend { weight, filters, ..backend.clone() }
         };
-        let of_sessions = sessions.iter().flat_map(Sessions::conditions);
+
+        let session_conditions = sessions.as_ref().map(Sessions::conditions).unwrap_or_default();
         let mut rules = Vec::new();
-        for (condition, side) in of_sessions.chain(self.conditions.iter().cloned()) {
+        for (condition, side) in session_conditions.into_iter().chain(self.conditions.iter().cloned()) {
             let conditional = HostRule { condition: Some(condition), ..rule.clone() };
-            rules.push(forwarding(conditional, vec![to_side(side, 1)]));
+            rules.push(forwarding(conditional, vec![backend_for(side, 1)]));
         }
-        let mut shares =
-            vec![to_side(Side::Main, self.total_weight - self.weight), to_side(Side::Canary, self.weight)];
+
+        let mut shares = vec![
+            backend_for(Side::Main, self.total_weight - self.weight),
+            backend_for(Side::Canary, self.weight),
+        ];
         shares.retain(|backend| backend.weight > 0);
         rules.push(forwarding(rule, shares));
         rules
     }
 }
 
-/// A rule with other backends. The session of a single backend is that of the rule.
+/// The rule, changed to forward to `backends`. If there is only one, its session filter moves to the rule.
 fn forwarding(mut rule: HostRule, mut backends: Vec<WeightedBackend>) -> HostRule {
     if let [only] = &mut *backends {
         rule.filters.append(&mut only.filters);
@@ -107,11 +116,13 @@ struct Sessions {
 }
 
 impl Sessions {
-    /// Takes the session out of a rule's filters, and has them give both cookies the same attributes.
+    /// Takes the session out of a rule's filters, and makes the filters give the canary's cookie the same attributes as
+    /// the main one. `None` if the rule has no session cookie.
     fn take(filters: &mut Vec<Filter>) -> Option<Sessions> {
         let index = filters.iter().position(|filter| matches!(filter, Filter::Session(_)))?;
         let Filter::Session(main) = filters.remove(index) else { return None };
         let SessionCarrier::Cookie { name, .. } = &main.carrier else { return None };
+
         let main_cookie = Arc::clone(name);
         let canary_cookie: Arc<str> = format!("{name}{SESSION_COOKIE_SUFFIX}").into();
         if let Some(attributes) = cookie_attributes(filters, &main_cookie) {
@@ -124,6 +135,7 @@ impl Sessions {
         Arc::clone(if side == Side::Main { &self.main_cookie } else { &self.canary_cookie })
     }
 
+    /// The session filter with the cookie of one side.
     fn filter(&self, side: Side) -> Filter {
         let mut session = self.main.clone();
         if let SessionCarrier::Cookie { name, .. } = &mut session.carrier {
@@ -132,25 +144,29 @@ impl Sessions {
         Filter::Session(session)
     }
 
-    /// The main side comes first: a client has both cookies only if it moved there while the canary was away.
+    /// The conditions that keep a client with a session cookie on its side. The main side comes first: a client has both
+    /// cookies only if it moved there while the canary was away.
     fn conditions(&self) -> Vec<(Condition, Side)> {
-        let has_cookie = |side| {
+        let cookie_condition = |side| {
             let value = ValueMatch::Regex(Pattern::new(".+").ok()?);
             Some((Condition::Cookie(CookieMatch { name: self.cookie(side), value }), side))
         };
-        [Side::Main, Side::Canary].into_iter().filter_map(has_cookie).collect()
+        [Side::Main, Side::Canary].into_iter().filter_map(cookie_condition).collect()
     }
 }
 
+/// The conditions of `canary-by-header`. A `-value` takes precedence over a `-pattern`. Without either, the header's
+/// values are `always` and `never`.
 fn header_conditions(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Condition, Side)>> {
     let name = reader.get(Annotation::CanaryByHeader)?;
     let name = reader.validator.header_name(&name.path, name.text)?;
     let condition = |value| Condition::Header(HeaderMatch { name: name.clone(), value });
+
     if let Some(value) = reader.get(Annotation::CanaryByHeaderValue) {
         return Some(vec![(condition(ValueMatch::Exact(value.text.into())), Side::Canary)]);
     }
     let Some(value) = reader.get(Annotation::CanaryByHeaderPattern) else {
-        return Some(switches(condition).into());
+        return Some(always_and_never(condition).into());
     };
     match search(value.text, false) {
         Ok(pattern) => Some(vec![(condition(ValueMatch::Regex(pattern)), Side::Canary)]),
@@ -158,19 +174,22 @@ fn header_conditions(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Condition
     }
 }
 
-fn switches(condition: impl Fn(ValueMatch) -> Condition) -> [(Condition, Side); 2] {
+/// The conditions on a header or cookie that send `always` to the canary, and `never` to the main Ingress.
+fn always_and_never(condition: impl Fn(ValueMatch) -> Condition) -> [(Condition, Side); 2] {
     [("always", Side::Canary), ("never", Side::Main)]
         .map(|(text, side)| (condition(ValueMatch::Exact(text.into())), side))
 }
 
-/// `ImplementationSpecific` is the same as `Prefix`.
+/// Whether two paths have the same text and type. `ImplementationSpecific` is the same type as `Prefix`.
 pub(super) fn is_same_path(one: &IngressPath, other: &IngressPath) -> bool {
-    let is_exact = |path: &IngressPath| path.path_type == PathType::Exact;
-    one.path == other.path && is_exact(one) == is_exact(other)
+    let is_exact = one.path_type == PathType::Exact;
+    let is_other_exact = other.path_type == PathType::Exact;
+    one.path == other.path && is_exact == is_other_exact
 }
 
 /// Reports what is wrong with a canary.
 pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
+    // This is read only for its findings, and to mark the canary annotations as read.
     Canary::read(reader);
     reader.report_unread("a canary has the settings of the main Ingress");
     report_unresolved(reader);
@@ -178,38 +197,51 @@ pub(super) fn check(reader: &mut AnnotationReader<'_>, hosts: &[Host]) {
         let field = FieldPath::of("spec").field("defaultBackend");
         reader.validator.ignored(&field, "a canary takes only the requests of the paths that it lists");
     }
+
     let view = reader.validator.view;
-    let mut unmet = None;
+    let mut unmet_requirement = None;
     for host in hosts {
-        let is_main = |key: &ObjectKey| {
-            claim_of(view, key)
-                .is_some_and(|claim| claim.canary.is_none() && claim.gateway == reader.class.gateway)
-        };
-        let mains: Vec<_> = view
-            .ingresses_of(&host.name)
-            .into_iter()
-            .filter(is_main)
-            .filter_map(|key| Some((view.ingress(&key)?, key)))
-            .collect();
+        let mains = main_ingresses(reader, &host.name);
         for (indexes, path) in reader.ingress.paths_of(&host.name) {
-            let has_path =
-                |main: &Ingress| main.paths_of(&host.name).any(|(_, other)| is_same_path(path, other));
-            let keys = mains.iter().filter(|(main, _)| has_path(main)).map(|(_, key)| key);
-            unmet = unmet.or_else(|| keys.clone().find_map(|main| check_canary(view, reader.key, main)));
-            let mut namespaces = keys.map(|key| &*key.namespace);
-            let Some(first) = namespaces.clone().next() else {
+            let mains_with_path = mains.iter().filter(|(_, main)| has_path(main, &host.name, path));
+            let mut main_keys = mains_with_path.map(|(key, _)| key);
+            let Some(first_main) = main_keys.clone().next() else {
                 reader
                     .validator
                     .ignored(&path_field(indexes), "no main Ingress has this host, path and pathType");
                 continue;
             };
-            if !reader.class.shares_hosts && !namespaces.any(|namespace| *namespace == *reader.key.namespace)
-            {
+
+            if unmet_requirement.is_none() {
+                unmet_requirement = main_keys.clone().find_map(|main| check_canary(view, reader.key, main));
+            }
+            let may_take_requests =
+                reader.class.shares_hosts || main_keys.any(|main| main.namespace == reader.key.namespace);
+            if !may_take_requests {
+                let namespace = &first_main.namespace;
                 let problem =
-                    format_args!("it has no effect, because the main Ingress is in namespace {first}");
+                    format_args!("it has no effect, because the main Ingress is in namespace {namespace}");
                 reader.validator.report(&INGRESS_HOST_NOT_OWNED, &nginx_field(Annotation::Canary), problem);
             }
         }
     }
-    reader.validator.add(unmet);
+    reader.validator.add(unmet_requirement);
+}
+
+/// The Ingresses of a host that are no canaries, and have the same Gateway as the reader's.
+fn main_ingresses(reader: &AnnotationReader<'_>, host: &Arc<str>) -> Vec<(ObjectKey, Arc<Ingress>)> {
+    let view = reader.validator.view;
+    let mut mains = Vec::new();
+    for key in view.ingresses_of(host) {
+        let is_main = claim_of(view, &key)
+            .is_some_and(|claim| claim.canary.is_none() && claim.gateway == reader.class.gateway);
+        if is_main && let Some(ingress) = view.ingress(&key) {
+            mains.push((key, ingress));
+        }
+    }
+    mains
+}
+
+fn has_path(ingress: &Ingress, host: &str, path: &IngressPath) -> bool {
+    ingress.paths_of(host).any(|(_, other)| is_same_path(path, other))
 }

@@ -5,13 +5,15 @@
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, ClassBytesRange, Hir, HirKind, Literal};
 
-/// Whether an expression can match with nothing but slashes, wildcards and character classes.
+/// Whether an expression can match with nothing but slashes, wildcards and character classes. An expression that cannot
+/// be parsed counts as one that can.
 pub(super) fn is_catch_all(expression: &str) -> bool {
     let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(expression);
     !parsed.is_ok_and(|hir| requires_text(&hir))
 }
 
-/// The parser limits the depth of the recursion.
+/// Whether every match of an expression has literal text other than slashes. The parser limits the depth of the
+/// recursion.
 fn requires_text(hir: &Hir) -> bool {
     match hir.kind() {
         HirKind::Literal(Literal(bytes)) => bytes.iter().any(|byte| *byte != b'/'),
