@@ -1,4 +1,7 @@
 //! IngressClasses, and the ConfigMap of ingress-nginx.
+//!
+//! A class names the ConfigMap in an annotation. Its other annotations, listed below, are flags. An error *closes* all
+//! Ingresses of the class: their paths respond with an error, rather than being served without a protection.
 
 use std::sync::Arc;
 
@@ -52,11 +55,11 @@ pub(super) enum Waf {
 }
 
 impl Waf {
-    fn of(class: &IngressClass) -> Waf {
+    fn from_class(class: &IngressClass) -> Waf {
         if flag(class, EXTERNAL_WAF) == Some(true) { Waf::External } else { Waf::Absent }
     }
 
-    /// Reports a setting of ModSecurity.
+    /// Reports a setting of ModSecurity, which is not supported. It is an error unless an external WAF takes its place.
     pub(super) fn report_setting(self, validator: &mut Validator<'_>, path: &FieldPath) {
         match self {
             Waf::External => validator.partly_ignored(path, "ModSecurity is left to the WAF in front"),
@@ -84,30 +87,34 @@ pub(crate) struct ManagedIngressClass {
     /// False for an ingress-nginx that ran without `--enable-ssl-passthrough`.
     pub(super) allows_passthrough: bool,
     pub(super) waf: Waf,
-    /// The highest that an annotation may have.
+    /// The highest risk that an annotation may have.
     pub(super) risk_level: Risk,
     pub(super) http_snippet: HttpSnippet,
     pub(crate) publishes_status: bool,
-    /// The label `controller_class`. `None` unless its Ingresses are counted in the metrics of ingress-nginx.
+    /// The value of the label `controller_class`. `None` unless the class's Ingresses are counted in the metrics of
+    /// ingress-nginx.
     pub(super) metrics_class: Option<Arc<str>>,
     /// The Service for error pages.
     pub(super) default_backend: Option<ObjectKey>,
     /// The rules of `block-user-agents` and `block-referers`.
     pub(super) blocked_headers: Vec<AuthorizationRule>,
-    /// `None` unless it configures its Gateway.
+    /// The listener settings from the ConfigMap. `None` unless the class has `portcullis.dev/configure-gateway`.
     pub(super) defaults: Option<Arc<GatewayDefaults>>,
-    /// An error among them closes all of its Ingresses.
+    /// The problems of the class and its ConfigMap. An error among them closes all Ingresses of the class.
     pub(crate) findings: Vec<Finding>,
 }
 
 impl ManagedIngressClass {
-    /// Its findings. Those about a key of the ConfigMap are located there.
+    /// The findings as diagnostics. One about a key of the ConfigMap is located in the ConfigMap, any other in the class.
     pub(crate) fn diagnostics(&self) -> impl Iterator<Item = Diagnostic> {
-        self.findings.iter().map(|finding| match (&self.config_map, finding.path.steps()) {
-            (Some(map), [_, Step::Key(name)]) if finding.path == config_field(name) => {
-                Diagnostic { path: FieldPath::of("data").key(name), ..finding.diagnostic(map) }
+        self.findings.iter().map(|finding| {
+            if let Some(map) = &self.config_map
+                && let [_, Step::Key(name)] = finding.path.steps()
+                && finding.path == config_field(name)
+            {
+                return Diagnostic { path: FieldPath::of("data").key(name), ..finding.diagnostic(map) };
             }
-            _ => finding.diagnostic(&self.key),
+            finding.diagnostic(&self.key)
         })
     }
 }
@@ -127,16 +134,19 @@ impl Query for ClassOf {
         }
         let class = view.ingress_class(&self.key)?;
         let gateway = Option::clone(&view.get(&GatewayOfClass { class: self.key.clone() }))?;
+
         let mut validator = Validator::new(view).with_causes(&CAUSES);
         report_unknown_annotations(&mut validator, &class);
-        let is_own = class_controller(&class) != NGINX_CONTROLLER;
-        if !is_own && class_config_map(&class).is_none() {
+        let has_our_controller = class_controller(&class) != NGINX_CONTROLLER;
+        if !has_our_controller && class_config_map(&class).is_none() {
             validator.add([unset_config_map()]);
         }
-        let config = config(&mut validator, &class).unwrap_or_default();
+
+        let config = read_config(&mut validator, &class).unwrap_or_default();
         let configures_gateway = flag(&class, CONFIGURE_GATEWAY) == Some(true);
-        let waf = Waf::of(&class);
+        let waf = Waf::from_class(&class);
         report_keys(&mut validator, &config, configures_gateway, waf);
+
         Some(Arc::new(ManagedIngressClass {
             key: self.key.clone(),
             gateway,
@@ -152,12 +162,13 @@ impl Query for ClassOf {
             config_map: class_config_map(&class),
             config,
             shares_hosts: flag(&class, SHARED_HOSTS) == Some(true),
-            publishes_status: flag(&class, PUBLISH_STATUS).unwrap_or(is_own),
+            publishes_status: flag(&class, PUBLISH_STATUS).unwrap_or(has_our_controller),
             findings: validator.finish(),
         }))
     }
 }
 
+/// The label `controller_class`, if the class asks for the metrics of ingress-nginx and the engine has them.
 fn metrics_class(validator: &mut Validator<'_>, class: &IngressClass) -> Option<Arc<str>> {
     if flag(class, NGINX_METRICS) != Some(true) {
         return None;
@@ -169,6 +180,7 @@ fn metrics_class(validator: &mut Validator<'_>, class: &IngressClass) -> Option<
     Some(class_controller(class).into())
 }
 
+/// The warning for a class of ingress-nginx's controller that does not name its ConfigMap.
 fn unset_config_map() -> Finding {
     let path = annotation_field(CONFIG_MAP_ANNOTATION);
     let message = format!(
@@ -191,16 +203,19 @@ pub(crate) fn class_keys(view: &View<'_>, parent: &ObjectKey) -> Vec<ObjectKey> 
     }
     let mut keys = view.attached(Kind::IngressClass, parent);
     if !keys.is_empty() {
+        // Ingresses without a class are indexed under the empty name. One of these classes may be the default.
         keys.push(Ingress::default().class_key());
     }
     keys
 }
 
+/// The value of a class's boolean annotation. `None` if it is absent or not a boolean.
 fn flag(class: &IngressClass, name: &str) -> Option<bool> {
     parse_flag(class.metadata.annotations.as_ref()?.get(name)?)
 }
 
-/// A misspelt one may be the reference to the ConfigMap, and so to its protections.
+/// Reports misspelt annotations, and flags that are not booleans. A misspelt reference to the ConfigMap is an error,
+/// because the protections in the ConfigMap would not apply.
 fn report_unknown_annotations(validator: &mut Validator<'_>, class: &IngressClass) {
     let known = [CONFIG_MAP_ANNOTATION, DEFAULT_BACKEND_ANNOTATION];
     for (key, value) in class.metadata.annotations.iter().flatten() {
@@ -230,18 +245,24 @@ fn intended_protection(name: &str) -> Option<ConfigKey> {
     }
 }
 
-fn config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<NginxConfig> {
-    class.metadata.annotations.as_ref()?.get(CONFIG_MAP_ANNOTATION)?;
+/// Reads the ConfigMap that the class names. `None` if it names none, or after reporting an error.
+fn read_config(validator: &mut Validator<'_>, class: &IngressClass) -> Option<NginxConfig> {
+    if !class.metadata.annotations.as_ref()?.contains_key(CONFIG_MAP_ANNOTATION) {
+        return None;
+    }
+
     let path = annotation_field(CONFIG_MAP_ANNOTATION);
-    let key = class_config_map(class).or_else(|| validator.invalid(&path, "must be namespace/name"))?;
-    let map = validator
-        .view
-        .config_map(&key)
-        .or_else(|| validator.invalid(&path, format_args!("{key} {}", absence(validator.view, &key))))?;
+    let Some(key) = class_config_map(class) else {
+        return validator.invalid(&path, "must be namespace/name");
+    };
+    let Some(map) = validator.view.config_map(&key) else {
+        return validator.invalid(&path, format_args!("{key} {}", absence(validator.view, &key)));
+    };
     Some(NginxConfig::new(&map))
 }
 
-/// Without the key nothing is limited, so that `allow-snippet-annotations` is enough for snippets.
+/// Reads `annotations-risk-level`. Without the key nothing is limited, so that `allow-snippet-annotations` is enough for
+/// snippets.
 fn risk_level(validator: &mut Validator<'_>, config: &NginxConfig) -> Risk {
     let Some(text) = config.get(ConfigKey::AnnotationsRiskLevel) else { return Risk::Critical };
     let level = Risk::ALL.into_iter().find(|risk| risk.name().eq_ignore_ascii_case(text));
@@ -252,24 +273,33 @@ fn risk_level(validator: &mut Validator<'_>, config: &NginxConfig) -> Risk {
     })
 }
 
+/// The rules of `block-user-agents` and `block-referers`.
 fn blocked_headers(validator: &mut Validator<'_>, config: &NginxConfig) -> Vec<AuthorizationRule> {
-    let rule = |(key, header): (ConfigKey, &str)| {
-        let invalid = |error| validator.invalid(&config_field(key), error);
-        let pattern = any_key(config.get(key)?.split(',')).map_or_else(invalid, Some)?;
-        let header_pattern = Some((HeaderName::new(header)?, pattern));
-        Some(AuthorizationRule {
-            name: key.name().into(),
-            action: AuthorizationAction::Deny,
-            header_pattern,
-            ..AuthorizationRule::default()
-        })
-    };
-    [(ConfigKey::BlockUserAgents, "user-agent"), (ConfigKey::BlockReferers, "referer")]
-        .into_iter()
-        .filter_map(rule)
-        .collect()
+    let by_user_agent = blocked_header(validator, config, ConfigKey::BlockUserAgents, "user-agent");
+    let by_referer = blocked_header(validator, config, ConfigKey::BlockReferers, "referer");
+    by_user_agent.into_iter().chain(by_referer).collect()
 }
 
+/// The rule that denies requests whose `header` matches an item of `key`. `None` if the key is absent or invalid.
+fn blocked_header(
+    validator: &mut Validator<'_>,
+    config: &NginxConfig,
+    key: ConfigKey,
+    header: &str,
+) -> Option<AuthorizationRule> {
+    let pattern = match any_key(config.get(key)?.split(',')) {
+        Ok(pattern) => pattern,
+        Err(error) => return validator.invalid(&config_field(key), error),
+    };
+    Some(AuthorizationRule {
+        name: key.name().into(),
+        action: AuthorizationAction::Deny,
+        header_pattern: Some((HeaderName::new(header)?, pattern)),
+        ..AuthorizationRule::default()
+    })
+}
+
+/// Reports the keys of the ConfigMap that do not have their full effect.
 fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_gateway: bool, waf: Waf) {
     for (name, value) in config.entries() {
         let path = config_field(name);
@@ -286,19 +316,24 @@ fn report_keys(validator: &mut Validator<'_>, config: &NginxConfig, configures_g
             }
             continue;
         };
-        if key.definition().scope != Scope::Gateway || configures_gateway || is_off(value) {
+
+        let needs_flag = key.definition().scope == Scope::Gateway && !configures_gateway && !is_off(value);
+        if !needs_flag {
             report_support(validator, key, value, waf);
             continue;
         }
+
         let problem = format_args!("it has no effect unless the IngressClass has {CONFIGURE_GATEWAY}");
         if key != ConfigKey::SslProtocols {
             validator.partly_ignored(&path, problem);
         } else if requires_tls13(config) {
+            // Without its effect, this key would allow a version of TLS that it is meant to exclude.
             validator.invalid::<()>(&path, problem);
         }
     }
 }
 
+/// Reports a known key of the ConfigMap, as far as it is not supported.
 fn report_support(validator: &mut Validator<'_>, key: ConfigKey, value: &str, waf: Waf) {
     let Definition { support, note, .. } = *key.definition();
     let path = config_field(key);

@@ -15,34 +15,42 @@ use super::variables;
 use crate::base::origin::origin;
 use crate::references::ca_bundles::{CRL_KEY, CaBundleOf, entry, revocation_lists};
 
+/// How a host checks client certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct HostClientAuth {
-    /// For the handshake, which any client passes.
+    /// Makes the handshake ask for a certificate and check it. Any client passes the handshake.
     pub(super) validation: Arc<ClientValidation>,
+    /// Enforces the result of that check on each request.
     pub(super) filter: Filter,
 }
 
+/// Reads the `auth-tls-` annotations. `None` if they ask for no certificate, or after reporting an error.
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> {
     let verify = reader.get(Annotation::AuthTlsVerifyClient);
     let subject = reader.get(Annotation::AuthTlsMatchCn);
-    let named = reader.get(Annotation::AuthTlsSecret);
-    let mode = match verify.as_ref().map_or("on", |value| value.text) {
-        "on" => ClientMode::AllowValidOnly,
-        "optional" => ClientMode::VerifyIfGiven,
-        "optional_no_ca" => ClientMode::AllowInsecureFallback,
-        "off" if subject.is_none() => return None,
-        _ => {
-            return reader.invalid(
-                &verify?,
-                "it must be on, optional or optional_no_ca, or off without auth-tls-match-cn",
-            );
-        }
+    let secret_name = reader.get(Annotation::AuthTlsSecret);
+    let mode = match &verify {
+        None => ClientMode::AllowValidOnly,
+        Some(verify) => match verify.text {
+            "on" => ClientMode::AllowValidOnly,
+            "optional" => ClientMode::VerifyIfGiven,
+            "optional_no_ca" => ClientMode::AllowInsecureFallback,
+            "off" if subject.is_none() => return None,
+            _ => {
+                let problem = "it must be on, optional or optional_no_ca, or off without auth-tls-match-cn";
+                return reader.invalid(verify, problem);
+            }
+        },
     };
-    let Some(named) = named else { return reader.invalid(&verify.or(subject)?, "it needs auth-tls-secret") };
+    let Some(secret_name) = secret_name else {
+        // Without any of the three annotations, the Ingress asks for no certificate.
+        let needs_secret = verify.or(subject)?;
+        return reader.invalid(&needs_secret, "it needs auth-tls-secret");
+    };
+
     let error_page = error_page(reader);
     let passes_certificate = reader.is_on(Annotation::AuthTlsPassCertificateToUpstream, false);
-    let secret = reader.object(&named, Kind::Secret)?;
-    let view = reader.validator.view;
+    let secret = reader.object(&secret_name, Kind::Secret)?;
     let filter = Filter::ClientCertificate(Arc::new(ClientCertificateCheck {
         secret: origin(&secret),
         mode,
@@ -50,15 +58,19 @@ pub(super) fn read(reader: &mut AnnotationReader<'_>) -> Option<HostClientAuth> 
         subject: subject.and_then(|value| reader.valid(&value, search(value.text, false))),
         passes_certificate,
     }));
-    let crls = entry(view, &secret, CRL_KEY).map_or(Ok(Vec::new()), |_| revocation_lists(view, &secret));
-    let checks =
-        Arc::new(CertificateChecks { crls: reader.valid(&named, crls)?, ..CertificateChecks::default() });
-    let authorities = authorities(reader, &named)?;
+
+    let view = reader.validator.view;
+    let has_crls = entry(view, &secret, CRL_KEY).is_ok();
+    let crls =
+        if has_crls { reader.valid(&secret_name, revocation_lists(view, &secret))? } else { Vec::new() };
+    let checks = Arc::new(CertificateChecks { crls, ..CertificateChecks::default() });
+    let authorities = authorities(reader, &secret_name)?;
     let validation =
         Arc::new(ClientValidation { mode: ClientMode::AllowInsecureFallback, authorities, checks });
     Some(HostClientAuth { validation, filter })
 }
 
+/// The URL of `auth-tls-error-page`, to which a client without a valid certificate is redirected.
 fn error_page(reader: &mut AnnotationReader<'_>) -> Option<Template> {
     let value = reader.get(Annotation::AuthTlsErrorPage)?;
     let parsed = variables::of_ingress(reader, value.text);
@@ -70,10 +82,16 @@ fn error_page(reader: &mut AnnotationReader<'_>) -> Option<Template> {
     Some(url)
 }
 
-/// The CAs of the Secret that a value names.
-pub(super) fn authorities(reader: &mut AnnotationReader<'_>, named: &Setting<'_>) -> Option<Arc<CaSet>> {
-    let object = reader.object(named, Kind::Secret)?;
-    let bundle = Result::clone(&reader.validator.view.get(&CaBundleOf { object }));
-    let set = CaSet::new(vec![reader.valid(named, bundle)?]);
-    set.map(Arc::new).or_else(|| reader.invalid(named, "it has no CA"))
+/// The CAs in the Secret that `secret_name` names. `None` after reporting an error.
+pub(super) fn authorities(
+    reader: &mut AnnotationReader<'_>,
+    secret_name: &Setting<'_>,
+) -> Option<Arc<CaSet>> {
+    let object = reader.object(secret_name, Kind::Secret)?;
+    let loaded = Result::clone(&reader.validator.view.get(&CaBundleOf { object }));
+    let bundle = reader.valid(secret_name, loaded)?;
+    match CaSet::new(vec![bundle]) {
+        Some(set) => Some(Arc::new(set)),
+        None => reader.invalid(secret_name, "it has no CA"),
+    }
 }

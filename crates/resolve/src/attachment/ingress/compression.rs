@@ -12,7 +12,8 @@ use super::reader::{AnnotationReader, Setting};
 /// The default of ingress-nginx's `gzip-min-length`, in bytes.
 const GZIP_MIN_LENGTH: u32 = 256;
 
-/// The settings of one coding in one context. What is not set is inherited.
+/// The settings of one content coding in one of nginx's contexts: the ConfigMap, a server or a location. What is not set
+/// is inherited.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CodingSettings {
     is_on: Option<bool>,
@@ -22,7 +23,7 @@ pub(super) struct CodingSettings {
 }
 
 impl CodingSettings {
-    /// Reads one of the `gzip` directives.
+    /// Reads the `words` of a `gzip` directive in the snippet `at`. `None` if they are not a supported directive.
     pub(super) fn read(
         &mut self,
         reader: &mut AnnotationReader<'_>,
@@ -40,20 +41,22 @@ impl CodingSettings {
         Some(())
     }
 
-    fn configured(
+    /// Reads the ConfigMap's keys for one coding.
+    fn from_config(
         reader: &mut AnnotationReader<'_>,
-        [flag, min_length, types]: [ConfigKey; 3],
+        flag_key: ConfigKey,
+        min_length_key: ConfigKey,
+        types_key: ConfigKey,
     ) -> CodingSettings {
-        CodingSettings {
-            is_on: Some(reader.is_configured(flag, false)),
-            min_length: reader.configured_number(min_length, 0..=u32::MAX),
-            media_types: reader
-                .config(types)
-                .and_then(|at| media_types(reader, &at, at.text.split_whitespace())),
-        }
+        let is_on = Some(reader.is_configured(flag_key, false));
+        let min_length = reader.configured_number(min_length_key, 0..=u32::MAX);
+        let types = reader.config(types_key);
+        let media_types = types.and_then(|types| media_types(reader, &types, types.text.split_whitespace()));
+        CodingSettings { is_on, min_length, media_types }
     }
 
-    fn within(&self, outer: &CodingSettings) -> CodingSettings {
+    /// These settings, with those of the `outer` context for what they do not set.
+    fn inheriting(&self, outer: &CodingSettings) -> CodingSettings {
         CodingSettings {
             is_on: self.is_on.or(outer.is_on),
             min_length: self.min_length.or(outer.min_length),
@@ -62,7 +65,7 @@ impl CodingSettings {
     }
 }
 
-/// What the ConfigMap sets.
+/// The compression settings of the ConfigMap.
 pub(super) struct CompressionSettings {
     brotli: CodingSettings,
     gzip: CodingSettings,
@@ -71,42 +74,55 @@ pub(super) struct CompressionSettings {
 impl CompressionSettings {
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> CompressionSettings {
         CompressionSettings {
-            brotli: CodingSettings::configured(
+            brotli: CodingSettings::from_config(
                 reader,
-                [ConfigKey::EnableBrotli, ConfigKey::BrotliMinLength, ConfigKey::BrotliTypes],
+                ConfigKey::EnableBrotli,
+                ConfigKey::BrotliMinLength,
+                ConfigKey::BrotliTypes,
             ),
-            gzip: CodingSettings::configured(
+            gzip: CodingSettings::from_config(
                 reader,
-                [ConfigKey::UseGzip, ConfigKey::GzipMinLength, ConfigKey::GzipTypes],
+                ConfigKey::UseGzip,
+                ConfigKey::GzipMinLength,
+                ConfigKey::GzipTypes,
             ),
         }
     }
 
-    /// The filter of a location, given its `gzip` directives and those of its server.
+    /// The filter of a location, given its `gzip` directives and those of its server. `None` if no coding is on.
     pub(super) fn filter(&self, location: &CodingSettings, server: &CodingSettings) -> Option<Filter> {
-        let gzip = location.within(&server.within(&self.gzip));
-        let mut codings = vec![
+        let gzip = location.inheriting(&server.inheriting(&self.gzip));
+        let codings = [
             (ContentCoding::Brotli, &self.brotli, Compression::DEFAULT_MIN_LENGTH),
             (ContentCoding::Gzip, &gzip, GZIP_MIN_LENGTH),
         ];
-        codings.retain(|(_, settings, _)| settings.is_on == Some(true));
-        let mut media_types: BTreeSet<Arc<str>> =
-            codings.iter().filter_map(|(_, settings, _)| settings.media_types.clone()).flatten().collect();
-        if !media_types.is_empty() && codings.iter().any(|(_, settings, _)| settings.media_types.is_none()) {
+
+        let mut compressors = Vec::new();
+        let mut media_types: BTreeSet<Arc<str>> = BTreeSet::new();
+        let mut uses_default_types = false;
+        for (coding, settings, default_min_length) in codings {
+            if settings.is_on != Some(true) {
+                continue;
+            }
+            compressors.push(Compressor::new(coding, settings.min_length.unwrap_or(default_min_length)));
+            match &settings.media_types {
+                Some(types) => media_types.extend(types.iter().cloned()),
+                None => uses_default_types = true,
+            }
+        }
+        if compressors.is_empty() {
+            return None;
+        }
+
+        // The filter has one list of types for all codings, and an empty list stands for the default types.
+        if uses_default_types && !media_types.is_empty() {
             media_types.extend(Compression::default_media_types().map(Arc::from));
         }
-        let compressors = codings
-            .iter()
-            .map(|&(coding, settings, default)| {
-                Compressor::new(coding, settings.min_length.unwrap_or(default))
-            })
-            .collect();
-        let compression = Compression { compressors, media_types: media_types.into_iter().collect() };
-        (!codings.is_empty()).then_some(Filter::Compression(compression))
+        Some(Filter::Compression(Compression { compressors, media_types: media_types.into_iter().collect() }))
     }
 }
 
-/// The listed types and `text/html`, which nginx always compresses.
+/// The listed media types and `text/html`, which nginx always compresses. `None` after reporting an unusable list.
 fn media_types<'t>(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -114,12 +130,15 @@ fn media_types<'t>(
 ) -> Option<Vec<Arc<str>>> {
     let types: Vec<Arc<str>> = listed.map(|name| name.to_ascii_lowercase().into()).collect();
     within_limit(reader, at, types.len())?;
-    let is_type =
-        |name: &str| name.contains('/') && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'*');
-    if let Some(other) = types.iter().find(|name| !is_type(name)) {
+    if let Some(other) = types.iter().find(|name| !is_media_type(name)) {
         let problem = format_args!("{other:?} is not a media type, so the default types are compressed");
         reader.validator.partly_ignored(&at.path, problem);
         return None;
     }
     Some(types.into_iter().chain(["text/html".into()]).collect())
+}
+
+/// Whether `name` has the form of a media type, without a wildcard.
+fn is_media_type(name: &str) -> bool {
+    name.contains('/') && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'*')
 }

@@ -25,13 +25,14 @@ const UNSUPPORTED_KEYS: &str = "\
     stream-access-log-path syslog-host syslog-port upstream-hash-by upstream-hash-by-subset \
     upstream-hash-by-subset-size use-port-in-redirects";
 
-/// Whether ingress-nginx reads a key that we do not. It ignores the case of most.
+/// Whether ingress-nginx reads a key that we do not. That includes our keys in another case, because ingress-nginx
+/// ignores the case of most keys.
 pub(super) fn is_known_to_ingress_nginx(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     UNSUPPORTED_KEYS.split(' ').any(|known| known == name) || ConfigKey::from_name(&name).is_some()
 }
 
-/// The entries that are not empty, without the spaces around their values.
+/// The entries of the ConfigMap that are not empty, without the spaces around their values.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct NginxConfig(BTreeMap<String, String>);
 
@@ -54,7 +55,7 @@ impl NginxConfig {
         self.get(key).and_then(parse_flag) == Some(true)
     }
 
-    /// Also those with unknown keys.
+    /// All keys with their values, including unknown keys.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }

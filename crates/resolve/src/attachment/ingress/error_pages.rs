@@ -12,45 +12,57 @@ use super::reader::{AnnotationReader, nginx_field};
 use super::snippets::{ErrorTarget, Snippet};
 use crate::base::engine::Capability;
 
-/// The pages of the annotations. There are none without `custom-http-errors`.
+/// The error pages that the annotations ask for. There are none without `custom-http-errors`.
 pub(super) fn read(reader: &mut AnnotationReader<'_>) -> ErrorPages {
     let pages = custom_pages(reader).unwrap_or_default();
     if pages.is_empty() {
         return ErrorPages { pages, intercepts: false };
     }
-    let disabled = reader.inherited(Annotation::DisableProxyInterceptErrors);
-    match disabled.filter(|value| reader.flag(value) == Some(true)) {
-        Some(value) if !reader.validator.view.engine().has(Capability::LocalOnlyErrorPages) => {
-            reader.validator.partly_ignored(&value.path, "with Envoy, it turns off all error pages");
-            ErrorPages { pages: Vec::new(), intercepts: false }
-        }
-        disabled => ErrorPages { pages, intercepts: disabled.is_none() },
+
+    let Some(disable) = reader.inherited(Annotation::DisableProxyInterceptErrors) else {
+        return ErrorPages { pages, intercepts: true };
+    };
+    if reader.flag(&disable) != Some(true) {
+        return ErrorPages { pages, intercepts: true };
     }
+
+    // The backend's errors pass unchanged, and the pages are left for the proxy's own errors.
+    if !reader.validator.view.engine().has(Capability::LocalOnlyErrorPages) {
+        reader.validator.partly_ignored(&disable.path, "with Envoy, it turns off all error pages");
+        return ErrorPages { pages: Vec::new(), intercepts: false };
+    }
+    ErrorPages { pages, intercepts: false }
 }
 
+/// The pages of `custom-http-errors`, each with its statuses. The default backend of the Ingress serves them, or else
+/// that of the class.
 fn custom_pages(reader: &mut AnnotationReader<'_>) -> Option<Vec<(Vec<u16>, ErrorPage)>> {
     let value = reader.inherited(Annotation::CustomHttpErrors)?;
     let statuses = statuses(value.items())
         .or_else(|| reader.ignored(&value, "it must list statuses from 300 to 599"))?;
-    let of_class =
+
+    let class_backend =
         reader.class.default_backend.as_ref().and_then(|service| first_port(reader.validator.view, service));
-    let Some(endpoints) = default_backend(reader).or(of_class) else {
+    let Some(endpoints) = default_backend(reader).or(class_backend) else {
         let problem = "its pages are empty without the Service of default-backend, or of \
                        portcullis.dev/default-backend on the class";
         reader.validator.partly_ignored(&value.path, problem);
         return Some(empty_pages(statuses));
     };
+
     let page =
         ErrorPage::Service(ClusterKey::new(endpoints, UpstreamProtocol::Http1), page_headers(reader.key));
     Some(vec![(statuses, page)])
 }
 
-/// Pages that hide those of the backend, which may show its internals. Redirects and challenges need their headers, and stay.
+/// Empty pages that hide those of the backend, which may show its internals. Redirects and authentication challenges need
+/// their headers, and so get no page.
 fn empty_pages(statuses: Vec<u16>) -> Vec<(Vec<u16>, ErrorPage)> {
-    let is_hidden = |status: &u16| *status >= 400 && !matches!(status, 401 | 407);
-    statuses.into_iter().filter(is_hidden).map(|status| (vec![status], ErrorPage::empty(status))).collect()
+    let hidden = statuses.into_iter().filter(|status| *status >= 400 && !matches!(status, 401 | 407));
+    hidden.map(|status| (vec![status], ErrorPage::empty(status))).collect()
 }
 
+/// The headers that ingress-nginx sends with the request for an error page, except those about the backend.
 fn page_headers(ingress: &ObjectKey) -> ProxyHeaders {
     headers::fixed(&[
         ("x-format", "$http_accept"),
@@ -62,6 +74,7 @@ fn page_headers(ingress: &ObjectKey) -> ProxyHeaders {
     ])
 }
 
+/// The headers that tell the service for error pages which backend failed.
 fn backend_headers(backend: &IngressBackend) -> ProxyHeaders {
     let IngressBackend::Service(name, port) = backend else { return ProxyHeaders::default() };
     let port = match port {
@@ -71,7 +84,7 @@ fn backend_headers(backend: &IngressBackend) -> ProxyHeaders {
     headers::fixed(&[("x-service-name", name), ("x-service-port", &port)])
 }
 
-/// Has a rule's requests for error pages name its backend.
+/// Adds the headers that name a rule's backend to the rule's requests for error pages.
 pub(super) fn name_backend(filters: &mut [Filter], backend: &IngressBackend) {
     for filter in filters {
         let Filter::ErrorPages(pages) = filter else { continue };
@@ -83,7 +96,8 @@ pub(super) fn name_backend(filters: &mut [Filter], backend: &IngressBackend) {
     }
 }
 
-/// Tells `default-backend` that it stands in for a backend without endpoints. Without `X-Code` it would respond 404.
+/// The filter that tells `default-backend` that it stands in for a backend without endpoints. Without `X-Code` it would
+/// respond with 404.
 pub(super) fn outage_headers(ingress: &ObjectKey, backend: &IngressBackend) -> Filter {
     let mut headers = headers::fixed(&[
         ("x-code", "503"),
@@ -95,33 +109,42 @@ pub(super) fn outage_headers(ingress: &ObjectKey, backend: &IngressBackend) -> F
     Filter::ProxyHeaders(Arc::new(headers))
 }
 
+/// Parses statuses that can have an error page. `None` if any text is not a status from 300 to 599.
 pub(super) fn statuses<'t>(texts: impl Iterator<Item = &'t str>) -> Option<Vec<u16>> {
     texts.map(|text| text.parse().ok().filter(|status| (300..600).contains(status))).collect()
 }
 
-/// The filter of a location: the pages of its snippet, or else of the server's, and then `own`.
+/// The error page filter of a location: the pages of its snippet, or else of the server's, followed by `annotated`,
+/// those of the annotations. `None` if there are no pages, or one of them names a location that does not exist.
 pub(super) fn filter(
     reader: &mut AnnotationReader<'_>,
-    own: &ErrorPages,
+    annotated: &ErrorPages,
     location: &Snippet,
     server: &Snippet,
 ) -> Option<Filter> {
     let mut pages = Vec::new();
-    let of_snippet =
+    let snippet_pages =
         if location.error_pages.is_empty() { &server.error_pages } else { &location.error_pages };
-    for (statuses, target) in of_snippet {
+    for (statuses, target) in snippet_pages {
         let block = match target {
             ErrorTarget::Redirect(redirect) => vec![redirect.clone()],
-            ErrorTarget::Named(name) => server.named_locations.get(name).cloned().or_else(|| {
-                let problem =
-                    format_args!("error pages have no effect: no server-snippet has the location {name}");
-                reader.validator.partly_ignored(&nginx_field(Annotation::ConfigurationSnippet), problem);
-                None
-            })?,
+            ErrorTarget::Named(name) => {
+                let Some(block) = server.named_locations.get(name) else {
+                    let problem =
+                        format_args!("error pages have no effect: no server-snippet has the location {name}");
+                    reader.validator.partly_ignored(&nginx_field(Annotation::ConfigurationSnippet), problem);
+                    return None;
+                };
+                block.clone()
+            }
         };
         pages.push((statuses.clone(), ErrorPage::Directives(block)));
     }
-    pages.extend(own.pages.iter().cloned());
-    let intercepts = location.intercepts_errors.or(server.intercepts_errors).unwrap_or(own.intercepts);
-    (!pages.is_empty()).then(|| Filter::ErrorPages(Arc::new(ErrorPages { pages, intercepts })))
+    pages.extend(annotated.pages.iter().cloned());
+    if pages.is_empty() {
+        return None;
+    }
+
+    let intercepts = location.intercepts_errors.or(server.intercepts_errors).unwrap_or(annotated.intercepts);
+    Some(Filter::ErrorPages(Arc::new(ErrorPages { pages, intercepts })))
 }

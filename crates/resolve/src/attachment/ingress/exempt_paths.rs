@@ -6,9 +6,9 @@ use super::paths::{has_alternatives, is_challenge_path};
 use super::reader::AnnotationReader;
 
 pub(super) enum ExemptPaths<'a> {
-    /// The default: those of ACME challenges.
+    /// The default: the paths of ACME challenges.
     Challenges,
-    /// Those whose text starts with one of these.
+    /// The paths whose text starts with one of these prefixes.
     Listed(Vec<&'a str>),
 }
 
@@ -25,8 +25,8 @@ impl<'a> ExemptPaths<'a> {
     pub(super) fn contains(&self, path: &str) -> bool {
         match self {
             ExemptPaths::Challenges => is_challenge_path(path),
-            ExemptPaths::Listed(starts) => {
-                starts.iter().any(|start| path.starts_with(start)) && !has_alternatives(path)
+            ExemptPaths::Listed(prefixes) => {
+                prefixes.iter().any(|prefix| path.starts_with(prefix)) && !has_alternatives(path)
             }
         }
     }

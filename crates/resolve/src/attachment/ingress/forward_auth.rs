@@ -1,4 +1,4 @@
-//! `auth-url` and the annotations that go with it.
+//! Forward authentication: `auth-url` and the annotations that go with it.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::references::backends::ServiceCluster;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 
-/// What ingress-nginx tells the service about the request.
+/// What ingress-nginx tells the authentication service about the request.
 const CHECK_HEADERS: [(&str, &str); 10] = [
     ("x-original-url", "$scheme://$http_host$request_uri"),
     ("x-original-uri", "$request_uri"),
@@ -31,7 +31,8 @@ const CHECK_HEADERS: [(&str, &str); 10] = [
     ("x-forwarded-uri", ""),
 ];
 
-/// The filter for one host, which the URL may name as `$host`.
+/// The forward authentication filter for one host, which the URL may name as `$host`. `None` if there is no `auth-url`,
+/// or after reporting an error.
 pub(super) fn filter(
     reader: &mut AnnotationReader<'_>,
     host: &HostPattern,
@@ -41,25 +42,23 @@ pub(super) fn filter(
         reader.is_on(Annotation::EnableGlobalAuth, true) && !reader.ingress.has(Annotation::AuthUrl);
     let mut source = AuthReader { reader, is_global };
     let url = source.get(Annotation::AuthUrl)?;
-    // All are read first, so that one error does not make the others seem unused.
+
+    // All annotations are read before any error returns, so that one error does not make the others seem unused.
     let method = source.method();
     let headers = source.headers();
     let response_headers = source.response_headers();
     let sign_in = source.sign_in();
-    let (scheme, rest) =
-        url.text.split_once("://").or_else(|| reader.invalid(&url, "must be an http or https URL"))?;
+
+    let Some((scheme, rest)) = url.text.split_once("://") else {
+        return reader.invalid(&url, "must be an http or https URL");
+    };
     let (authority, target) = split_target(rest);
-    let authority =
-        match (authority.strip_prefix("$host").or_else(|| authority.strip_prefix("$http_host")), host) {
-            (Some(port), HostPattern::Exact(name)) if !port.starts_with(is_name_character) => {
-                format!("{}{port}", name.as_str())
-            }
-            _ => authority.to_owned(),
-        };
+    let authority = substitute_host(authority, host);
     if !authority.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte)) {
         return reader
             .invalid(&url, "its host must be a name or an address, or $host in a rule with one host");
     }
+
     let service =
         ServiceCluster::of_url(&mut reader.validator, &url.path, &format!("{scheme}://{authority}"))?;
     if scheme.eq_ignore_ascii_case("https") && is_in_cluster(&authority) {
@@ -67,6 +66,7 @@ pub(super) fn filter(
                        have signed: requests then get 500";
         reader.validator.partly_ignored(&url.path, problem);
     }
+
     let auth = ForwardAuth {
         cluster: service.cluster,
         authority: authority.into(),
@@ -84,7 +84,19 @@ pub(super) fn filter(
     Some(Filter::ForwardAuth(Arc::new(auth)))
 }
 
-/// Whether its host is the DNS name of a Service, for which no public CA issues certificates.
+/// Replaces a leading `$host` or `$http_host` in an authority by the rule's host, if that is a single name.
+fn substitute_host(authority: &str, host: &HostPattern) -> String {
+    let after_variable = authority.strip_prefix("$host").or_else(|| authority.strip_prefix("$http_host"));
+    // With a name character next, it is another variable, such as `$hostname`.
+    if let Some(port) = after_variable
+        && !port.starts_with(is_name_character)
+        && let HostPattern::Exact(name) = host
+    {
+        return format!("{}{port}", name.as_str());
+    }
+    authority.to_owned()
+}
+/// Whether the host of an authority is the DNS name of a Service, for which no public CA issues certificates.
 fn is_in_cluster(authority: &str) -> bool {
     let host = authority.split_once(':').map_or(authority, |(host, _)| host);
     host.split('.').nth(2) == Some("svc")
@@ -92,14 +104,18 @@ fn is_in_cluster(authority: &str) -> bool {
 
 /// The authority and the target of a URL without its scheme. `$request_uri` brings its own slash.
 fn split_target(url: &str) -> (&str, String) {
-    let start = url.find(['/', '?']).into_iter().chain(url.find("$request_uri")).min();
-    let (authority, target) = start.and_then(|at| url.split_at_checked(at)).unwrap_or((url, ""));
+    let starts = [url.find(['/', '?']), url.find("$request_uri")];
+    let target_start = starts.into_iter().flatten().min();
+    let (authority, target) = target_start.and_then(|at| url.split_at_checked(at)).unwrap_or((url, ""));
     let slash = if target.starts_with(['/', '$']) { "" } else { "/" };
     (authority, format!("{slash}{target}"))
 }
 
+/// Whether Envoy has a value for every variable in the filter's templates.
 fn has_only_envoy_variables(ForwardAuth { target, headers, sign_in, .. }: &ForwardAuth) -> bool {
-    headers.0.iter().map(|(_, value)| value).chain([target]).chain(sign_in).all(Template::is_basic)
+    headers.0.iter().all(|(_, value)| value.is_basic())
+        && target.is_basic()
+        && sign_in.as_ref().is_none_or(Template::is_basic)
 }
 
 /// Reads either the annotations, or the ConfigMap's keys that start with `global-`.
@@ -117,6 +133,7 @@ impl<'a> AuthReader<'_, 'a> {
         }
     }
 
+    /// The method of the check request. `None` after reporting an error.
     fn method(&mut self) -> Option<&'a str> {
         let Some(value) = self.get(Annotation::AuthMethod) else { return Some("GET") };
         if METHODS.contains(&value.text) {
@@ -126,16 +143,19 @@ impl<'a> AuthReader<'_, 'a> {
         }
     }
 
+    /// The headers of the check request: the defaults, overridden by three annotations in turn. `None` after reporting an
+    /// error.
     fn headers(&mut self) -> Option<ProxyHeaders> {
         let mut headers = headers::fixed(&CHECK_HEADERS);
         if forwarding::keeps_address_list(self.reader) {
             headers.0.retain(|(name, _)| name.as_str() != "x-forwarded-for");
         }
-        for name in
+
+        for annotation in
             [Annotation::AuthRequestRedirect, Annotation::AuthProxySetHeaders, Annotation::AuthSnippet]
         {
-            let Some(value) = self.get(name) else { continue };
-            let entries = match name {
+            let Some(value) = self.get(annotation) else { continue };
+            let entries = match annotation {
                 Annotation::AuthRequestRedirect => {
                     vec![("x-auth-request-redirect".to_owned(), value.text.to_owned())]
                 }
@@ -151,26 +171,28 @@ impl<'a> AuthReader<'_, 'a> {
         Some(headers)
     }
 
+    /// The headers of the service's response that are copied to the backend's request. `None` after reporting an error.
     fn response_headers(&mut self) -> Option<Vec<HeaderName>> {
         let Some(value) = self.get(Annotation::AuthResponseHeaders) else { return Some(Vec::new()) };
         within_limit(self.reader, &value, value.items().count())?;
         value.items().map(|name| header_name(self.reader, &value, name)).collect()
     }
 
-    /// The URL, with a parameter that leads back to the request unless it has that.
+    /// The URL of the sign-in page. A parameter that leads back to the request is added, unless the URL already has it.
     fn sign_in(&mut self) -> Option<Template> {
         let value = self.get(Annotation::AuthSignin)?;
         let parameter = self.get(Annotation::AuthSigninRedirectParam).map_or("rd", |value| value.text);
-        let has_parameter =
-            |query: &str| query.split('&').any(|pair| pair.split('=').next() == Some(parameter));
-        let separator = match value.text.split_once('?') {
-            Some((_, query)) if has_parameter(query) => {
-                return read_template(self.reader, &value, value.text);
-            }
-            Some(_) => '&',
-            None => '?',
-        };
+        let query = value.text.split_once('?').map(|(_, query)| query);
+        if query.is_some_and(|query| has_parameter(query, parameter)) {
+            return read_template(self.reader, &value, value.text);
+        }
+
+        let separator = if query.is_some() { '&' } else { '?' };
         let url = format!("{}{separator}{parameter}=$scheme://$http_host$escaped_request_uri", value.text);
         read_template(self.reader, &value, &url)
     }
+}
+
+fn has_parameter(query: &str, name: &str) -> bool {
+    query.split('&').any(|pair| pair.split('=').next() == Some(name))
 }

@@ -1,4 +1,5 @@
-//! What backends are told about the client and its URL, for every combination of the keys about load balancers.
+//! What backends are told about the client and its URL, for every combination of the ConfigMap's keys about load
+//! balancers.
 //!
 //! The listener finds the address and the scheme: see [`gateway_defaults`](mod@super::gateway_defaults). The rest belongs to
 //! the rule.
@@ -22,7 +23,7 @@ const WITHOUT_CERTIFICATE: [(&str, &str); 4] = [
     ("ssl-client-cert", ""),
 ];
 
-/// What all rules of an Ingress that forward have.
+/// The settings that all forwarding rules of an Ingress share.
 pub(super) struct ForwardingSettings {
     pub(super) option: Forwarding,
     /// The filter that removes the backend's `Server`.
@@ -41,6 +42,7 @@ impl ForwardingSettings {
         } else {
             ForwardedHost::ReplacesHost
         };
+
         let option = Forwarding {
             host,
             keeps_port: trusts_headers,
@@ -54,6 +56,7 @@ impl ForwardingSettings {
     }
 }
 
+/// The filter that removes the backend's `Server` header, unless the ConfigMap allows that header.
 fn hides_server(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     if reader.is_configured(ConfigKey::AllowBackendServerHeader, false) {
         return None;
@@ -62,10 +65,11 @@ fn hides_server(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     Some(Filter::ResponseHeaders(HeaderModifier { remove, ..HeaderModifier::default() }))
 }
 
-/// Only a listener can take the scheme from the PROXY header.
+/// Warns if `force-ssl-redirect` may loop with `use-proxy-protocol`. Only a listener can take the scheme from the PROXY
+/// header, and the key alone does not configure listeners.
 fn report_redirect_loop(reader: &mut AnnotationReader<'_>) {
     let defaults = reader.validator.view.get(&DefaultsOf(reader.class.gateway.clone()));
-    let finds_scheme = defaults.iter().any(|defaults| defaults.client.scheme.uses_proxy_port);
+    let finds_scheme = defaults.as_deref().is_some_and(|defaults| defaults.client.scheme.uses_proxy_port);
     if !finds_scheme && reader.is_on(Annotation::ForceSslRedirect, false) {
         let problem = "without portcullis.dev/configure-gateway or a ClientTrafficPolicy's forwardProtoConfig, port 443 in a \
                        PROXY header does not mean HTTPS, so force-ssl-redirect loops if the load balancer terminates TLS";
@@ -73,7 +77,7 @@ fn report_redirect_loop(reader: &mut AnnotationReader<'_>) {
     }
 }
 
-/// Whether a request without TLS may have had it as far as the load balancer.
+/// Whether a load balancer may have terminated TLS for a request that arrives in plaintext.
 pub(super) fn may_be_offloaded(reader: &mut AnnotationReader<'_>) -> bool {
     reader.is_configured(ConfigKey::UseForwardedHeaders, false)
         || reader.is_configured(ConfigKey::UseProxyProtocol, false)
@@ -85,7 +89,8 @@ pub(super) fn keeps_address_list(reader: &mut AnnotationReader<'_>) -> bool {
         && reader.is_configured(ConfigKey::ComputeFullForwardedFor, false)
 }
 
-/// The request headers that neither the listener nor the rule's [`Forwarding`] sets as ingress-nginx does.
+/// The request headers that ingress-nginx sends to a backend, as far as neither the listener nor the rule's
+/// [`Forwarding`] sets them in the same way.
 pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -> Arc<ProxyHeaders> {
     static DEFAULTS: LazyLock<[Arc<ProxyHeaders>; 2]> = LazyLock::new(|| {
         ["80", "443"].map(|port| {
@@ -102,6 +107,7 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
     });
     let [plaintext, tls] = &*DEFAULTS;
     let mut headers = Arc::clone(if is_tls { tls } else { plaintext });
+
     if reader.is_configured(ConfigKey::UseForwardedHeaders, false) {
         leave_out(&mut headers, "x-forwarded-host");
     }
@@ -118,6 +124,7 @@ pub(super) fn default_headers(reader: &mut AnnotationReader<'_>, is_tls: bool) -
             Arc::make_mut(&mut headers).set(name, value);
         }
     }
+
     if reader.is_configured(ConfigKey::ProxyAddOriginalUriHeader, false) {
         Arc::make_mut(&mut headers).0.extend(fixed(&[("x-original-uri", "$request_uri")]).0);
     }
@@ -133,6 +140,7 @@ fn leave_out(headers: &mut Arc<ProxyHeaders>, name: &str) {
     Arc::make_mut(headers).0.retain(|(other, _)| other.as_str() != name);
 }
 
+/// The header that `forwarded-for-header` names, unless that is the default `X-Forwarded-For`.
 fn custom_address_header(reader: &AnnotationReader<'_>) -> Option<HeaderName> {
     let name = HeaderName::new(reader.class.config.get(ConfigKey::ForwardedForHeader)?)?;
     (name.as_str() != "x-forwarded-for").then_some(name)

@@ -1,4 +1,5 @@
-//! The keys of the ConfigMap that configure listeners. They affect the Gateway's other routes too, so a class has to ask for them.
+//! The keys of ingress-nginx's ConfigMap that configure listeners. They affect the Gateway's other routes too, so a class
+//! has to ask for them with `portcullis.dev/configure-gateway`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,14 +31,16 @@ pub(super) const CLIENT_ADDRESS_KEYS: [ConfigKey; 3] =
 /// What `real_ip_header` calls the PROXY header.
 pub(super) const PROXY_PROTOCOL: &str = "proxy_protocol";
 
+/// The settings that the ConfigMap gives the listeners of a Gateway.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GatewayDefaults {
-    /// For the listeners without a ClientTrafficPolicy. The others take only what concerns the PROXY header.
+    /// The client options of listeners without a ClientTrafficPolicy. The other listeners take only what concerns the
+    /// PROXY header.
     pub(crate) client: Arc<ClientOptions>,
     pub(crate) min_version: TlsVersion,
-    /// For a Gateway whose EnvoyProxy has none.
+    /// The access logs of a Gateway whose EnvoyProxy has none.
     pub(crate) access_logs: Arc<[AccessLog]>,
-    /// Likewise.
+    /// The tracing of a Gateway whose EnvoyProxy has none.
     pub(crate) tracing: Option<Tracing>,
 }
 
@@ -51,13 +54,15 @@ pub(crate) fn gateway_defaults(
         return None;
     }
     let defaults = Option::clone(&view.get(&DefaultsOf(owner.clone())))?;
-    view.get(&DeclaredListeners { owner: owner.clone() }).get(index)?.accepts_ingresses.then_some(defaults)
+    let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
+    if listeners.get(index)?.accepts_ingresses { Some(defaults) } else { None }
 }
 
-/// The tracing in those defaults, unless the Gateway has its own.
+/// The tracing that the ConfigMap gives the listener with this index. `None` if the Gateway has its own.
 pub(crate) fn default_tracing(view: &View<'_>, owner: &ObjectKey, index: usize) -> Option<Tracing> {
     let tracing = gateway_defaults(view, owner, index)?.tracing.clone()?;
-    view.get(&SettingsOf { gateway: owner.clone() }).listener_options.tracing.is_none().then_some(tracing)
+    let settings = view.get(&SettingsOf { gateway: owner.clone() });
+    if settings.listener_options.tracing.is_some() { None } else { Some(tracing) }
 }
 
 /// Query: the defaults of a Gateway, from the first of its classes that has any.
@@ -68,8 +73,14 @@ impl Query for DefaultsOf {
     type Value = Option<Arc<GatewayDefaults>>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
-        let mut classes = view.attached(Kind::IngressClass, &self.0).into_iter();
-        classes.find_map(|key| view.get(&ClassOf { key }).as_ref().as_ref()?.defaults.clone())
+        for key in view.attached(Kind::IngressClass, &self.0) {
+            if let Some(class) = &*view.get(&ClassOf { key })
+                && class.defaults.is_some()
+            {
+                return class.defaults.clone();
+            }
+        }
+        None
     }
 }
 
@@ -78,11 +89,16 @@ impl GatewayDefaults {
         let mut client = ClientOptions::default();
         limit_connections(validator, config, &mut client);
         find_clients(validator, config, &mut client);
-        let has_all_variables = validator.view.engine().has(Capability::AllNginxVariables);
-        let mut warn = |problem: &str| report(validator, ConfigKey::LogFormatUpstream, problem);
-        let format =
-            config.get(ConfigKey::LogFormatUpstream).filter(|_| !config.is_on(ConfigKey::DisableAccessLog));
-        let log = format.and_then(|text| log_format::access_log(text, has_all_variables, &mut warn));
+
+        let mut log = None;
+        if let Some(format) = config.get(ConfigKey::LogFormatUpstream)
+            && !config.is_on(ConfigKey::DisableAccessLog)
+        {
+            let has_all_variables = validator.view.engine().has(Capability::AllNginxVariables);
+            let mut warn = |problem: &str| report(validator, ConfigKey::LogFormatUpstream, problem);
+            log = log_format::access_log(format, has_all_variables, &mut warn);
+        }
+
         let min_version = if requires_tls13(config) { TlsVersion::V1_3 } else { TlsVersion::V1_0 };
         GatewayDefaults {
             client: Arc::new(client),
@@ -92,12 +108,12 @@ impl GatewayDefaults {
         }
     }
 
-    /// Whether the client's address is taken from this header, or from `proxy_protocol`.
+    /// Whether the client's address is taken from `source`, which is a header's name or `proxy_protocol`.
     pub(super) fn finds_clients_in(&self, source: &str) -> bool {
         if source.eq_ignore_ascii_case(PROXY_PROTOCOL) {
             return self.client.socket.proxy_protocol.is_some();
         }
-        self.client.client_ip.source.header_name().is_some_and(|own| own.eq_ignore_ascii_case(source))
+        self.client.client_ip.source.header_name().is_some_and(|header| header.eq_ignore_ascii_case(source))
     }
 
     /// Whether the client's address is taken from a load balancer.
@@ -106,10 +122,12 @@ impl GatewayDefaults {
     }
 }
 
+/// Warns about a key. `problem` continues a sentence that begins with "it".
 fn report(validator: &mut Validator<'_>, key: ConfigKey, problem: &str) {
     validator.partly_ignored(&config_field(key), format_args!("it {problem}"));
 }
 
+/// The number under a key. `None` if it is absent, or after reporting that it is not a number.
 fn number(validator: &mut Validator<'_>, config: &NginxConfig, key: ConfigKey) -> Option<u32> {
     let number = config.get(key)?.parse().ok();
     if number.is_none() {
@@ -118,12 +136,15 @@ fn number(validator: &mut Validator<'_>, config: &NginxConfig, key: ConfigKey) -
     number
 }
 
+/// Sets the timeouts of client connections, and how many requests each may have.
 fn limit_connections(validator: &mut Validator<'_>, config: &NginxConfig, client: &mut ClientOptions) {
-    let seconds = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
+    let timeout = |seconds: u32| (seconds > 0).then(|| Duration::from_secs(seconds.into()));
     let keep_alive = number(validator, config, ConfigKey::KeepAlive);
-    client.timeouts.http_idle = keep_alive.and_then(seconds);
+    client.timeouts.http_idle = keep_alive.and_then(timeout);
     client.timeouts.request_head =
-        number(validator, config, ConfigKey::ClientHeaderTimeout).and_then(seconds);
+        number(validator, config, ConfigKey::ClientHeaderTimeout).and_then(timeout);
+
+    // In nginx, a keep-alive timeout of 0 turns keep-alive off.
     client.connection.max_requests = if keep_alive == Some(0) {
         Some(1)
     } else {
@@ -142,6 +163,7 @@ fn find_clients(validator: &mut Validator<'_>, config: &NginxConfig, client: &mu
     } else {
         trusts_headers || config.is_on(ConfigKey::EnableRealIp)
     };
+
     if has_proxy_header {
         client.socket.proxy_protocol = Some(ProxyProtocolMode::Required);
         client.proxy_protocol_peers = proxy_protocol_peers(validator, config).map(Arc::new);
@@ -158,6 +180,7 @@ fn find_clients(validator: &mut Validator<'_>, config: &NginxConfig, client: &mu
     }
 }
 
+/// Whether `ssl-protocols` is set and leaves out TLS 1.2.
 pub(super) fn requires_tls13(config: &NginxConfig) -> bool {
     config.get(ConfigKey::SslProtocols).is_some_and(|versions| !versions.contains("TLSv1.2"))
 }
@@ -178,19 +201,25 @@ fn proxy_protocol_peers(validator: &mut Validator<'_>, config: &NginxConfig) -> 
         validator.invalid::<()>(&config_field(ConfigKey::ProxyRealIpCidr), problem);
     }
     let all_of_ipv4 = IpNet::V4(Ipv4Net::default());
-    (!networks.contains(&all_of_ipv4)).then(|| networks.into())
+    if networks.contains(&all_of_ipv4) { None } else { Some(networks.into()) }
 }
 
-fn client_ip_source(config: &NginxConfig, has_custom_header: bool) -> Result<ClientIpSource, &'static str> {
+/// The header from which a listener takes the client's address, and from which peers. The error says why no header is
+/// trusted. `supports_trusted_header` is whether the engine can limit a custom header to some peers.
+fn client_ip_source(
+    config: &NginxConfig,
+    supports_trusted_header: bool,
+) -> Result<ClientIpSource, &'static str> {
     let networks = trusted_networks(config).ok_or("is not a list of CIDRs, so no header is trusted")?;
     let header =
         real_ip_header(config).or_else(|| HeaderName::new(config.get(ConfigKey::ForwardedForHeader)?));
     match header.filter(|name| name.as_str() != "x-forwarded-for") {
         None => Ok(ClientIpSource::TrustedCidrs(networks)),
+        // Every peer is trusted, which all engines support.
         Some(name) if networks.iter().any(|network| network.prefix_len() == 0) => {
             Ok(ClientIpSource::Header { name, fail_closed: false })
         }
-        Some(name) if has_custom_header => Ok(ClientIpSource::TrustedHeader { name, networks }),
+        Some(name) if supports_trusted_header => Ok(ClientIpSource::TrustedHeader { name, networks }),
         Some(_) => Err(
             "cannot be combined with forwarded-for-header on Envoy, so no header is trusted: remove that key if the load balancer appends to X-Forwarded-For too, as Cloudflare does",
         ),
@@ -199,9 +228,8 @@ fn client_ip_source(config: &NginxConfig, has_custom_header: bool) -> Result<Cli
 
 /// The header that the ConfigMap's `server-snippet` names for all hosts.
 fn real_ip_header(config: &NginxConfig) -> Option<HeaderName> {
-    snippet::parse(config.get(ConfigKey::ServerSnippet)?).ok()?.iter().find_map(|directive| match &*directive
-        .words
-    {
+    let directives = snippet::parse(config.get(ConfigKey::ServerSnippet)?).ok()?;
+    directives.iter().find_map(|directive| match &*directive.words {
         [name, header] if name == "real_ip_header" => HeaderName::new(header),
         _ => None,
     })

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use portcullis_api::ingress::path_field;
-use portcullis_api::{Kind, Object};
+use portcullis_api::ingress::{Ingress, path_field};
+use portcullis_api::{Kind, Object, ObjectKey};
 
 use super::paths::is_challenge_path;
 use super::reader::{AnnotationReader, Setting};
@@ -12,45 +12,67 @@ use crate::attachment::policy_hierarchy::listener_policies;
 use crate::attachment::route_attachment::ingress_attachment;
 use crate::base::causes::INGRESS_CHALLENGE_PROTECTED;
 use crate::base::protocol::Protocol;
+use crate::base::view::View;
 use crate::references::envoy_proxy::SettingsOf;
 
-/// Whether a setting that turns off the access log counts. No Ingress can hide requests from the logs of an EnvoyProxy.
+/// Whether the setting `at`, which turns off the access log, has that effect. No Ingress can hide requests from the logs
+/// of an EnvoyProxy, so a warning is reported in that case.
 pub(super) fn may_skip_access_log(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> bool {
     let settings = reader.validator.view.get(&SettingsOf { gateway: reader.class.gateway.clone() });
-    if !settings.access_logs.is_empty() {
-        reader.validator.partly_ignored(
-            &at.path,
-            "its requests are logged, since the Gateway's EnvoyProxy has access logs",
-        );
+    if settings.access_logs.is_empty() {
+        return true;
     }
-    settings.access_logs.is_empty()
+    let problem = "its requests are logged, since the Gateway's EnvoyProxy has access logs";
+    reader.validator.partly_ignored(&at.path, problem);
+    false
 }
 
 /// Warns if a SecurityPolicy stands between a CA and the path of an HTTP-01 challenge, such as cert-manager's.
-pub(super) fn report_protected_challenge(reader: &mut AnnotationReader<'_>) -> Option<()> {
-    let (view, gateway) = (reader.validator.view, &reader.class.gateway);
-    let indexes = reader.ingress.rules.iter().enumerate().find_map(|(index, rule)| {
-        Some((index, rule.paths.iter().position(|one| is_challenge_path(&one.path))?))
-    })?;
-    let attached = ingress_attachment(view, reader.key)?.listeners.ok()?;
+pub(super) fn report_protected_challenge(reader: &mut AnnotationReader<'_>) {
+    let view = reader.validator.view;
+    let gateway = &reader.class.gateway;
+    let Some(indexes) = first_challenge_path(reader.ingress) else { return };
+    let Some(attachment) = ingress_attachment(view, reader.key) else { return };
+    let Ok(attached) = attachment.listeners else { return };
+
+    // The CA sends its request in plaintext.
     let declared = view.get(&DeclaredListeners { owner: gateway.clone() });
-    let plaintext = declared.iter().filter(|one| one.protocol == Some(Protocol::Http));
-    let protection = |name: Arc<str>| {
-        let policy = listener_policies(view, Kind::SecurityPolicy, gateway, &name).first()?.policy.clone();
-        let Object::SecurityPolicy(object) = view.object(&policy)? else { return None };
-        let spec = &object.spec;
-        let checks = [
-            spec.api_key_auth.is_some(),
-            spec.authorization.is_some(),
-            spec.basic_auth.is_some(),
-            spec.ext_auth.is_some(),
-            spec.jwt.is_some(),
-            spec.oidc.is_some(),
-        ];
-        checks.contains(&true).then(|| format!("{policy} applies to it on listener {name}"))
-    };
-    let message =
-        plaintext.map(|one| one.name.shared()).filter(|name| attached.contains(name)).find_map(protection)?;
-    reader.validator.report(&INGRESS_CHALLENGE_PROTECTED, &path_field(indexes).field("path"), message);
-    Some(())
+    for listener in declared.iter().filter(|listener| listener.protocol == Some(Protocol::Http)) {
+        let name = listener.name.shared();
+        if attached.contains(&name)
+            && let Some(policy) = restricting_policy(view, gateway, &name)
+        {
+            let message = format!("{policy} applies to it on listener {name}");
+            reader.validator.report(
+                &INGRESS_CHALLENGE_PROTECTED,
+                &path_field(indexes).field("path"),
+                message,
+            );
+            return;
+        }
+    }
+}
+
+/// The indexes of the rule and the path of an Ingress's first path for ACME challenges.
+fn first_challenge_path(ingress: &Ingress) -> Option<(usize, usize)> {
+    for (rule_index, rule) in ingress.rules.iter().enumerate() {
+        if let Some(path_index) = rule.paths.iter().position(|path| is_challenge_path(&path.path)) {
+            return Some((rule_index, path_index));
+        }
+    }
+    None
+}
+
+/// The SecurityPolicy of a listener, if it authenticates or authorizes requests.
+fn restricting_policy(view: &View<'_>, gateway: &ObjectKey, listener: &Arc<str>) -> Option<ObjectKey> {
+    let policy = listener_policies(view, Kind::SecurityPolicy, gateway, listener).first()?.policy.clone();
+    let Object::SecurityPolicy(object) = view.object(&policy)? else { return None };
+    let spec = &object.spec;
+    let restricts = spec.api_key_auth.is_some()
+        || spec.authorization.is_some()
+        || spec.basic_auth.is_some()
+        || spec.ext_auth.is_some()
+        || spec.jwt.is_some()
+        || spec.oidc.is_some();
+    restricts.then_some(policy)
 }
