@@ -43,16 +43,19 @@ const VARIABLES: [(&str, &[GeoDatabase], &str); 25] = [
     ("time_zone", &[City], "location.time_zone"),
 ];
 
+/// The databases that have a variable, in order of preference, and its field. `None` if `name` is no GeoIP variable.
 fn source(name: &str) -> Option<(&'static [GeoDatabase], &'static str)> {
     let name = name.strip_prefix(PREFIX)?;
-    VARIABLES.iter().find(|(known, ..)| *known == name).map(|&(_, databases, field)| (databases, field))
+    let &(_, databases, field) = VARIABLES.iter().find(|(variable, ..)| *variable == name)?;
+    Some((databases, field))
 }
 
 pub(super) fn is_variable(name: &str) -> bool {
     source(name).is_some()
 }
 
-/// Notes the variables that a template reads, for [`take_directives`]. One that cannot be set is an error.
+/// Notes the GeoIP variables that a template of the setting `at` reads, for [`take_directives`]. Returns `None` after
+/// reporting a variable that cannot be set.
 pub(super) fn note_variables(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -74,6 +77,8 @@ pub(super) fn note_variables(
     Some(())
 }
 
+/// The first of the database `kinds` that the Gateway has, for the variable `name`. `None` after reporting why the
+/// variable cannot be set.
 fn database(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -87,12 +92,13 @@ fn database(
     if let Some(problem) = client_address_problem(reader) {
         return reader.invalid(at, problem);
     }
+
     let databases = geo_ip_databases(reader.validator.view, &reader.class.gateway);
-    let found = kinds.iter().find_map(|kind| databases.get(kind).cloned());
-    found.or_else(|| {
-        reader
-            .invalid(at, format_args!("${name} needs its database in the geoIP of the Gateway's EnvoyProxy"))
-    })
+    match kinds.iter().find_map(|kind| databases.get(kind)) {
+        Some(database) => Some(Arc::clone(database)),
+        None => reader
+            .invalid(at, format_args!("${name} needs its database in the geoIP of the Gateway's EnvoyProxy")),
+    }
 }
 
 /// The directives that set the variables noted since the last call.

@@ -1,4 +1,7 @@
-//! The headers of requests to backends, and of responses.
+//! The headers that an Ingress changes in requests to backends and in responses, including HSTS and CORS.
+//!
+//! A parameter `at` is the annotation or ConfigMap key at which problems are reported. A function that returns
+//! `Option<()>` returns `None` after reporting an error.
 
 use std::sync::Arc;
 
@@ -20,20 +23,27 @@ use crate::references::object_data;
 /// The most headers that an Ingress may change in one direction.
 pub(super) const MAX_HEADERS: usize = 64;
 
-/// Carries a Host with variables to the router, which is the last to change a request.
+/// The header that holds a Host with variables until it is copied to `Host`. The router does that, because it is the last
+/// to change a request.
 const HOST_CARRIER: &str = "x-upstream-vhost";
 
+// The defaults of ingress-nginx.
 const CORS_METHODS: &str = "GET, PUT, POST, DELETE, PATCH, OPTIONS";
 const CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
+const CORS_MAX_AGE_SECONDS: u32 = 1_728_000;
+const HSTS_MAX_AGE_SECONDS: u32 = 31_536_000;
 
 /// Headers whose names and values are our own constants.
 pub(super) fn fixed(entries: &[(&str, &str)]) -> ProxyHeaders {
-    ProxyHeaders(
-        entries
-            .iter()
-            .filter_map(|(name, value)| Some((HeaderName::new(name)?, template(value, &[]).ok()?)))
-            .collect(),
-    )
+    let mut headers = Vec::new();
+    for (name, value) in entries {
+        if let Some(name) = HeaderName::new(name)
+            && let Ok(value) = template(value, &[])
+        {
+            headers.push((name, value));
+        }
+    }
+    ProxyHeaders(headers)
 }
 
 /// The headers that an Ingress changes.
@@ -42,14 +52,16 @@ pub(super) struct HeaderSettings {
     pub(super) request: ProxyHeaders,
     /// The Host that the backend receives, if that is set.
     pub(super) host: Option<BackendHost>,
-    /// One for each change, because a name may be changed repeatedly.
+    /// The changes to responses, in order. Each has its own modifier, because a name may be changed repeatedly.
     pub(super) response: Vec<HeaderModifier>,
     /// The entries of `add-headers` that depend on the request.
     variable_response: Vec<(HeaderName, Template)>,
 }
 
+/// The Host that a backend receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BackendHost {
+    /// The Host that the client sent.
     OfRequest,
     Fixed(HeaderValue),
     /// The value of [`HOST_CARRIER`].
@@ -57,6 +69,7 @@ pub(super) enum BackendHost {
 }
 
 impl HeaderSettings {
+    /// Reads the annotations and ConfigMap keys about headers. A later one overrides an earlier one.
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> HeaderSettings {
         let mut headers = HeaderSettings::default();
         if let Some(value) = reader.get(Annotation::XForwardedPrefix) {
@@ -65,6 +78,7 @@ impl HeaderSettings {
         if let Some(value) = reader.get(Annotation::UpstreamVhost) {
             headers.set_host(reader, &value, value.text);
         }
+
         if let Some(value) = reader.config(ConfigKey::HideHeaders) {
             for name in value.items() {
                 headers.set_response(reader, &value, name, "");
@@ -80,13 +94,15 @@ impl HeaderSettings {
                 headers.set_request(reader, &value, &name, &text);
             }
         }
+
         if let Some(value) = reader.get(Annotation::CustomHeaders) {
             headers.set_custom(reader, &value);
         }
         headers
     }
 
-    /// `$1` to `$9` are the groups of the path, once `rewrite-target` has matched it.
+    /// Sets `X-Forwarded-Prefix`. In its value, `$1` to `$9` are the groups of the path, once `rewrite-target` has
+    /// matched it.
     fn set_prefix(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
         let value = with_groups(reader, at, at.text)?;
         self.set_template(reader, at, HeaderName::new("x-forwarded-prefix")?, value)
@@ -95,10 +111,13 @@ impl HeaderSettings {
     /// Whether a request header has one of `$1` to `$9`.
     pub(super) fn reads_groups(&self) -> bool {
         let mut parts = self.request.0.iter().flat_map(|(_, value)| &value.0);
-        parts.any(|part| matches!(part, TemplatePart::Variable(name) if Substitution::GROUP_NAMES.contains(&&**name)))
+        parts.any(|part| match part {
+            TemplatePart::Variable(name) => Substitution::GROUP_NAMES.contains(&name.as_ref()),
+            _ => false,
+        })
     }
 
-    /// An entry of `add-headers`.
+    /// Adds an entry of the ConfigMap's `add-headers`: a response header, whose value may have variables.
     fn add_global(
         &mut self,
         reader: &mut AnnotationReader<'_>,
@@ -106,13 +125,15 @@ impl HeaderSettings {
         name: &str,
         text: &str,
     ) -> Option<()> {
-        if reports_time(reader, at, name, text) {
+        if warn_of_time_variable(reader, at, name, text) {
             return self.set_response(reader, at, name, "");
         }
+
         let value = read_template(reader, at, text)?;
         if let Some(text) = value.to_text() {
             return self.set_response(reader, at, name, &text);
         }
+
         if !value.is_basic() {
             reader.require_native_for(at, "one of its variables")?;
         }
@@ -120,7 +141,8 @@ impl HeaderSettings {
         Some(())
     }
 
-    /// The edits for the headers of `add-headers` that depend on the request, unless the Ingress replaces those.
+    /// Takes the headers of `add-headers` that depend on the request, as edits. Those that the Ingress replaces are left
+    /// out.
     pub(super) fn take_response_edits(&mut self) -> Vec<ResponseEdit> {
         let mut headers = std::mem::take(&mut self.variable_response);
         for (replaced, _) in self.response.iter().flat_map(|modifier| &modifier.set) {
@@ -129,10 +151,15 @@ impl HeaderSettings {
         headers.into_iter().map(|(name, value)| ResponseEdit::Set(name, value)).collect()
     }
 
+    /// Sets the response headers of `custom-headers`, each of which the ConfigMap must allow.
     fn set_custom(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<()> {
-        let allowed = reader.config(ConfigKey::GlobalAllowedResponseHeaders);
+        let allowed_names = reader.config(ConfigKey::GlobalAllowedResponseHeaders);
         for (name, value) in entries(reader, at)? {
-            if !allowed.iter().flat_map(Setting::items).any(|allowed| allowed.eq_ignore_ascii_case(&name)) {
+            let is_allowed = match &allowed_names {
+                Some(names) => names.items().any(|allowed| allowed.eq_ignore_ascii_case(&name)),
+                None => false,
+            };
+            if !is_allowed {
                 return reader
                     .invalid(at, format_args!("{name:?} is not in global-allowed-response-headers"));
             }
@@ -141,7 +168,7 @@ impl HeaderSettings {
         Some(())
     }
 
-    /// An empty value removes the header.
+    /// Sets a header of requests to the backend. An empty value removes the header.
     pub(super) fn set_request(
         &mut self,
         reader: &mut AnnotationReader<'_>,
@@ -150,28 +177,26 @@ impl HeaderSettings {
         value: &str,
     ) -> Option<()> {
         match name.to_ascii_lowercase().as_str() {
-            // What nginx needs for WebSockets, and what it does anyway.
+            // nginx needs these to be set for WebSockets, but our proxy handles upgrades by itself.
             "connection" | "upgrade" => Some(()),
             "host" => self.set_host(reader, at, value),
             _ => {
-                let value = if reports_time(reader, at, name, value) { "" } else { value };
+                let value = if warn_of_time_variable(reader, at, name, value) { "" } else { value };
                 let (name, value) = request_header(reader, at, name, value)?;
                 self.set_template(reader, at, name, value)
             }
         }
     }
 
-    /// It changes only the header, and never the endpoint or the name that TLS verifies.
+    /// Sets the Host that the backend receives. That changes only the header, and never the endpoint or the name that TLS
+    /// verifies.
     fn set_host(&mut self, reader: &mut AnnotationReader<'_>, at: &Setting<'_>, text: &str) -> Option<()> {
         self.request.0.retain(|(name, _)| name.as_str() != HOST_CARRIER);
         let value = read_template(reader, at, text)?;
-        let is_allowed = |part: &TemplatePart| match part {
-            TemplatePart::Text(text) => text.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c)),
-            _ => true,
-        };
-        if value.0.is_empty() || !value.0.iter().all(is_allowed) {
+        if value.0.is_empty() || !value.0.iter().all(may_be_in_host) {
             return reader.invalid(at, "the Host must be a name, with an optional port");
         }
+
         if matches!(*value.0, [TemplatePart::Host | TemplatePart::Authority]) {
             self.host = Some(BackendHost::OfRequest);
         } else if let Some(name) = value.to_text() {
@@ -183,6 +208,7 @@ impl HeaderSettings {
         Some(())
     }
 
+    /// Sets a request header to a parsed value, if the engine has all of its variables.
     fn set_template(
         &mut self,
         reader: &mut AnnotationReader<'_>,
@@ -198,7 +224,7 @@ impl HeaderSettings {
         within_limit(reader, at, self.request.0.len())
     }
 
-    /// An empty value removes the header.
+    /// Sets a header of responses. An empty value removes the header.
     fn set_response(
         &mut self,
         reader: &mut AnnotationReader<'_>,
@@ -206,18 +232,21 @@ impl HeaderSettings {
         name: &str,
         value: &str,
     ) -> Option<()> {
-        let header = response_header(reader, at, name, value)?;
+        let name = header_name(reader, at, name)?;
+        let header_value = reader.validator.header_value(&at.path, value.trim())?;
+
         let mut change = HeaderModifier::default();
         if value.is_empty() {
-            change.remove.push(header.0);
+            change.remove.push(name);
         } else {
-            change.set.push(header);
+            change.set.push((name, header_value));
         }
         self.response.push(change);
         within_limit(reader, at, self.response.len())
     }
 
-    /// The filter for request headers, with those that ingress-nginx sends and the proxy itself does not.
+    /// The filter for request headers: those that ingress-nginx sends and our proxy does not, overridden by the
+    /// Ingress's own.
     pub(super) fn request_filter(&self, reader: &mut AnnotationReader<'_>, is_tls: bool) -> Filter {
         let mut headers = forwarding::default_headers(reader, is_tls);
         for (name, value) in &self.request.0 {
@@ -226,7 +255,7 @@ impl HeaderSettings {
         Filter::ProxyHeaders(headers)
     }
 
-    /// The other filters.
+    /// The filters for response headers and for the Host. `request_filter` has the other request headers.
     pub(super) fn filters(&self) -> impl Iterator<Item = Filter> {
         let host = self.host.as_ref().and_then(BackendHost::filter);
         self.response.iter().cloned().map(Filter::ResponseHeaders).chain(host)
@@ -234,6 +263,7 @@ impl HeaderSettings {
 }
 
 impl BackendHost {
+    /// The filter that sets this Host. `None` if the request keeps its own.
     fn filter(&self) -> Option<Filter> {
         match self {
             BackendHost::OfRequest => None,
@@ -250,8 +280,22 @@ impl BackendHost {
     }
 }
 
-/// Warns of a header with a time, such as `X-Request-Start`. It is left out, since it only serves measurements.
-fn reports_time(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, name: &str, text: &str) -> bool {
+/// Whether a part of a template may be in a Host. Only text can be checked before the request.
+fn may_be_in_host(part: &TemplatePart) -> bool {
+    match part {
+        TemplatePart::Text(text) => text.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c)),
+        _ => true,
+    }
+}
+
+/// Warns if a header's value has a time, as `X-Request-Start` does, and returns whether it has. The caller then leaves the
+/// header out, since it only serves measurements.
+fn warn_of_time_variable(
+    reader: &mut AnnotationReader<'_>,
+    at: &Setting<'_>,
+    name: &str,
+    text: &str,
+) -> bool {
     let Some(variable) = variables::time_variable(text) else { return false };
     reader
         .validator
@@ -259,6 +303,7 @@ fn reports_time(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, name: &str,
     true
 }
 
+/// Checks that a list has at most `MAX_HEADERS` entries.
 pub(super) fn within_limit(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, count: usize) -> Option<()> {
     if count > MAX_HEADERS {
         reader.invalid(at, format_args!("more than {MAX_HEADERS} entries"))
@@ -267,13 +312,13 @@ pub(super) fn within_limit(reader: &mut AnnotationReader<'_>, at: &Setting<'_>, 
     }
 }
 
-/// The entries of the ConfigMap that a value names.
+/// The entries of the ConfigMap that the annotation `at` names, in the Ingress's namespace.
 pub(super) fn entries(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<Vec<(String, String)>> {
     let key = reader.object(at, Kind::ConfigMap)?;
     entries_of(reader, at, &key)
 }
 
-/// The same for a key of the class's ConfigMap, which may name any namespace.
+/// The entries of the ConfigMap that `at`, a key of the class's ConfigMap, names. It may be in any namespace.
 fn global_entries(reader: &mut AnnotationReader<'_>, at: &Setting<'_>) -> Option<Vec<(String, String)>> {
     let key = qualified_object(Kind::ConfigMap, at.text)
         .or_else(|| reader.invalid(at, "must be namespace/name"))?;
@@ -287,14 +332,13 @@ fn entries_of(
 ) -> Option<Vec<(String, String)>> {
     let data = object_data::read(&mut reader.validator, &at.path, key)?;
     within_limit(reader, at, data.len())?;
-    Some(
-        data.into_iter()
-            .map(|(name, value)| (name, String::from_utf8_lossy(&value).trim().to_owned()))
-            .collect(),
-    )
+    let entries =
+        data.into_iter().map(|(name, value)| (name, String::from_utf8_lossy(&value).trim().to_owned()));
+    Some(entries.collect())
 }
 
-/// A header that the proxy does not manage itself. nginx would read `*` as a wildcard.
+/// Parses the name of a header that an Ingress may change, which excludes those that the proxy manages itself. A name
+/// with `*` is rejected too, because nginx would read it as a wildcard.
 pub(super) fn header_name(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -307,6 +351,7 @@ pub(super) fn header_name(
     Some(name)
 }
 
+/// Parses the name and the value of a request header.
 pub(super) fn request_header(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -316,6 +361,7 @@ pub(super) fn request_header(
     Some((header_name(reader, at, name)?, read_template(reader, at, value)?))
 }
 
+/// Parses text with nginx variables.
 pub(super) fn read_template(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -324,49 +370,42 @@ pub(super) fn read_template(
     variables::read(reader, at, text)
 }
 
-fn response_header(
-    reader: &mut AnnotationReader<'_>,
-    at: &Setting<'_>,
-    name: &str,
-    value: &str,
-) -> Option<(HeaderName, HeaderValue)> {
-    Some((header_name(reader, at, name)?, reader.validator.header_value(&at.path, value.trim())?))
-}
-
-/// The filter that sets `Strict-Transport-Security`.
+/// The filter that sets `Strict-Transport-Security`, unless the ConfigMap turns `hsts` off.
 pub(super) fn hsts(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
-    let age = reader
-        .config(ConfigKey::HstsMaxAge)
-        .and_then(|value| reader.in_range(&value, 0..=u32::MAX))
-        .unwrap_or(31_536_000);
+    let age = reader.configured_number(ConfigKey::HstsMaxAge, 0..=u32::MAX).unwrap_or(HSTS_MAX_AGE_SECONDS);
     let subdomains =
         if reader.is_configured(ConfigKey::HstsIncludeSubdomains, true) { "; includeSubDomains" } else { "" };
     let preload = if reader.is_configured(ConfigKey::HstsPreload, false) { "; preload" } else { "" };
     let value = HeaderValue::new(format!("max-age={age}{subdomains}{preload}").as_bytes())?;
     let set = vec![(HeaderName::new("strict-transport-security")?, value)];
+
     if !reader.is_configured(ConfigKey::Hsts, true) {
         return None;
     }
     Some(Filter::ResponseHeaders(HeaderModifier { set, ..HeaderModifier::default() }))
 }
 
+/// The filter for the `cors-` annotations. `None` without `enable-cors`, or after reporting an error.
 pub(super) fn cors(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     if !reader.is_on(Annotation::EnableCors, false) {
         return None;
     }
+
     let origins = cors_list(reader, Annotation::CorsAllowOrigin, "*")?;
     let methods = cors_list(reader, Annotation::CorsAllowMethods, CORS_METHODS)?;
     let allowed = cors_list(reader, Annotation::CorsAllowHeaders, CORS_HEADERS)?;
     let exposed = cors_list(reader, Annotation::CorsExposeHeaders, "")?;
     let origins = cors_origins(reader, &origins);
+
     Some(Filter::Cors(Cors {
-        // nginx sends `*` with it, which browsers refuse. The filter would name each origin, and so allow them all.
+        // nginx sends the origin `*` together with credentials, which browsers refuse. Our filter would name each origin,
+        // and so allow credentials for all of them.
         credentials: reader.is_on(Annotation::CorsAllowCredentials, true) && origins != Origins::Any,
         origins,
         methods: cors::methods(&mut reader.validator, &methods.path, &methods.items),
         request_headers: cors::headers(&mut reader.validator, &allowed.path, &allowed.items),
         exposed_headers: cors::headers(&mut reader.validator, &exposed.path, &exposed.items),
-        max_age: Some(reader.number(Annotation::CorsMaxAge, 0..=u32::MAX).unwrap_or(1_728_000)),
+        max_age: Some(reader.number(Annotation::CorsMaxAge, 0..=u32::MAX).unwrap_or(CORS_MAX_AGE_SECONDS)),
     }))
 }
 
@@ -383,6 +422,7 @@ fn cors_list(reader: &mut AnnotationReader<'_>, name: Annotation, default: &'sta
     Some(CorsList { path: value.path, items })
 }
 
+/// The allowed origins. Invalid ones are left out, and the first of them is reported.
 fn cors_origins(reader: &mut AnnotationReader<'_>, list: &CorsList) -> Origins {
     let texts = list.items.iter().map(|origin| &**origin);
     if texts.clone().any(|text| text == "*") {
@@ -395,9 +435,9 @@ fn cors_origins(reader: &mut AnnotationReader<'_>, list: &CorsList) -> Origins {
     Origins::LabelGlobs(valid.into_iter().map(OriginGlob::new).collect())
 }
 
-/// Whether a browser could send it. The host's first label may be `*`.
+/// Whether `text` is an origin that a browser could send. The host's first label may be `*`.
 fn is_origin(text: &str) -> bool {
     let Some((scheme, authority)) = text.split_once("://") else { return text == "null" };
-    let named = authority.strip_prefix("*.").unwrap_or(authority);
-    !scheme.contains(['*', '$']) && !named.contains(['*', '$', '/'])
+    let without_wildcard = authority.strip_prefix("*.").unwrap_or(authority);
+    !scheme.contains(['*', '$']) && !without_wildcard.contains(['*', '$', '/'])
 }

@@ -12,41 +12,55 @@ use crate::base::finding::Finding;
 use crate::base::view::View;
 use crate::references::certificates::SecretCertificate;
 
-/// The certificate of the entry of `spec.tls` that lists a host, or else the first that is valid for it.
+/// The certificate of the entry of `spec.tls` that lists a host. If no entry lists it, the first certificate that is
+/// valid for the host, or else the error of the first entry. `None` if there is no such entry with a Secret.
 pub(super) fn certificate(
     view: &View<'_>,
     ingress: &Ingress,
     host: &Arc<str>,
 ) -> Option<Result<Arc<Certificate>, Finding>> {
     let pattern = HostPattern::parse(host);
-    let load = |index: usize| {
-        let name = ingress.tls.get(index)?.secret_name.as_ref()?;
-        let key = ingress.local_object(Kind::Secret, name);
-        let loaded = match key.clone().map(|key| view.get(&SecretCertificate { key })).as_deref() {
-            Some(Ok(certificate)) if !is_valid_for(certificate, &pattern) => {
-                Err(format!("is not valid for {host}"))
-            }
-            Some(loaded) => loaded.clone(),
-            None => Err("is not in the namespace of the Ingress".to_owned()),
-        };
-        Some(loaded.map_err(|problem| {
-            let path = FieldPath::of("spec").field("tls").index(index).field("secretName");
-            let secret = key.map_or_else(|| format!("{name:?}"), |key| key.to_string());
-            Finding::new(&INGRESS_CERTIFICATE_UNUSABLE, path, format!("{secret} {problem}"))
-        }))
-    };
-    match ingress.tls.iter().position(|entry| entry.hosts.contains(host)) {
-        Some(index) => load(index),
-        None => (0..ingress.tls.len().min(MAX_PATHS)).filter_map(load).min_by_key(Result::is_err),
+    let load = |index: usize| load_entry(view, ingress, index, host, &pattern);
+    if let Some(index) = ingress.tls.iter().position(|entry| entry.hosts.contains(host)) {
+        return load(index);
     }
+
+    // Successes sort before errors, and the first of equal results is chosen.
+    let entry_count = ingress.tls.len().min(MAX_PATHS);
+    (0..entry_count).filter_map(load).min_by_key(Result::is_err)
 }
 
-/// A wildcard in a certificate stands for one label.
+/// Loads the certificate of the entry of `spec.tls` at `index`, and checks that it is valid for `host`, whose parsed form
+/// is `pattern`. `None` if the entry names no Secret.
+fn load_entry(
+    view: &View<'_>,
+    ingress: &Ingress,
+    index: usize,
+    host: &str,
+    pattern: &HostPattern,
+) -> Option<Result<Arc<Certificate>, Finding>> {
+    let name = ingress.tls.get(index)?.secret_name.as_ref()?;
+    let message = match ingress.local_object(Kind::Secret, name) {
+        None => format!("{name:?} is not in the namespace of the Ingress"),
+        Some(key) => match &*view.get(&SecretCertificate { key: key.clone() }) {
+            Ok(certificate) if is_valid_for(certificate, pattern) => {
+                return Some(Ok(Arc::clone(certificate)));
+            }
+            Ok(_) => format!("{key} is not valid for {host}"),
+            Err(problem) => format!("{key} {problem}"),
+        },
+    };
+    let path = FieldPath::of("spec").field("tls").index(index).field("secretName");
+    Some(Err(Finding::new(&INGRESS_CERTIFICATE_UNUSABLE, path, message)))
+}
+
+/// Whether a certificate is valid for all names that `host` matches. A wildcard in a certificate stands for one label.
 pub(crate) fn is_valid_for(certificate: &Certificate, host: &HostPattern) -> bool {
-    let names = match host {
+    // `covering` gives the pattern itself, and then ever wider wildcards.
+    let candidate_count = match host {
         HostPattern::Exact(_) => 2,
         HostPattern::Suffix(_) => 1,
         HostPattern::Any => 0,
     };
-    host.covering().take(names).any(|name| certificate.names().contains(&name))
+    host.covering().take(candidate_count).any(|name| certificate.names().contains(&name))
 }

@@ -1,4 +1,7 @@
-//! What each Ingress contributes to its hosts.
+//! What each Ingress contributes to its hosts: its *claim*.
+//!
+//! In ingress-nginx, some annotations of one Ingress affect all Ingresses of the same host. Those Ingresses read only its
+//! claim. To *close* a host is to make its paths respond with an error, rather than serve them without a protection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,70 +27,70 @@ use crate::base::view::View;
 /// The most paths of an Ingress, and the most hosts.
 pub(super) const MAX_PATHS: usize = 512;
 
-/// What an Ingress contributes to its hosts. Most edits leave it as it is, and so touch no other Ingress.
+/// What an Ingress contributes to its hosts. Most edits leave the claim unchanged, and so affect no other Ingress.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct HostClaim {
     pub(super) order: CreationOrder,
     pub(super) gateway: ObjectKey,
-    /// The hostnames of the listeners that accept it.
+    /// The hostnames of the listeners that accept the Ingress.
     listeners: Vec<HostPattern>,
     pub(super) canary: Option<Canary>,
     pub(super) sticky_paths: Vec<StickyPath>,
+    /// Whether the Ingress puts its hosts in regex mode, where every path is a regular expression.
     pub(super) is_regex: bool,
     pub(super) has_tls: bool,
     pub(super) aliases: Vec<Arc<str>>,
     pub(super) redirects_www: bool,
+    /// Whether the Ingress has a protection for whole hosts that cannot be enforced.
     pub(super) closes_hosts: bool,
     pub(super) protections: HostProtections,
     pub(super) backend_tls: Option<Arc<HostBackendTls>>,
-    /// Whether it has an annotation that its class does not allow. Such a canary gets no requests.
+    /// Whether the Ingress has an annotation that its class does not allow. Such a canary gets no requests.
     pub(super) is_forbidden: bool,
-    /// Whether it has nothing but the paths of ACME challenges, like the solver of cert-manager.
+    /// Whether the Ingress has nothing but the paths of ACME challenges, like the solver of cert-manager.
     pub(super) is_solver: bool,
 }
 
 /// What the annotations that [protect a host](Annotation::protects_host) set for all Ingresses of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HostProtections {
-    /// A server snippet that has more than locations, without those.
+    /// The server snippet without its locations. `None` if nothing else is in it.
     pub(super) server: Option<Arc<Snippet>>,
     pub(super) client_auth: Option<HostClientAuth>,
-    /// Whether it has `auth-tls-secret`, even with `auth-tls-verify-client: "off"`.
+    /// Whether `auth-tls-secret` is set, even with `auth-tls-verify-client: "off"`.
     pub(super) has_client_ca: bool,
     pub(super) is_passthrough: bool,
 }
 
 impl HostProtections {
-    /// Also returns the whole server snippet, which includes the ConfigMap's.
+    /// Reads the protections of the reader's Ingress. Also returns its whole server snippet, which includes the
+    /// ConfigMap's.
     pub(super) fn read(reader: &mut AnnotationReader<'_>) -> (HostProtections, Snippet) {
-        let whole = snippets::server(reader);
-        let shared = Snippet { locations: Vec::new(), ..whole.clone() };
-        let is_set = reader.ingress.has(Annotation::ServerSnippet) && shared != Snippet::default();
-        let client_auth = client_certificates::read(reader);
-        let has_client_ca = reader.ingress.has(Annotation::AuthTlsSecret);
-        let is_passthrough = passthrough::is_on(reader);
-        (
-            HostProtections {
-                server: is_set.then(|| Arc::new(shared)),
-                client_auth,
-                has_client_ca,
-                is_passthrough,
-            },
-            whole,
-        )
+        let whole_snippet = snippets::server(reader);
+        let without_locations = Snippet { locations: Vec::new(), ..whole_snippet.clone() };
+        let has_server_directives =
+            reader.ingress.has(Annotation::ServerSnippet) && without_locations != Snippet::default();
+
+        let protections = HostProtections {
+            server: has_server_directives.then(|| Arc::new(without_locations)),
+            client_auth: client_certificates::read(reader),
+            has_client_ca: reader.ingress.has(Annotation::AuthTlsSecret),
+            is_passthrough: passthrough::is_on(reader),
+        };
+        (protections, whole_snippet)
     }
 
-    /// Whether it restricts requests.
+    /// Whether these protections may restrict requests.
     pub(super) fn checks_requests(&self) -> bool {
         self.server.is_some() || self.client_auth.is_some()
     }
 
-    /// Whether all that it sets is in effect under `in_effect`.
+    /// Whether `in_effect` has every one of these protections unchanged.
     pub(super) fn is_part_of(&self, in_effect: &HostProtections) -> bool {
         self.clone().or(in_effect) == *in_effect
     }
 
-    /// Each setting from this, or else from `newer`.
+    /// Combines two sets of protections. Each setting comes from `self` if that has it, and else from `newer`.
     pub(super) fn or(self, newer: &HostProtections) -> HostProtections {
         HostProtections {
             server: self.server.or_else(|| newer.server.clone()),
@@ -103,12 +106,12 @@ impl HostClaim {
         &self.order.key.namespace
     }
 
-    /// Whether it has rules of its own, other than for a while.
+    /// Whether the Ingress has lasting rules of its own. A canary has none, and those of a solver are temporary.
     pub(super) fn uses_hosts(&self) -> bool {
         self.canary.is_none() && !self.is_solver
     }
 
-    /// What the Gateway's host owners leave to it of a host.
+    /// What the Gateway's list of host owners lets the Ingress's namespace serve of a host.
     pub(super) fn access(&self, view: &View<'_>, host: &HostPattern) -> HostAccess {
         host_access(view, &self.gateway, self.namespace(), host)
     }
@@ -118,23 +121,28 @@ impl HostClaim {
     }
 }
 
+/// Query: the claim of an Ingress. `None` if it does not exist or is not ours.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ClaimOf(ObjectKey);
 
 impl Query for ClaimOf {
     type Value = Option<Arc<HostClaim>>;
 
-    /// Its findings are dropped here, and found again when the Ingress is lowered.
+    /// The findings of the reader are dropped here. They are found again when the Ingress is lowered to routes.
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let ingress = view.ingress(&self.0)?;
         let class = ingress_class(view, &ingress)?;
         let reader = &mut AnnotationReader::new(view, &self.0, &ingress, &class);
+
+        // Only the host's protections have been read at this point, so an error is one of theirs.
         let (protections, server) = HostProtections::read(reader);
         let is_invalid = reader.validator.has_errors() || reader.is_forbidden(Annotation::ServerSnippet);
+
         let mut listeners = passthrough::listener_hostnames(reader, false);
         if protections.is_passthrough {
             listeners.extend(passthrough::listener_hostnames(reader, true));
         }
+
         Some(Arc::new(HostClaim {
             order: CreationOrder::new(&self.0, &ingress.metadata),
             gateway: class.gateway.clone(),
@@ -160,18 +168,21 @@ pub(super) fn claim_of(view: &View<'_>, key: &ObjectKey) -> Option<Arc<HostClaim
     Option::clone(&view.get(&ClaimOf(key.clone())))
 }
 
-/// Whether the settings of all namespaces count for a host. Never for a wildcard that covers a host with owners, whose
-/// requests another namespace's canary would get.
+/// Whether the settings of all namespaces count for a host, as they do in a class that shares hosts. They never do for a
+/// wildcard that covers a host with owners, because another namespace's canary would get that host's requests.
 pub(super) fn is_shared(reader: &AnnotationReader<'_>, host: &HostPattern) -> bool {
     let gateway = &reader.class.gateway;
     reader.class.shares_hosts
         && !host_access(reader.validator.view, gateway, &gateway.namespace, host).covers_listed_name
 }
 
-/// Whether it has a protection that cannot be enforced, and that may cover more than the paths that it is known to have.
+/// Whether the Ingress has a protection that cannot be enforced, and that may cover more than the paths that the Ingress
+/// is known to have.
 fn closes_hosts(reader: &mut AnnotationReader<'_>) -> bool {
     let ingress = reader.ingress;
     reader.report_problems();
+
+    // In a malformed Ingress, a rule without paths may have had some that could not be parsed.
     let has_lost_paths =
         reader.validator.has_errors() && ingress.rules.iter().any(|rule| rule.paths.is_empty());
     has_lost_paths
@@ -179,25 +190,28 @@ fn closes_hosts(reader: &mut AnnotationReader<'_>) -> bool {
         || stray_protections(ingress).iter().any(|(_, annotation)| annotation.protects_host())
 }
 
+/// Whether an Ingress has more than `MAX_PATHS` paths. A rule without paths counts as one.
 pub(super) fn is_too_large(ingress: &Ingress) -> bool {
     ingress.rules.iter().map(|rule| rule.paths.len().max(1)).sum::<usize>() > MAX_PATHS
 }
 
+/// Whether the Ingress asks for regex mode: by `use-regex`, or by a `rewrite-target` that differs from one of its paths.
 pub(super) fn is_regex(reader: &mut AnnotationReader<'_>) -> bool {
     let mut paths = reader.ingress.rules.iter().flat_map(|rule| &rule.paths);
-    let rewrites = reader
-        .get(Annotation::RewriteTarget)
-        .is_some_and(|target| paths.any(|one| *one.path != *target.text));
+    let rewrites = match reader.get(Annotation::RewriteTarget) {
+        Some(target) => paths.any(|path| *path.path != *target.text),
+        None => false,
+    };
     reader.is_on(Annotation::UseRegex, false) || rewrites
 }
 
+/// The names in `server-alias`. There are none if the list is invalid, which is reported.
 pub(super) fn aliases(reader: &mut AnnotationReader<'_>) -> Vec<Arc<str>> {
     let Some(value) = reader.get(Annotation::ServerAlias) else { return Vec::new() };
     let names: Vec<Arc<str>> = reader.ingress.aliases().collect();
     if names.len() > MAX_ALIASES || names.iter().any(|name| !is_host(name)) {
-        return reader
-            .ignored(&value, format_args!("it must be at most {MAX_ALIASES} DNS names"))
-            .unwrap_or_default();
+        reader.ignored::<()>(&value, format_args!("it must be at most {MAX_ALIASES} DNS names"));
+        return Vec::new();
     }
     names
 }
@@ -207,10 +221,10 @@ pub(super) fn has_only_challenges<'r>(
     ingress: &Ingress,
     mut rules: impl Iterator<Item = &'r IngressRule>,
 ) -> bool {
-    let is_challenge = |rule: &IngressRule| {
-        !rule.paths.is_empty() && rule.paths.iter().all(|one| is_challenge_path(&one.path))
-    };
-    ingress.default_backend.is_none() && !ingress.has(Annotation::ServerSnippet) && rules.all(is_challenge)
+    if ingress.default_backend.is_some() || ingress.has(Annotation::ServerSnippet) {
+        return false;
+    }
+    rules.all(|rule| !rule.paths.is_empty() && rule.paths.iter().all(|path| is_challenge_path(&path.path)))
 }
 
 /// The claims of those Ingresses that a Gateway accepts for a name, the oldest first.
@@ -235,22 +249,23 @@ pub(super) struct ClaimsOn {
     pub(super) host: Arc<str>,
 }
 
+/// The claims of all Ingresses of one host.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct HostClaims {
-    /// The oldest first.
+    /// All claims, the oldest first.
     pub(super) all: Vec<Arc<HostClaim>>,
     by_namespace: BTreeMap<Arc<str>, Vec<Arc<HostClaim>>>,
-    /// Of those that use the host.
+    /// The namespaces of the Ingresses that use the host.
     pub(super) namespaces: TwoNamespaces,
-    /// Of those outside the Gateway's namespace whose settings for the whole host restrict requests.
+    /// The namespaces, other than the Gateway's, whose settings for the whole host restrict requests.
     pub(super) restricting: TwoNamespaces,
-    /// Whether one that uses the host asks for regex mode.
+    /// Whether an Ingress that uses the host asks for regex mode.
     pub(super) has_regex: bool,
 }
 
 impl HostClaims {
-    /// The oldest first.
-    pub(super) fn of(&self, namespace: &str) -> &[Arc<HostClaim>] {
+    /// The claims of one namespace, the oldest first.
+    pub(super) fn in_namespace(&self, namespace: &str) -> &[Arc<HostClaim>] {
         self.by_namespace.get(namespace).map_or(&[], Vec::as_slice)
     }
 }
@@ -277,7 +292,8 @@ impl Query for ClaimsOn {
     }
 }
 
-/// The first two of some namespaces. That is enough to name another one to each, and stays the same as more are added.
+/// The first two distinct namespaces of a set. That is enough to name another namespace to each member, and it does not
+/// change as more are added, so statuses need no rewriting.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TwoNamespaces(Vec<Arc<str>>);
 

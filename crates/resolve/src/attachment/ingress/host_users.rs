@@ -1,8 +1,12 @@
 //! The namespaces that use a server name, and whose settings its TLS handshakes get.
 //!
-//! A handshake comes before the path, so it cannot have the settings of each. Users are in this order: those of the
-//! Gateway's namespace, then the owners of a host that the name covers, then those that have the name as a host
-//! and not only as an alias, then the oldest.
+//! A *user* of a name is an Ingress, HTTPRoute or GRPCRoute that serves it. A handshake comes before the path is known,
+//! so it cannot have the settings of each user. Users take precedence in this order:
+//!
+//! 1. those of the Gateway's namespace
+//! 2. the owners of a host that the name covers
+//! 3. those that have the name as a host, and not only as an alias
+//! 4. the oldest
 
 use std::sync::Arc;
 
@@ -13,7 +17,7 @@ use super::client_certificates::HostClientAuth;
 use super::host_certificates::{certificate, is_valid_for};
 use super::host_claims::{ClaimsOn, HostClaim, TwoNamespaces, accepted_claims};
 use crate::attachment::host_owners::host_access;
-use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
+use crate::attachment::listeners::DeclaredListeners;
 use crate::attachment::route_attachment::{Attachments, CommonRouteSpec};
 use crate::base::age::CreationOrder;
 use crate::base::memo::Query;
@@ -28,16 +32,18 @@ pub(super) struct UsersOf {
     pub(super) name: Arc<str>,
 }
 
+/// The users of one server name.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct HostUsers {
+    /// The namespaces of the users, in order of precedence.
     pub(super) namespaces: TwoNamespaces,
-    /// Those that have it as a host, and not only as an alias.
+    /// The namespaces that have the name as a host, and not only as an alias.
     pub(super) naming: TwoNamespaces,
-    /// Those with a route that is served over TLS, with a certificate that an Ingress can replace.
+    /// The namespaces with a route that is served over TLS, with a certificate that an Ingress can replace.
     pub(super) with_tls_routes: TwoNamespaces,
-    /// The namespace whose certificate is presented. If it has none, that is the listener's.
+    /// The namespace whose certificate is presented. If that namespace has none, the listener's is presented.
     pub(super) certificate_owner: Option<Arc<str>>,
-    /// What clients are asked for, and by which namespace.
+    /// The first namespace that asks clients for a certificate, and its settings.
     pub(super) client_auth: Option<(Arc<str>, HostClientAuth)>,
 }
 
@@ -47,7 +53,7 @@ struct User {
     is_alias: bool,
     /// False for a route that only plaintext listeners serve.
     uses_tls: bool,
-    /// `None` for a route.
+    /// The claim of an Ingress. `None` for a route.
     claim: Option<Arc<HostClaim>>,
 }
 
@@ -58,7 +64,7 @@ impl User {
 }
 
 impl HostUsers {
-    /// The namespace that the rules on an alias of `namespace` give way to.
+    /// The other namespace, if any, whose rules take precedence over those that `namespace` has on this name as an alias.
     pub(super) fn ahead_of_alias(&self, namespace: &str) -> Option<&Arc<str>> {
         let first = self.namespaces.first().filter(|first| ***first != *namespace);
         first.or_else(|| self.naming.other_than(namespace))
@@ -83,22 +89,30 @@ impl Query for UsersOf {
         if result.with_tls_routes.first().is_some() && self.is_named_by_listener(view) {
             result.with_tls_routes = TwoNamespaces::default();
         }
-        let client_auth = |user: &User| user.claim.as_ref()?.protections.client_auth.clone();
-        result.client_auth =
-            users.iter().find_map(|user| Some((Arc::clone(user.namespace()), client_auth(user)?)));
+
+        for user in &users {
+            if let Some(claim) = &user.claim
+                && let Some(client_auth) = &claim.protections.client_auth
+            {
+                result.client_auth = Some((Arc::clone(user.namespace()), client_auth.clone()));
+                break;
+            }
+        }
         result.certificate_owner = self.certificate_owner(view, &users).cloned();
         result
     }
 }
 
 impl UsersOf {
-    /// In the order of the module's documentation.
+    /// The users of the name in order of precedence, without those to which the host owners deny it.
     fn users(&self, view: &View<'_>) -> Vec<User> {
-        let named = view.get(&ClaimsOn { gateway: self.gateway.clone(), host: Arc::clone(&self.name) });
-        let aliased =
+        let claims_as_host =
+            view.get(&ClaimsOn { gateway: self.gateway.clone(), host: Arc::clone(&self.name) });
+        let claims_as_alias =
             accepted_claims(view, &self.gateway, &self.name, &view.ingresses_with_alias(&self.name));
+
         let mut users = Vec::new();
-        for (claims, is_alias) in [(&named.all, false), (&aliased, true)] {
+        for (claims, is_alias) in [(&claims_as_host.all, false), (&claims_as_alias, true)] {
             users.extend(claims.iter().filter(|claim| claim.uses_hosts()).map(|claim| User {
                 order: claim.order.clone(),
                 is_alias,
@@ -107,45 +121,55 @@ impl UsersOf {
             }));
         }
         for route in view.routes_of(&self.name) {
-            let usage = view.get(&RouteUse { route, gateway: self.gateway.clone() });
-            if let Some((order, uses_tls)) = Option::clone(&usage) {
+            let route_use = view.get(&RouteUseOf { route, gateway: self.gateway.clone() });
+            if let Some(RouteUse { order, uses_tls }) = Option::clone(&route_use) {
                 users.push(User { order, is_alias: false, uses_tls, claim: None });
             }
         }
+
         let name = HostPattern::parse(&self.name);
         let access = |user: &User| host_access(view, &self.gateway, user.namespace(), &name);
         users.retain(|user| !access(user).is_denied());
-        let precedence = |user: &User| {
-            let is_guest = *user.namespace() != self.gateway.namespace;
-            (is_guest, !access(user).has_listed_host(), user.is_alias, user.order.clone())
-        };
-        users.sort_by_cached_key(precedence);
+        users.sort_by_cached_key(|user| {
+            // `false` sorts first.
+            let is_tenant = *user.namespace() != self.gateway.namespace;
+            let owns_no_host = !access(user).has_listed_host();
+            (is_tenant, owns_no_host, user.is_alias, user.order.clone())
+        });
         users
     }
 
-    /// The first user with a certificate, unless an earlier one relies on the listener's. That one does if the listener's
-    /// is valid for the name, or if it is of the Gateway's namespace and older.
+    /// The namespace whose certificate is presented: that of the first user with a certificate, unless the very first
+    /// user relies on the listener's certificate.
+    ///
+    /// The very first user relies on it if it is valid for the name, or if that user is of the Gateway's namespace and
+    /// older than the one with a certificate.
     fn certificate_owner<'u>(&self, view: &View<'_>, users: &'u [User]) -> Option<&'u Arc<str>> {
-        let mut over_tls = users.iter().filter(|user| user.uses_tls);
-        let first = over_tls.clone().next()?;
-        if over_tls.clone().all(|user| user.namespace() == first.namespace()) {
+        let mut tls_users = users.iter().filter(|user| user.uses_tls);
+        let first = tls_users.clone().next()?;
+        if tls_users.clone().all(|user| user.namespace() == first.namespace()) {
             return Some(first.namespace());
         }
-        let has_certificate = |user: &&User| {
-            let ingress =
-                user.claim.as_ref().filter(|claim| claim.has_tls).and_then(|_| view.ingress(&user.order.key));
-            ingress
-                .and_then(|ingress| certificate(view, &ingress, &self.name))
-                .is_some_and(|found| found.is_ok())
+
+        let Some(candidate) = tls_users.find(|user| self.has_own_certificate(view, user)) else {
+            return Some(first.namespace());
         };
-        let Some(candidate) = over_tls.find(has_certificate) else { return Some(first.namespace()) };
         let is_older_of_gateway =
             *first.namespace() == self.gateway.namespace && first.order < candidate.order;
-        let owner =
-            if is_older_of_gateway || self.has_listener_certificate(view) { first } else { candidate };
-        Some(owner.namespace())
+        let relies_on_listener = is_older_of_gateway || self.has_listener_certificate(view);
+        Some(if relies_on_listener { first.namespace() } else { candidate.namespace() })
     }
 
+    /// Whether a user is an Ingress with a usable certificate for the name.
+    fn has_own_certificate(&self, view: &View<'_>, user: &User) -> bool {
+        if !user.claim.as_ref().is_some_and(|claim| claim.has_tls) {
+            return false;
+        }
+        let Some(ingress) = view.ingress(&user.order.key) else { return false };
+        matches!(certificate(view, &ingress, &self.name), Some(Ok(_)))
+    }
+
+    /// Whether a listener has a certificate that is valid for the name.
     fn has_listener_certificate(&self, view: &View<'_>) -> bool {
         let name = HostPattern::parse(&self.name);
         self.listener_certificates(view).iter().any(|(_, certificate)| is_valid_for(certificate, &name))
@@ -158,42 +182,58 @@ impl UsersOf {
         certificates.any(|(hostname, certificate)| hostname == name || certificate.names().contains(&name))
     }
 
-    /// Those of the listeners for the name, each with its listener's hostname.
+    /// The certificates of the listeners that match the name, each with its listener's hostname.
     fn listener_certificates(&self, view: &View<'_>) -> Vec<(HostPattern, Arc<Certificate>)> {
         let name = HostPattern::parse(&self.name);
         let referrer = Referrer::of(&self.gateway);
         let listeners = view.get(&DeclaredListeners { owner: self.gateway.clone() });
-        let mut found = Vec::new();
+
+        let mut loaded = Vec::new();
         for listener in listeners.iter().filter(|listener| listener.hostname.intersects(&name)) {
-            let references = listener.tls.iter().flat_map(|tls| &tls.certificates);
-            let loaded = references.filter_map(|one| certificates::certificate(view, &referrer, one).ok());
-            found.extend(loaded.map(|certificate| (listener.hostname.clone(), certificate)));
+            let Some(tls) = &listener.tls else { continue };
+            for reference in &tls.certificates {
+                if let Ok(certificate) = certificates::certificate(view, &referrer, reference) {
+                    loaded.push((listener.hostname.clone(), certificate));
+                }
+            }
         }
-        found
+        loaded
     }
 }
 
-/// Query: the age of a route that a Gateway serves, and whether it does so over TLS. Most edits leave it as it is.
+/// Query: how a Gateway serves a route. `None` if it does not. Most edits of the route leave the result unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct RouteUse {
+struct RouteUseOf {
     route: ObjectKey,
     gateway: ObjectKey,
 }
 
-impl Query for RouteUse {
-    type Value = Option<(CreationOrder, bool)>;
+#[derive(Clone, PartialEq)]
+struct RouteUse {
+    order: CreationOrder,
+    /// Whether one of the route's listeners has TLS.
+    uses_tls: bool,
+}
+
+impl Query for RouteUseOf {
+    type Value = Option<RouteUse>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let order = CreationOrder::new(&self.route, CommonRouteSpec::read(view, &self.route)?.metadata);
         let attachments = Attachments { route: self.route.clone() }.compute(view);
-        // An Ingress shares no listener with the routes of a ListenerSet.
-        let own = attachments.iter().filter(|attachment| *attachment.parent.key() == self.gateway);
-        let names: Vec<_> = own.flat_map(|attachment| attachment.listeners.iter().flatten()).collect();
-        if names.is_empty() {
+
+        // Only attachments to the Gateway itself count: an Ingress shares no listener with the routes of a ListenerSet.
+        let to_gateway = attachments.iter().filter(|attachment| *attachment.parent.key() == self.gateway);
+        let accepted = to_gateway.filter_map(|attachment| attachment.listeners.as_ref().ok());
+        let listener_names: Vec<_> = accepted.flatten().collect();
+        if listener_names.is_empty() {
             return None;
         }
-        let serves_tls = |one: &DeclaredListener| one.tls.is_some() && names.contains(&&one.name.shared());
-        let uses_tls = view.get(&DeclaredListeners { owner: self.gateway.clone() }).iter().any(serves_tls);
-        Some((order, uses_tls))
+
+        let listeners = view.get(&DeclaredListeners { owner: self.gateway.clone() });
+        let uses_tls = listeners
+            .iter()
+            .any(|listener| listener.tls.is_some() && listener_names.contains(&&listener.name.shared()));
+        Some(RouteUse { order, uses_tls })
     }
 }

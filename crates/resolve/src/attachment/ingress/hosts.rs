@@ -2,6 +2,8 @@
 //!
 //! Paths of all namespaces merge. Settings for a whole host cover the paths of their own namespace, whatever another one
 //! does. Only those of the Gateway's namespace cover the paths of others too.
+//!
+//! A *claim* is what one Ingress contributes to its hosts. A *main* Ingress is one that is not a canary.
 
 use std::sync::Arc;
 
@@ -29,24 +31,26 @@ pub(super) struct Host {
     pub(super) shared: Arc<HostSettings>,
 }
 
+/// The settings of a host, as they apply to the paths of one namespace.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct HostSettings {
+    /// Whether the host is in regex mode, where every path is a regular expression.
     pub(super) is_regex: bool,
     /// Whether ingress-nginx, which knows no namespaces on a host, would be in regex mode.
     pub(super) is_regex_in_any_namespace: bool,
-    /// Whether it has `spec.tls`, or the wildcard that covers it has.
+    /// Whether an Ingress of the host has `spec.tls`, or an Ingress of the wildcard that covers the host.
     pub(super) has_tls: bool,
     /// The oldest Ingress, which alone decides what happens to the requests that no path matches.
     pub(super) oldest: Option<ObjectKey>,
     pub(super) certificate: Option<Arc<Certificate>>,
     pub(super) aliases: Vec<Alias>,
-    /// The name with or without `www.` that redirects to it.
+    /// The name with or without `www.` that redirects to the host.
     pub(super) www_alias: Option<Arc<str>>,
     pub(super) protections: HostProtections,
     pub(super) backend_tls: Option<Arc<HostBackendTls>>,
-    /// The oldest first.
+    /// The canary Ingresses of the host, the oldest first.
     pub(super) canaries: Vec<(ObjectKey, Canary)>,
-    /// The oldest first.
+    /// The paths with session affinity or a consistent hash, the oldest first.
     pub(super) sticky_paths: Vec<StickyPath>,
     /// An Ingress with a protection for the whole host that cannot be enforced.
     pub(super) closed_by: Option<ObjectKey>,
@@ -60,7 +64,7 @@ pub(super) struct HostSettings {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Alias {
     pub(super) name: Arc<str>,
-    /// That of the Ingress with the annotation.
+    /// The namespace of the Ingress with the annotation.
     pub(super) namespace: Arc<str>,
 }
 
@@ -69,7 +73,8 @@ pub(super) struct Alias {
 struct SettingsOf {
     gateway: ObjectKey,
     host: Arc<str>,
-    /// Whose paths they are for. `None` for a class that shares hosts, where those of all namespaces count.
+    /// The namespace whose paths the settings are for. `None` for a class that shares hosts, where the settings of all
+    /// namespaces count.
     namespace: Option<Arc<str>>,
 }
 
@@ -80,41 +85,64 @@ impl SettingsOf {
 
     /// The namespace's own claims, the oldest first.
     fn own<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
-        self.namespace.as_ref().map_or(&claims.all, |namespace| claims.of(namespace))
+        self.namespace.as_ref().map_or(&claims.all, |namespace| claims.in_namespace(namespace))
     }
 
-    /// Those of the Gateway's namespace, if they are not its own.
+    /// The claims of the Gateway's namespace, unless they are the namespace's own.
     fn inherited<'c>(&self, claims: &'c HostClaims) -> &'c [Arc<HostClaim>] {
-        let is_guest = self.namespace.as_ref().is_some_and(|namespace| *namespace != self.gateway.namespace);
-        if is_guest { claims.of(&self.gateway.namespace) } else { &[] }
+        let is_tenant = self.namespace.as_ref().is_some_and(|namespace| *namespace != self.gateway.namespace);
+        if is_tenant { claims.in_namespace(&self.gateway.namespace) } else { &[] }
     }
 
-    /// The first list of aliases, without the names that are hosts of their own.
+    /// The aliases of the first of `mains` that has any. Names that are hosts of their own, or that the Ingress may not
+    /// serve, are left out.
     fn aliases<'c>(
         &self,
         view: &View<'_>,
         mut mains: impl Iterator<Item = &'c Arc<HostClaim>>,
     ) -> Vec<Alias> {
         let Some(claim) = mains.find(|claim| !claim.aliases.is_empty()) else { return Vec::new() };
-        let is_free = |name: &&Arc<str>| {
+        let mut aliases = Vec::new();
+        for name in &claim.aliases {
             let claims = self.claims_on(view, name);
-            let is_host = self.own(&claims).iter().chain(self.inherited(&claims)).any(|one| one.uses_hosts());
+            let is_host =
+                self.own(&claims).iter().chain(self.inherited(&claims)).any(|other| other.uses_hosts());
             let pattern = HostPattern::parse(name);
-            !is_host && claim.is_accepted_for(&pattern) && !claim.access(view, &pattern).is_denied()
-        };
-        let alias = |name| Alias { name: Arc::clone(name), namespace: Arc::clone(claim.namespace()) };
-        claim.aliases.iter().filter(is_free).map(alias).collect()
+            if !is_host && claim.is_accepted_for(&pattern) && !claim.access(view, &pattern).is_denied() {
+                aliases.push(Alias { name: Arc::clone(name), namespace: Arc::clone(claim.namespace()) });
+            }
+        }
+        aliases
+    }
+
+    /// The canaries that may get requests, the oldest first.
+    fn canaries(&self, claims: &HostClaims) -> Vec<(ObjectKey, Canary)> {
+        let mut canaries = Vec::new();
+        for claim in self.own(claims) {
+            if !claim.is_forbidden
+                && let Some(canary) = &claim.canary
+            {
+                canaries.push((claim.order.key.clone(), canary.clone()));
+            }
+        }
+        canaries
+    }
+
+    /// The usable certificate for the host that the Ingress with this claim has, if any.
+    fn certificate(&self, view: &View<'_>, claim: &HostClaim) -> Option<Arc<Certificate>> {
+        let ingress = view.ingress(&claim.order.key)?;
+        certificate(view, &ingress, &self.host)?.ok()
     }
 
     /// Whether the wildcard for the host's first label has `spec.tls`, and so a certificate for the host.
     fn has_wildcard_tls(&self, view: &View<'_>) -> bool {
         let Some((_, parent)) = self.host.split_once('.') else { return false };
         let claims = self.claims_on(view, &format!("*.{parent}").into());
-        let mut of_wildcard = self.own(&claims).iter().chain(self.inherited(&claims));
-        of_wildcard.any(|claim| claim.has_tls && claim.canary.is_none())
+        let mut wildcard_claims = self.own(&claims).iter().chain(self.inherited(&claims));
+        wildcard_claims.any(|claim| claim.has_tls && claim.canary.is_none())
     }
 
-    /// The name for `from-to-www-redirect`, unless an Ingress has it.
+    /// The name that `from-to-www-redirect` redirects from, unless an Ingress has it as a host or an alias.
     fn www_alias(&self, view: &View<'_>) -> Option<Arc<str>> {
         let name = www_counterpart(&self.host);
         let is_host = self.claims_on(view, &name).namespaces.first().is_some();
@@ -129,83 +157,89 @@ impl Query for SettingsOf {
 
     fn compute(&self, view: &View<'_>) -> HostSettings {
         let claims = self.claims_on(view, &self.host);
-        let is_main = |claim: &&Arc<HostClaim>| claim.canary.is_none();
-        let own = self.own(&claims).iter().filter(is_main);
-        let inherited = self.inherited(&claims).iter().filter(is_main);
-        let mains = own.clone().chain(inherited.clone());
-        let protections =
-            mains.clone().fold(HostProtections::default(), |older, claim| older.or(&claim.protections));
-        let of_gateway =
-            inherited.clone().fold(HostProtections::default(), |older, claim| older.or(&claim.protections));
-        // Neither namespace may lose its protection to that of the other.
-        let overridden = inherited.clone().find(|claim| {
-            claim.protections.is_part_of(&of_gateway) && !claim.protections.is_part_of(&protections)
+        let own_mains = self.own(&claims).iter().filter(|claim| claim.canary.is_none());
+        let inherited_mains = self.inherited(&claims).iter().filter(|claim| claim.canary.is_none());
+        let mains = own_mains.clone().chain(inherited_mains.clone());
+
+        // Where the namespace's own protection would replace one of the Gateway's namespace, the host is closed, because
+        // neither namespace may lose its protection to that of the other.
+        let protections = combined_protections(mains.clone());
+        let inherited_protections = combined_protections(inherited_mains.clone());
+        let overridden = inherited_mains.clone().find(|claim| {
+            claim.protections.is_part_of(&inherited_protections)
+                && !claim.protections.is_part_of(&protections)
         });
         let closing = mains.clone().find(|claim| claim.closes_hosts).or(overridden);
+
         let is_exact = matches!(HostPattern::parse(&self.host), HostPattern::Exact(_));
         let redirects_www = is_exact && mains.clone().any(|claim| claim.redirects_www);
-        let canary = |claim: &Arc<HostClaim>| Some((claim.order.key.clone(), claim.canary.clone()?));
-        let load =
-            |claim: &Arc<HostClaim>| certificate(view, &*view.ingress(&claim.order.key)?, &self.host)?.ok();
         let namespace = self.namespace.as_deref();
-        let sticky_paths = own.clone().flat_map(|claim| &claim.sticky_paths);
+        let sticky_paths = own_mains.clone().flat_map(|claim| &claim.sticky_paths);
         HostSettings {
             sticky_paths: sticky_paths.filter(|path| path.host == self.host).cloned().collect(),
             is_regex: mains.clone().any(|claim| claim.is_regex),
             is_regex_in_any_namespace: claims.has_regex,
             has_tls: mains.clone().any(|claim| claim.has_tls) || self.has_wildcard_tls(view),
-            oldest: own.clone().find(|claim| claim.uses_hosts()).map(|claim| claim.order.key.clone()),
+            oldest: own_mains.clone().find(|claim| claim.uses_hosts()).map(|claim| claim.order.key.clone()),
             backend_tls: mains.clone().find_map(|claim| claim.backend_tls.clone()),
-            certificate: own.filter(|claim| claim.has_tls).find_map(load),
+            certificate: own_mains
+                .filter(|claim| claim.has_tls)
+                .find_map(|claim| self.certificate(view, claim)),
             aliases: if self.host.is_empty() { Vec::new() } else { self.aliases(view, mains) },
             www_alias: if redirects_www { self.www_alias(view) } else { None },
             protections,
-            canaries: self
-                .own(&claims)
-                .iter()
-                .filter(|claim| !claim.is_forbidden)
-                .filter_map(canary)
-                .collect(),
+            canaries: self.canaries(&claims),
             closed_by: closing.map(|claim| claim.order.key.clone()),
-            neighbour: namespace.and_then(|own| claims.namespaces.other_than(own)).cloned(),
-            restricted_neighbour: namespace.and_then(|own| claims.restricting.other_than(own)).cloned(),
+            neighbour: namespace.and_then(|namespace| claims.namespaces.other_than(namespace)).cloned(),
+            restricted_neighbour: namespace
+                .and_then(|namespace| claims.restricting.other_than(namespace))
+                .cloned(),
         }
     }
 }
 
+/// The protections of several Ingresses together. Each setting comes from the first claim that has it.
+fn combined_protections<'c>(claims: impl Iterator<Item = &'c Arc<HostClaim>>) -> HostProtections {
+    let mut protections = HostProtections::default();
+    for claim in claims {
+        protections = protections.or(&claim.protections);
+    }
+    protections
+}
 /// A host with `www.` if it has none, and otherwise without.
 fn www_counterpart(host: &str) -> Arc<str> {
     host.strip_prefix("www.").map_or_else(|| format!("www.{host}").into(), Arc::from)
 }
 
-/// The hosts of an Ingress that a listener accepts.
+/// The hosts of the reader's Ingress that a listener accepts, with their shared settings. Reports the other hosts, and
+/// the settings that do not have their full effect.
 pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
     let view = reader.validator.view;
     let Some(claim) = claim_of(view, reader.key) else { return Vec::new() };
-    // Clients do send names with an underscore. Such a host is an error, and its requests must not reach a broader one.
-    let is_name = |name: &Arc<str>| name.is_empty() || is_host(&name.replace('_', "x"));
+
     let mut hosts = Vec::new();
-    for name in reader.ingress.hosts().into_iter().take(MAX_PATHS).filter(is_name) {
+    for name in reader.ingress.hosts().into_iter().take(MAX_PATHS) {
+        if !can_be_requested(&name) {
+            continue;
+        }
         let pattern = HostPattern::parse(&name);
-        // The Ingress's attachment reports it.
+        // A host that the host owners deny is reported with the Ingress's attachment.
         if claim.access(view, &pattern).is_denied() {
             continue;
         }
         if !claim.is_accepted_for(&pattern) {
-            let rule = reader.ingress.rules.iter().position(|rule| rule.host == name);
-            let path = rule.map_or_else(
-                || FieldPath::of("spec"),
-                |index| FieldPath::of("spec").field("rules").index(index),
-            );
-            let message = format!("no listener of {} accepts {pattern} from this namespace", claim.gateway);
-            reader.validator.add([Finding::new(&INGRESS_HOST_UNATTACHED, path, message)]);
+            report_unattached(reader, &claim, &name, &pattern);
             continue;
         }
+
         let namespace = if is_shared(reader, &pattern) { None } else { Some(Arc::clone(claim.namespace())) };
         let settings = SettingsOf { gateway: claim.gateway.clone(), host: Arc::clone(&name), namespace };
         let host = Host { name, pattern, shared: view.get(&settings) };
-        if !host.name.is_empty() {
-            reader.validator.add(certificate(view, reader.ingress, &host.name).and_then(Result::err));
+
+        if !host.name.is_empty()
+            && let Some(Err(finding)) = certificate(view, reader.ingress, &host.name)
+        {
+            reader.validator.add([finding]);
         }
         report_unserved_aliases(reader, &claim, &host);
         if claim.redirects_www && matches!(host.pattern, HostPattern::Exact(_)) {
@@ -219,10 +253,36 @@ pub(super) fn attached(reader: &mut AnnotationReader<'_>) -> Vec<Host> {
     hosts
 }
 
+/// Whether clients may request a rule's host. The empty name stands for all hosts.
+///
+/// A name with an underscore is an error in the Ingress, but clients do send such names. It is kept, so that its requests
+/// do not reach a broader host.
+fn can_be_requested(name: &str) -> bool {
+    name.is_empty() || is_host(&name.replace('_', "x"))
+}
+
+/// Reports a host that no listener accepts, at the first rule that has it.
+fn report_unattached(
+    reader: &mut AnnotationReader<'_>,
+    claim: &HostClaim,
+    name: &Arc<str>,
+    pattern: &HostPattern,
+) {
+    let path = match reader.ingress.rules.iter().position(|rule| rule.host == *name) {
+        Some(index) => FieldPath::of("spec").field("rules").index(index),
+        None => FieldPath::of("spec"),
+    };
+    let message = format!("no listener of {} accepts {pattern} from this namespace", claim.gateway);
+    reader.validator.add([Finding::new(&INGRESS_HOST_UNATTACHED, path, message)]);
+}
+
+/// Warns of the names in the Ingress's `server-alias` that are not served for this host.
 fn report_unserved_aliases(reader: &mut AnnotationReader<'_>, claim: &HostClaim, host: &Host) {
-    let is_served =
-        |name: &Arc<str>| *name == host.name || host.shared.aliases.iter().any(|alias| alias.name == *name);
-    for alias in claim.aliases.iter().filter(|name| !is_served(name)) {
+    for alias in &claim.aliases {
+        let is_served = *alias == host.name || host.shared.aliases.iter().any(|served| served.name == *alias);
+        if is_served {
+            continue;
+        }
         if report_excluded(reader, claim, Annotation::ServerAlias, alias) {
             continue;
         }
@@ -259,17 +319,22 @@ fn report_neighbours(
         );
         reader.validator.report(&INGRESS_HOST_NOT_OWNED, &FieldPath::of("spec").field("rules"), problem);
     }
-    let is_guest = *claim.namespace() != claim.gateway.namespace;
-    let Some(other) = shared.neighbour.as_ref().filter(|_| is_guest) else { return };
+
+    // The settings of the Gateway's namespace do cover the paths of all others.
+    if *claim.namespace() == claim.gateway.namespace {
+        return;
+    }
+    let Some(other) = &shared.neighbour else { return };
     let has = |name| reader.ingress.has(name);
-    let regex = if has(Annotation::UseRegex) { Annotation::UseRegex } else { Annotation::RewriteTarget };
+    let regex_annotation =
+        if has(Annotation::UseRegex) { Annotation::UseRegex } else { Annotation::RewriteTarget };
     for (name, is_set) in [
         (Annotation::ServerSnippet, has(Annotation::ServerSnippet)),
         (Annotation::AuthTlsSecret, claim.protections.client_auth.is_some()),
         (Annotation::ProxySslVerify, claim.backend_tls.as_ref().is_some_and(|tls| tls.verifies())),
         (Annotation::ServerAlias, has(Annotation::ServerAlias)),
         (Annotation::AppRoot, has(Annotation::AppRoot)),
-        (regex, claim.is_regex),
+        (regex_annotation, claim.is_regex),
     ] {
         if is_set {
             let problem =
