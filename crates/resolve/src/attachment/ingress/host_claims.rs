@@ -138,9 +138,9 @@ impl Query for ClaimOf {
         let (protections, server) = HostProtections::read(reader);
         let is_invalid = reader.validator.has_errors() || reader.is_forbidden(Annotation::ServerSnippet);
 
-        let mut listeners = passthrough::listener_hostnames(reader, false);
+        let mut listeners = passthrough::terminating_hostnames(reader);
         if protections.is_passthrough {
-            listeners.extend(passthrough::listener_hostnames(reader, true));
+            listeners.extend(passthrough::passthrough_hostnames(reader));
         }
 
         Some(Arc::new(HostClaim {

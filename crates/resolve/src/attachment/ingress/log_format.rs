@@ -1,4 +1,5 @@
-//! `log-format-upstream`, with command operators in place of nginx's variables.
+//! Translates the ConfigMap's `log-format-upstream`: nginx's variables become Envoy's command operators, such as
+//! `%RESPONSE_CODE%`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +9,8 @@ use serde_json::{Map, Value};
 
 use super::variables::{is_name_character, split_variable, template};
 
-/// The variables that only logs have, or that are written differently there.
+/// The variables that only logs have, or that are written differently there, each with its operator. Variables that share
+/// an operator are separated by spaces.
 const OPERATORS: [(&str, &str); 17] = [
     ("body_bytes_sent bytes_sent upstream_response_length", "%BYTES_SENT%"),
     ("content_length", "%REQ(content-length)%"),
@@ -30,7 +32,7 @@ const OPERATORS: [(&str, &str); 17] = [
     ("uri", "%REQ(:path)%"),
 ];
 
-/// The variables that the native engine logs as pseudo-headers, with Envoy's operator if it has one.
+/// The variables that the native engine logs as pseudo-headers: each with that header, and Envoy's operator if it has one.
 const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 11] = [
     ("args", ":query", None),
     ("ingress_name", ":route-name", None),
@@ -48,7 +50,10 @@ const PSEUDO_HEADERS: [(&str, &str, Option<&str>); 11] = [
 /// The most levels of a JSON format.
 const MAX_DEPTH: usize = 8;
 
-/// The log on standard output. `warn` is told what it lacks.
+/// The access log on standard output for the format `text`. `None` if the format cannot be used.
+///
+/// `has_all_variables` is whether the engine logs the pseudo-headers. `warn` gets each problem, as the rest of a sentence
+/// that begins with "it".
 pub(super) fn access_log(
     text: &str,
     has_all_variables: bool,
@@ -61,12 +66,14 @@ pub(super) fn access_log(
         ));
         return None;
     };
+
     for name in &translator.native_only {
         warn(&format!("has ${name}, which only the native engine logs"));
     }
     if !translator.unknown.is_empty() {
         warn(&format!("has variables that are logged as \"-\": ${}", translator.unknown.join(", $")));
     }
+
     let files = vec!["/dev/stdout".into()];
     Some(AccessLog {
         subject: LogSubject::Requests,
@@ -77,7 +84,7 @@ pub(super) fn access_log(
     })
 }
 
-/// Replaces variables, and collects those that it cannot.
+/// Replaces variables by operators, and collects the variables that have none.
 struct Translator {
     has_all_variables: bool,
     unknown: Vec<String>,
@@ -85,31 +92,40 @@ struct Translator {
 }
 
 impl Translator {
+    /// Translates a whole format, which is JSON if it starts with `{`.
     fn log_format(&mut self, text: &str) -> Option<LogFormat> {
         if !text.starts_with('{') {
             return self.text(&format!("{text}\n")).map(LogFormat::Text);
         }
-        let fields = self.object(serde_json::from_str(&with_quoted_variables(text)).ok()?, MAX_DEPTH)?;
-        let flat = fields.iter().map(|(key, field)| match field {
+
+        let object = serde_json::from_str(&with_quoted_variables(text)).ok()?;
+        let fields = self.object(object, MAX_DEPTH)?;
+        let flat_fields = fields.iter().map(|(key, field)| match field {
             JsonField::Value(format) => Some((Arc::clone(key), format.clone())),
             JsonField::Object(_) => None,
         });
-        Some(flat.collect::<Option<_>>().map_or(LogFormat::NestedJson(fields), LogFormat::Json))
+        match flat_fields.collect() {
+            Some(flat_fields) => Some(LogFormat::Json(flat_fields)),
+            None => Some(LogFormat::NestedJson(fields)),
+        }
     }
 
+    /// Translates the values of a JSON object. `None` if it has more than `levels` levels, or a value is invalid.
     fn object(&mut self, object: Map<String, Value>, levels: usize) -> Option<BTreeMap<Arc<str>, JsonField>> {
-        let remaining = levels.checked_sub(1)?;
-        let field = |(name, value): (String, Value)| {
+        let remaining_levels = levels.checked_sub(1)?;
+        let mut fields = BTreeMap::new();
+        for (name, value) in object {
             let field = match value {
-                Value::Object(inner) => JsonField::Object(self.object(inner, remaining)?),
+                Value::Object(inner) => JsonField::Object(self.object(inner, remaining_levels)?),
                 Value::String(text) => JsonField::Value(self.text(&text)?),
                 other => JsonField::Value(self.text(&other.to_string())?),
             };
-            Some((name.into(), field))
-        };
-        object.into_iter().map(field).collect()
+            fields.insert(name.into(), field);
+        }
+        Some(fields)
     }
 
+    /// Translates text with variables. A variable without an operator is logged as `-`.
     fn text(&mut self, text: &str) -> Option<FormatString> {
         let text = text.replace('%', "%%");
         let mut pieces = text.split('$');
@@ -121,49 +137,61 @@ impl Translator {
         FormatString::new(&format).ok()
     }
 
+    /// The operator for a variable. `None` if the engine has none, which is noted for a warning.
     fn variable(&mut self, name: &str) -> Option<String> {
-        let Some((_, header, of_envoy)) = PSEUDO_HEADERS.iter().find(|(known, ..)| *known == name) else {
-            let operator = operator(name);
-            if operator.is_none() {
-                self.unknown.push(name.to_owned());
+        if let Some((_, header, envoy_operator)) =
+            PSEUDO_HEADERS.iter().find(|(variable, ..)| *variable == name)
+        {
+            if self.has_all_variables {
+                return Some(format!("%REQ({header})%"));
             }
-            return operator;
-        };
-        if self.has_all_variables {
-            return Some(format!("%REQ({header})%"));
+            if envoy_operator.is_none() {
+                self.native_only.push(name.to_owned());
+            }
+            return envoy_operator.map(str::to_owned);
         }
-        if of_envoy.is_none() {
-            self.native_only.push(name.to_owned());
+
+        let operator = operator(name);
+        if operator.is_none() {
+            self.unknown.push(name.to_owned());
         }
-        of_envoy.map(str::to_owned)
+        operator
     }
 }
 
-/// Makes JSON of a format with numbers such as `"status": $status`.
+/// Quotes the variables that stand outside strings, as in `"status": $status`, so that the format parses as JSON.
 fn with_quoted_variables(text: &str) -> String {
-    let quote = |(index, part): (usize, &str)| match part.split_once('$').filter(|_| index % 2 == 0) {
-        Some((before, rest)) => {
+    let mut parts = Vec::new();
+    for (index, part) in text.split('"').enumerate() {
+        let is_outside_string = index % 2 == 0;
+        if is_outside_string && let Some((before, rest)) = part.split_once('$') {
             let (name, after) = split_variable(rest);
-            format!("{before}\"${name}\"{after}")
+            parts.push(format!("{before}\"${name}\"{after}"));
+        } else {
+            parts.push(part.to_owned());
         }
-        None => part.to_owned(),
-    };
-    text.split('"').enumerate().map(quote).collect::<Vec<_>>().join("\"")
+    }
+    parts.join("\"")
 }
 
+/// The operator for a variable that both engines log. `None` for any other name.
 fn operator(name: &str) -> Option<String> {
     if !name.chars().all(is_name_character) {
         return None;
     }
-    if let Some((_, operator)) =
-        OPERATORS.iter().find(|(names, _)| names.split(' ').any(|known| known == name))
-    {
-        return Some((*operator).to_owned());
+
+    for (names, operator) in OPERATORS {
+        if names.split(' ').any(|listed| listed == name) {
+            return Some(operator.to_owned());
+        }
     }
-    match name.strip_prefix("sent_http_").or_else(|| name.strip_prefix("upstream_http_")) {
-        Some(header) => Some(format!("%RESP({})%", header.replace('_', "-"))),
-        None => Some(template(&format!("${name}"), &[]).ok()?.to_format()?.as_str().to_owned()),
+    if let Some(header) = name.strip_prefix("sent_http_").or_else(|| name.strip_prefix("upstream_http_")) {
+        return Some(format!("%RESP({})%", header.replace('_', "-")));
     }
+
+    // Any other variable means the same as in a request header.
+    let parsed = template(&format!("${name}"), &[]).ok()?;
+    Some(parsed.to_format()?.as_str().to_owned())
 }
 
 #[cfg(test)]

@@ -8,11 +8,13 @@ use crate::base::validator::Validator;
 pub(super) const ACCESS_LOG_PATH_KEYS: [&str; 3] =
     ["access-log-path", "http-access-log-path", "stream-access-log-path"];
 
-/// The paths that lead to the container's output. The image of ingress-nginx links the last one, its default, to that.
+/// The paths that lead to the container's output. The last is ingress-nginx's default, which its image links to that
+/// output.
 const CONTAINER_OUTPUT: [&str; 5] =
     ["/dev/stdout", "/dev/stderr", "/dev/fd/1", "/proc/self/fd/1", "/var/log/nginx/access.log"];
 
-/// Reports one of [`ACCESS_LOG_PATH_KEYS`]. It is a loss only if something may read a file that is no longer written.
+/// Reports that `key`, one of [`ACCESS_LOG_PATH_KEYS`], has no effect. That is only a note if `file` is the container's
+/// output, and otherwise a warning, because something may read a file that is no longer written.
 pub(super) fn report(validator: &mut Validator<'_>, key: &str, file: &str) {
     let path = config_field(key);
     if CONTAINER_OUTPUT.contains(&file) {

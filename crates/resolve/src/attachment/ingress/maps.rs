@@ -1,7 +1,7 @@
 //! The `map` and `geo` variables of the `http-snippet`, as `set` and `if` at the start of the block that uses them.
 //!
-//! nginx evaluates one when it is first read. That gives the same value unless its input has changed by then, so such an
-//! input is an error.
+//! nginx evaluates such a variable when it is first read. Evaluating it at the start of the block gives the same value,
+//! unless its input changes in between. So an input that may change is an error.
 //!
 //! Source: the documentation of `ngx_http_map_module` and `ngx_http_geo_module`.
 
@@ -22,9 +22,11 @@ use super::variables;
 const MAX_ENTRIES: usize = 128;
 /// The most maps that one block may use, directly or through others.
 const MAX_MAPS: usize = 8;
+/// The error for a key that cannot be compared with the encoded path.
 const ENCODED_KEY: &str = "only a plain key for $uri alone can have spaces, or what is not ASCII";
 
-/// Notes the maps that a template reads, for [`take_directives`]. One that cannot be evaluated exactly is an error.
+/// Notes the maps that a template of the setting `at` reads, for [`take_directives`]. Returns `None` after reporting a map
+/// that cannot be evaluated exactly.
 pub(super) fn note_variables(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -48,24 +50,29 @@ pub(super) fn take_directives(reader: &mut AnnotationReader<'_>) -> Vec<Directiv
     std::mem::take(&mut reader.uses.maps).into_iter().flat_map(|(_, directives)| directives).collect()
 }
 
+/// Translates the block that defines one variable. A method that returns `None` has reported why.
 struct MapReader<'r, 'a> {
     reader: &'r mut AnnotationReader<'a>,
     /// Where the variable is used.
     at: &'r Setting<'r>,
+    /// The name of the variable.
     name: &'r Arc<str>,
 }
 
 impl MapReader<'_, '_> {
+    /// The directives that set the variable as the `map` or `geo` block `definition` does.
     fn read(&mut self, definition: &Source) -> Option<Vec<Directive>> {
         let name = self.name;
         self.reader.require_native_for(self.at, &format!("${name} of the http-snippet"))?;
         let uses = &self.reader.uses;
-        if uses.open_maps.contains(name) || uses.open_maps.len() + uses.maps.len() >= MAX_MAPS {
+        let reads_itself = uses.open_maps.contains(name);
+        if reads_itself || uses.open_maps.len() + uses.maps.len() >= MAX_MAPS {
             return self.unsupported(&format!("it reads itself, or more than {MAX_MAPS} maps are used"));
         }
         if self.reader.variables.contains(name) {
             return self.unsupported("a snippet sets it too");
         }
+
         let block = definition.block.as_deref().unwrap_or_default();
         if block.len() > MAX_ENTRIES {
             return self.unsupported(&format!("it has more than {MAX_ENTRIES} entries"));
@@ -73,6 +80,8 @@ impl MapReader<'_, '_> {
         let Some(entries) = block.iter().map(entry).collect::<Option<Vec<_>>>() else {
             return self.unsupported("it has more than keys with their values");
         };
+
+        // The variable is open while its definition is read, which may read other maps.
         self.reader.uses.open_maps.push(Arc::clone(name));
         let directives = match *words(definition) {
             ["map", input, _] => self.map(input, &entries),
@@ -83,13 +92,15 @@ impl MapReader<'_, '_> {
         directives
     }
 
-    /// A later directive overrides an earlier one: texts win over expressions, and of those the first.
+    /// Translates a `map`. In nginx, a plain key wins over a regular expression, and the first expression wins over later
+    /// ones. Here a later directive overrides an earlier one, so the expressions are reversed, and the plain keys come last.
     fn map(&mut self, input: &str, entries: &[(&str, &str)]) -> Option<Vec<Directive>> {
         let input = variables::read(self.reader, self.at, input)?;
         self.require_constant(&input)?;
+
         let mut default = Template::default();
         let mut expressions = Vec::new();
-        let mut texts = Vec::new();
+        let mut plain_keys = Vec::new();
         for &(key, text) in entries {
             if let Some(expression) = key.strip_prefix('~') {
                 if !is_comparable(&input, expression) {
@@ -97,34 +108,41 @@ impl MapReader<'_, '_> {
                 }
                 let value = with_groups(self.reader, self.at, text)?;
                 self.require_constant(&value)?;
+                let ignores_case = expression.starts_with('*');
                 let pattern = expression.strip_prefix('*').unwrap_or(expression);
-                let test = self.matches(pattern, expression.starts_with('*'))?;
+                let test = self.matches(pattern, ignores_case)?;
                 expressions.insert(0, self.set_if(&input, test, value));
                 continue;
             }
+
             let value = variables::read(self.reader, self.at, text)?;
             self.require_constant(&value)?;
             if key == "default" {
                 default = value;
             } else {
+                // A backslash escapes a key that would otherwise be special, such as `default`.
                 let key = key.strip_prefix('\\').unwrap_or(key);
-                let key = as_compared(&input, key).or_else(|| self.unsupported(ENCODED_KEY))?;
-                let test = self.matches(&format!("^{}$", escaped(&key)), true)?;
-                texts.push(self.set_if(&input, test, value));
+                let Some(key) = as_compared(&input, key) else { return self.unsupported(ENCODED_KEY) };
+                let ignores_case = true;
+                let test = self.matches(&format!("^{}$", escaped(&key)), ignores_case)?;
+                plain_keys.push(self.set_if(&input, test, value));
             }
         }
+
+        // nginx tries no expression on an empty input.
         let is_empty = ValueTest::Equals(Template::default());
         let unless_empty = Directive::If { value: input, test: is_empty, invert: true, block: expressions };
         let mut directives = vec![Directive::Set(Arc::clone(self.name), default), unless_empty];
-        directives.extend(texts);
+        directives.extend(plain_keys);
         Some(directives)
     }
 
-    /// The narrowest network comes last, and so wins.
+    /// Translates a `geo` of the client's address. The narrowest network comes last, and so wins.
     fn geo(&mut self, entries: &[(&str, &str)]) -> Option<Vec<Directive>> {
         if let Some(problem) = client_address_problem(self.reader) {
             return self.unsupported(&problem);
         }
+
         let mut default = Template::default();
         let mut networks = Vec::new();
         for &(key, text) in entries {
@@ -140,6 +158,7 @@ impl MapReader<'_, '_> {
                 return self.unsupported(&format!("{key:?} is neither an address nor a CIDR"));
             }
         }
+
         networks.sort_by_key(|(network, _)| network.prefix_len());
         let client = Template(vec![TemplatePart::ClientIp]);
         let mut directives = vec![Directive::Set(Arc::clone(self.name), default)];
@@ -149,12 +168,14 @@ impl MapReader<'_, '_> {
                 IpNet::V6(host) if host.prefix_len() == host.max_prefix_len() => format!("^{}$", host.addr()),
                 IpNet::V6(_) => return self.unsupported("it has an IPv6 network"),
             };
-            let test = self.matches(&expression, false)?;
+            let ignores_case = false;
+            let test = self.matches(&expression, ignores_case)?;
             directives.push(self.set_if(&client, test, value));
         }
         Some(directives)
     }
 
+    /// The test whether a value contains a match of `expression`.
     fn matches(&mut self, expression: &str, ignores_case: bool) -> Option<ValueTest> {
         match capturing(expression, ignores_case) {
             Ok(pattern) => Some(ValueTest::Matches(pattern)),
@@ -162,28 +183,15 @@ impl MapReader<'_, '_> {
         }
     }
 
+    /// The directive that sets the variable to `value` if `input` passes `test`.
     fn set_if(&self, input: &Template, test: ValueTest, value: Template) -> Directive {
         let block = vec![Directive::Set(Arc::clone(self.name), value)];
         Directive::If { value: input.clone(), test, invert: false, block }
     }
 
-    /// Reports a template whose value a directive may change during the request.
+    /// Reports an error if a directive may change the value of a template during the request.
     fn require_constant(&mut self, template: &Template) -> Option<()> {
-        let reader = &*self.reader;
-        let may_change = |part: &TemplatePart| match part {
-            TemplatePart::Path
-            | TemplatePart::Query
-            | TemplatePart::QuerySeparator
-            | TemplatePart::Parameter(_) => {
-                reader.ingress.has(Annotation::RewriteTarget) || snippets_contain(reader, "rewrite")
-            }
-            TemplatePart::Header(_) | TemplatePart::Cookie(_) => snippets_contain(reader, "_input_headers"),
-            TemplatePart::Variable(name) => {
-                reader.variables.contains(name) && !Substitution::GROUP_NAMES.contains(&&**name)
-            }
-            _ => false,
-        };
-        if template.0.iter().any(may_change) {
+        if template.0.iter().any(|part| may_change(self.reader, part)) {
             return self.unsupported("the Ingress may change what it reads");
         }
         Some(())
@@ -195,7 +203,25 @@ impl MapReader<'_, '_> {
     }
 }
 
-/// The key and the value. `None` for a parameter such as `hostnames` or `include`.
+/// Whether the Ingress or its class may change the value of a template's part during a request.
+fn may_change(reader: &AnnotationReader<'_>, part: &TemplatePart) -> bool {
+    match part {
+        TemplatePart::Path
+        | TemplatePart::Query
+        | TemplatePart::QuerySeparator
+        | TemplatePart::Parameter(_) => {
+            reader.ingress.has(Annotation::RewriteTarget) || snippets_contain(reader, "rewrite")
+        }
+        // As in `more_set_input_headers` and `more_clear_input_headers`.
+        TemplatePart::Header(_) | TemplatePart::Cookie(_) => snippets_contain(reader, "_input_headers"),
+        TemplatePart::Variable(name) => {
+            reader.variables.contains(name) && !Substitution::GROUP_NAMES.contains(&name.as_ref())
+        }
+        _ => false,
+    }
+}
+
+/// The key and the value of an entry in a block. `None` for a parameter such as `hostnames` or `include`.
 fn entry(directive: &Source) -> Option<(&str, &str)> {
     match (&*words(directive), &directive.block) {
         (&[key, value], None) if key != "include" => Some((key, value)),
@@ -203,25 +229,36 @@ fn entry(directive: &Source) -> Option<(&str, &str)> {
     }
 }
 
+/// Whether `word` occurs anywhere in the snippets of the Ingress or of its class.
 fn snippets_contain(reader: &AnnotationReader<'_>, word: &str) -> bool {
-    let own = [Annotation::ConfigurationSnippet, Annotation::ServerSnippet];
-    let own = own.map(|annotation| reader.ingress.value_of(annotation));
-    let of_class = [ConfigKey::LocationSnippet, ConfigKey::ServerSnippet];
-    let of_class = of_class.map(|key| reader.class.config.get(key));
-    own.into_iter().chain(of_class).flatten().any(|text| text.contains(word))
+    let snippets = [
+        reader.ingress.value_of(Annotation::ConfigurationSnippet),
+        reader.ingress.value_of(Annotation::ServerSnippet),
+        reader.class.config.get(ConfigKey::LocationSnippet),
+        reader.class.config.get(ConfigKey::ServerSnippet),
+    ];
+    snippets.into_iter().flatten().any(|text| text.contains(word))
 }
 
 /// An expression for the addresses of a network, as `$remote_addr` writes them.
 fn ipv4_expression(network: Ipv4Net) -> String {
-    let ranges = network.network().octets().into_iter().zip(network.broadcast().octets());
-    let octet = |(first, last): (u8, u8)| {
-        if first == u8::MIN && last == u8::MAX {
-            return "[0-9]+".to_owned();
-        }
-        let values: Vec<String> = (first..=last).map(|value| value.to_string()).collect();
-        format!("(?:{})", values.join("|"))
-    };
-    format!("^{}$", ranges.map(octet).collect::<Vec<_>>().join(r"\."))
+    let first_octets = network.network().octets();
+    let last_octets = network.broadcast().octets();
+    let octets: Vec<String> = first_octets
+        .into_iter()
+        .zip(last_octets)
+        .map(|(first, last)| octet_expression(first, last))
+        .collect();
+    format!("^{}$", octets.join(r"\."))
+}
+
+/// An expression for the decimal numbers from `first` to `last`.
+fn octet_expression(first: u8, last: u8) -> String {
+    if first == u8::MIN && last == u8::MAX {
+        return "[0-9]+".to_owned();
+    }
+    let values: Vec<String> = (first..=last).map(|value| value.to_string()).collect();
+    format!("(?:{})", values.join("|"))
 }
 
 #[cfg(test)]

@@ -12,7 +12,8 @@ use super::reader::AnnotationReader;
 use super::schemes::HostRule;
 use crate::base::origin::origin;
 
-/// Gives the labels of a path to the rules that have none yet. Without a path, they count as `/` of the default backend.
+/// Gives the metric labels of a path to those `rules` that have none yet. Without a path, the rules count as `/` of the
+/// default backend.
 pub(super) fn label_rules<'r>(
     reader: &AnnotationReader<'_>,
     host: &Host,
@@ -20,15 +21,18 @@ pub(super) fn label_rules<'r>(
     rules: impl IntoIterator<Item = &'r mut HostRule>,
 ) {
     let Some(controller_class) = &reader.class.metrics_class else { return };
+
     let backend = path.map(|path| &path.backend).or(reader.ingress.default_backend.as_ref());
     let service = match backend {
         Some(IngressBackend::Service(name, _)) => Arc::clone(name),
         Some(IngressBackend::Other) | None => Arc::default(),
     };
-    let mut canaries = path.map(|path| canaries(reader, host, path)).unwrap_or_default();
-    // The proxy tells a canary from the main backend by its Service.
+
+    // The proxy tells a canary from the main backend by its Service, so a canary with the same Service gets no label.
+    let mut canaries = path.map(|path| canary_labels(reader, host, path)).unwrap_or_default();
     canaries
         .retain(|canary| canary.service.name != service || canary.service.namespace != reader.key.namespace);
+
     let labels = Arc::new(NginxMetricLabels {
         controller_class: Arc::clone(controller_class),
         host: if host.name.is_empty() { "_".into() } else { Arc::clone(&host.name) },
@@ -41,17 +45,21 @@ pub(super) fn label_rules<'r>(
     }
 }
 
-fn canaries(reader: &AnnotationReader<'_>, host: &Host, path: &IngressPath) -> Vec<CanaryLabel> {
-    let label = |key: &ObjectKey| {
-        let ingress = reader.validator.view.ingress(key)?;
-        let (_, same) = ingress.paths_of(&host.name).find(|(_, other)| is_same_path(path, other))?;
-        let IngressBackend::Service(name, port) = &same.backend else { return None };
+/// The labels of the canaries that have `path` on `host`.
+fn canary_labels(reader: &AnnotationReader<'_>, host: &Host, path: &IngressPath) -> Vec<CanaryLabel> {
+    let mut labels = Vec::new();
+    for (key, _) in &host.shared.canaries {
+        let Some(ingress) = reader.validator.view.ingress(key) else { continue };
+        let same_path = ingress.paths_of(&host.name).find(|(_, other)| is_same_path(path, other));
+        let Some((_, same_path)) = same_path else { continue };
+        let IngressBackend::Service(name, port) = &same_path.backend else { continue };
+
         let value = match port {
             BackendPort::Number(port) => format!("{}-{name}-{port}", key.namespace),
             BackendPort::Name(port) => format!("{}-{name}-{port}", key.namespace),
         };
         let service = ObjectKey::new(Kind::Service, &key.namespace, Arc::clone(name));
-        Some(CanaryLabel { service: origin(&service), value: value.into() })
-    };
-    host.shared.canaries.iter().filter_map(|(key, _)| label(key)).collect()
+        labels.push(CanaryLabel { service: origin(&service), value: value.into() });
+    }
+    labels
 }

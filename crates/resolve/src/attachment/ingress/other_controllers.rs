@@ -20,7 +20,7 @@ const PREFIXES: [&str; 15] = [
     "traefik.ingress.kubernetes.io",
 ];
 
-/// The words that the names of their protections have.
+/// The words that occur in the names of other controllers' protective annotations.
 const PROTECTING_WORDS: &str = "allow allowed allowlist auth blacklist blocklist cidrs deny denylist jwt limit \
     middlewares plugins policies policy protect snippet snippets waf wafv2 whitelist";
 
@@ -29,6 +29,7 @@ pub(super) fn is_prefix(prefix: &str) -> bool {
     PREFIXES.contains(&prefix)
 }
 
+/// Warns of each annotation for another controller that seems to protect the Ingress.
 pub(super) fn report_protections(reader: &mut AnnotationReader<'_>) {
     for (key, value) in reader.ingress.metadata.annotations.iter().flatten() {
         if is_protection(key) && !is_off(value.trim()) {
@@ -38,9 +39,16 @@ pub(super) fn report_protections(reader: &mut AnnotationReader<'_>) {
     }
 }
 
+/// Whether an annotation's key is another controller's, and its name suggests that it restricts requests.
 fn is_protection(key: &str) -> bool {
     let Some((prefix, name)) = key.split_once('/') else { return false };
-    let has_word = |word: &str| name.split(['-', '_', '.']).any(|own| own == word);
-    let protects = || PROTECTING_WORDS.split_whitespace().any(has_word);
-    is_prefix(prefix) && protects() && !has_word("cors") && !has_word("ssl")
+    // Names about CORS and TLS have words such as `allow` and `policy` too.
+    is_prefix(prefix)
+        && PROTECTING_WORDS.split_whitespace().any(|word| has_word(name, word))
+        && !has_word(name, "cors")
+        && !has_word(name, "ssl")
+}
+
+fn has_word(name: &str, word: &str) -> bool {
+    name.split(['-', '_', '.']).any(|part| part == word)
 }

@@ -10,32 +10,44 @@ use super::backends::BackendResolver;
 use super::class::SSL_PASSTHROUGH;
 use super::hosts::Host;
 use super::reader::{AnnotationReader, CAUSES, nginx_field, parse_flag};
-use crate::attachment::listeners::DeclaredListeners;
+use crate::attachment::listeners::{DeclaredListener, DeclaredListeners};
 use crate::attachment::route_attachment::ingress_attachment;
 use crate::base::age::age;
 use crate::base::causes::INGRESS_SETTING_UNKNOWN;
 use crate::base::finding::Finding;
 use crate::base::origin::origin;
 
-/// The hostnames of the listeners that accept an Ingress, of those that pass TLS through or of the others.
-pub(super) fn listener_hostnames(reader: &AnnotationReader<'_>, is_passthrough: bool) -> Vec<HostPattern> {
+/// The hostnames of the listeners that accept the reader's Ingress, except those that pass TLS through.
+pub(super) fn terminating_hostnames(reader: &AnnotationReader<'_>) -> Vec<HostPattern> {
+    listener_hostnames(reader, |listener| !listener.is_passthrough())
+}
+
+/// The hostnames of the listeners that accept the reader's Ingress and pass TLS through.
+pub(super) fn passthrough_hostnames(reader: &AnnotationReader<'_>) -> Vec<HostPattern> {
+    listener_hostnames(reader, DeclaredListener::is_passthrough)
+}
+
+fn listener_hostnames(
+    reader: &AnnotationReader<'_>,
+    is_wanted: impl Fn(&DeclaredListener) -> bool,
+) -> Vec<HostPattern> {
     let view = reader.validator.view;
-    let names =
-        ingress_attachment(view, reader.key).and_then(|found| found.listeners.ok()).unwrap_or_default();
+    let attachment = ingress_attachment(view, reader.key);
+    let attached_names = attachment.and_then(|attachment| attachment.listeners.ok()).unwrap_or_default();
     let declared = view.get(&DeclaredListeners { owner: reader.class.gateway.clone() });
     let accepting = declared
         .iter()
-        .filter(|one| one.is_passthrough() == is_passthrough && names.contains(&one.name.shared()));
+        .filter(|listener| is_wanted(listener) && attached_names.contains(&listener.name.shared()));
     accepting.map(|listener| listener.hostname.clone()).collect()
 }
 
-/// Whether an Ingress asks for it. It is an error if a host has no listener for that.
+/// Whether the Ingress asks for passthrough, and its class allows that. Any value that is not false asks for it. A host
+/// without a passthrough listener is reported as an error.
 pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
-    let Some(value) =
-        reader.get(Annotation::SslPassthrough).filter(|value| parse_flag(value.text) != Some(false))
-    else {
+    let Some(value) = reader.get(Annotation::SslPassthrough) else { return false };
+    if parse_flag(value.text) == Some(false) {
         return false;
-    };
+    }
     if !reader.class.allows_passthrough {
         let reason = format_args!(
             "it has no effect, as in ingress-nginx without --enable-ssl-passthrough: the IngressClass has \
@@ -44,11 +56,12 @@ pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
         reader.validator.report(&INGRESS_SETTING_UNKNOWN, &value.path, reason);
         return false;
     }
-    let listeners = listener_hostnames(reader, true);
+
+    let listeners = passthrough_hostnames(reader);
     for host in reader.ingress.hosts().iter().map(|name| HostPattern::parse(name)) {
-        if !matches!(host, HostPattern::Exact(_))
-            || !listeners.iter().any(|listener| listener.intersects(&host))
-        {
+        let is_served = matches!(host, HostPattern::Exact(_))
+            && listeners.iter().any(|listener| listener.intersects(&host));
+        if !is_served {
             let problem = format_args!(
                 "{host} needs an exact name, and a TLS listener in Passthrough mode whose kinds list Ingress"
             );
@@ -58,7 +71,8 @@ pub(super) fn is_on(reader: &mut AnnotationReader<'_>) -> bool {
     true
 }
 
-/// Warns if another Ingress passes one of its hosts through, and so around its access control.
+/// Warns if the reader's Ingress has access control, and another Ingress passes one of its hosts through. TLS connections
+/// then bypass that access control.
 pub(super) fn report_bypass(
     reader: &mut AnnotationReader<'_>,
     hosts: &[Host],
@@ -75,7 +89,10 @@ pub(super) fn report_bypass(
     }
 }
 
-/// The route for these hosts. `is_protected`: the Ingress has a check that needs to see requests.
+/// The route that passes the connections for `hostnames` to the backend of the path `/`. `None` if there are no hostnames,
+/// or the Ingress has an error.
+///
+/// `is_protected` is whether the Ingress has a check that needs to see requests, which is an error here.
 pub(super) fn route(
     reader: &mut AnnotationReader<'_>,
     backends: &BackendResolver<'_>,
@@ -85,11 +102,12 @@ pub(super) fn route(
     let ingress = reader.ingress;
     let path = nginx_field(Annotation::SslPassthrough);
     let paths = ingress.rules.iter().flat_map(|rule| &rule.paths);
-    let mut roots = paths.filter(|path| &*path.path == "/").map(|path| &path.backend);
-    let backend = roots.next().filter(|first| roots.all(|other| other == *first));
-    let backend = backend.or_else(|| {
-        reader.validator.invalid(&path, "its hosts need the path /, all with the same backend")
-    })?;
+    let mut root_backends = paths.filter(|path| &*path.path == "/").map(|path| &path.backend);
+    let backend = match root_backends.next() {
+        Some(first) if root_backends.all(|other| other == first) => first,
+        _ => return reader.validator.invalid(&path, "its hosts need the path /, all with the same backend"),
+    };
+
     if is_protected {
         return reader
             .validator
@@ -98,6 +116,7 @@ pub(super) fn route(
     if hostnames.is_empty() || reader.validator.has_errors() {
         return None;
     }
+
     Some(Arc::new(L4Route {
         origin: origin(reader.key),
         age: age(&ingress.metadata),

@@ -1,4 +1,5 @@
-//! Paths as the locations that ingress-nginx makes of them.
+//! Translates the paths of an Ingress to the `location` blocks that ingress-nginx would make of them, and nginx's regular
+//! expressions to patterns that match a whole text.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -38,43 +39,44 @@ pub(super) enum LocationError {
 pub(super) struct Location {
     pub(super) path: PathMatch,
     pub(super) rank: PathRank,
-    /// Its precedence against another namespace that uses the host.
+    /// The rule's precedence against another namespace that uses the host, if the location names no path of its own.
     pub(super) catch_all: Option<CatchAll>,
 }
 
 impl Location {
+    /// `length` ranks the location among those that match a request: nginx prefers the longest.
     fn new(path: PathMatch, length: usize, source: PathSource) -> Location {
         let rank = PathRank { length: u32::try_from(length).unwrap_or(u32::MAX), source };
         Location { path, rank, catch_all: None }
     }
 
-    /// All paths that nothing longer matches.
+    /// The location for all paths that nothing longer matches.
     pub(super) fn root(source: PathSource) -> Location {
         Location::new(PathMatch::Prefix(Arc::default()), 0, source)
     }
 
-    /// Only `/`, before any path of an Ingress.
+    /// The location for `app-root`: only `/`, before any path of an Ingress.
     pub(super) fn app_root() -> Location {
         Location::new(PathMatch::Exact("/".into()), 0, PathSource::Host)
     }
 
-    pub(super) fn of(
+    /// The location for a path of an Ingress. `is_regex` is whether its host is in regex mode, where every path but `/` is
+    /// a regular expression.
+    pub(super) fn from_path(
         IngressPath { path, path_type, .. }: &IngressPath,
         is_regex: bool,
     ) -> Result<Location, LocationError> {
         let source = PathSource::Path(Reverse(Arc::clone(path)));
         if is_regex && &**path != "/" {
-            return Ok(Location::new(
-                PathMatch::Regex(Pattern::new(&from_start(path)?)?),
-                path.len(),
-                source,
-            ));
+            let pattern = Pattern::new(&from_start(path)?)?;
+            return Ok(Location::new(PathMatch::Regex(pattern), path.len(), source));
         }
+
         match path_type {
             PathType::Exact if !is_regex => {
                 Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, source))
             }
-            // nginx gets it with a final slash, and so prefers it to a `location` of the same text.
+            // nginx gets such a path with a final slash, and so prefers it to a `location` of the same text.
             PathType::Prefix | PathType::ImplementationSpecific if !path.ends_with('/') => {
                 let source = PathSource::Path(Reverse(format!("{path}/").into()));
                 Ok(Location::new(PathMatch::Prefix(encoded(path)?.into()), path.len(), source))
@@ -83,44 +85,49 @@ impl Location {
         }
     }
 
+    /// The location for all paths that start with the text `path`, as in nginx, even in the middle of a segment.
     fn text_prefix(path: &str, source: PathSource) -> Result<Location, LocationError> {
         if path == "/" {
             return Ok(Location::root(source));
         }
         let path = encoded(path)?;
         let pattern = Pattern::new(&format!("{}.*", escaped(&path)))?;
-        Ok(Location::new(PathMatch::Regex(pattern), path.strip_suffix('/').unwrap_or(&path).len(), source))
+        let length = path.strip_suffix('/').unwrap_or(&path).len();
+        Ok(Location::new(PathMatch::Regex(pattern), length, source))
     }
 
-    /// What a path that cannot be compiled may have meant: all that start with its literal beginning.
+    /// The location for a path that cannot be compiled. It covers whatever the path may have meant: all paths that start
+    /// with its literal beginning.
     pub(super) fn widened(path: &Arc<str>) -> Location {
-        let matched = Pattern::new(&format!("(?i){}.*", literal_start(path)))
-            .map_or_else(|_| PathMatch::Prefix(Arc::default()), PathMatch::Regex);
+        let matched = match Pattern::new(&format!("(?i){}.*", literal_start(path))) {
+            Ok(pattern) => PathMatch::Regex(pattern),
+            Err(_) => PathMatch::Prefix(Arc::default()),
+        };
         Location::new(matched, path.len(), PathSource::Path(Reverse(Arc::clone(path))))
     }
 
-    /// For `/a/`, the path `/a`, which nginx redirects unless it has a location of its own.
+    /// For a path `/a/`, the location of `/a`, which nginx redirects to `/a/` unless it has a location of its own. `None`
+    /// for the root, and for a path without a final slash.
     pub(super) fn without_slash(path: &str) -> Option<Location> {
-        let path = encoded(path.strip_suffix('/').filter(|rest| !rest.is_empty())?).ok()?;
-        Some(Location::new(
-            PathMatch::Regex(Pattern::new(&escaped(&path)).ok()?),
-            path.len(),
-            PathSource::Implied,
-        ))
+        let trimmed = path.strip_suffix('/').filter(|trimmed| !trimmed.is_empty())?;
+        let trimmed = encoded(trimmed).ok()?;
+        let pattern = Pattern::new(&escaped(&trimmed)).ok()?;
+        Some(Location::new(PathMatch::Regex(pattern), trimmed.len(), PathSource::Implied))
     }
 
-    /// From the arguments of a `location` directive. nginx tries regular expressions before prefixes.
-    pub(super) fn of_snippet(words: &[&str]) -> Result<Location, LocationError> {
+    /// The location for the arguments of a snippet's `location` directive.
+    pub(super) fn from_snippet(words: &[&str]) -> Result<Location, LocationError> {
         match *words {
             ["=", path] if path.starts_with('/') => {
                 Ok(Location::new(PathMatch::Exact(encoded(path)?.into()), 0, PathSource::Host))
             }
             ["^~", path] | [path] if path.starts_with('/') => Location::text_prefix(path, PathSource::Host),
-            [modifier @ ("~" | "~*"), text] => Ok(Location::new(
-                PathMatch::Regex(search(for_path(text)?, modifier == "~*")?),
-                usize::MAX,
-                PathSource::Host,
-            )),
+            [modifier @ ("~" | "~*"), text] => {
+                let ignores_case = modifier == "~*";
+                let pattern = search(for_path(text)?, ignores_case)?;
+                // nginx tries regular expressions before prefixes, so they get the greatest length.
+                Ok(Location::new(PathMatch::Regex(pattern), usize::MAX, PathSource::Host))
+            }
             _ => Err(LocationError::Syntax),
         }
     }
@@ -128,17 +135,22 @@ impl Location {
 
 /// Whether a path is that of ACME challenges, which by default are neither redirected to HTTPS nor authenticated.
 pub(crate) fn is_challenge_path(path: &str) -> bool {
-    let rest = path.strip_prefix(ACME_PREFIX);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '('])) && !has_alternatives(path)
+    let Some(rest) = path.strip_prefix(ACME_PREFIX) else { return false };
+    // A `(` starts a group, as in `/.well-known/acme-challenge(/|$)`.
+    let ends_segment = rest.is_empty() || rest.starts_with(['/', '(']);
+    ends_segment && !has_alternatives(path)
 }
 
 /// The text that all matches of an expression start with, found without parsing it.
 pub(super) fn literal_start(expression: &str) -> String {
-    let is_literal = |c: &char| c.is_ascii_alphanumeric() || "/-_".contains(*c);
-    let mut start: String = expression.chars().take_while(is_literal).take(MAX_PATH_BYTES).collect();
     if has_alternatives(expression) {
-        start.clear();
-    } else if expression.get(start.len()..).is_some_and(|rest| rest.starts_with(['?', '*', '{'])) {
+        return String::new();
+    }
+
+    let literal = expression.chars().take_while(|c| c.is_ascii_alphanumeric() || "/-_".contains(*c));
+    let mut start: String = literal.take(MAX_PATH_BYTES).collect();
+    // These quantifiers may make the last character optional.
+    if expression.get(start.len()..).is_some_and(|rest| rest.starts_with(['?', '*', '{'])) {
         start.pop();
     }
     start
@@ -146,16 +158,21 @@ pub(super) fn literal_start(expression: &str) -> String {
 
 /// The replacement of a whole path by a `rewrite-target`.
 pub(super) fn substitution(path: &str, target: &str) -> Result<Substitution, LocationError> {
-    let is_group = |piece: &str| piece.starts_with(|c| matches!(c, '1'..='9'));
     let is_printable = target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
-    if !is_printable || !target.split('$').skip(1).all(is_group) {
+    let mut after_dollars = target.split('$').skip(1);
+    if !is_printable || !after_dollars.all(|rest| rest.starts_with(|c| matches!(c, '1'..='9'))) {
         return Err(LocationError::Target);
     }
+
     let pattern = format!("^{}", from_start(path)?);
     let replacement = limited(target)?.replace('$', r"\");
-    // In nginx, a group that does not exist is empty.
-    Ok(Substitution::new(&pattern, &replacement)
-        .or_else(|_| Substitution::new(&(pattern + &"()".repeat(9)), &replacement))?)
+    if let Ok(substitution) = Substitution::new(&pattern, &replacement) {
+        return Ok(substitution);
+    }
+
+    // The target may name a group that does not exist, which in nginx is empty. Nine empty groups provide for that.
+    let padded_pattern = pattern + &"()".repeat(9);
+    Ok(Substitution::new(&padded_pattern, &replacement)?)
 }
 
 /// A pattern for the texts that contain a match of an expression.
@@ -164,29 +181,38 @@ pub(super) fn search(text: &str, ignores_case: bool) -> Result<Pattern, Location
     Ok(Pattern::new(&format!("{flags}.*(?:{}).*", checked(text)?))?)
 }
 
-/// An expression whose groups are needed.
+/// Compiles an expression whose groups are needed. The model has groups only in a substitution, so the result is one with
+/// an empty replacement.
 pub(super) fn capturing(text: &str, ignores_case: bool) -> Result<Substitution, LocationError> {
-    Ok(Substitution::new(&format!("{}{}", if ignores_case { "(?i)" } else { "" }, checked(text)?), "")?)
+    let flags = if ignores_case { "(?i)" } else { "" };
+    Ok(Substitution::new(&format!("{flags}{}", checked(text)?), "")?)
 }
 
-/// A pattern for the keys of nginx's `map`: whole texts in any case, and expressions after `~` or `~*`.
+/// A pattern that matches whatever any of `keys` matches in nginx's `map`. A plain key matches the whole text in any case.
+/// A key after `~` is a regular expression, and after `~*` one that ignores case.
 pub(super) fn any_key<'k>(keys: impl Iterator<Item = &'k str>) -> Result<Pattern, LocationError> {
-    let alternative = |key: &str| match key.strip_prefix('~').map(|rest| (rest.strip_prefix('*'), rest)) {
-        Some((Some(text), _)) => checked(text).map(|text| format!(".*(?i:{text}).*")),
-        Some((None, text)) => checked(text).map(|text| format!(".*(?:{text}).*")),
-        None => Ok(format!("(?i:{})", escaped(key))),
-    };
-    let keys = keys.map(|key| key.trim().trim_matches('"')).filter(|key| !key.is_empty());
-    Ok(Pattern::new(&keys.map(alternative).collect::<Result<Vec<_>, _>>()?.join("|"))?)
+    let mut alternatives = Vec::new();
+    for key in keys.map(|key| key.trim().trim_matches('"')) {
+        if let Some(expression) = key.strip_prefix("~*") {
+            alternatives.push(format!(".*(?i:{}).*", checked(expression)?));
+        } else if let Some(expression) = key.strip_prefix('~') {
+            alternatives.push(format!(".*(?:{}).*", checked(expression)?));
+        } else if !key.is_empty() {
+            alternatives.push(format!("(?i:{})", escaped(key)));
+        }
+    }
+    Ok(Pattern::new(&alternatives.join("|"))?)
 }
 
-/// nginx's `~* "^PATH"`, as an expression for the whole path. That anchors only the first of several alternatives.
+/// Translates nginx's `~* "^PATH"` to an expression for the whole path. As in nginx, the `^` anchors only the first of
+/// several alternatives.
 fn from_start(path: &str) -> Result<String, LocationError> {
     let path = checked(for_path(path)?)?;
     Ok(if has_alternatives(path) { format!("(?i).*?(?:^{path}).*") } else { format!("(?i)(?:{path}).*") })
 }
 
-/// An expression that is whole, so that it cannot close the group around it, and too small to need a budget.
+/// Checks that an expression is valid by itself, so that it cannot close a group around it, and too small to need a memory
+/// budget.
 fn checked(text: &str) -> Result<&str, LocationError> {
     if Pattern::repetition_bytes(limited(text)?) > Pattern::FREE_REPETITION_BYTES {
         return Err(LocationError::TooLarge);
@@ -195,31 +221,40 @@ fn checked(text: &str) -> Result<&str, LocationError> {
     Ok(text)
 }
 
-/// An expression that would miss the paths that nginx matches after decoding them is an error.
+/// Checks an expression for paths. nginx matches decoded paths and we encoded ones, so an expression with a character that
+/// gets encoded would miss paths that nginx matches.
 fn for_path(text: &str) -> Result<&str, LocationError> {
-    let names_group = text.contains("(?<") || text.contains("(?P<");
-    let is_encoded = |c: char| !c.is_ascii_graphic() || c == '"' || (matches!(c, '<' | '>') && !names_group);
-    if text.contains(is_encoded) || text.contains(r"\s") { Err(LocationError::Encoded) } else { Ok(text) }
+    let has_named_group = text.contains("(?<") || text.contains("(?P<");
+    let has_encoded_character = text.contains(|c: char| !c.is_ascii_graphic() || c == '"');
+    let has_literal_angle_bracket = text.contains(['<', '>']) && !has_named_group;
+    if has_encoded_character || has_literal_angle_bracket || text.contains(r"\s") {
+        return Err(LocationError::Encoded);
+    }
+    Ok(text)
 }
 
+/// Checks that a text has at most `MAX_PATH_BYTES`.
 fn limited(text: &str) -> Result<&str, LocationError> {
     if text.len() > MAX_PATH_BYTES { Err(LocationError::TooLarge) } else { Ok(text) }
 }
 
 /// Whether an expression has a `|` outside all groups and classes.
 pub(super) fn has_alternatives(text: &str) -> bool {
-    match limited(text).ok().and_then(|text| Parser::new().parse(text).ok()) {
-        Some(expression) => matches!(expression, Ast::Alternation(_)),
-        None => seems_to_have_alternatives(text),
+    if text.len() <= MAX_PATH_BYTES
+        && let Ok(expression) = Parser::new().parse(text)
+    {
+        return matches!(expression, Ast::Alternation(_));
     }
+    seems_to_have_alternatives(text)
 }
 
-/// The same for an expression that cannot be parsed, such as one with look-around.
+/// Scans an expression that cannot be parsed, such as one with look-around, for a `|` outside all groups and classes.
 fn seems_to_have_alternatives(text: &str) -> bool {
     let mut depth = 0usize;
     let mut characters = text.chars();
     while let Some(next) = characters.next() {
         match next {
+            // Skip an escaped character, and the content of a class.
             '\\' => _ = characters.next(),
             '[' => _ = characters.find(|c| *c == ']'),
             '(' => depth += 1,
@@ -231,14 +266,20 @@ fn seems_to_have_alternatives(text: &str) -> bool {
     false
 }
 
-/// nginx compares decoded paths, and we canonical ones.
+/// The canonical, percent-encoded form of a configured path. nginx compares decoded paths, and we canonical ones.
 fn encoded(path: &str) -> Result<String, LocationError> {
-    let needs_escape = |c: char| c.is_ascii_control() || "% #?".contains(c);
-    let escape = |c: char| if needs_escape(c) { format!("%{:02X}", u32::from(c)) } else { c.to_string() };
-    let text: String = limited(path)?.chars().map(escape).collect();
+    let mut text = String::new();
+    for character in limited(path)?.chars() {
+        if character.is_ascii_control() || "% #?".contains(character) {
+            text += &format!("%{:02X}", u32::from(character));
+        } else {
+            text.push(character);
+        }
+    }
     canonical_path(&text).map(Cow::into_owned).map_err(|_| LocationError::Syntax)
 }
 
+/// A regular expression that matches `text` literally.
 pub(super) fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {

@@ -20,20 +20,21 @@ const RETRIABLE_STATUSES: [u16; 7] = [403, 404, 429, 500, 502, 503, 504];
 
 pub(super) struct ProxySettings {
     pub(super) proxying: IngressProxying,
-    /// The longest of nginx's timeouts. It applies to the client and to upgraded connections. A proxy that does not know
-    /// `proxying` has no other, so it must cut none of them short.
+    /// The longest of nginx's timeouts. It applies to the client and to upgraded connections. An older proxy, which does
+    /// not know `proxying`, has only this timeout, so it must cut none of nginx's short.
     pub(super) idle_timeout: Duration,
     pub(super) retry: Retry,
 }
 
 impl ProxySettings {
-    /// `location` has the limit on bodies.
+    /// Reads the annotations about proxying. `location` is the snippet that has the paths' limit on request bodies.
     pub(super) fn read(reader: &mut AnnotationReader<'_>, location: &Snippet) -> ProxySettings {
         let read_timeout = seconds(reader, Annotation::ProxyReadTimeout).unwrap_or(DEFAULT_TIMEOUT);
         let send_timeout = seconds(reader, Annotation::ProxySendTimeout).unwrap_or(DEFAULT_TIMEOUT);
         let client_timeout = reader
             .configured_number(ConfigKey::ClientBodyTimeout, 1..=u32::MAX)
             .map_or(DEFAULT_TIMEOUT, |seconds| Duration::from_secs(seconds.into()));
+
         let mirrors_bodies =
             reader.get(Annotation::MirrorRequestBody).is_none_or(|value| value.text != "off");
         let buffers_bodies = buffers_bodies(reader, location);
@@ -45,6 +46,8 @@ impl ProxySettings {
     }
 }
 
+/// Whether a request's body is received in full before it goes to the backend, as `proxy-request-buffering` has it by
+/// default. Warns if the engine cannot do that.
 fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool {
     if let Some(value) = reader.inherited(Annotation::ProxyRequestBuffering) {
         match value.text {
@@ -53,11 +56,13 @@ fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool
             _ => reader.validator.ignored(&value.path, "it is neither on nor off"),
         }
     }
+
     // nginx buffers nothing for these backends, whatever the request's Content-Type.
     let protocol = reader.ingress.value_of(Annotation::BackendProtocol).unwrap_or_default();
     if ["GRPC", "GRPCS"].iter().any(|grpc| protocol.eq_ignore_ascii_case(grpc)) {
         return false;
     }
+
     // Envoy cannot go on to stream a body that outgrows its buffer. It would reject one that the Ingress allows.
     let buffered_sizes = 1..=u64::from(IngressProxying::MAX_BUFFER_BYTES);
     let always_fits = location.body_limit.is_some_and(|limit| buffered_sizes.contains(&limit));
@@ -72,14 +77,16 @@ fn buffers_bodies(reader: &mut AnnotationReader<'_>, location: &Snippet) -> bool
     false
 }
 
-/// Failed connections are retried unless the conditions are `off`.
+/// The retries that `proxy-next-upstream` asks for. Failed connections are retried unless the conditions are `off`.
 fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
     // In nginx 0 tries every endpoint, whose number is not known here.
     let tries = reader.number(Annotation::ProxyNextUpstreamTries, 1..=Retry::MAX_ATTEMPTS);
     let conditions = reader.inherited(Annotation::ProxyNextUpstream);
     let conditions = conditions.map_or(DEFAULT_RETRY_CONDITIONS, |value| value.text);
     let has = |condition: &str| conditions.split_whitespace().any(|word| word == condition);
+    // nginx counts the first try, and the model only the retries.
     let attempts = if has("off") { 0 } else { tries.unwrap_or(DEFAULT_TRIES) - 1 };
+
     let statuses = RETRIABLE_STATUSES.into_iter().filter(|status| has(&format!("http_{status}")));
     let mut resend = ResendPolicy {
         after_reset: has("error"),
@@ -87,23 +94,33 @@ fn retry(reader: &mut AnnotationReader<'_>) -> Retry {
         codes: statuses.collect(),
         any_method: has("non_idempotent"),
     };
-    // Statuses for every method are those of any retry policy, which older proxies know too.
+
+    // Statuses that are retried for every method go to the ordinary `codes`, which older proxies know too.
     let codes = if resend.any_method { std::mem::take(&mut resend.codes) } else { Vec::new() };
     let options = RetryOptions { resend: (attempts > 0).then_some(resend), ..RetryOptions::default() };
     Retry { codes, attempts, backoff: Retry::DEFAULT_BACKOFF, options }
 }
 
+/// The filter for `mirror-target`. `None` if the annotation is absent, or after reporting why it cannot be used.
 pub(super) fn mirror(reader: &mut AnnotationReader<'_>) -> Option<Filter> {
     let value = reader.get(Annotation::MirrorTarget)?;
     let withholds_body = reader.ingress.value_of(Annotation::MirrorRequestBody) == Some("off");
     if withholds_body && !reader.validator.view.engine().has(Capability::MirrorWithoutBody) {
         return reader.ignored(&value, "Envoy cannot mirror a request without its body");
     }
-    let url = value.text.strip_suffix("$request_uri").map(|url| url.trim_end_matches('/'));
-    let Some(url) = url.filter(|url| url.matches('/').count() == 2 && !url.contains(['$', '?'])) else {
+
+    let Some(url) = mirror_base_url(value.text) else {
         return reader.ignored(&value, "it must be a scheme and a host, followed by $request_uri");
     };
     let ServiceCluster { cluster, origin, port, .. } =
         ServiceCluster::of_url(&mut reader.validator, &value.path, url)?;
     Some(Filter::Mirror(Mirror { host: None, origin, port, cluster, share: MirrorShare::ALL }))
+}
+
+/// The scheme and authority of a mirror's target. `None` unless `$request_uri` is all that follows them.
+fn mirror_base_url(target: &str) -> Option<&str> {
+    let url = target.strip_suffix("$request_uri")?.trim_end_matches('/');
+    // The two slashes are those of `://`.
+    let is_bare = url.matches('/').count() == 2 && !url.contains(['$', '?']);
+    is_bare.then_some(url)
 }

@@ -1,7 +1,7 @@
 //! Reads the annotations of an Ingress, and reports those that nothing has read.
 //!
-//! A value that cannot be parsed is an error if it may protect. Otherwise it is a warning, and the default applies, as
-//! in ingress-nginx.
+//! A value that cannot be parsed is an error if the annotation may protect the Ingress. An error *closes* the Ingress: its
+//! paths respond with an error. Any other such value is a warning, and the default applies, as in ingress-nginx.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -39,12 +39,13 @@ pub(super) struct Setting<'a> {
 }
 
 impl<'a> Setting<'a> {
-    /// Its items, which commas separate.
+    /// The comma-separated items of the value, without empty ones.
     pub(super) fn items(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.text.split(',').map(str::trim).filter(|item| !item.is_empty())
     }
 }
 
+/// The state of reading one Ingress: its annotations, the ConfigMap of its class, and the findings so far.
 pub(super) struct AnnotationReader<'a> {
     pub(super) validator: Validator<'a>,
     pub(super) key: &'a ObjectKey,
@@ -52,9 +53,10 @@ pub(super) struct AnnotationReader<'a> {
     pub(super) class: &'a ManagedIngressClass,
     /// The variables that the snippets set, as far as they have been read.
     pub(super) variables: Vec<Arc<str>>,
-    /// Those that have been used, and that no directive sets yet.
+    /// The GeoIP variables that have been used, and that no directive sets yet.
     pub(super) geo_ip_variables: Vec<GeoIpVariable>,
     pub(super) uses: VariableUses,
+    /// The annotations that have been read.
     read: Vec<Annotation>,
 }
 
@@ -80,20 +82,26 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    /// An annotation, which then counts as having an effect.
+    /// The value of an annotation, which then counts as having an effect. `None` if it is absent or not supported.
     pub(super) fn get(&mut self, annotation: Annotation) -> Option<Setting<'a>> {
-        let text =
-            self.ingress.value_of(annotation).filter(|_| self.is_supported(annotation.definition()))?;
+        let text = self.ingress.value_of(annotation)?;
+        if !self.is_supported(annotation.definition()) {
+            return None;
+        }
         self.read.push(annotation);
         Some(Setting { text, path: nginx_field(annotation) })
     }
 
-    /// A key of the class's ConfigMap.
+    /// The value of a key in the class's ConfigMap. `None` if it is absent or not supported.
     pub(super) fn config(&self, key: ConfigKey) -> Option<Setting<'a>> {
-        let text = self.class.config.get(key).filter(|_| self.is_supported(key.definition()))?;
+        let text = self.class.config.get(key)?;
+        if !self.is_supported(key.definition()) {
+            return None;
+        }
         Some(Setting { text, path: config_field(key) })
     }
 
+    /// Whether a setting is read with this engine.
     fn is_supported(&self, Definition { support, .. }: &Definition) -> bool {
         let is_ignored = *support == Support::NativeOrIgnored
             && !self.validator.view.engine().has(Capability::AllNginxSettings);
@@ -105,6 +113,7 @@ impl<'a> AnnotationReader<'a> {
         self.get(annotation).or_else(|| self.config(annotation.default_key()?))
     }
 
+    /// Parses a boolean. `None` after warning of any other value.
     pub(super) fn flag(&mut self, value: &Setting<'_>) -> Option<bool> {
         parse_flag(value.text).or_else(|| self.ignored(value, "it is neither true nor false"))
     }
@@ -131,6 +140,7 @@ impl<'a> AnnotationReader<'a> {
         self.in_range(&value, range)
     }
 
+    /// Parses a number that must be in `range`. `None` after warning of any other value.
     pub(super) fn in_range<T: std::str::FromStr + PartialOrd + Display>(
         &mut self,
         value: &Setting<'_>,
@@ -144,13 +154,15 @@ impl<'a> AnnotationReader<'a> {
             );
             return None;
         }
-        let number = value.text.parse().ok().filter(|number| range.contains(number));
-        number.or_else(|| {
-            self.ignored(value, format_args!("it is not a number from {} to {}", range.start(), range.end()))
-        })
+
+        match value.text.parse() {
+            Ok(number) if range.contains(&number) => Some(number),
+            _ => self
+                .ignored(value, format_args!("it is not a number from {} to {}", range.start(), range.end())),
+        }
     }
 
-    /// The object of the Ingress's namespace that a value names.
+    /// The object of the Ingress's namespace that a value names. `None` after reporting that it names none there.
     pub(super) fn object(&mut self, value: &Setting<'_>, kind: Kind) -> Option<ObjectKey> {
         let key = self.ingress.local_object(kind, value.text);
         key.or_else(|| self.invalid(value, format_args!("must name a {kind} of the Ingress's namespace")))
@@ -161,17 +173,20 @@ impl<'a> AnnotationReader<'a> {
         self.validator.invalid(&value.path, problem)
     }
 
-    /// The result of parsing a value, whose error closes the Ingress.
+    /// The result of parsing a value. `None` after reporting its error, which closes the Ingress.
     pub(super) fn valid<T>(&mut self, value: &Setting<'_>, parsed: Result<T, impl Display>) -> Option<T> {
-        parsed.map_or_else(|error| self.invalid(value, error), Some)
+        match parsed {
+            Ok(parsed) => Some(parsed),
+            Err(error) => self.invalid(value, error),
+        }
     }
 
-    /// Closes the Ingress if the engine is Envoy.
+    /// Closes the Ingress and returns `None` if the engine is Envoy, which does not support this setting.
     pub(super) fn require_native(&mut self, value: &Setting<'_>) -> Option<()> {
         self.require_native_for(value, "it")
     }
 
-    /// The same for a part of a value.
+    /// Closes the Ingress and returns `None` if the engine is Envoy, which does not support `part` of this setting.
     pub(super) fn require_native_for(&mut self, value: &Setting<'_>, part: &str) -> Option<()> {
         if !self.validator.view.engine().has(Capability::AllNginxSettings) {
             return self.invalid(value, format_args!("only the native engine supports {part}"));
@@ -185,7 +200,8 @@ impl<'a> AnnotationReader<'a> {
         None
     }
 
-    /// Reports what admission found. In a cluster, the API server has judged that, and may know more fields.
+    /// Reports what admission found wrong with an Ingress from a file. In a cluster the API server has validated the
+    /// Ingress, and may know more fields than we do.
     pub(super) fn report_problems(&mut self) {
         if self.validator.view.engine().source != Source::Files {
             return;
@@ -196,7 +212,7 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    /// Why the class does not allow an annotation that the Ingress has.
+    /// Why the class does not allow an annotation with this value. `None` if it does.
     fn prohibition(&self, name: &str, value: &str) -> Option<String> {
         let level = self.class.risk_level;
         let risk = Annotation::from_name(name).map_or(Risk::Low, |annotation| annotation.definition().risk);
@@ -207,10 +223,9 @@ impl<'a> AnnotationReader<'a> {
                 level.name()
             ));
         }
-        let word = self
-            .config(ConfigKey::AnnotationValueWordBlocklist)?
-            .items()
-            .find(|word| value.contains(word))?;
+
+        let blocklist = self.config(ConfigKey::AnnotationValueWordBlocklist)?;
+        let word = blocklist.items().find(|word| value.contains(word))?;
         Some(format!("it has {word:?}, which is in annotation-value-word-blocklist"))
     }
 
@@ -220,11 +235,13 @@ impl<'a> AnnotationReader<'a> {
         value.is_some_and(|value| self.prohibition(annotation.name(), value).is_some())
     }
 
+    /// Whether the Ingress has any annotation that the class does not allow.
     pub(super) fn has_forbidden(&self) -> bool {
         self.ingress.nginx_annotations().any(|(name, value)| self.prohibition(name, value).is_some())
     }
 
-    /// Such an annotation is still read, since it may decide which paths are closed.
+    /// Reports each annotation that the class does not allow as an error. Such an annotation is still read, since it may
+    /// decide which paths are closed.
     pub(super) fn report_forbidden(&mut self) {
         for (name, value) in self.ingress.nginx_annotations() {
             if let Some(problem) = self.prohibition(name, value) {
@@ -233,7 +250,8 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    /// Reports the annotations that have not been read. `reason` is for those that we support.
+    /// Reports the annotations that have not been read, and misplaced or misspelt protections. `reason` says why an
+    /// annotation that we support has no effect here.
     pub(super) fn report_unread(&mut self, reason: &str) {
         for (name, value) in self.ingress.nginx_annotations() {
             match Annotation::from_name(name) {
@@ -242,6 +260,7 @@ impl<'a> AnnotationReader<'a> {
                 None => self.report_unknown(name, value),
             }
         }
+
         other_controllers::report_protections(self);
         for (path, intended) in stray_protections(self.ingress) {
             self.validator.invalid::<()>(
@@ -251,6 +270,7 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
+    /// Reports a known annotation that has not been read, according to how far it is supported.
     fn report_unused(&mut self, annotation: Annotation, value: &str, reason: &str) {
         let Definition { support, role, note, value: value_type, .. } = *annotation.definition();
         let path = nginx_field(annotation);
@@ -264,15 +284,18 @@ impl<'a> AnnotationReader<'a> {
             );
             return;
         }
+
         if let Some(needed) = prerequisite(annotation)
             && self.ingress.value_of(needed).is_none_or(is_off)
         {
-            return validator.report(
+            validator.report(
                 &INGRESS_SETTING_UNKNOWN,
                 &path,
                 format_args!("it has no effect without {needed}"),
             );
+            return;
         }
+
         match support {
             Support::NativeOrIgnored if !validator.view.engine().has(Capability::AllNginxSettings) => {
                 validator.ignored(&path, "only the native engine supports it");
@@ -294,7 +317,8 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    /// A misspelt protection is an error instead, which [`stray_protections`] finds.
+    /// Warns of an annotation that ingress-nginx does not have. A misspelt protection is skipped, because it is an error,
+    /// which [`stray_protections`] finds.
     fn report_unknown(&mut self, name: &str, value: &str) {
         if intended_protection(self.ingress, name, value).is_some() {
             return;
@@ -307,31 +331,38 @@ impl<'a> AnnotationReader<'a> {
 
 /// The protections that are misspelt, have another prefix, or are among the labels, each with its right name.
 pub(super) fn stray_protections(ingress: &Ingress) -> Vec<(FieldPath, Annotation)> {
-    let mut found = Vec::new();
+    let mut strays = Vec::new();
     for (field, entries) in
         [("annotations", &ingress.metadata.annotations), ("labels", &ingress.metadata.labels)]
     {
-        for (key, value) in entries.iter().flatten().filter(|(_, value)| !is_off(value.trim())) {
+        let Some(entries) = entries else { continue };
+        for (key, value) in entries {
+            if is_off(value.trim()) {
+                continue;
+            }
             let (prefix, name) = split_key(key);
-            if (prefix.contains("ingress") || prefix.contains("nginx"))
+            let resembles_our_prefix = prefix.contains("ingress") || prefix.contains("nginx");
+            if resembles_our_prefix
                 && !other_controllers::is_prefix(prefix)
                 && let Some(intended) = intended_protection(ingress, name, value)
             {
-                found.push((FieldPath::of("metadata").field(field).key(key), intended));
+                strays.push((FieldPath::of("metadata").field(field).key(key), intended));
             }
         }
     }
-    found
+    strays
 }
 
-/// The prefix and the name, also if the slash between them is missing or another character.
+/// Splits a key into its prefix and name, even if the slash between them is missing or another character. A key without
+/// any prefix counts as having `ingress`.
 fn split_key(key: &str) -> (&str, &str) {
     let parts = key.rsplit_once('/').or_else(|| key.split_once(".io")).or_else(|| key.rsplit_once('.'));
     let (prefix, name) = parts.unwrap_or(("ingress", key));
     (prefix, name.trim_start_matches(|c: char| c.is_ascii_punctuation()))
 }
 
-/// The protection that a name may be meant as, if this value could protect anything under it.
+/// The protective annotation that `name` may be meant as. `None` if the Ingress has that annotation anyway, or `value` would
+/// protect nothing under it.
 fn intended_protection(ingress: &Ingress, name: &str, value: &str) -> Option<Annotation> {
     let nearest = nearest_within(2, name, Annotation::protections().map(Annotation::name))?;
     let intended = Annotation::from_name(nearest).filter(|intended| !ingress.has(*intended))?;
@@ -372,6 +403,7 @@ fn prerequisite(annotation: Annotation) -> Option<Annotation> {
     })
 }
 
+/// The annotation to suggest for an unknown name.
 fn intended_annotation(name: &str) -> Option<Annotation> {
     // The nearest name would be `limit-whitelist`, which restricts nobody.
     if !name.starts_with("limit") && (name.contains("whitelist") || name.contains("allowlist")) {
@@ -380,7 +412,7 @@ fn intended_annotation(name: &str) -> Option<Annotation> {
     if matches!(name, "secure-backends" | "grpc-backend") {
         return Some(Annotation::BackendProtocol); // their successor
     }
-    Annotation::from_name(nearest(name, Annotation::ALL.iter().map(|known| known.name()))?)
+    Annotation::from_name(nearest(name, Annotation::ALL.iter().map(|annotation| annotation.name()))?)
 }
 
 /// Whether a value turns its setting off.
@@ -388,7 +420,7 @@ pub(super) fn is_off(value: &str) -> bool {
     ["", "0", "false", "off"].iter().any(|off| value.eq_ignore_ascii_case(off))
 }
 
-/// As Go's `strconv.ParseBool` reads it.
+/// Parses a boolean as Go's `strconv.ParseBool` does.
 pub(super) fn parse_flag(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
@@ -401,6 +433,7 @@ pub(super) fn annotation_field(key: &str) -> FieldPath {
     FieldPath::of("metadata").field("annotations").key(key)
 }
 
+/// The field of the annotation with this name under ingress-nginx's prefix.
 pub(super) fn nginx_field(name: impl AsRef<str>) -> FieldPath {
     annotation_field(&format!("{ANNOTATION_PREFIX}{}", name.as_ref()))
 }

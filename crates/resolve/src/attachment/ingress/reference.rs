@@ -7,15 +7,17 @@ use portcullis_api::ingress::{Annotation, ConfigKey, Definition, Risk, Support, 
 /// The annotations and the ConfigMap keys of ingress-nginx, as two Markdown tables.
 #[must_use]
 pub fn ingress_reference() -> [String; 2] {
-    let annotations: Vec<_> = Annotation::ALL.iter().map(|one| one.definition()).collect();
-    let keys: Vec<_> = ConfigKey::ALL.iter().map(|one| one.definition()).collect();
+    let annotations: Vec<_> = Annotation::ALL.iter().map(|annotation| annotation.definition()).collect();
+    let keys: Vec<_> = ConfigKey::ALL.iter().map(|key| key.definition()).collect();
     [table(&annotations), table(&keys)]
 }
 
-/// A row for each group of settings.
+/// A table with one row for each run of settings that have the same support and note.
 fn table(definitions: &[&Definition]) -> String {
     let mut text = "| name | native | Envoy | notes |\n|---|---|---|---|\n".to_owned();
-    for group in definitions.chunk_by(|one, next| one.support == next.support && one.note == next.note) {
+    for group in
+        definitions.chunk_by(|previous, next| previous.support == next.support && previous.note == next.note)
+    {
         let Some(Definition { support, note, .. }) = group.first() else { continue };
         let engines = match support {
             Support::Both => "yes | yes",
@@ -26,16 +28,29 @@ fn table(definitions: &[&Definition]) -> String {
             Support::AlwaysOn => "if true | if true",
             Support::Tuning => "note | note",
         };
-        let names: Vec<String> = group.iter().map(|one| name_with_type(one)).collect();
+        let names: Vec<String> = group.iter().map(|definition| name_with_type(definition)).collect();
         let _ = writeln!(text, "| {} | {engines} | {note} |", names.join(", "));
     }
     text
 }
 
-/// The type matters only if the value is used, and the risk only if it is above the lowest.
+/// A setting's name, followed by its type if its value is used, and by its risk if that is above the lowest.
 fn name_with_type(Definition { name, value, support, risk, .. }: &Definition) -> String {
-    let value = match value {
-        _ if !support.is_implemented() => None,
+    let mut details = Vec::new();
+    if support.is_implemented()
+        && let Some(type_name) = type_name(*value)
+    {
+        details.push(type_name.to_owned());
+    }
+    if *risk > Risk::Low {
+        details.push(format!("risk {}", risk.name()));
+    }
+    if details.is_empty() { format!("`{name}`") } else { format!("`{name}` ({})", details.join(", ")) }
+}
+
+/// What the table calls a type of value. `None` for text, which needs no mention.
+fn type_name(value: ValueType) -> Option<&'static str> {
+    match value {
         ValueType::Flag => Some("flag"),
         ValueType::Number => Some("number"),
         ValueType::Seconds => Some("seconds"),
@@ -47,10 +62,5 @@ fn name_with_type(Definition { name, value, support, risk, .. }: &Definition) ->
         ValueType::ConfigMap => Some("ConfigMap"),
         ValueType::Service => Some("Service"),
         ValueType::Snippet | ValueType::Text => None,
-    };
-    let mut details = Vec::from_iter(value.map(str::to_owned));
-    if *risk > Risk::Low {
-        details.push(format!("risk {}", risk.name()));
     }
-    if details.is_empty() { format!("`{name}`") } else { format!("`{name}` ({})", details.join(", ")) }
 }

@@ -282,7 +282,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         field: impl Fn() -> FieldPath,
     ) -> Option<Location> {
         let text = &*path.path;
-        match Location::of(path, is_regex) {
+        match Location::from_path(path, is_regex) {
             Ok(location) if is_regex && text != "/" && is_catch_all(text) => {
                 if let Some(other) = &self.host.shared.neighbour {
                     let host = &self.host.pattern;

@@ -111,7 +111,7 @@ impl BlockReader<'_, '_> {
                 let inner = self.nested(Context::Location, block);
                 self.snippet
                     .locations
-                    .push((self.reader.valid(self.at, Location::of_snippet(arguments))?, inner));
+                    .push((self.reader.valid(self.at, Location::from_snippet(arguments))?, inner));
             }
             (["location", arguments @ ..], Context::Path) => {
                 let (content, status) = nested_locations::content(block)?;
