@@ -1,5 +1,8 @@
 //! `limit_req`, with the zones that the `http-snippet` defines.
 //!
+//! A parameter `at` is the snippet at which problems are reported. A function that takes it returns `None` after reporting
+//! an error.
+//!
 //! Source: the documentation of `ngx_http_limit_req_module`.
 
 use std::mem;
@@ -17,14 +20,14 @@ use crate::base::engine::Capability;
 
 /// The most `limit_req` in one block.
 const MAX_LIMITS: usize = 8;
-/// The values of `burst` and `delay`.
+/// The allowed values of `burst` and `delay`.
 const BURSTS: RangeInclusive<u32> = 0..=MAX_LIMIT_REQUESTS;
 
 /// One `limit_req`, which may be the one that ingress-nginx writes for an annotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RequestLimit {
     limit: Arc<ClientRateLimit>,
-    /// `None` for the client's address.
+    /// What requests are counted by. `None` stands for the client's address.
     key: Option<LimitKey>,
 }
 
@@ -41,9 +44,9 @@ pub(super) struct RuleLimits {
     pub(super) keys: Vec<LimitKey>,
 }
 
-/// As in nginx, a block inherits `limit_req` only if it has none.
-pub(super) fn in_effect(location: &Snippet, server: &Snippet, of_class: &[RequestLimit]) -> RuleLimits {
-    let levels = [&*location.request_limits, &*server.request_limits, of_class];
+/// The limits of a location. As in nginx, a block inherits `limit_req` only if it has none.
+pub(super) fn in_effect(location: &Snippet, server: &Snippet, class_limits: &[RequestLimit]) -> RuleLimits {
+    let levels = [&*location.request_limits, &*server.request_limits, class_limits];
     let innermost = levels.into_iter().find(|limits| !limits.is_empty()).unwrap_or_default();
 
     let mut limits = RuleLimits::default();
@@ -58,8 +61,8 @@ pub(super) fn in_effect(location: &Snippet, server: &Snippet, of_class: &[Reques
     limits
 }
 
-/// The limits of the `http-snippet` itself.
-pub(super) fn of_class(reader: &mut AnnotationReader<'_>) -> Vec<RequestLimit> {
+/// The limits in the `http-snippet` itself, which every host of the class inherits.
+pub(super) fn class_limits(reader: &mut AnnotationReader<'_>) -> Vec<RequestLimit> {
     let mut limits = Vec::new();
     let Some(at) = reader.config(ConfigKey::HttpSnippet) else { return limits };
     let class = reader.class;
@@ -71,7 +74,7 @@ pub(super) fn of_class(reader: &mut AnnotationReader<'_>) -> Vec<RequestLimit> {
     limits
 }
 
-/// Adds a `limit_req` to those of its block.
+/// Parses a `limit_req` with these `parameters`, and adds it to the `limits` of its block.
 pub(super) fn add(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -85,12 +88,12 @@ pub(super) fn add(
         return reader.invalid(at, format_args!("the http-snippet has no limit_req_zone named {name:?}"));
     };
     let definition = words(definition);
-    let zone = Zone::parse(&definition).or_else(|| {
+    let Some(zone) = Zone::parse(&definition) else {
         let problem = format_args!(
             "limit_req_zone {name} needs a key, a zone, and a rate from 1r/m to {MAX_LIMIT_REQUESTS}r/s"
         );
-        reader.invalid(at, problem)
-    })?;
+        return reader.invalid(at, problem);
+    };
 
     let owner =
         Origin { kind: "limit_req_zone".into(), namespace: Arc::clone(&class.key.name), name: name.into() };
@@ -109,19 +112,21 @@ pub(super) fn add(
         exempt: Vec::new().into(),
         status: limit_status(reader, ConfigKey::LimitReqStatusCode),
     };
-    // Such a limit needs no key, and so works on older proxies too.
+    // A limit per client address needs no key, and so works on older proxies too.
     let is_per_client = key.value.0 == [TemplatePart::ClientIp];
-    limits.push(RequestLimit { limit: Arc::new(limit), key: (!is_per_client).then_some(key) });
+    let key = if is_per_client { None } else { Some(key) };
+    limits.push(RequestLimit { limit: Arc::new(limit), key });
     Some(())
 }
 
-/// The key is evaluated before any snippet runs, so it gets its own copy of the maps that it reads.
+/// Parses the key of a zone. It is evaluated before any snippet runs, so it gets its own copy of the maps that it reads.
 fn read_key(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     text: &str,
     zone: &Origin,
 ) -> Option<LimitKey> {
+    // What the block has used so far is set aside while the key is read, and then restored.
     let maps_of_block = mem::take(&mut reader.uses.maps);
     let geo_ip_of_block = mem::take(&mut reader.geo_ip_variables);
     reader.uses.is_in_limit_key = true;
@@ -147,6 +152,7 @@ fn read_key(
     Some(key)
 }
 
+/// Whether a template has a variable that no map of the `http-snippet` defines.
 fn has_unmapped_variable(reader: &AnnotationReader<'_>, value: &Template) -> bool {
     let http_snippet = &reader.class.http_snippet;
     value
@@ -155,6 +161,7 @@ fn has_unmapped_variable(reader: &AnnotationReader<'_>, value: &Template) -> boo
         .any(|part| matches!(part, TemplatePart::Variable(name) if http_snippet.map(name).is_none()))
 }
 
+/// Warns where a limit behaves differently than in nginx.
 fn report_differences(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
@@ -218,6 +225,7 @@ struct Zone<'w> {
 }
 
 impl<'w> Zone<'w> {
+    /// Parses the words of the directive: its name, the key, and `zone=` and `rate=` in either order.
     fn parse(words: &[&'w str]) -> Option<Zone<'w>> {
         let [_, key, first, second] = *words else { return None };
         let rate = first.strip_prefix("rate=").or_else(|| second.strip_prefix("rate="))?;

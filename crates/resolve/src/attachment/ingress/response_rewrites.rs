@@ -11,6 +11,7 @@ use super::reader::{AnnotationReader, Setting};
 use super::variables::template;
 use crate::base::engine::Capability;
 
+/// The response edits of the `proxy-redirect-` and `proxy-cookie-` annotations, and the attributes of `session_cookie`.
 pub(super) fn read(
     reader: &mut AnnotationReader<'_>,
     session_cookie: Option<&Arc<str>>,
@@ -18,11 +19,15 @@ pub(super) fn read(
     let mut edits = Vec::new();
     let from = setting(reader, Annotation::ProxyRedirectFrom);
     let to = setting(reader, Annotation::ProxyRedirectTo);
-    if let Some((from, to)) = from.zip(to) {
+    if let Some(from) = from
+        && let Some(to) = to
+    {
         edits.extend(replacement(reader, &from, &[from.text, to.text], ResponseEdit::Location));
     }
+
     edits.extend(cookie_edit(reader, Annotation::ProxyCookiePath, ResponseEdit::CookiePath));
     edits.extend(cookie_edit(reader, Annotation::ProxyCookieDomain, ResponseEdit::CookieDomain));
+
     if let Some(name) = session_cookie
         && let Some(attributes) = session_attributes(reader)
     {
@@ -31,12 +36,12 @@ pub(super) fn read(
     edits
 }
 
-/// A setting, unless it asks for no rewrite.
+/// An annotation or its default in the ConfigMap, unless it asks for no rewrite.
 fn setting<'a>(reader: &mut AnnotationReader<'a>, annotation: Annotation) -> Option<Setting<'a>> {
     reader.inherited(annotation).filter(|value| !matches!(value.text, "off" | "default"))
 }
 
-/// The edit of a setting that has both the text and its replacement.
+/// The edit for an annotation whose value has both the text to replace and its replacement.
 fn cookie_edit(
     reader: &mut AnnotationReader<'_>,
     annotation: Annotation,
@@ -47,24 +52,25 @@ fn cookie_edit(
     replacement(reader, &value, &words, edit)
 }
 
+/// A variant of `ResponseEdit` that takes what to replace, and its replacement.
 type NewEdit = fn(ValuePattern, Template) -> ResponseEdit;
 
+/// The edit for `words`, which are what to replace and its replacement. `None` after warning that they cannot be used.
 fn replacement(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     words: &[&str],
     edit: NewEdit,
 ) -> Option<ResponseEdit> {
-    let both = match *words {
-        [from, to] => arguments(from, to),
+    let parsed = match *words {
+        [from, to] => parse_replacement(from, to),
         _ => None,
     };
-    let (from, to) = both.or_else(|| {
-        reader.ignored(
-            at,
-            "it needs a text or a regular expression, and a replacement without unknown variables",
-        )
-    })?;
+    let Some((from, to)) = parsed else {
+        let problem = "it needs a text or a regular expression, and a replacement without unknown variables";
+        return reader.ignored(at, problem);
+    };
+
     let edit = edit(from, to);
     if !reader.validator.view.engine().has(Capability::AllNginxVariables)
         && !Directive::Response(edit.clone()).is_basic_edit()
@@ -74,29 +80,38 @@ fn replacement(
     Some(edit)
 }
 
-fn arguments(from: &str, to: &str) -> Option<(ValuePattern, Template)> {
+/// Parses a text to replace, or a regular expression after `~` or `~*`, and its replacement. The replacement of an
+/// expression may use its groups.
+fn parse_replacement(from: &str, to: &str) -> Option<(ValuePattern, Template)> {
     let Some(expression) = from.strip_prefix('~') else {
-        return Some((ValuePattern::Text(template(from, &[]).ok()?), template(to, &[]).ok()?));
+        let text = template(from, &[]).ok()?;
+        return Some((ValuePattern::Text(text), template(to, &[]).ok()?));
     };
-    let pattern = capturing(expression.trim_start_matches('*'), expression.starts_with('*')).ok()?;
+
+    let ignores_case = expression.starts_with('*');
+    let pattern = capturing(expression.trim_start_matches('*'), ignores_case).ok()?;
     let groups = Substitution::GROUP_NAMES.map(Arc::from);
     Some((ValuePattern::Matching(pattern), template(to, &groups).ok()?))
 }
 
-/// The attributes of the session cookie that its filter does not write, each after a semicolon.
+/// The attributes of the session cookie that its filter does not write, each after a semicolon. `None` if there are none.
 pub(super) fn session_attributes(reader: &mut AnnotationReader<'_>) -> Option<Arc<str>> {
-    let domain = reader.get(Annotation::SessionCookieDomain).and_then(|value| {
+    let mut attributes = String::new();
+    if let Some(value) = reader.get(Annotation::SessionCookieDomain) {
         match host_name(value.text.trim_start_matches('.')) {
-            Some(name) => Some(format!("; Domain={}", name.as_str())),
-            None => reader.ignored(&value, "it is not a DNS name"),
+            Some(name) => attributes.extend(["; Domain=", name.as_str()]),
+            None => reader.validator.ignored(&value.path, "it is not a DNS name"),
         }
-    });
-    let same_site = reader.get(Annotation::SessionCookieSamesite).and_then(|value| {
-        let mode = ["None", "Lax", "Strict"].into_iter().find(|mode| mode.eq_ignore_ascii_case(value.text));
-        mode.map(|mode| format!("; SameSite={mode}"))
-            .or_else(|| reader.ignored(&value, "it must be None, Lax or Strict"))
-    });
-    let secure = reader.is_on(Annotation::SessionCookieSecure, false).then(|| "; Secure".to_owned());
-    let attributes: String = [domain, same_site, secure].into_iter().flatten().collect();
-    (!attributes.is_empty()).then(|| attributes.into())
+    }
+    if let Some(value) = reader.get(Annotation::SessionCookieSamesite) {
+        match ["None", "Lax", "Strict"].into_iter().find(|mode| mode.eq_ignore_ascii_case(value.text)) {
+            Some(mode) => attributes.extend(["; SameSite=", mode]),
+            None => reader.validator.ignored(&value.path, "it must be None, Lax or Strict"),
+        }
+    }
+    if reader.is_on(Annotation::SessionCookieSecure, false) {
+        attributes.push_str("; Secure");
+    }
+
+    if attributes.is_empty() { None } else { Some(attributes.into()) }
 }

@@ -12,25 +12,32 @@ use super::snippets::Snippet;
 use super::variables;
 use crate::base::engine::Capability;
 
-/// The redirect that the annotations ask for, if any.
+/// The redirect that the annotations ask for, if any. A temporal one takes precedence over a permanent one.
 pub(super) fn redirect(reader: &mut AnnotationReader<'_>) -> Option<Action> {
-    let (url, code, default) = match reader.get(Annotation::TemporalRedirect) {
-        Some(url) => (url, reader.get(Annotation::TemporalRedirectCode), 302),
-        None => {
-            (reader.get(Annotation::PermanentRedirect)?, reader.get(Annotation::PermanentRedirectCode), 301)
-        }
-    };
-    let status = code.and_then(|code| redirect_status(reader, &code)).unwrap_or(default);
+    if let Some(url) = reader.get(Annotation::TemporalRedirect) {
+        let status = annotated_status(reader, Annotation::TemporalRedirectCode).unwrap_or(302);
+        return redirect_to(reader, &url, status, url.text);
+    }
+
+    let url = reader.get(Annotation::PermanentRedirect)?;
+    let status = annotated_status(reader, Annotation::PermanentRedirectCode).unwrap_or(301);
     redirect_to(reader, &url, status, url.text)
 }
 
-/// What `app-root` makes of the path `/`. It protects nothing, so a value that cannot be used is a warning.
+fn annotated_status(reader: &mut AnnotationReader<'_>, annotation: Annotation) -> Option<u16> {
+    let value = reader.get(annotation)?;
+    redirect_status(reader, &value)
+}
+
+/// The snippet for the path `/` that redirects to `app-root`. The annotation protects nothing, so a value that cannot be
+/// used is only a warning.
 pub(super) fn app_root(reader: &mut AnnotationReader<'_>) -> Option<Snippet> {
     let value = reader.get(Annotation::AppRoot)?;
     if !value.text.starts_with('/') {
         return reader.ignored(&value, "it must start with /");
     }
-    // No expression has matched by then, so the groups are empty.
+
+    // No regular expression has matched when this redirect is made, so the groups `$1` to `$9` are empty.
     let mut url = format!("$scheme://$http_host{}", value.text);
     for group in Substitution::GROUP_NAMES {
         url = url.replace(&format!("${group}"), "");
@@ -39,9 +46,12 @@ pub(super) fn app_root(reader: &mut AnnotationReader<'_>) -> Option<Snippet> {
         Ok(url) => url,
         Err(error) => return reader.ignored(&value, error),
     };
+
     if let Some(action) = fixed_response(302, &url) {
         return Some(Snippet { action: Some(action), ..Snippet::default() });
     }
+
+    // The URL has a variable that a fixed response cannot have, so it needs a `return` directive.
     if url.0.iter().any(|part| matches!(part, TemplatePart::Variable(_))) {
         return reader.ignored(&value, "one of its variables is supported only in a snippet");
     }
@@ -51,22 +61,26 @@ pub(super) fn app_root(reader: &mut AnnotationReader<'_>) -> Option<Snippet> {
     Some(Snippet { directives: vec![Directive::Return(302, url)], ..Snippet::default() })
 }
 
+/// Parses the status of a redirect. `None` after warning of any other value.
 pub(super) fn redirect_status(reader: &mut AnnotationReader<'_>, value: &Setting<'_>) -> Option<u16> {
     let status = value.text.parse().ok().filter(|status| Directive::REDIRECT_STATUSES.contains(status));
     status.or_else(|| reader.ignored(value, "it is not the status of a redirect"))
 }
 
+/// The response that redirects to `url`, which may have variables. `None` after reporting an error at `at`.
 pub(super) fn redirect_to(
     reader: &mut AnnotationReader<'_>,
     at: &Setting<'_>,
     status: u16,
     url: &str,
 ) -> Option<Action> {
-    fixed_response(status, &read_template(reader, at, url)?)
+    let url = read_template(reader, at, url)?;
+    fixed_response(status, &url)
         .or_else(|| reader.invalid(at, "one of its variables is supported only in a snippet"))
 }
 
-/// `text` is the Location of a redirect, and otherwise the body. `None` if it has a variable without a command operator.
+/// A response that needs no directive. `text` is the Location of a redirect, and otherwise the body. `None` if `text` has a
+/// variable without a command operator.
 pub(super) fn fixed_response(status: u16, text: &Template) -> Option<Action> {
     let mut response = CustomResponse {
         status: Some(status),
@@ -74,13 +88,16 @@ pub(super) fn fixed_response(status: u16, text: &Template) -> Option<Action> {
         headers: HeaderMutations::default(),
         body: None,
     };
-    match text.to_text() {
-        _ if text.0.is_empty() => {}
-        _ if Directive::REDIRECT_STATUSES.contains(&status) => {
-            response.headers.set.push((HeaderName::new("location")?, text.to_format()?));
-        }
-        Some(text) => response.body = Some(ResponseBody::Binary(text.into())),
-        None => response.body = Some(ResponseBody::Text(text.to_format()?)),
+    if text.0.is_empty() {
+        return Some(Action::Respond(Box::new(response)));
+    }
+
+    if Directive::REDIRECT_STATUSES.contains(&status) {
+        response.headers.set.push((HeaderName::new("location")?, text.to_format()?));
+    } else if let Some(literal) = text.to_text() {
+        response.body = Some(ResponseBody::Binary(literal.into()));
+    } else {
+        response.body = Some(ResponseBody::Text(text.to_format()?));
     }
     Some(Action::Respond(Box::new(response)))
 }

@@ -1,13 +1,16 @@
 //! Builds the rules of each host of an Ingress.
+//!
+//! A *closed* rule responds with 500. It stands in for one that has an error, so that its requests are neither served
+//! without a protection nor handed to a broader rule.
 
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
-use portcullis_api::ingress::{Annotation, IngressBackend, IngressPath, PathType, path_field};
+use portcullis_api::ingress::{Annotation, Ingress, IngressBackend, IngressPath, PathType, path_field};
 use portcullis_model::{
-    Action, AuthorizationAction, AuthorizationRule, CatchAll, Directive, Directives, DynamicRewrite, Failure,
-    FailureReason, Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath,
-    Template, WeightedBackend,
+    Action, AuthorizationAction, CatchAll, Directive, Directives, DynamicRewrite, Failure, FailureReason,
+    Filter, Forward, HostPattern, PathRewrite, PathSource, Redirect, ReplacementPath, Template,
+    WeightedBackend,
 };
 
 use super::affinity::share_session;
@@ -35,6 +38,7 @@ use crate::base::causes::{
 };
 use crate::base::origin::origin;
 
+/// Lowers the reader's Ingress, which is no canary, to the routes for its `hosts`.
 pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> IngressRoutes {
     let mut settings = IngressSettings::read(reader);
     let backend_name =
@@ -44,41 +48,49 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     let forward_auth: Vec<_> =
         hosts.iter().map(|host| forward_auth::filter(reader, &host.pattern, &settings.location)).collect();
     snippets::define_variables(reader, &mut settings.location);
+    // Some annotations are read once for each host. Without a host they would all seem unused.
     if !hosts.is_empty() {
         reader.report_unread("it needs another annotation, or another takes precedence");
     }
+
     let is_protected = || {
         settings.has_access_control()
             || settings.has_host_denial()
             || forward_auth.iter().any(Option::is_some)
     };
     let passthrough = if settings.protections.is_passthrough {
-        let open = hosts.iter().filter(|host| host.shared.closed_by.is_none());
-        passthrough::route(reader, &backends, open.map(|host| host.pattern.clone()).collect(), is_protected())
+        let open_hosts = hosts.iter().filter(|host| host.shared.closed_by.is_none());
+        let hostnames = open_hosts.map(|host| host.pattern.clone()).collect();
+        passthrough::route(reader, &backends, hostnames, is_protected())
     } else {
         passthrough::report_bypass(reader, hosts, is_protected);
         None
     };
-    let error = reader.validator.first_message(&INGRESS_CLOSED);
+
+    // An error up to here closes all hosts. Later errors close only the host or the path that has them.
+    let ingress_error = reader.validator.first_message(&INGRESS_CLOSED);
     let mut routes = RouteBuilder::new(reader.key, reader.ingress, &settings);
     for (host, forward_auth) in hosts.iter().zip(forward_auth) {
-        let error = error.clone().or_else(|| host_error(reader, host, &settings.protections));
-        let error = error.or(backends.enter_host(reader, host.shared.backend_tls.as_deref()).err());
+        let error = ingress_error.clone().or_else(|| host_error(reader, host, &settings.protections));
+        let backend_tls_error = backends.enter_host(reader, host.shared.backend_tls.as_deref()).err();
         let mut builder = HostBuilder {
             reader,
             settings: &settings,
             backends: &mut backends,
             host,
             forward_auth,
-            error,
+            error: error.or(backend_tls_error),
             rules: Vec::new(),
         };
         builder.add_all();
+
         let mut rules = builder.rules;
         label_rules(reader, host, None, &mut rules);
-        let names = ServerNames::of(reader, host, rules.iter().any(|rule| rule.location.catch_all.is_some()));
+        let has_catch_all = rules.iter().any(|rule| rule.location.catch_all.is_some());
+        let names = ServerNames::for_host(reader, host, has_catch_all);
         routes.add(host, &names, &rules);
     }
+
     report_unresolved(reader);
     gateway_owner::report_protected_challenge(reader);
     IngressRoutes {
@@ -89,81 +101,96 @@ pub(super) fn lower(reader: &mut AnnotationReader<'_>, hosts: &[Host]) -> Ingres
     }
 }
 
-/// Why an Ingress that is valid in itself fails on a host.
+/// Reports and returns why an Ingress that is valid in itself is closed on a host. `own` are the protections that it sets
+/// for its hosts.
 fn host_error(reader: &mut AnnotationReader<'_>, host: &Host, own: &HostProtections) -> Option<Arc<str>> {
     let Host { pattern, shared, .. } = host;
-    let is_set =
-        |annotation: &Annotation| reader.ingress.value_of(*annotation).is_some_and(|value| !is_off(value));
-    let rules = || FieldPath::of("spec").field("rules");
-    let (path, problem) = if let Some(other) = &shared.closed_by {
-        (rules(), format!("{other} has a setting for all of {pattern} that cannot be enforced here"))
+    let path;
+    let problem;
+    if let Some(other) = &shared.closed_by {
+        path = FieldPath::of("spec").field("rules");
+        problem = format!("{other} has a setting for all of {pattern} that cannot be enforced here");
     } else if !own.is_part_of(&shared.protections) {
-        let annotation = Annotation::protections().filter(|one| one.protects_host()).find(is_set)?;
-        (nginx_field(annotation), format!("an older Ingress sets it differently for {pattern}"))
+        path = nginx_field(first_host_protection(reader.ingress)?);
+        problem = format!("an older Ingress sets it differently for {pattern}");
     } else {
         let rival = client_auth_rival(reader, host)?;
-        (
-            rules(),
-            format!("namespace {rival} has another auth-tls-secret for {pattern}, and comes first there"),
-        )
-    };
+        path = FieldPath::of("spec").field("rules");
+        problem =
+            format!("namespace {rival} has another auth-tls-secret for {pattern}, and comes first there");
+    }
+
     reader.validator.invalid::<()>(&path, &problem);
     Some(problem.into())
 }
 
+/// The first annotation of an Ingress that protects a whole host, and is not turned off.
+fn first_host_protection(ingress: &Ingress) -> Option<Annotation> {
+    let mut candidates = Annotation::protections().filter(|annotation| annotation.protects_host());
+    candidates.find(|annotation| ingress.value_of(*annotation).is_some_and(|value| !is_off(value)))
+}
+
+/// Builds the rules that an Ingress has on one host.
 struct HostBuilder<'b, 'a> {
     reader: &'b mut AnnotationReader<'a>,
     settings: &'b IngressSettings<'a>,
     backends: &'b mut BackendResolver<'a>,
     host: &'b Host,
     forward_auth: Option<Filter>,
-    /// Why all paths fail.
+    /// Why all paths of the Ingress on this host are closed, if they are.
     error: Option<Arc<str>>,
     rules: Vec<HostRule>,
 }
 
 impl<'b, 'a> HostBuilder<'b, 'a> {
+    /// Adds the rules for the Ingress's paths, for the locations of its server snippet, and for all other requests.
     fn add_all(&mut self) {
         let ingress = self.reader.ingress;
         let host = self.host;
         if !is_too_large(ingress) {
             for (indexes, path) in ingress.paths_of(&host.name) {
-                let earlier = self.rules.len();
+                let earlier_rule_count = self.rules.len();
                 self.add_path(indexes, path);
-                label_rules(self.reader, host, Some(path), self.rules.iter_mut().skip(earlier));
+                label_rules(self.reader, host, Some(path), self.rules.iter_mut().skip(earlier_rule_count));
             }
         }
         if self.falls_through() {
             return;
         }
-        // Those of the Gateway's namespace cover the paths of all.
-        let is_guest = self.reader.key.namespace != self.reader.class.gateway.namespace;
+
+        // The locations of the Gateway's namespace cover the paths of all namespaces. Those of any other give way.
+        let is_tenant = self.reader.key.namespace != self.reader.class.gateway.namespace;
+        let catch_all = is_tenant.then_some(CatchAll::Fallback);
         for (location, snippet) in &self.settings.server.locations {
-            let location = Location { catch_all: is_guest.then_some(CatchAll::Fallback), ..location.clone() };
-            let rule = self.location_rule(location, snippet, without_content(snippet));
+            let location = Location { catch_all, ..location.clone() };
+            let rule = self.location_rule(location, snippet, default_location_action(snippet));
             self.rules.push(rule);
         }
+
         let root = Location::root(PathSource::Implied);
         if self.rules.iter().all(|rule| rule.location.path != root.path) {
             self.add_root();
         }
     }
 
-    /// Adds the rule for the requests that no path matches. Of several, that of the oldest Ingress wins.
+    /// Adds the rule for the requests that no path matches. If several Ingresses add one, that of the oldest wins.
     fn add_root(&mut self) {
         if let Some(backend) = self.default_backend() {
             let mut rule = self.forwarding_rule(Location::root(PathSource::DefaultBackend), "/", backend);
             self.bind_backend(&mut rule, backend);
             self.rules.push(rule);
-        } else if let Some(error) = self.error.clone().filter(|_| self.rules.is_empty()) {
-            self.rules.push(HostRule::new(Location::root(PathSource::Implied), closed(error)));
+        } else if self.rules.is_empty()
+            && let Some(error) = &self.error
+        {
+            self.rules.push(HostRule::new(Location::root(PathSource::Implied), closed(Arc::clone(error))));
         } else if self.host.pattern != HostPattern::Any {
             let rule = self.implied_root();
             self.rules.push(rule);
         }
     }
 
-    /// `spec.defaultBackend`, unless an older Ingress has the host. Its protections would not cover this backend.
+    /// `spec.defaultBackend`, unless an older Ingress has the host, whose protections would not cover this backend. That
+    /// case is reported.
     fn default_backend(&mut self) -> Option<&'a IngressBackend> {
         let backend = self.reader.ingress.default_backend.as_ref()?;
         let Host { pattern, shared, .. } = self.host;
@@ -185,17 +212,22 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         if self.error.is_some() {
             return HostRule::new(root, not_found());
         }
+
         if let Some(backend) = backend_of_class(self.reader) {
             let mut rule = self.path_rule(root, "/", forward(vec![backend]));
-            // Its cookie would replace that of the Ingress's own backends.
+            // The session cookie for this backend would replace that for the Ingress's own backends.
             rule.filters.retain(|filter| !matches!(filter, Filter::Session(_)));
             return rule;
         }
-        let own = &self.settings.location;
-        let reads_request = |directive: &Directive| !matches!(directive, Directive::Response(_));
-        if own.action.is_some() || own.directives.iter().any(reads_request) {
+
+        // The annotations or the configuration snippet may respond to the request, or rewrite it.
+        let snippet = &self.settings.location;
+        let reads_request =
+            snippet.directives.iter().any(|directive| !matches!(directive, Directive::Response(_)));
+        if snippet.action.is_some() || reads_request {
             return self.path_rule(root, "/", not_found());
         }
+
         // A 404 needs no protection, but the server's directives may yet find a path for the request.
         let server = self.server();
         let rule = if server.action.is_some() || !server.directives.is_empty() {
@@ -206,7 +238,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         HostRule { allows_plaintext: self.settings.without_https_redirect.contains("/"), ..rule }
     }
 
-    /// Whether the host's other requests go on to broader routes: it only answers ACME challenges for one of those.
+    /// Whether the host's other requests go on to broader routes, because the Ingress only responds to ACME challenges for
+    /// one of those routes.
     fn falls_through(&self) -> bool {
         let ingress = self.reader.ingress;
         let rules = ingress.rules.iter().filter(|rule| rule.host == self.host.name);
@@ -216,20 +249,25 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             && self.host.shared.closed_by.is_none()
     }
 
+    /// Adds the rules for one path. `indexes` are those of its rule in the Ingress, and of the path in that rule.
     fn add_path(&mut self, indexes: (usize, usize), path: &IngressPath) {
         let field = || path_field(indexes).field("path");
         let is_regex = self.settings.is_regex || self.host.shared.is_regex;
         let Some(location) = self.location(path, is_regex, field) else { return };
+
         let mut rule = self.forwarding_rule(location, &path.path, &path.backend);
-        if let Some(target) =
-            self.settings.rewrite_target.as_ref().filter(|target| *target.text != *path.path)
+        if let Some(target) = &self.settings.rewrite_target
+            && *target.text != *path.path
             && matches!(rule.action, Action::Forward(_))
-            && self.rewrite(&mut rule.filters, &path.path, target).is_none()
         {
-            rule = HostRule::new(rule.location, closed("its rewrite-target cannot be used".into()));
+            let is_rewritten = self.add_rewrite(&mut rule.filters, &path.path, target).is_some();
+            if !is_rewritten {
+                rule = HostRule::new(rule.location, closed("its rewrite-target cannot be used".into()));
+            }
         }
         self.bind_backend(&mut rule, &path.backend);
         self.add_with_canary(rule, path);
+
         if !is_regex {
             if path.path.contains(['*', '(', '[']) {
                 self.report_expression_as_text(&field());
@@ -239,7 +277,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// ingress-nginx matches such a path as text too, unless another namespace has put the host into regex mode.
+    /// Warns of a path that looks like a regular expression, and is matched as text. ingress-nginx does the same, unless
+    /// another namespace has put the host into regex mode.
     fn report_expression_as_text(&mut self, field: &FieldPath) {
         let validator = &mut self.reader.validator;
         if self.host.shared.is_regex_in_any_namespace {
@@ -251,7 +290,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// Notes a protection whose author may expect it to cover all that starts with the text, as it did in 0.2.0.
+    /// Notes that a protected path is matched by whole segments. Its author may expect it to cover all paths that start with
+    /// its text, as it did in 0.2.0.
     fn report_whole_segments(
         &mut self,
         IngressPath { path, path_type, .. }: &IngressPath,
@@ -296,8 +336,10 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             Ok(location) => Some(location),
             Err(error) => {
                 self.reader.validator.invalid::<()>(&field(), &error);
+                // A guess that names no path, or that may stand for no protection, gives way to other namespaces.
                 let names_no_path = literal_start(text).len() <= 1;
-                let catch_all = (names_no_path || !self.may_protect()).then_some(CatchAll::Fallback);
+                let gives_way = names_no_path || !self.may_protect();
+                let catch_all = gives_way.then_some(CatchAll::Fallback);
                 let widened = Location { catch_all, ..Location::widened(&path.path) };
                 self.rules.push(HostRule::new(widened, closed(error.to_string().into())));
                 None
@@ -305,7 +347,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// An error may stand for a protection.
+    /// Whether the Ingress may restrict requests on this host. An error counts, because it may stand for a protection.
     fn may_protect(&self) -> bool {
         self.settings.has_access_control() || self.forward_auth.is_some() || self.error.is_some()
     }
@@ -315,7 +357,8 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         self.host.shared.protections.server.as_deref().unwrap_or(&self.settings.server)
     }
 
-    /// The rule of a location, with what it inherits. `action` applies unless a snippet has one.
+    /// The rule of a location with its `snippet`, and what it inherits from the server. `action` applies unless one of the
+    /// snippets has an action.
     fn location_rule(&mut self, location: Location, snippet: &Snippet, action: Action) -> HostRule {
         let server = self.server();
         let settings = self.settings;
@@ -323,12 +366,12 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         if let Some(error) = &self.error {
             return HostRule::new(location, closed(Arc::clone(error)));
         }
-        let mut rule = HostRule::new(
-            location,
-            server.action.clone().or_else(|| snippet.action.clone()).unwrap_or(action),
-        );
+
+        let action = server.action.clone().or_else(|| snippet.action.clone()).unwrap_or(action);
+        let mut rule = HostRule::new(location, action);
         rule.skips_access_log = snippet.skips_access_log || server.skips_access_log;
         rule.client_header.clone_from(&server.client_header);
+
         let directives = Directives {
             server: server.directives.clone(),
             location: snippet.directives.clone(),
@@ -337,8 +380,13 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         if directives != Directives::default() {
             rule.filters.push(Filter::Directives(Arc::new(directives)));
         }
-        rule.filters.extend(self.host.shared.protections.client_auth.iter().map(|auth| auth.filter.clone()));
-        rule.filters.extend(server.headers.filters().chain(snippet.headers.filters()).chain(error_pages));
+        if let Some(client_auth) = &self.host.shared.protections.client_auth {
+            rule.filters.push(client_auth.filter.clone());
+        }
+        rule.filters.extend(server.headers.filters());
+        rule.filters.extend(snippet.headers.filters());
+        rule.filters.extend(error_pages);
+
         // nginx responds before it checks access, but after `block-user-agents` and `block-referers`.
         if matches!(rule.action, Action::Respond(_)) {
             let empty = Snippet::default();
@@ -349,6 +397,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
             rule.proxy_headers =
                 Some([false, true].map(|is_tls| snippet.headers.request_filter(self.reader, is_tls)));
         }
+
         if matches!(rule.action, Action::Forward(_)) {
             let limits = request_limits::in_effect(snippet, server, &settings.class_limits);
             rule.filters.extend(limits.filters);
@@ -357,6 +406,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         rule
     }
 
+    /// The rule of a path that leads to `backend`, unless an annotation or a snippet responds itself.
     fn forwarding_rule(&mut self, location: Location, path: &str, backend: &IngressBackend) -> HostRule {
         let action = forward(vec![self.backends.resolve(backend)]);
         let mut rule = self.path_rule(location, path, action);
@@ -364,6 +414,7 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         if !matches!(rule.action, Action::Forward(_)) {
             return rule;
         }
+
         let ingress = self.reader.key;
         if self.backends.replacement(backend).is_some() {
             rule.filters.push(error_pages::outage_headers(ingress, backend));
@@ -376,59 +427,71 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         rule
     }
 
-    /// The rule of a path, with the annotations. `action` applies unless they have one.
+    /// The rule of a path, with the effect of the annotations. `action` applies unless they have an action of their own.
     fn path_rule(&mut self, location: Location, path: &str, action: Action) -> HostRule {
         let settings = self.settings;
         let mut rule = self.location_rule(location, &settings.location, action);
         if self.error.is_some() {
             return rule;
         }
+
         rule.allows_plaintext = settings.without_https_redirect.contains(path);
         if !matches!(rule.action, Action::Forward(_)) {
-            rule.filters
-                .extend(settings.filters.iter().filter(|filter| matches!(filter, Filter::Cors(_))).cloned());
+            // Of the Ingress's filters, only CORS applies to a response that needs no backend.
+            let cors = settings.filters.iter().filter(|filter| matches!(filter, Filter::Cors(_)));
+            rule.filters.extend(cors.cloned());
             return rule;
         }
+
         rule.filters.extend(settings.filters.iter().cloned());
         rule.filters.extend(settings.compression.filter(&settings.location.gzip, &self.server().gzip));
         if is_challenge_path(path) {
+            // A CA has no client certificate.
             rule.filters.retain(|filter| !matches!(filter, Filter::ClientCertificate(_)));
         }
         if !settings.without_auth.contains(path) {
-            rule.filters.extend(settings.basic_auth.iter().chain(&self.forward_auth).cloned());
+            rule.filters.extend(settings.basic_auth.clone());
+            rule.filters.extend(self.forward_auth.clone());
         }
-        rule.filters.extend(settings.affinity.as_ref().map(|affinity| affinity.filter(path)));
+        if let Some(affinity) = &settings.affinity {
+            rule.filters.push(affinity.filter(path));
+        }
         rule
     }
 
-    /// A target that both engines can write is a filter of its own, unless it has to follow a snippet's `rewrite`.
-    fn rewrite(&mut self, filters: &mut Vec<Filter>, path: &str, target: &Setting<'_>) -> Option<()> {
-        let existing = filters.iter_mut().find_map(|filter| match filter {
+    /// Adds the `rewrite-target` of a path to its `filters`. `None` after reporting an error.
+    ///
+    /// A target that both engines can write becomes a filter of its own. Any other becomes a `rewrite` directive, and so
+    /// does one that has to follow a snippet's directives.
+    fn add_rewrite(&mut self, filters: &mut Vec<Filter>, path: &str, target: &Setting<'_>) -> Option<()> {
+        let existing_directives = filters.iter_mut().find_map(|filter| match filter {
             Filter::Directives(directives) => Some(directives),
             _ => None,
         });
         let text = variables::with_numbered_groups(path, target.text);
         let substitution = substitution(path, &text);
-        let needs_directive = existing.as_ref().is_some_and(|directives| !has_only_basic_edits(directives))
-            || self.settings.location.headers.reads_groups()
-            || is_url(&text)
-            || matches!(substitution, Err(LocationError::Target));
+
+        let needs_directive =
+            existing_directives.as_ref().is_some_and(|directives| !has_only_basic_edits(directives))
+                || self.settings.location.headers.reads_groups()
+                || is_url(&text)
+                || matches!(substitution, Err(LocationError::Target));
         if !needs_directive {
             let path = Some(self.reader.valid(target, substitution)?);
-            filters.push(Filter::DynamicRewrite(Box::new(DynamicRewrite {
-                path,
-                host: None,
-                append_forwarded_host: false,
-            })));
+            let rewrite = DynamicRewrite { path, host: None, append_forwarded_host: false };
+            filters.push(Filter::DynamicRewrite(Box::new(rewrite)));
             return Some(());
         }
+
         self.reader.require_native(target)?;
         let directive = snippets::rewrite(self.reader, target, &format!("(?i){path}"), &text, "break")?;
         let has_maps = !maps::take_directives(self.reader).is_empty();
-        if geo_ip::take_directives(self.reader).next().is_some() || has_maps {
+        let has_geo_ip = geo_ip::take_directives(self.reader).next().is_some();
+        if has_maps || has_geo_ip {
             return self.reader.invalid(target, "it cannot have variables of GeoIP or the http-snippet");
         }
-        match existing {
+
+        match existing_directives {
             Some(directives) => Arc::make_mut(directives).location.push(directive),
             None => filters.push(Filter::Directives(Arc::new(Directives {
                 location: vec![directive],
@@ -451,22 +514,34 @@ impl<'b, 'a> HostBuilder<'b, 'a> {
         }
     }
 
-    /// The oldest canary of a path whose Service can take requests.
+    /// The settings and the backend of a path's oldest canary whose Service can take requests.
     fn canary(&mut self, path: &IngressPath) -> Option<(&'b Canary, WeightedBackend)> {
         let host = self.host;
-        host.shared.canaries.iter().find_map(|(key, canary)| {
-            let view = self.reader.validator.view;
-            let ingress = view.ingress(key).filter(|_| check_canary(view, key, self.reader.key).is_none())?;
-            let (_, same) = ingress.paths_of(&host.name).find(|(_, other)| is_same_path(path, other))?;
-            Some((canary, self.backends.resolve_canary(key, &same.backend)?))
-        })
+        let view = self.reader.validator.view;
+        for (key, canary) in &host.shared.canaries {
+            let Some(ingress) = view.ingress(key) else { continue };
+            let lacks_required_protection = check_canary(view, key, self.reader.key).is_some();
+            if lacks_required_protection {
+                continue;
+            }
+
+            let same_path = ingress.paths_of(&host.name).find(|(_, other)| is_same_path(path, other));
+            if let Some((_, same_path)) = same_path
+                && let Some(backend) = self.backends.resolve_canary(key, &same_path.backend)
+            {
+                return Some((canary, backend));
+            }
+        }
+        None
     }
 }
 
+/// Whether all directives are simple response edits, which both engines support.
 fn has_only_basic_edits(Directives { server, location, .. }: &Directives) -> bool {
     server.iter().chain(location).all(Directive::is_basic_edit)
 }
 
+/// For a path `/a/`, the rule that redirects `/a` to it, as nginx does. `None` for a path without a final slash.
 fn slash_redirect(path: &str) -> Option<HostRule> {
     let location = Location::without_slash(path)?;
     let path = Some(PathRewrite::Full(ReplacementPath::new(path)?));
@@ -476,12 +551,14 @@ fn slash_redirect(path: &str) -> Option<HostRule> {
     ))
 }
 
-/// nginx would look for a file.
-fn without_content(snippet: &Snippet) -> Action {
-    let denies_all = |first: &AuthorizationRule| {
-        first.action == AuthorizationAction::Deny && first.client_networks.is_none()
+/// The action of a snippet's location that does not respond itself. nginx would look for a file, so that is 404, or 403 if
+/// the location denies everyone.
+fn default_location_action(snippet: &Snippet) -> Action {
+    let denies_all = match snippet.addresses.first() {
+        Some(first) => first.action == AuthorizationAction::Deny && first.client_networks.is_none(),
+        None => false,
     };
-    let status = if snippet.addresses.first().is_some_and(denies_all) { 403 } else { 404 };
+    let status = if denies_all { 403 } else { 404 };
     fixed_response(status, &Template::default()).unwrap_or_else(not_found)
 }
 

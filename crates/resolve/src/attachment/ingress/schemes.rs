@@ -20,19 +20,24 @@ use crate::attachment::routes::HostRoute;
 use crate::base::age::age;
 use crate::base::origin::origin;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scheme {
+    Http,
+    Https,
+}
 /// A rule, as far as it is the same for both schemes.
 #[derive(Clone)]
 pub(super) struct HostRule {
     pub(super) location: Location,
     pub(super) condition: Option<Condition>,
     pub(super) filters: Vec<Filter>,
-    /// The request headers, on listeners without and with TLS.
+    /// The filters for request headers: first for listeners without TLS, then for those with TLS.
     pub(super) proxy_headers: Option<[Filter; 2]>,
     pub(super) action: Action,
-    /// Whether it is exempt from the redirect to HTTPS.
+    /// Whether the rule is exempt from the redirect to HTTPS.
     pub(super) allows_plaintext: bool,
     pub(super) skips_access_log: bool,
-    /// Those of the rate limits among `filters`.
+    /// The keys of the rate limits among `filters`.
     pub(super) limit_keys: Vec<LimitKey>,
     pub(super) client_header: Option<ClientHeader>,
     pub(super) metric_labels: Option<Arc<NginxMetricLabels>>,
@@ -56,6 +61,7 @@ impl HostRule {
     }
 }
 
+/// Collects the routes of one Ingress.
 pub(super) struct RouteBuilder<'s> {
     origin: Origin,
     age: Age,
@@ -75,27 +81,23 @@ impl<'s> RouteBuilder<'s> {
         }
     }
 
+    /// Adds the routes that serve a host's `rules` under its `names`, and the redirect of `from-to-www-redirect`.
     pub(super) fn add(&mut self, host: &Host, names: &ServerNames, rules: &[HostRule]) {
-        // The rules of a wildcard have a condition for its number of labels.
-        let is_exact = |name: &ServerName| matches!(name.pattern, HostPattern::Exact(_));
-        let is_like_host = |alias: &&ServerName| {
-            let has_same_settings = alias.sharing == names.host.sharing && alias.tls == names.host.tls;
-            has_same_settings && is_exact(alias) && is_exact(&names.host)
-        };
-        let (like_host, contested): (Vec<_>, Vec<_>) = names.aliases.iter().partition(is_like_host);
-        self.add_name(host, &names.host, &like_host, rules);
-        for alias in contested {
+        let (in_same_route, in_own_route): (Vec<_>, Vec<_>) =
+            names.aliases.iter().partition(|alias| can_share_route(alias, &names.host));
+        self.add_name(host, &names.host, &in_same_route, rules);
+        for alias in in_own_route {
             self.add_name(host, alias, &[], rules);
         }
+
         if let (Some(www), HostPattern::Exact(name)) = (&names.www, &host.pattern) {
             let status = self.settings.https_redirect.status;
             let to_host =
                 Redirect { scheme: None, hostname: Some(name.clone()), port: None, path: None, status };
             let redirect = HostRule::new(Location::root(PathSource::Implied), Action::Redirect(to_host));
             let rule = self.rule(www, &redirect);
-            for tls in [None, Some(www.tls.clone())] {
-                self.add_route(vec![www.pattern.clone()], vec![rule.clone()], tls);
-            }
+            self.add_route(vec![www.pattern.clone()], vec![rule.clone()], None);
+            self.add_route(vec![www.pattern.clone()], vec![rule], Some(www.tls.clone()));
         }
     }
 
@@ -105,100 +107,99 @@ impl<'s> RouteBuilder<'s> {
         let has_tls = (self.has_tls || host.shared.has_tls) && host.pattern != HostPattern::Any;
         let redirects = redirect.always || (redirect.with_tls && has_tls);
         let protections = &host.shared.protections;
-        let mut plaintext = Vec::new();
-        let mut tls = Vec::new();
+
+        let mut plaintext_rules = Vec::new();
+        let mut tls_rules = Vec::new();
         for source in rules {
             let base = self.rule(name, source);
-            let mut secure = self.for_scheme(base.clone(), source, true);
-            let mut plain = self.for_scheme(base.clone(), source, false);
+            let mut tls_rule = self.for_scheme(base.clone(), source, Scheme::Https);
+            let mut plaintext_rule = self.for_scheme(base.clone(), source, Scheme::Http);
             if protections.has_client_ca && protections.client_auth.is_none() {
-                forwarding::deny_certificate(&mut secure.filters);
-                forwarding::deny_certificate(&mut plain.filters);
+                forwarding::deny_certificate(&mut tls_rule.filters);
+                forwarding::deny_certificate(&mut plaintext_rule.filters);
             }
+
             if source.allows_plaintext || !redirects {
-                plaintext.push(plain);
+                plaintext_rules.push(plaintext_rule);
             } else {
                 if redirect.trusts_forwarded {
-                    plaintext.extend(behind_tls_proxy(plain));
+                    plaintext_rules.extend(behind_tls_proxy(plaintext_rule));
                 }
+                // A rule with a canary's condition needs no redirect: the rule without a condition covers its requests.
                 if source.condition.is_none() {
-                    plaintext.push(to_https(base, redirect));
+                    plaintext_rules.push(to_https(base, redirect));
                 }
             }
-            // The backend may check client certificates, so it gets no request that the proxy has decrypted.
-            tls.push(if protections.is_passthrough { misdirected(secure) } else { secure });
+
+            // With passthrough, the backend may check client certificates, so it gets no request that the proxy has
+            // decrypted.
+            tls_rules.push(if protections.is_passthrough { misdirected(tls_rule) } else { tls_rule });
         }
+
         let names = std::iter::once(name).chain(aliases.iter().copied());
         let hostnames: Vec<_> = names.map(|name| name.pattern.clone()).collect();
-        self.add_route(hostnames.clone(), plaintext, None);
-        self.add_route(hostnames, tls, Some(name.tls.clone()));
+        self.add_route(hostnames.clone(), plaintext_rules, None);
+        self.add_route(hostnames, tls_rules, Some(name.tls.clone()));
     }
 
     pub(super) fn finish(self) -> Vec<HostRoute> {
         self.routes
     }
 
-    fn rule(
-        &self,
-        name: &ServerName,
-        HostRule {
-            location,
-            condition,
-            filters,
-            action,
-            skips_access_log,
-            metric_labels,
-            limit_keys,
-            client_header,
-            ..
-        }: &HostRule,
-    ) -> Rule {
-        let headers = Vec::from_iter(one_label(&name.pattern));
-        let mut matched = Match {
-            path: location.path.clone(),
+    /// The model's rule for `source` under a server name, without what depends on the scheme. `add_route` sets its index.
+    fn rule(&self, name: &ServerName, source: &HostRule) -> Rule {
+        let mut route_match = Match {
+            path: source.location.path.clone(),
             method: None,
-            headers,
+            headers: Vec::from_iter(single_label_match(&name.pattern)),
             query: Vec::new(),
             cookies: Vec::new(),
         };
-        match condition.clone() {
-            Some(Condition::Header(header)) => matched.headers.push(header),
-            Some(Condition::Cookie(cookie)) => matched.cookies.push(cookie),
+        match source.condition.clone() {
+            Some(Condition::Header(header)) => route_match.headers.push(header),
+            Some(Condition::Cookie(cookie)) => route_match.cookies.push(cookie),
             None => {}
         }
+
+        let forwards = matches!(source.action, Action::Forward(_));
+        let catch_all = source.location.catch_all;
         let mut options = RuleOptions {
-            path_rank: Some(location.rank.clone()),
+            path_rank: Some(source.location.rank.clone()),
             catch_all: match name.sharing {
                 Sharing::Unrestricted => None,
-                Sharing::Shared => location.catch_all,
-                Sharing::Yielding if location.catch_all == Some(CatchAll::Fallback) => location.catch_all,
+                Sharing::Shared => catch_all,
+                Sharing::Yielding if catch_all == Some(CatchAll::Fallback) => catch_all,
                 Sharing::Yielding => Some(CatchAll::Alias),
             },
-            skips_access_log: *skips_access_log,
-            nginx_metrics: metric_labels.clone(),
-            forwarding: matches!(action, Action::Forward(_)).then_some(self.settings.forwarding.option),
+            skips_access_log: source.skips_access_log,
+            nginx_metrics: source.metric_labels.clone(),
+            forwarding: forwards.then_some(self.settings.forwarding.option),
             tracing: self.settings.tracing.clone(),
             stream_idle_timeout: Some(self.settings.proxy.idle_timeout),
-            proxying: matches!(action, Action::Forward(_)).then_some(self.settings.proxy.proxying),
+            proxying: forwards.then_some(self.settings.proxy.proxying),
             ..RuleOptions::default()
         };
         let mut extras = self.settings.extras.clone();
-        extras.limit_keys.clone_from(limit_keys);
-        extras.client_header.clone_from(client_header);
+        extras.limit_keys.clone_from(&source.limit_keys);
+        extras.client_header.clone_from(&source.client_header);
         options.set_extras(&extras);
+
         Rule {
             id: RuleId { route: self.origin.clone(), index: 0, name: None },
-            matches: vec![matched],
-            filters: filters.clone(),
-            action: action.clone(),
+            matches: vec![route_match],
+            filters: source.filters.clone(),
+            action: source.action.clone(),
             timeouts: Timeouts::default(),
-            retry: matches!(action, Action::Forward(_)).then(|| Box::new(self.settings.proxy.retry.clone())),
+            retry: forwards.then(|| Box::new(self.settings.proxy.retry.clone())),
             options: Some(Arc::new(options)),
         }
     }
 
-    fn for_scheme(&self, mut rule: Rule, source: &HostRule, is_tls: bool) -> Rule {
-        // First, so that a snippet can replace these headers.
+    /// Adds to a rule the filters for default headers, some of which depend on the scheme.
+    fn for_scheme(&self, mut rule: Rule, source: &HostRule, scheme: Scheme) -> Rule {
+        let is_tls = scheme == Scheme::Https;
+
+        // These filters come first, so that a snippet can replace their headers.
         let mut filters = Vec::new();
         if is_tls && !matches!(rule.action, Action::Fail(_)) {
             filters.extend(self.settings.hsts.clone());
@@ -214,22 +215,28 @@ impl<'s> RouteBuilder<'s> {
         rule
     }
 
-    /// Rules are numbered through all hosts, since a listener tells them apart by their index.
+    /// Adds a route for HTTPS if `tls` is given, and otherwise for HTTP.
     fn add_route(&mut self, hostnames: Vec<HostPattern>, rules: Vec<Rule>, tls: Option<HostTls>) {
         let is_tls = tls.is_some();
-        let earlier =
-            self.routes.iter().filter(|other| other.is_tls == is_tls).map(|other| other.route.rules.len());
-        let numbered = rules.into_iter().zip(earlier.sum::<usize>()..).map(|(mut rule, index)| {
-            rule.id.index = index;
+
+        // Rules are numbered through all hosts, since a listener tells them apart by their index.
+        let same_scheme = self.routes.iter().filter(|other| other.is_tls == is_tls);
+        let first_index: usize = same_scheme.map(|other| other.route.rules.len()).sum();
+        let numbered = rules.into_iter().enumerate().map(|(offset, mut rule)| {
+            rule.id.index = first_index + offset;
             Arc::new(rule)
         });
-        // Several hosts may have the same alias.
-        let has_name = |other: &&mut HostRoute| {
-            other.is_tls == is_tls && other.route.hostnames.first() == hostnames.first()
-        };
-        if let Some(existing) = self.routes.iter_mut().find(has_name) {
-            return Arc::make_mut(&mut existing.route).rules.extend(numbered);
+
+        // Several hosts may have the same alias, whose rules then go into one route.
+        let existing = self
+            .routes
+            .iter_mut()
+            .find(|other| other.is_tls == is_tls && other.route.hostnames.first() == hostnames.first());
+        if let Some(existing) = existing {
+            Arc::make_mut(&mut existing.route).rules.extend(numbered);
+            return;
         }
+
         let route = Arc::new(Route {
             origin: self.origin.clone(),
             age: self.age,
@@ -240,8 +247,17 @@ impl<'s> RouteBuilder<'s> {
     }
 }
 
-/// The wildcard of an Ingress stands for one label, and that of a route for any number.
-fn one_label(host: &HostPattern) -> Option<HeaderMatch> {
+/// Whether an alias can be another hostname of its host's route. A wildcard cannot, because its rules have a condition for
+/// its number of labels.
+fn can_share_route(alias: &ServerName, host: &ServerName) -> bool {
+    let has_same_settings = alias.sharing == host.sharing && alias.tls == host.tls;
+    let are_exact = matches!((&alias.pattern, &host.pattern), (HostPattern::Exact(_), HostPattern::Exact(_)));
+    has_same_settings && are_exact
+}
+
+/// For a wildcard, the match on `Host` that limits it to one label. The wildcard of an Ingress stands for one label, but
+/// that of a route for any number.
+fn single_label_match(host: &HostPattern) -> Option<HeaderMatch> {
     let HostPattern::Suffix(suffix) = host else { return None };
     let labels = r"\.[^.:]+".repeat(suffix.as_str().split('.').count());
     let pattern = Pattern::new(&format!(r"[^.]+{labels}\.?(?::.*)?")).ok()?;
@@ -256,6 +272,7 @@ fn behind_tls_proxy(mut rule: Rule) -> Option<Rule> {
     Some(rule)
 }
 
+/// The rule, changed to respond with 421 Misdirected Request. A rule that fails already is left as it is.
 fn misdirected(rule: Rule) -> Rule {
     let message = "the host's TLS is passed through".into();
     let failure = Failure { status: 421, reason: FailureReason::RuleInvalid, message };
@@ -279,6 +296,7 @@ fn without_forwarding(mut rule: Rule, action: Action) -> Rule {
     Rule { filters: Vec::new(), action, retry: None, ..rule }
 }
 
+/// The rule, changed to redirect to HTTPS.
 fn to_https(rule: Rule, &HttpsRedirect { status, keeps_slash, .. }: &HttpsRedirect) -> Rule {
     let path = (!keeps_slash).then_some(PathRewrite::WithoutFinalSlash);
     let redirect = Redirect { scheme: Some("https".into()), hostname: None, port: None, path, status };

@@ -1,4 +1,5 @@
-//! The names under which the rules of a host are served, each with what other namespaces leave to it there.
+//! The names under which the rules of a host are served: the host itself and its aliases. Where other namespaces use a
+//! name too, the rules may have to give way to theirs, and the host's TLS settings may not apply.
 
 use std::sync::Arc;
 
@@ -17,9 +18,9 @@ use crate::base::causes::INGRESS_HOST_NOT_OWNED;
 pub(super) enum Sharing {
     /// By their own precedence: no other namespace uses the name, or the class shares hosts.
     Unrestricted,
-    /// Catch-alls give way.
+    /// Rules that name no path of their own give way to other namespaces.
     Shared,
-    /// All give way: it is an alias and another namespace comes first there, or it is a guess at an invalid host.
+    /// All rules give way: the name is an alias on which another namespace comes first, or a guess at an invalid host.
     Yielding,
 }
 
@@ -32,77 +33,102 @@ pub(super) struct ServerName {
 pub(super) struct ServerNames {
     pub(super) host: ServerName,
     pub(super) aliases: Vec<ServerName>,
-    /// For `from-to-www-redirect`.
+    /// The name that `from-to-www-redirect` redirects from.
     pub(super) www: Option<ServerName>,
 }
 
-/// `None` for a class that shares hosts.
+/// The namespaces that use a name. `None` if they do not matter, because the class shares hosts.
 fn users(reader: &AnnotationReader<'_>, name: &Arc<str>) -> Option<Arc<HostUsers>> {
-    let query = || UsersOf { gateway: reader.class.gateway.clone(), name: Arc::clone(name) };
-    (!is_shared(reader, &HostPattern::parse(name))).then(|| reader.validator.view.get(&query()))
+    if is_shared(reader, &HostPattern::parse(name)) {
+        return None;
+    }
+    let query = UsersOf { gateway: reader.class.gateway.clone(), name: Arc::clone(name) };
+    Some(reader.validator.view.get(&query))
 }
 
 /// The namespace whose `auth-tls-secret` keeps that of the host from being used.
 pub(super) fn client_auth_rival(reader: &AnnotationReader<'_>, host: &Host) -> Option<Arc<str>> {
-    let own = host.shared.protections.client_auth.as_ref()?;
+    let wanted = host.shared.protections.client_auth.as_ref()?;
     let (namespace, first) = users(reader, &host.name)?.client_auth.clone()?;
-    (first.validation != own.validation).then_some(namespace)
+    (first.validation != wanted.validation).then_some(namespace)
 }
 
 impl ServerNames {
-    /// Also warns of a contested certificate or alias.
-    pub(super) fn of(reader: &mut AnnotationReader<'_>, host: &Host, has_catch_all: bool) -> ServerNames {
+    /// The names of a host, with warnings about a contested certificate or alias. `has_catch_all` is whether one of the
+    /// host's rules names no path of its own.
+    pub(super) fn for_host(
+        reader: &mut AnnotationReader<'_>,
+        host: &Host,
+        has_catch_all: bool,
+    ) -> ServerNames {
         let wanted = HostTls {
             certificate: host.shared.certificate.clone(),
             clients: host.shared.protections.client_auth.as_ref().map(|auth| Arc::clone(&auth.validation)),
         };
-        // Most hosts need not know their users.
-        let mut own = if has_catch_all || wanted != HostTls::default() {
+
+        // Most hosts have nothing to contest. They do not read their users, and so do not depend on them.
+        let mut host_name = if has_catch_all || wanted != HostTls::default() {
             server_name(reader, &host.name, &wanted)
         } else {
             unrestricted(&host.name, &wanted)
         };
         if !has_catch_all {
-            own.sharing = Sharing::Unrestricted;
+            host_name.sharing = Sharing::Unrestricted;
         }
         if is_guessed(reader, host) {
-            own.sharing = Sharing::Yielding;
+            host_name.sharing = Sharing::Yielding;
         }
-        let aliases =
-            host.shared.aliases.iter().map(|one| alias(reader, one, &wanted, own.sharing)).collect();
-        let www = host.shared.www_alias.as_ref();
-        let www = www.map(|name| server_name(reader, name, &HostTls { clients: None, ..wanted }));
-        ServerNames { host: own, aliases, www }
+
+        let aliases = host
+            .shared
+            .aliases
+            .iter()
+            .map(|alias| alias_name(reader, alias, &wanted, host_name.sharing))
+            .collect();
+        let www_tls = HostTls { clients: None, ..wanted };
+        let www = host.shared.www_alias.as_ref().map(|name| server_name(reader, name, &www_tls));
+        ServerNames { host: host_name, aliases, www }
     }
 }
 
-/// Whether the host is written as something else, such as a URL, outside the Gateway's namespace.
+/// Whether the host is only a guess at an invalid value, such as a URL, in an Ingress outside the Gateway's namespace.
 fn is_guessed(reader: &AnnotationReader<'_>, host: &Host) -> bool {
+    if reader.key.namespace == reader.class.gateway.namespace {
+        return false;
+    }
+
     let Ingress { rules, problems, .. } = reader.ingress;
-    let has_problem = |index: usize| {
-        problems
-            .iter()
-            .any(|problem| problem.path == FieldPath::of("spec").field("rules").index(index).field("host"))
-    };
-    let mut of_host = rules.iter().enumerate().filter(|(_, rule)| rule.host == host.name);
-    reader.key.namespace != reader.class.gateway.namespace && of_host.any(|(index, _)| has_problem(index))
+    for (index, rule) in rules.iter().enumerate() {
+        let host_field = || FieldPath::of("spec").field("rules").index(index).field("host");
+        if rule.host == host.name && problems.iter().any(|problem| problem.path == host_field()) {
+            return true;
+        }
+    }
+    false
 }
 
+/// A name that no other namespace contests, and that therefore gets the `wanted` TLS settings.
 fn unrestricted(name: &str, wanted: &HostTls) -> ServerName {
     ServerName { pattern: HostPattern::parse(name), sharing: Sharing::Unrestricted, tls: wanted.clone() }
 }
 
+/// A name, with as much of the `wanted` TLS settings as other namespaces leave to this one. Warns of a contested
+/// certificate.
 fn server_name(reader: &mut AnnotationReader<'_>, name: &Arc<str>, wanted: &HostTls) -> ServerName {
     let mut served = unrestricted(name, wanted);
     let namespace = &reader.key.namespace;
-    let Some(users) = users(reader, name).filter(|users| users.namespaces.other_than(namespace).is_some())
-    else {
+    let Some(users) = users(reader, name) else { return served };
+    if users.namespaces.other_than(namespace).is_none() {
         return served;
-    };
-    served.sharing = Sharing::Shared;
-    if let Some((_, first)) = &users.client_auth {
-        served.tls.clients.take_if(|own| *own != first.validation);
     }
+
+    served.sharing = Sharing::Shared;
+    if let Some((_, first)) = &users.client_auth
+        && served.tls.clients.as_ref().is_some_and(|validation| *validation != first.validation)
+    {
+        served.tls.clients = None;
+    }
+
     let rival = users.certificate_owner.as_ref().filter(|owner| *owner != namespace);
     let problem = match (rival, users.with_tls_routes.other_than(namespace)) {
         (Some(owner), _) => {
@@ -122,13 +148,22 @@ fn server_name(reader: &mut AnnotationReader<'_>, name: &Arc<str>, wanted: &Host
     served
 }
 
-/// The namespaces of the host meet on an alias of the Gateway's namespace too, so it is shared if the host is.
-fn alias(reader: &mut AnnotationReader<'_>, alias: &Alias, wanted: &HostTls, of_host: Sharing) -> ServerName {
+/// The server name for an alias. Warns if its rules must give way to those of another namespace.
+fn alias_name(
+    reader: &mut AnnotationReader<'_>,
+    alias: &Alias,
+    wanted: &HostTls,
+    host_sharing: Sharing,
+) -> ServerName {
     let mut served = server_name(reader, &alias.name, wanted);
-    served.sharing = served.sharing.max(of_host);
-    let is_guest = alias.namespace != reader.class.gateway.namespace;
-    let users = users(reader, &alias.name).filter(|_| is_guest);
-    if let Some(first) = users.as_ref().and_then(|users| users.ahead_of_alias(&alias.namespace)) {
+    // The namespaces of the host meet on an alias of the Gateway's namespace too, so it is shared if the host is.
+    served.sharing = served.sharing.max(host_sharing);
+
+    let is_tenant = alias.namespace != reader.class.gateway.namespace;
+    if let Some(users) = users(reader, &alias.name)
+        && is_tenant
+        && let Some(first) = users.ahead_of_alias(&alias.namespace)
+    {
         served.sharing = Sharing::Yielding;
         if reader.ingress.has(Annotation::ServerAlias) {
             let problem =

@@ -104,7 +104,7 @@ impl<'a> IngressSettings<'a> {
             server,
             protections,
             blocked: access::blocked(reader),
-            class_limits: request_limits::of_class(reader),
+            class_limits: request_limits::class_limits(reader),
             error_pages: error_pages::read(reader),
             basic_auth,
             extras,
