@@ -1,4 +1,5 @@
-//! Sets apart the warnings that their objects acknowledge.
+//! Separates acknowledged warnings from other diagnostics. An object acknowledges a warning with an annotation that gives
+//! the reason for accepting it.
 
 use portcullis_api::Diagnostic;
 use portcullis_controller_core::acknowledgements;
@@ -12,10 +13,14 @@ pub(crate) struct Acknowledged {
     pub(crate) reason: String,
 }
 
-/// Removes the acknowledged warnings from `found`, and returns them.
-pub(crate) fn take(found: &mut Vec<Diagnostic>, store: &Store, resolved: &Resolved) -> Vec<Acknowledged> {
+/// Removes the acknowledged warnings from `diagnostics`, and returns them.
+pub(crate) fn take(
+    diagnostics: &mut Vec<Diagnostic>,
+    store: &Store,
+    resolved: &Resolved,
+) -> Vec<Acknowledged> {
     let mut acknowledged = Vec::new();
-    found.retain(|diagnostic| {
+    diagnostics.retain(|diagnostic| {
         let Some(reason) = acknowledgements::reason(diagnostic, store, resolved) else { return true };
         acknowledged.push(Acknowledged { warning: diagnostic.clone(), reason: reason.to_owned() });
         false

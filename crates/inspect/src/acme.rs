@@ -29,7 +29,7 @@ pub struct AcmeReport {
     certificates: Vec<ReportedCertificate>,
 }
 
-/// With neither an expiry nor an error, its first order is in progress.
+/// The state of one automatic certificate. If it has neither an expiry nor an error, its first order is in progress.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ReportedCertificate {
@@ -41,6 +41,7 @@ struct ReportedCertificate {
     error: Option<Arc<str>>,
 }
 
+/// Identifies a certificate request, so that another process can find it among its own.
 #[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
 struct CertificateId {
     /// `namespace/name`.
@@ -52,7 +53,7 @@ struct CertificateId {
 }
 
 impl CertificateId {
-    fn of(request: &AcmeRequest) -> CertificateId {
+    fn for_request(request: &AcmeRequest) -> CertificateId {
         let challenge = request.challenge.map(|challenge| match challenge {
             AcmeChallenge::Http01 => "http-01",
             AcmeChallenge::TlsAlpn01 => "tls-alpn-01",
@@ -67,39 +68,48 @@ impl CertificateId {
 }
 
 impl AcmeReport {
-    /// Where it is on the admin address. It names hosts and quotes the CA, so it has the dashboard's access rule.
+    /// The report's path on the admin address. The report names hosts and quotes the CA, so it has the dashboard's access
+    /// rule.
     pub const PATH: &str = "/ui/acme.json";
 
-    pub(crate) fn of(snapshot: &Snapshot) -> AcmeReport {
-        let certificates = snapshot.acme_requests.iter().filter_map(|request| {
-            let state = snapshot.store.acme_state(request)?;
-            let not_after = state.certificate.as_ref().and_then(|KeyedChain(pem)| {
-                let certificate =
-                    Certificate::parse(origin(&request.gateway), pem.as_bytes(), pem.as_bytes());
-                Some(Timestamp::from_second(certificate.ok()?.not_after()).unwrap_or(Timestamp::MAX))
-            });
-            Some(ReportedCertificate {
-                id: CertificateId::of(request),
-                not_after,
+    pub(crate) fn from_snapshot(snapshot: &Snapshot) -> AcmeReport {
+        let mut certificates = Vec::new();
+        for request in snapshot.acme_requests.iter() {
+            let Some(state) = snapshot.store.acme_state(request) else { continue };
+            certificates.push(ReportedCertificate {
+                id: CertificateId::for_request(request),
+                not_after: expiry(request, state),
                 error: state.error.clone(),
-            })
-        });
-        AcmeReport { certificates: certificates.collect() }
+            });
+        }
+        AcmeReport { certificates }
     }
 }
 
+/// When the issued certificate expires. `None` if none has been issued, or if it cannot be parsed.
+fn expiry(request: &AcmeRequest, state: &AcmeState) -> Option<Timestamp> {
+    let KeyedChain(pem) = state.certificate.as_ref()?;
+    // One PEM text holds both the chain and the key.
+    let certificate = Certificate::parse(origin(&request.gateway), pem.as_bytes(), pem.as_bytes()).ok()?;
+    Some(Timestamp::from_second(certificate.not_after()).unwrap_or(Timestamp::MAX))
+}
+
 impl ReportedCertificate {
-    /// Its state, with a placeholder that has the real certificate's name, key type and expiry.
+    /// The state to put in the store. A report has no keys, so a placeholder stands in for an issued certificate.
     fn to_state(&self) -> Result<AcmeState, rcgen::Error> {
-        let placeholder = |not_after: Timestamp| -> Result<KeyedChain, rcgen::Error> {
-            let key = KeyPair::generate()?;
-            let mut parameters = CertificateParams::new([self.id.hostname.to_string()])?;
-            parameters.not_after =
-                date_time_ymd(1970, 1, 1) + Duration::from_secs(not_after.as_second().max(0).unsigned_abs());
-            Ok(KeyedChain((key.serialize_pem() + &parameters.self_signed(&key)?.pem()).into()))
-        };
-        let certificate = self.not_after.map(placeholder).transpose()?;
+        let certificate = self.not_after.map(|not_after| self.placeholder(not_after)).transpose()?;
         Ok(AcmeState { certificate, challenge_certificate: None, error: self.error.clone() })
+    }
+
+    /// Generates a self-signed certificate with the real certificate's name, key type and expiry.
+    fn placeholder(&self, not_after: Timestamp) -> Result<KeyedChain, rcgen::Error> {
+        let key = KeyPair::generate()?;
+        let mut parameters = CertificateParams::new([self.id.hostname.to_string()])?;
+        let since_epoch = Duration::from_secs(not_after.as_second().max(0).unsigned_abs());
+        parameters.not_after = date_time_ymd(1970, 1, 1) + since_epoch;
+
+        let pem = key.serialize_pem() + &parameters.self_signed(&key)?.pem();
+        Ok(KeyedChain(pem.into()))
     }
 }
 
@@ -109,8 +119,8 @@ impl Offline {
         !self.resolver.acme_requests().is_empty()
     }
 
-    /// Takes the state of automatic certificates from the process with this admin address. Those that it does not know still
-    /// count as issued. It is not contacted unless a listener asks for one.
+    /// Takes the state of automatic certificates from the process with this admin address. A certificate that the process
+    /// does not know still counts as issued. The process is only contacted if a listener asks for an automatic certificate.
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
@@ -118,10 +128,11 @@ impl Offline {
         if !self.uses_acme() {
             return Ok(());
         }
+
         let report = fetch_report(admin)?;
         let mut changes = Vec::new();
         for request in &*self.resolver.acme_requests() {
-            let id = CertificateId::of(request);
+            let id = CertificateId::for_request(request);
             let Some(reported) = report.certificates.iter().find(|reported| reported.id == id) else {
                 continue;
             };
@@ -130,24 +141,30 @@ impl Offline {
             })?;
             changes.push(Change::Report(Report::Acme(Arc::clone(request), state)));
         }
+
         let changed = self.store.apply(changes);
         self.resolver.update(&self.store, &changed);
         Ok(())
     }
 
-    /// The automatic certificates that have expired or cannot be renewed. They are still served, so no condition is false.
+    /// Warns of automatic certificates that have expired or cannot be renewed. They are still served, so no status
+    /// condition is false.
     pub fn acme_warnings(&self) -> Vec<Diagnostic> {
         let resolved = self.resolver.resolved();
         let ports: Vec<_> = resolved.model.ports.values().collect();
-        let expired =
-            lint::lint_certificates(&ports, Timestamp::now().as_second()).into_iter().filter(|found| {
-                let is_of_secret = found.object.as_ref().is_some_and(|object| object.kind == Kind::Secret);
-                *found.rule == lint::CERTIFICATE_EXPIRED && !is_of_secret
-            });
-        let not_renewed = resolved.diagnostics.values().flat_map(|found| found.iter());
-        let not_renewed = not_renewed
-            .filter(|found| ACME_CODES.contains(&found.rule.code) && found.severity() == Severity::Warning);
-        expired.chain(not_renewed.cloned()).map(|found| self.sources.with_position(found)).collect()
+
+        let certificate_findings = lint::lint_certificates(&ports, Timestamp::now().as_second());
+        let expired = certificate_findings.into_iter().filter(|finding| {
+            let is_in_secret = finding.object.as_ref().is_some_and(|object| object.kind == Kind::Secret);
+            *finding.rule == lint::CERTIFICATE_EXPIRED && !is_in_secret
+        });
+
+        let diagnostics = resolved.diagnostics.values().flat_map(|diagnostics| diagnostics.iter());
+        let not_renewed = diagnostics.filter(|diagnostic| {
+            ACME_CODES.contains(&diagnostic.rule.code) && diagnostic.severity() == Severity::Warning
+        });
+
+        expired.chain(not_renewed.cloned()).map(|warning| self.sources.with_position(warning)).collect()
     }
 }
 
@@ -165,7 +182,7 @@ fn fetch_report(admin: SocketAddr) -> Result<AcmeReport, FatalError> {
     })
 }
 
-/// Why a listener's automatic certificate cannot be obtained or renewed.
+/// Why a listener's automatic certificate cannot be obtained or renewed. `None` if no such problem is reported.
 pub(crate) fn listener_error(store: &Store, resolved: &Resolved, listener: &ListenerView) -> Option<String> {
     let owner = &listener.owner;
     let kind = [Kind::Gateway, Kind::ListenerSet].into_iter().find(|kind| kind.as_str() == owner.kind)?;
@@ -175,11 +192,18 @@ pub(crate) fn listener_error(store: &Store, resolved: &Resolved, listener: &List
         Object::ListenerSet(set) => &set.spec.listeners,
         _ => return None,
     };
+
     let index = listeners.iter().position(|declared| declared.name.as_str() == listener.name)?;
-    let is_its_error = |found: &&Diagnostic| {
-        ACME_CODES.contains(&found.rule.code)
-            && found.severity() > Severity::Info
-            && listener_index(&found.path) == Some(index)
+    let is_acme_error_of_listener = |diagnostic: &&Diagnostic| {
+        ACME_CODES.contains(&diagnostic.rule.code)
+            && diagnostic.severity() > Severity::Info
+            && listener_index(&diagnostic.path) == Some(index)
     };
-    resolved.diagnostics.get(&owner)?.iter().find(is_its_error).map(|found| found.message.clone())
+
+    resolved
+        .diagnostics
+        .get(&owner)?
+        .iter()
+        .find(is_acme_error_of_listener)
+        .map(|diagnostic| diagnostic.message.clone())
 }

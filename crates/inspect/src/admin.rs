@@ -20,7 +20,7 @@ use tokio::time::timeout;
 /// memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where the dashboard has the state of endpoints, for either engine.
+/// The path at which the dashboard serves the state of endpoints, for either engine.
 pub(crate) const DASHBOARD_ENDPOINTS_PATH: &str = "/ui/endpoints.json";
 
 pub(crate) const ADDRESS_HINT: &str =
@@ -41,8 +41,8 @@ impl AdminResponse {
     /// Sends a GET request for a path and query, and waits for the response head.
     pub(crate) fn get(admin: SocketAddr, target: &str) -> io::Result<AdminResponse> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (head, body) =
-            runtime.block_on(async { timeout(TIMEOUT, send(admin, target)).await })??.into_parts();
+        let response = runtime.block_on(async { timeout(TIMEOUT, send(admin, target)).await })??;
+        let (head, body) = response.into_parts();
         Ok(AdminResponse { head, body, unread: Bytes::new(), read_timeout: TIMEOUT, runtime })
     }
 
@@ -57,7 +57,7 @@ impl AdminResponse {
             .is_some_and(|value| value.as_bytes().starts_with(media_type.as_bytes()))
     }
 
-    /// Lets reads wait without limit.
+    /// Removes the read timeout, for a streamed body that may pause for any length of time.
     pub(crate) fn into_stream(self) -> AdminResponse {
         AdminResponse { read_timeout: Duration::MAX, ..self }
     }
@@ -74,6 +74,7 @@ impl Read for AdminResponse {
     }
 }
 
+/// Sends a GET request on a new connection, which a spawned task drives.
 async fn send(admin: SocketAddr, target: &str) -> io::Result<http::Response<Incoming>> {
     let stream = TokioIo::new(TcpStream::connect(admin).await?);
     let (mut sender, connection) =
@@ -87,9 +88,12 @@ async fn send(admin: SocketAddr, target: &str) -> io::Result<http::Response<Inco
 pub(crate) fn known_endpoints(admin: SocketAddr) -> Result<Option<EndpointsReport>, FatalError> {
     let failed =
         |error| FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ADDRESS_HINT);
-    // Only the native proxy has the first, which needs no access to the dashboard.
+
+    // Only the native proxy serves `/endpoints`. It is tried first because it needs no access to the dashboard.
     for path in ["/endpoints", DASHBOARD_ENDPOINTS_PATH] {
-        let (mut response, mut body) = (AdminResponse::get(admin, path).map_err(failed)?, Vec::new());
+        let mut response = AdminResponse::get(admin, path).map_err(failed)?;
+        // After any other status the body stays empty and does not parse, so the next path is tried.
+        let mut body = Vec::new();
         if response.status() == 200 {
             response.read_to_end(&mut body).map_err(failed)?;
         }
@@ -100,7 +104,7 @@ pub(crate) fn known_endpoints(admin: SocketAddr) -> Result<Option<EndpointsRepor
     Err(FatalError::new(format!("{admin} does not report the state of endpoints")).hint(ADDRESS_HINT))
 }
 
-/// Like [`known_endpoints`], for a command that is of no use without them.
+/// Fetches the live state of endpoints like [`known_endpoints`], but fails if the process does not know it.
 pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError> {
     known_endpoints(admin)?.ok_or_else(|| {
         FatalError::new(format!("{admin} does not know the state of endpoints"))
@@ -108,9 +112,9 @@ pub(crate) fn endpoints(admin: SocketAddr) -> Result<EndpointsReport, FatalError
     })
 }
 
-/// Why endpoints fail. Empty unless the process has a native proxy that tells.
+/// Fetches the reasons why endpoints fail. Empty if the request fails: only a native proxy reports them.
 pub(crate) fn endpoint_faults(admin: SocketAddr) -> Vec<(SeriesKey, EndpointFault)> {
-    let response = AdminResponse::get(admin, "/traffic").ok();
-    let report = response.and_then(|response| serde_json::from_reader(io::BufReader::new(response)).ok());
-    report.map(|report: OutcomeReport| report.endpoints).unwrap_or_default()
+    let Ok(response) = AdminResponse::get(admin, "/traffic") else { return Vec::new() };
+    let report: Result<OutcomeReport, _> = serde_json::from_reader(io::BufReader::new(response));
+    report.map(|report| report.endpoints).unwrap_or_default()
 }

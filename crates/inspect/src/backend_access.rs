@@ -19,8 +19,8 @@ pub(crate) enum ApplicationAddress<'m> {
 }
 
 impl ApplicationAddress<'_> {
-    /// `None` for a name that never resolves (RFC 6761), as that of a Backend which is only assumed to exist.
-    pub(crate) fn of(address: &EndpointAddress) -> Option<ApplicationAddress<'_>> {
+    /// `None` for a name that never resolves (RFC 6761). A Backend that is only assumed to exist has such a name.
+    pub(crate) fn new(address: &EndpointAddress) -> Option<ApplicationAddress<'_>> {
         match address {
             EndpointAddress::Socket(socket)
                 if socket.ip() == Ipv4Addr::LOCALHOST || socket.ip() == Ipv6Addr::LOCALHOST =>
@@ -46,7 +46,7 @@ pub(crate) struct VirtualHost<'m> {
 }
 
 impl<'m> VirtualHost<'m> {
-    /// Those of a route with these hostnames.
+    /// The virtual hosts on which a listener serves a route with these hostnames.
     pub(crate) fn all(
         listener: &'m Listener,
         port: u16,
@@ -57,6 +57,7 @@ impl<'m> VirtualHost<'m> {
         hosts.map(|host| VirtualHost { gateway: &listener.id.gateway, port, has_tls, host }).collect()
     }
 
+    /// A URL that reaches this host. A wildcard is replaced by a sample name.
     pub(crate) fn url(&self, path: &str) -> String {
         let (scheme, default_port) = if self.has_tls { ("https", 443) } else { ("http", 80) };
         let host = samples::host_among(self.host, &BTreeMap::<_, ()>::new());
@@ -64,6 +65,7 @@ impl<'m> VirtualHost<'m> {
         format!("{scheme}://{host}{port}{path}")
     }
 
+    /// A request to trace through this host's Gateway. `None` if the method or the URL is invalid.
     pub(crate) fn query(&self, method: &str, path: &str) -> Option<RequestQuery> {
         let mut query = RequestQuery::new(method, &self.url(path), &[]).ok()?;
         query.gateway = Some((self.gateway.namespace.to_string(), self.gateway.name.to_string()));
@@ -71,14 +73,18 @@ impl<'m> VirtualHost<'m> {
     }
 }
 
-/// Whether clearly more clients have access. One kind of protection in place of another does not count.
+/// Whether clearly more clients have access under the `new` protections than under the `old` ones. One kind of
+/// protection in place of another does not count.
 pub(crate) fn is_wider(comparer: &mut ProtectionComparer, old: &Protections, new: &Protections) -> bool {
+    // A lower level of access is less restrictive.
     if new.access() != old.access() {
         return new.access() < old.access();
     }
+
     let loss = comparer.compare(old, new);
-    let is_replaced =
+    let weakens_access_control = loss.weakened.iter().any(|category| category.decides_access());
+    let loses_access_control = loss.lost.iter().any(|category| category.decides_access());
+    let gains_access_control =
         new.categories().difference(&old.categories()).any(|category| category.decides_access());
-    loss.weakened.iter().any(|category| category.decides_access())
-        || (!is_replaced && loss.lost.iter().any(|category| category.decides_access()))
+    weakens_access_control || (loses_access_control && !gains_access_control)
 }

@@ -16,7 +16,8 @@ use samples::{Sample, has_routes, samples};
 /// The most samples that are printed; more would scroll the first away.
 const MAX_SAMPLES: usize = 20;
 
-/// `check` and `status` assume that every port can be bound, so only the log has bind errors.
+/// The message for a port that is not bound. It points to the log, because `check` and `status` assume that every port
+/// can be bound.
 const PORT_UNBOUND: &str = "Not serving yet: see the log for ports that cannot be bound, and `portcullis check` for other problems.\n";
 
 /// There is no port to bind: no Gateway, or none with an accepted listener.
@@ -35,7 +36,7 @@ enum Progress {
     Routes,
 }
 
-/// gRPC routes and rules with regular expressions have no sample.
+/// The message for routes that are served but have no sample, such as gRPC routes and rules with regular expressions.
 const WITHOUT_SAMPLE: &str = "Serving. No sample curl command is available for these routes.\n";
 
 /// Whether a listener's access log goes to standard output. Nothing else may be printed there, since a program
@@ -48,7 +49,8 @@ pub fn logs_to_stdout(model: &Model) -> bool {
 
 /// The text that `run` prints at startup.
 pub fn banner(startup: &Startup, is_native: bool, paint: Paint) -> String {
-    let (model, is_bound) = (&*startup.model, |address| startup.bound.contains(&address));
+    let model = &*startup.model;
+    let is_bound = |address| startup.bound.contains(&address);
     let progress = if has_routes(model, is_bound) {
         Progress::Routes
     } else if model.ports.is_empty() {
@@ -58,20 +60,24 @@ pub fn banner(startup: &Startup, is_native: bool, paint: Paint) -> String {
     } else {
         Progress::PortUnbound
     };
+
+    let admin_lines =
+        startup.admin.map(|admin| format!("{}\n{}", dashboard_url(admin), admin_urls(admin, is_native)));
     announcement(
         samples(model, startup.port_offset, is_bound),
         progress,
         startup.echo_backends,
-        startup.admin.map(|admin| format!("{}\n{}", dashboard_url(admin), admin_urls(admin, is_native))),
+        admin_lines,
         paint,
     )
 }
 
 /// The line with the dashboard's URL. Browsers refuse to open the unspecified address.
 fn dashboard_url(admin: SocketAddr) -> String {
-    match admin.ip().is_unspecified() {
-        true => format!("Dashboard: http://localhost:{}/ui/", admin.port()),
-        false => format!("Dashboard: http://{admin}/ui/"),
+    if admin.ip().is_unspecified() {
+        format!("Dashboard: http://localhost:{}/ui/", admin.port())
+    } else {
+        format!("Dashboard: http://{admin}/ui/")
     }
 }
 
@@ -101,15 +107,18 @@ fn announcement(
         Progress::NoRoute => NO_ROUTE.to_owned(),
         Progress::Routes => WITHOUT_SAMPLE.to_owned(),
     };
+
     let width =
         shown.iter().map(|sample| escape::line(&sample.command).chars().count()).max().unwrap_or_default();
     for sample in shown {
         let destination = paint.faint(format!("# {}", sample.destination));
         let _ = writeln!(text, "  {:<width$}  {destination}", escape::line(&sample.command));
     }
-    if let more @ 1.. = samples.count() {
+    let more = samples.count();
+    if more > 0 {
         let _ = writeln!(text, "  and {more} more rules");
     }
+
     if echo_backends > 0 {
         let plural = if echo_backends == 1 { "" } else { "s" };
         let _ =

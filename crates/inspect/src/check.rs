@@ -60,7 +60,7 @@ impl Report {
         match (options.input.resolve()?, options.admin) {
             (ResolvedInput::Files(offline), None) => Ok(Self::of_offline(&offline)),
             (ResolvedInput::Files(offline), Some(admin)) => Self::of_running(*offline, admin),
-            (ResolvedInput::Cluster(cluster), _) => Ok(Self::of_cluster(&cluster)),
+            (ResolvedInput::Cluster(cluster), _) => Ok(Self::from_cluster(&cluster)),
         }
     }
 
@@ -80,38 +80,44 @@ impl Report {
         let live = admin::endpoints(admin)?;
         offline.read_acme_states(admin)?;
         offline.read_unavailable_ports(admin);
+
         let now = Timestamp::now().as_second();
-        let mut found = findings(&offline, now);
+        let mut diagnostics = findings(&offline, now);
         let expired = lint::listeners_without_valid_certificate(&offline.resolver.resolved().model, now);
-        found.extend(expired.into_iter().map(|finding| offline.sources.with_position(finding)));
-        found.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
+        diagnostics.extend(expired.into_iter().map(|finding| offline.sources.with_position(finding)));
 
-        let of_traffic = traffic::diagnostics(admin);
-        found.extend(backend_diagnostics(&offline, &live, &admin::endpoint_faults(admin), &of_traffic));
-        found.extend(of_traffic.into_iter().map(|finding| offline.sources.with_position(finding)));
-        Ok(Self::new(sorted(found), &offline))
+        // The diagnostics from the live state of backends replace the lint about missing endpoints.
+        diagnostics.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
+        let traffic_diagnostics = traffic::diagnostics(admin);
+        let faults = admin::endpoint_faults(admin);
+        diagnostics.extend(backend_diagnostics(&offline, &live, &faults, &traffic_diagnostics));
+        diagnostics
+            .extend(traffic_diagnostics.into_iter().map(|finding| offline.sources.with_position(finding)));
+        Ok(Self::new(sorted(diagnostics), &offline))
     }
 
-    fn of_cluster(cluster: &ForCluster) -> Self {
-        let found = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
-        Self::new(sorted(found), &cluster.offline)
+    fn from_cluster(cluster: &ForCluster) -> Self {
+        let diagnostics = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
+        Self::new(sorted(diagnostics), &cluster.offline)
     }
 
-    fn new(mut found: Vec<Diagnostic>, offline: &Offline) -> Self {
+    /// Builds the report: adds the warnings about mistaken acknowledgements and about an empty input, sets the
+    /// acknowledged warnings apart, and caps the rest.
+    fn new(mut diagnostics: Vec<Diagnostic>, offline: &Offline) -> Self {
         let resolved = offline.resolver.resolved();
-        let mistakes = lint::acknowledgements::lint(&offline.store, resolved, &rules::all(), &found);
-        found.extend(mistakes.into_iter().map(|mistake| offline.sources.with_position(mistake)));
+        let mistakes = lint::acknowledgements::lint(&offline.store, resolved, &rules::all(), &diagnostics);
+        diagnostics.extend(mistakes.into_iter().map(|mistake| offline.sources.with_position(mistake)));
 
         let objects = offline.defined_object_count();
         if objects == 0 {
-            found.extend(no_objects::warning(&found));
+            diagnostics.extend(no_objects::warning(&diagnostics));
         }
 
-        // An Ingress is not served whole because its loss is acknowledged.
-        let ingresses = ingress_summary::summary(&offline.store, &found);
-        let acknowledged = acknowledged::take(&mut found, &offline.store, resolved);
+        // The summary comes first, so that an Ingress with an acknowledged warning does not count as served whole.
+        let ingresses = ingress_summary::summary(&offline.store, &diagnostics);
+        let acknowledged = acknowledged::take(&mut diagnostics, &offline.store, resolved);
         Self {
-            diagnostics: sorted(portcullis_files::cap_diagnostics(found)),
+            diagnostics: sorted(portcullis_files::cap_diagnostics(diagnostics)),
             acknowledged,
             objects,
             ingresses,
@@ -134,58 +140,59 @@ impl Report {
     }
 }
 
-/// All diagnostics, ordered by position and then severity.
+/// The diagnostics of loading, resolution and all lints, ordered by position and then severity.
 fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
-    let mut found = offline.diagnostics();
-    let mut lint = lint::lint(&offline.store, offline.resolver.resolved(), now, &mut found);
-    lint.extend(lint::path_aliases::lint(
-        &offline.resolver.resolved().model,
-        &offline.resolver.engine().source,
-    ));
-    lint.extend(lint::lint_fleets(&offline.store, &offline.resolver));
-    if offline.resolver.engine().has(Capability::NamespaceBudgets) {
-        lint.extend(lint::lint_for_native(&offline.resolver.resolved().model));
+    let resolved = offline.resolver.resolved();
+    let engine = offline.resolver.engine();
+    let mut diagnostics = offline.diagnostics();
+
+    let mut lints = lint::lint(&offline.store, resolved, now, &mut diagnostics);
+    lints.extend(lint::path_aliases::lint(&resolved.model, &engine.source));
+    lints.extend(lint::lint_fleets(&offline.store, &offline.resolver));
+    if engine.has(Capability::NamespaceBudgets) {
+        lints.extend(lint::lint_for_native(&resolved.model));
     } else {
-        lint.extend(lint::unlimited_on_envoy(&offline.store, offline.resolver.resolved()));
+        lints.extend(lint::unlimited_on_envoy(&offline.store, resolved));
     }
-    if !offline.resolver.engine().has(Capability::DetectedClientInChecks) {
-        lint.extend(lint::peer_address_on_envoy(&offline.resolver.resolved().model));
+    if !engine.has(Capability::DetectedClientInChecks) {
+        lints.extend(lint::peer_address_on_envoy(&resolved.model));
     }
-    found.extend(lint.into_iter().map(|finding| offline.sources.with_position(finding)));
-    sorted(found)
+
+    diagnostics.extend(lints.into_iter().map(|finding| offline.sources.with_position(finding)));
+    sorted(diagnostics)
 }
 
-fn sorted(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    found.sort_by(|one, other| {
-        let order = |found: &Diagnostic| (found.position.is_none(), found.position.clone());
-        order(one).cmp(&order(other)).then_with(|| other.severity().cmp(&one.severity()))
+/// Sorts diagnostics by position and then worst first, and removes duplicates. Those without a position come last.
+fn sorted(mut diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    let place = |diagnostic: &Diagnostic| (diagnostic.position.is_none(), diagnostic.position.clone());
+    diagnostics.sort_by(|one, other| {
+        place(one).cmp(&place(other)).then_with(|| other.severity().cmp(&one.severity()))
     });
     // IngressClasses that share a ConfigMap each report its keys.
-    found.dedup();
-    found
+    diagnostics.dedup();
+    diagnostics
 }
 
-/// Notes need no action, so they are only counted unless `notes` is set.
+/// Formats the diagnostics and a summary line. Notes need no action, so they are only counted unless `notes` is set.
 fn text(
-    found: &[Diagnostic],
+    diagnostics: &[Diagnostic],
     acknowledged: &[Acknowledged],
     notes: bool,
     objects: usize,
     paint: Paint,
 ) -> String {
     let is_shown = |finding: &&Diagnostic| notes || finding.severity() > Severity::Info;
-    let shown: Vec<Diagnostic> = found.iter().filter(is_shown).cloned().collect();
-    let summary = match tally(found) {
+    let shown: Vec<Diagnostic> = diagnostics.iter().filter(is_shown).cloned().collect();
+    let summary = match tally(diagnostics) {
         nothing if nothing.is_empty() => paint.good("nothing to report").to_string(),
-        tally if shown.len() < found.len() => format!("{tally} (use --notes to show notes)"),
+        tally if shown.len() < diagnostics.len() => format!("{tally} (use --notes to show notes)"),
         tally => tally,
     };
-    let has_rejections = found.iter().any(|finding| finding.is_error() && is_admission(finding));
+
+    let has_rejections = diagnostics.iter().any(|finding| finding.is_error() && is_admission(finding));
     let rejection_note =
         if has_rejections { "; references to rejected objects count as missing" } else { "" };
-    let unchecked =
-        found.iter().filter(|finding| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&finding.rule));
-    let unchecked = match unchecked.map(|finding| finding.omitted.max(1)).sum::<usize>() {
+    let unchecked = match unchecked_count(diagnostics) {
         0 => String::new(),
         count => format!("; {count} not checked without rendering"),
     };
@@ -200,6 +207,14 @@ fn text(
     format!("{entries}{objects} {plural}: {summary}{accepted}{unchecked}{rejection_note}\n")
 }
 
+/// How many things cannot be checked without rendering. A diagnostic that stands for omitted ones counts as that many.
+fn unchecked_count(diagnostics: &[Diagnostic]) -> usize {
+    diagnostics
+        .iter()
+        .filter(|finding| [&NOT_CHECKED, &PROTECTION_NOT_CHECKED].contains(&finding.rule))
+        .map(|finding| finding.omitted.max(1))
+        .sum()
+}
 /// Whether this is an admission diagnostic (`PC02xx`). Nothing can refer to an object that fails admission.
 fn is_admission(finding: &Diagnostic) -> bool {
     // PC0253 is not an admission error: its policy is admitted. It stays in this range because codes never change.

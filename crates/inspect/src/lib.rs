@@ -11,7 +11,8 @@
 //!    - Objects and their policies: `acknowledged`, `credentials`, `effective_policies`, `ingresses`, `origin`
 //!    - Output formats: [`render`]
 //!    - The admin endpoint of a running process: `admin`, `running`
-//! 2. What happens to requests: `trace` follows one, `samples` chooses those that stand for all, and `backend_access` compares two
+//! 2. What happens to requests: `trace` follows one request, `samples` chooses requests that represent all others, and
+//!    `backend_access` compares two ways of reaching a backend
 //! 3. A whole configuration
 //!    - Its diagnostics: `lint`, [`rules`]
 //!    - Resolved once: `offline`, with what only a running process knows from `acme` and `ports`
@@ -19,8 +20,8 @@
 //! 4. Commands
 //!    - About a configuration: [`check`], [`status`], [`translate`], and [`banner`], which run prints
 //!    - About requests: [`explain`], [`route_tests`], [`diff`], [`tap`]
-//! 5. Those that check what they generate with another command: [`convert`] and [`init`]
-//! 6. The editing of a folder of sites: [`site`]. Only this and init write files.
+//! 5. Commands that generate manifests, and check them with another command: [`convert`] and [`init`]
+//! 6. The editing of a folder of sites: [`site`]. Only site and init write files.
 //! 7. The names of earlier releases: `deprecated`
 #![forbid(unsafe_code)]
 

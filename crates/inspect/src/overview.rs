@@ -231,7 +231,7 @@ impl Overview {
 
     /// The state of its automatic certificates.
     pub fn acme_report(&self) -> AcmeReport {
-        AcmeReport::of(&self.configuration.snapshot)
+        AcmeReport::from_snapshot(&self.configuration.snapshot)
     }
 
     /// The ports that it cannot bind.

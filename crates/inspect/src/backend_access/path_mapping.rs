@@ -8,7 +8,8 @@ pub(crate) struct PathMapping {
 }
 
 impl PathMapping {
-    /// From the path of a request, and the one that its backend gets.
+    /// Infers the mapping from the path of a request and the path that its backend gets, by removing the segments with
+    /// which both end.
     pub(crate) fn between(client_path: &str, backend_path: &str) -> PathMapping {
         let mut client = client_path.trim_end_matches('/');
         let mut backend = backend_path.trim_end_matches('/');
@@ -22,7 +23,7 @@ impl PathMapping {
         PathMapping { client_prefix: client.to_owned(), backend_prefix: backend.to_owned() }
     }
 
-    /// The path to request so that the backend gets this one.
+    /// The path to request so that the backend gets `backend_path`. `None` if that is outside the backend's prefix.
     pub(crate) fn client_path(&self, backend_path: &str) -> Option<String> {
         let rest = backend_path.strip_prefix(&self.backend_prefix)?;
         if !rest.is_empty() && !rest.starts_with('/') {

@@ -23,28 +23,37 @@ use crate::render::shell_word;
 pub(crate) struct Sample {
     /// The command that sends it.
     pub(crate) command: String,
-    /// Its backends, or its local reply.
+    /// The rule's backends, or its local reply.
     pub(crate) destination: String,
 }
 
-/// One sample per rule of each bound listener, ordered by port, listener, route and rule. A rule whose matches all
-/// use regular expressions has none, and neither has one whose sample another rule would take.
+/// One sample per rule of each bound listener, ordered by port, listener, route and rule.
+///
+/// A rule has no sample if all its matches use regular expressions, or if another rule would take the sample's request.
 pub(crate) fn samples(
     model: &Model,
     port_offset: u16,
     is_bound: impl Fn(BindAddress) -> bool,
 ) -> impl Iterator<Item = Sample> {
+    let bound_ports = model.ports.iter().filter(move |(address, _)| is_bound(**address));
+
+    // HTTP/3 serves the same rules as TCP.
+    let without_http3 =
+        bound_ports.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()));
+
+    // A port that is bound on several addresses has the same listeners on each.
     let mut seen = HashSet::new();
-    let bound = model.ports.iter().filter(move |(address, _)| is_bound(**address));
-    // HTTP/3 serves the same rules as TCP, and a listener is the same on all its addresses.
-    let ports = bound.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()));
-    let ports = ports.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
-    ports.flat_map(move |(address, port)| {
-        let number = address.port.saturating_add(port_offset);
+    let distinct_ports =
+        without_http3.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
+
+    distinct_ports.flat_map(move |(address, port)| {
+        let port_number = address.port.saturating_add(port_offset);
         let table = PortTable::build(port, |_, _, _| ());
-        let of_listener =
-            |listener: &Arc<Listener>| listener_samples(model, &table, listener, *address, number);
-        port.listeners.iter().flat_map(of_listener).collect::<Vec<_>>()
+        let mut samples = Vec::new();
+        for listener in &port.listeners {
+            samples.extend(listener_samples(model, &table, listener, *address, port_number));
+        }
+        samples
     })
 }
 
@@ -55,6 +64,7 @@ pub(crate) fn has_routes(model: &Model, is_bound: impl Fn(BindAddress) -> bool) 
     listeners.any(|listener| !listener.routes.is_empty() || !listener.grpc_routes.is_empty())
 }
 
+/// The samples of one listener. `port` is the number to connect to, which includes the port offset.
 fn listener_samples(
     model: &Model,
     table: &PortTable<()>,
@@ -64,16 +74,18 @@ fn listener_samples(
 ) -> Vec<Sample> {
     let mut routes: Vec<&Arc<Route>> = listener.routes.iter().collect();
     routes.sort_by(|one, other| one.origin.cmp(&other.origin));
-    let routes = routes.into_iter().filter_map(|route| Some((route, host(listener, route)?)));
-    let route_samples = routes.flat_map(move |(route, host)| {
-        route.rules.iter().filter(|rule| !is_passed_through(rule)).filter_map(move |rule| {
-            let target = ListenerTarget { address, listener, host: &host, port };
-            let mut reaching = rule.matches.iter().filter(|one| target.winner(table, one) == Some(&rule.id));
-            let command = reaching.find_map(|candidate| target.command(candidate))?;
-            Some(Sample { command, destination: destination(model, rule) })
-        })
-    });
-    l4::samples(listener, address, port).into_iter().chain(route_samples).collect()
+
+    let mut samples = l4::samples(listener, address, port);
+    for route in routes {
+        let Some(host) = host(listener, route) else { continue };
+        let target = ListenerTarget { address, listener, host: &host, port };
+        for rule in route.rules.iter().filter(|rule| !is_passed_through(rule)) {
+            if let Some(command) = target.command_for_rule(table, rule) {
+                samples.push(Sample { command, destination: destination(model, rule) });
+            }
+        }
+    }
+    samples
 }
 
 /// The most specific hostname that both the listener and the route match.
@@ -91,21 +103,32 @@ struct ListenerTarget<'a> {
 }
 
 impl ListenerTarget<'_> {
+    /// A curl command that reaches the rule, built from the first of its matches that yields one.
+    fn command_for_rule(&self, table: &PortTable<()>, rule: &Rule) -> Option<String> {
+        let mut reaching =
+            rule.matches.iter().filter(|matcher| self.winner(table, matcher) == Some(&rule.id));
+        reaching.find_map(|matcher| self.command(matcher))
+    }
+
     /// The rule that gets the request of [`Self::command`].
     fn winner<'t>(&self, table: &'t PortTable<()>, matcher: &Match) -> Option<&'t RuleId> {
-        let headers = matcher.headers.iter().map(|header| match &header.value {
-            ValueMatch::Exact(value) => Some((header.name.clone(), HeaderValue::new(value.as_bytes())?)),
-            ValueMatch::Regex(_) => None,
-        });
-        let headers: Vec<_> = headers.collect::<Option<_>>()?;
-        let (host, path, query) =
-            (self.host_name(), canonical_path(path(&matcher.path)?).ok()?, query(matcher)?);
+        let mut headers = Vec::new();
+        for header in &matcher.headers {
+            let ValueMatch::Exact(value) = &header.value else { return None };
+            headers.push((header.name.clone(), HeaderValue::new(value.as_bytes())?));
+        }
+
+        let host = self.host_name();
+        let path = canonical_path(path(&matcher.path)?).ok()?;
+        let query = query(matcher)?;
         let method = matcher.method.as_deref().unwrap_or("GET");
         let request = Request::new(&host, &path, query.trim_start_matches('?'), method, &headers[..]);
+
         let listener = table.listener_for_host(Scheme::of(&self.listener.protocol)?, &host)?;
         Some(&listener.lookup(&request)?.entry().rule().id)
     }
 
+    /// A curl command that satisfies the match. `None` if the match has a regular expression, a gRPC call or a credential.
     fn command(&self, matcher: &Match) -> Option<String> {
         let mut command = String::from("curl");
         if let Some(method) = &matcher.method {
@@ -119,6 +142,7 @@ impl ListenerTarget<'_> {
             let value = printable(header.name.as_str(), &header.value)?;
             let _ = write!(command, " -H {}", shell_word(&format!("{}: {value}", header.name.as_str())));
         }
+
         let host = self.host_name();
         let scheme = match self.listener.protocol {
             ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => {
@@ -130,6 +154,7 @@ impl ListenerTarget<'_> {
         if let Some(resolve) = self.resolve(&host) {
             let _ = write!(command, " --resolve {resolve}");
         }
+
         let url = format!("{scheme}://{host}:{}{}{}", self.port, path(&matcher.path)?, query(matcher)?);
         let _ = write!(command, " {}", shell_word(&url));
         Some(command)
@@ -153,13 +178,17 @@ impl ListenerTarget<'_> {
     fn resolve(&self, host: &str) -> Option<String> {
         let resolves_locally =
             host == "localhost" || host.ends_with(".localhost") || matches!(self.host, HostPattern::Any);
-        (!resolves_locally).then(|| match reachable(self.address.ip) {
+        if resolves_locally {
+            return None;
+        }
+        Some(match reachable(self.address.ip) {
             IpAddr::V6(ip) => format!("{host}:{}:[{ip}]", self.port),
             ip => format!("{host}:{}:{ip}", self.port),
         })
     }
 }
 
+/// A path that satisfies the match, if one can be derived from it.
 fn path(matcher: &PathMatch) -> Option<&str> {
     match matcher {
         PathMatch::Exact(path) => Some(path),
@@ -169,7 +198,8 @@ fn path(matcher: &PathMatch) -> Option<&str> {
     }
 }
 
-/// The value that a request needs, unless it is a credential.
+/// The value that a request needs for this header or query parameter. `None` for a regular expression, and for a
+/// credential, which must not be printed.
 fn printable<'v>(name: &str, value: &'v ValueMatch) -> Option<&'v str> {
     match value {
         ValueMatch::Exact(value) if !is_credential(name, value) => Some(value),
@@ -177,6 +207,7 @@ fn printable<'v>(name: &str, value: &'v ValueMatch) -> Option<&'v str> {
     }
 }
 
+/// The query string that satisfies the match, with its `?`. `None` if a value is not `printable`.
 fn query(matcher: &Match) -> Option<String> {
     let mut query = String::new();
     for (index, parameter) in matcher.query.iter().enumerate() {
@@ -203,6 +234,7 @@ fn encoded(text: &str) -> String {
     encoded
 }
 
+/// Describes where the rule sends requests, for the comment beside its sample.
 fn destination(model: &Model, rule: &Rule) -> String {
     match &rule.action {
         Action::Respond(response) => format!("{} direct response", response.status.unwrap_or(200)),
@@ -210,16 +242,17 @@ fn destination(model: &Model, rule: &Rule) -> String {
         Action::Fail(failure) => format!("{}: {}", failure.status, failure.message),
         Action::Forward(forward) => {
             let is_single_backend = forward.backends.len() == 1;
-            let backends = forward.backends.iter().filter(|backend| backend.weight > 0).map(|backend| {
+            let mut backends = Vec::new();
+            for backend in forward.backends.iter().filter(|backend| backend.weight > 0) {
                 let weight = if is_single_backend { String::new() } else { format!(" ({})", backend.weight) };
                 let failure = match &backend.target {
                     Target::Cluster(cluster) if has_endpoint(model, cluster) => String::new(),
                     Target::Cluster(_) => " 503: no endpoint".to_owned(),
                     Target::Fail(failure) => format!(" {}: {}", failure.status, failure.message),
                 };
-                format!("{}{weight}{failure}", backend.origin)
-            });
-            backends.collect::<Vec<_>>().join(", ")
+                backends.push(format!("{}{weight}{failure}", backend.origin));
+            }
+            backends.join(", ")
         }
     }
 }

@@ -1,9 +1,9 @@
-//! How many Ingresses are served whole.
+//! The line of `check` that counts the Ingresses: served whole (without a warning), with warnings or errors, or not served.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
-use portcullis_api::{Diagnostic, Kind, Object, ObjectKey, Severity};
+use portcullis_api::{Diagnostic, Kind, ObjectKey, Severity};
 use portcullis_store::Store;
 
 use crate::ingresses::classes;
@@ -16,33 +16,55 @@ const CLASS_UNSERVED: &str = "PC0901";
 
 /// One line that counts the Ingresses by their worst diagnostic. Empty if there are none, or if each is reported as not
 /// served.
-pub(super) fn summary(store: &Store, found: &[Diagnostic]) -> String {
-    let with_code = |code: &str| -> BTreeSet<&ObjectKey> {
-        found.iter().filter(|one| one.rule.code == code).filter_map(|one| one.object.as_ref()).collect()
-    };
+pub(super) fn summary(store: &Store, diagnostics: &[Diagnostic]) -> String {
     let count = store.list(Kind::Ingress).count();
-    if count == 0 || store.list(Kind::IngressClass).next().is_none() {
-        return match count > 0 && with_code(INGRESS_NOT_READ.code).is_empty() {
-            true => format!("Ingresses: {count} not checked, because the input has no IngressClass\n"),
-            false => String::new(),
-        };
+    if count == 0 {
+        return String::new();
     }
-    let without_gateway = with_code(CLASS_UNSERVED);
-    let incomplete = with_code(OBJECT_PROBABLY_MISSING.code);
-    let by_class = |ingress: &Object| {
-        let class = classes(store, ingress).find(|class| !without_gateway.contains(class))?;
-        Some((ingress.key(), if incomplete.contains(&class) { Severity::Warning } else { Severity::Info }))
-    };
-    let mut worst: BTreeMap<ObjectKey, Severity> = store.list(Kind::Ingress).filter_map(by_class).collect();
-    for diagnostic in found.iter().filter(|one| one.rule.code != IGNORED_BY_NGINX_TOO) {
-        if let Some(severity) = diagnostic.object.as_ref().and_then(|key| worst.get_mut(key)) {
-            *severity = diagnostic.severity().max(*severity);
+
+    if store.list(Kind::IngressClass).next().is_none() {
+        let is_already_reported = !objects_with_code(diagnostics, INGRESS_NOT_READ.code).is_empty();
+        if is_already_reported {
+            return String::new();
         }
+        return format!("Ingresses: {count} not checked, because the input has no IngressClass\n");
     }
-    let [whole, warnings, errors] = [Severity::Info, Severity::Warning, Severity::Error]
-        .map(|severity| worst.values().filter(|one| **one == severity).count());
+
+    let worst = worst_severities(store, diagnostics);
+    let count_with = |severity: Severity| worst.values().filter(|worst| **worst == severity).count();
+    let whole = count_with(Severity::Info);
+    let warnings = count_with(Severity::Warning);
+    let errors = count_with(Severity::Error);
     let unserved = count - worst.len();
     format!(
         "Ingresses: {whole} served whole, {warnings} with warnings, {errors} with errors, {unserved} not served\n"
     )
+}
+
+/// The worst severity among the diagnostics of each Ingress. An Ingress without a served class is left out.
+fn worst_severities(store: &Store, diagnostics: &[Diagnostic]) -> BTreeMap<ObjectKey, Severity> {
+    let unserved_classes = objects_with_code(diagnostics, CLASS_UNSERVED);
+    let incomplete_classes = objects_with_code(diagnostics, OBJECT_PROBABLY_MISSING.code);
+
+    // An object that a class misses counts as a warning for each Ingress of that class.
+    let mut worst = BTreeMap::new();
+    for ingress in store.list(Kind::Ingress) {
+        let Some(class) = classes(store, ingress).find(|class| !unserved_classes.contains(class)) else {
+            continue;
+        };
+        let severity = if incomplete_classes.contains(&class) { Severity::Warning } else { Severity::Info };
+        worst.insert(ingress.key(), severity);
+    }
+
+    for diagnostic in diagnostics.iter().filter(|diagnostic| diagnostic.rule.code != IGNORED_BY_NGINX_TOO) {
+        if let Some(severity) = diagnostic.object.as_ref().and_then(|key| worst.get_mut(key)) {
+            *severity = diagnostic.severity().max(*severity);
+        }
+    }
+    worst
+}
+
+fn objects_with_code<'d>(diagnostics: &'d [Diagnostic], code: &str) -> BTreeSet<&'d ObjectKey> {
+    let with_code = diagnostics.iter().filter(|diagnostic| diagnostic.rule.code == code);
+    with_code.filter_map(|diagnostic| diagnostic.object.as_ref()).collect()
 }

@@ -15,11 +15,12 @@ const MAX_BYTES: u64 = 64 * 1024;
 
 const COMING_FROM: &str = "docs/start/coming-from.md";
 
+/// How to recognize another proxy's configuration file.
 struct OtherProxy {
     name: &'static str,
     /// What the name of its usual file begins with, in lower case.
     file_name: &'static str,
-    /// What lines of its configuration begin with, and those of the others do not.
+    /// Beginnings of lines that only this proxy's configuration has.
     keywords: &'static [&'static str],
     /// The page of the manual for its users.
     page: &'static str,
@@ -64,11 +65,12 @@ const OTHER_PROXIES: [OtherProxy; 6] = [
     },
 ];
 
-/// The warning for an input that has no object. `found` has the input's other diagnostics.
+/// The warning for an input that has no object. `diagnostics` are the input's other diagnostics.
 ///
-/// `None` if another diagnostic already explains that, unless the input is another proxy's configuration.
-pub(super) fn warning(found: &[Diagnostic]) -> Option<Diagnostic> {
-    for file in unread_files(found).into_iter().take(MAX_FILES) {
+/// Another proxy's configuration always gets the warning. Otherwise it is `None` if a diagnostic already explains why
+/// there is no object.
+pub(super) fn warning(diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
+    for file in unread_files(diagnostics).into_iter().take(MAX_FILES) {
         let Some(proxy) = recognize(&file) else { continue };
 
         let message =
@@ -78,23 +80,24 @@ pub(super) fn warning(found: &[Diagnostic]) -> Option<Diagnostic> {
         return Some(Diagnostic::new(&NO_OBJECTS, FieldPath::ROOT, message).with_hint(hint).at(position));
     }
 
-    let explains = |found: &Diagnostic| found.severity() > Severity::Info || *found.rule == NOT_CHECKED;
-    if found.iter().any(explains) {
+    let explains_emptiness =
+        |diagnostic: &Diagnostic| diagnostic.severity() > Severity::Info || *diagnostic.rule == NOT_CHECKED;
+    if diagnostics.iter().any(explains_emptiness) {
         return None;
     }
     Some(Diagnostic::new(&NO_OBJECTS, FieldPath::ROOT, "the input has no object that Portcullis reads"))
 }
 
 /// The files that are no manifests, and those in a directory without manifests.
-fn unread_files(found: &[Diagnostic]) -> Vec<PathBuf> {
+fn unread_files(diagnostics: &[Diagnostic]) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    for diagnostic in found {
+    for diagnostic in diagnostics {
         let Some(position) = &diagnostic.position else { continue };
         if [&NOT_A_MANIFEST, &NOT_AN_OBJECT, &NOT_YAML].contains(&diagnostic.rule) {
             files.push(position.file.to_path_buf());
         } else if *diagnostic.rule == NO_FILES {
-            let entries = fs::read_dir(&*position.file).into_iter().flatten().flatten();
-            files.extend(entries.map(|entry| entry.path()));
+            let Ok(entries) = fs::read_dir(&*position.file) else { continue };
+            files.extend(entries.flatten().map(|entry| entry.path()));
         }
     }
 
@@ -105,6 +108,7 @@ fn unread_files(found: &[Diagnostic]) -> Vec<PathBuf> {
     files
 }
 
+/// The proxy whose configuration the file seems to be, judged by its name and then by its content.
 fn recognize(file: &Path) -> Option<&'static OtherProxy> {
     let file_name = file.file_name()?.to_string_lossy().to_lowercase();
     if let Some(proxy) = OTHER_PROXIES.iter().find(|proxy| file_name.starts_with(proxy.file_name)) {

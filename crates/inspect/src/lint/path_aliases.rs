@@ -186,7 +186,7 @@ fn applications(model: &Model) -> Vec<Application<'_>> {
     let mut by_destination: BTreeMap<Destination<'_>, BTreeSet<&EndpointsKey>> = BTreeMap::new();
     for &key in rules.keys() {
         let endpoints = model.endpoints.get(key).into_iter().flat_map(|known| known.endpoints.iter());
-        let addresses = endpoints.filter_map(|it| ApplicationAddress::of(&it.address));
+        let addresses = endpoints.filter_map(|it| ApplicationAddress::new(&it.address));
         let mut destinations: Vec<_> = addresses.map(Destination::Address).collect();
         if destinations.is_empty() {
             destinations.push(Destination::Backend(key));

@@ -10,6 +10,7 @@ use super::Sample;
 pub(super) fn samples(listener: &Listener, address: BindAddress, port: u16) -> Vec<Sample> {
     let mut routes: Vec<&L4Route> = listener.protocol.l4_routes().iter().map(|route| &**route).collect();
     routes.sort_by(|one, other| one.seniority(other));
+
     let mut seen_hostnames: Vec<&HostPattern> = Vec::new();
     let mut samples = Vec::new();
     for route in routes {
@@ -27,6 +28,7 @@ pub(super) fn samples(listener: &Listener, address: BindAddress, port: u16) -> V
     samples
 }
 
+/// A command that connects to the listener: `nc` for TCP and UDP, and `openssl s_client` for TLS.
 fn command(listener: &Listener, hostname: &HostPattern, address: BindAddress, port: u16) -> String {
     let ip = reachable(address.ip);
     match &listener.protocol {
@@ -43,6 +45,7 @@ fn command(listener: &Listener, hostname: &HostPattern, address: BindAddress, po
     }
 }
 
+/// Lists the route's backends that get connections, separated by commas.
 fn backends(route: &L4Route) -> String {
     let weighted = route.backends.iter().filter(|backend| backend.weight > 0);
     weighted.map(|backend| backend.origin.to_string()).collect::<Vec<_>>().join(", ")

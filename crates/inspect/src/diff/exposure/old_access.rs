@@ -99,7 +99,8 @@ impl<'c> OldAccess<'c> {
             }
             match reference.destination(configuration) {
                 Some(Destination::Endpoints(endpoints)) => {
-                    for address in endpoints.iter().filter_map(|(address, _)| ApplicationAddress::of(address))
+                    for address in
+                        endpoints.iter().filter_map(|(address, _)| ApplicationAddress::new(address))
                     {
                         access.by_address.entry(address).or_default().push(*index);
                     }
@@ -177,7 +178,7 @@ impl<'c> OldAccess<'c> {
         let mut indexes: BTreeSet<usize> = self.by_name.get(&backend).copied().into_iter().collect();
         match backend.destination(new) {
             Some(Destination::Endpoints(endpoints)) => {
-                let addresses = endpoints.iter().filter_map(|(address, _)| ApplicationAddress::of(address));
+                let addresses = endpoints.iter().filter_map(|(address, _)| ApplicationAddress::new(address));
                 indexes.extend(addresses.filter_map(|address| self.by_address.get(&address)).flatten());
             }
             Some(ref pods @ Destination::Pods { namespace, ref selector, .. }) => {
