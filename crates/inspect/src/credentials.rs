@@ -1,13 +1,13 @@
-//! Which values of headers and query parameters no view shows.
+//! Recognizes credentials in headers, query parameters and URLs, so that no output shows them.
 
 pub(crate) use portcullis_ads::REDACTED;
 use serde_json::Value;
 
-/// What their names contain, in lower case and without punctuation.
+/// Texts that mark a credential anywhere in a name, which is compared in lower case and without punctuation.
 const NAME_PARTS: [&str; 7] = ["apikey", "credential", "passphrase", "passwd", "password", "secret", "token"];
-/// How such names end.
+/// Texts that mark a credential at the end of a name.
 const NAME_ENDINGS: [&str; 4] = ["accesskey", "authkey", "authorization", "cookie"];
-/// The last words of their names. Within a word, these are too common.
+/// Words that mark a credential only as the whole last word of a name. As parts of words, they are too common.
 const LAST_WORDS: [&str; 10] =
     ["auth", "jwt", "key", "pass", "passcode", "pin", "pwd", "session", "sig", "signature"];
 
@@ -16,10 +16,12 @@ const SCHEMES: [&str; 3] = ["basic", "bearer", "token"];
 
 /// The fewest characters of a random token.
 const MIN_TOKEN_LENGTH: usize = 20;
+/// The fewest transitions in a random token. See `count_transitions`.
+const MIN_TOKEN_TRANSITIONS: usize = 4;
 
 /// The fields that have the name of a header or parameter, in manifests, in the model and in Envoy's resources.
 const NAME_FIELDS: [&str; 2] = ["name", "key"];
-/// Those that have its value, or a condition on it.
+/// The fields that have the value of a header or parameter, or a condition on that value.
 const VALUE_FIELDS: [&str; 3] = ["value", "values", "string_match"];
 
 /// Whether a header or query parameter holds a credential, by its name or by the look of its value.
@@ -37,26 +39,32 @@ fn is_credential_name(name: &str) -> bool {
         || words.last().is_some_and(|word| LAST_WORDS.contains(word))
 }
 
-/// Words and version numbers rarely change from a digit to a letter, or from lower to upper case.
+/// Whether a value looks like a credential: an authentication scheme with its credentials, or a long random string.
 fn is_token(value: &str) -> bool {
     if let Some((scheme, rest)) = value.split_once(' ') {
         let is_challenge = rest.starts_with("realm=");
         return !is_challenge && SCHEMES.iter().any(|known| scheme.eq_ignore_ascii_case(known));
     }
+
     let is_encoded = value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=-_.".contains(&byte));
-    let changes = value
-        .as_bytes()
-        .windows(2)
-        .filter(|pair| matches!(pair, [b'0'..=b'9', b'a'..=b'z' | b'A'..=b'Z'] | [b'a'..=b'z', b'A'..=b'Z']));
-    is_encoded && value.len() >= MIN_TOKEN_LENGTH && changes.count() >= 4
+    is_encoded && value.len() >= MIN_TOKEN_LENGTH && count_transitions(value) >= MIN_TOKEN_TRANSITIONS
 }
 
-/// What a view shows as the value of a header or query parameter.
+/// Counts the changes from a digit to a letter, and from lower to upper case. They are frequent in random strings, but
+/// rare in words and version numbers.
+fn count_transitions(value: &str) -> usize {
+    let pairs = value.as_bytes().windows(2);
+    pairs
+        .filter(|pair| matches!(pair, [b'0'..=b'9', b'a'..=b'z' | b'A'..=b'Z'] | [b'a'..=b'z', b'A'..=b'Z']))
+        .count()
+}
+
+/// The value of a header or query parameter as it may be shown: redacted if it is a credential.
 pub(crate) fn shown<'v>(name: &str, value: &'v str) -> &'v str {
     if is_credential(name, value) && !value.is_empty() { REDACTED } else { value }
 }
 
-/// The same for a name and its value in one text.
+/// A name and its value in one text, such as `name=value`, with the value redacted if it is a credential.
 pub(crate) fn shown_pair(pair: &str, separator: &str) -> String {
     match pair.split_once(separator) {
         Some((name, value)) => [name, separator, shown(name, value)].concat(),
@@ -64,7 +72,7 @@ pub(crate) fn shown_pair(pair: &str, separator: &str) -> String {
     }
 }
 
-/// What a view shows of a URL or a request target.
+/// A URL or a request target with its user information and the credentials in its query redacted.
 pub(crate) fn shown_url(url: &str) -> String {
     let url = without_userinfo(url);
     let Some((start, query)) = url.split_once('?') else { return url };
@@ -72,6 +80,7 @@ pub(crate) fn shown_url(url: &str) -> String {
     format!("{start}?{}", parameters.join("&"))
 }
 
+/// Redacts the `user:password` in front of a URL's host.
 fn without_userinfo(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
@@ -81,7 +90,7 @@ fn without_userinfo(url: &str) -> String {
     }
 }
 
-/// What a view shows of a policy's field, which is in JSON.
+/// Parses the JSON of a policy's field, and redacts its credentials. Invalid JSON gives `null`.
 pub(crate) fn shown_field(json: &str) -> Value {
     let mut value = serde_json::from_str(json).unwrap_or_default();
     redact(&mut value);
@@ -92,7 +101,7 @@ pub(crate) fn shown_field(json: &str) -> Value {
 pub(crate) fn redact(value: &mut Value) {
     match value {
         Value::String(text) if text.starts_with('/') || text.starts_with("http") => *text = shown_url(text),
-        // The model has a policy's fields as texts.
+        // The model keeps a policy's fields as JSON in strings. Such a string is only rewritten if it has a credential.
         Value::String(text) if text.starts_with(['[', '{', '"']) => {
             if let Ok(written) = serde_json::from_str::<Value>(text)
                 && shown_field(text) != written
@@ -102,7 +111,7 @@ pub(crate) fn redact(value: &mut Value) {
         }
         Value::Array(items) => {
             for item in items {
-                // A list of headers in the model.
+                // The model has a list of headers as `[name, value]` pairs.
                 match item.as_array_mut().map(Vec::as_mut_slice) {
                     Some([Value::String(name), value]) => redact_value(name, value),
                     _ => redact(item),
@@ -111,11 +120,14 @@ pub(crate) fn redact(value: &mut Value) {
         }
         Value::Object(fields) => {
             let name =
-                NAME_FIELDS.into_iter().find_map(|field| Some(fields.get(field)?.as_str()?.to_owned()));
+                NAME_FIELDS.into_iter().find_map(|field| fields.get(field)?.as_str()).map(str::to_owned);
             for (field, value) in fields {
-                match name.as_ref().filter(|_| VALUE_FIELDS.contains(&field.as_str())) {
-                    Some(name) => redact_value(name, value),
-                    None => redact(value),
+                if let Some(name) = &name
+                    && VALUE_FIELDS.contains(&field.as_str())
+                {
+                    redact_value(name, value);
+                } else {
+                    redact(value);
                 }
             }
         }
@@ -123,7 +135,9 @@ pub(crate) fn redact(value: &mut Value) {
     }
 }
 
-/// It keeps the value's structure, and a command operator, which only names where a credential is.
+/// Redacts the credentials in the value of the header or parameter `name`, and keeps the value's structure.
+///
+/// An Envoy command operator (`%...%`) stays, because it only names where a credential is.
 fn redact_value(name: &str, value: &mut Value) {
     match value {
         Value::String(text) if text.starts_with('%') && text.ends_with('%') => {}

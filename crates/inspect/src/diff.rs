@@ -4,11 +4,19 @@
 //! their differences are reported. The samples are chosen so that every pair of an old and a new rule that can get the same
 //! request gets one, unless both rules are unchanged.
 //!
-//! Read in this order: `input` (the two configurations), `entries` (which ports are compared), `changes` (the samples),
-//! `treatment` (what one side does with one), `verdict` (its groups, from `weakening`, `outages` and `exposure`), `settings`
-//! (its typed values, compared with `values` and `renames`), `undecided` (what is too costly to sample), `groups`, `output`,
-//! `requests`, `history`. What no sample can show is in `absent_targets` and `not_compared`; `acceptance` is what
-//! a repository lets pass of that, and `load_errors` finds the errors that are new.
+//! Terms: a *side* is the old or the new configuration. An *entry* is a port of a Gateway or Service, paired across both
+//! sides. A *treatment* is what one side does with a sample.
+//!
+//! Read in this order:
+//! 1. `input` loads the two sides, and `entries` pairs their ports.
+//! 2. `changes` traces the samples, each of which gives a `treatment` on each side.
+//! 3. `verdict` judges two treatments, with `weakening`, `outages` and `exposure`.
+//! 4. `settings` compares their typed values, with `values` and `renames`.
+//! 5. `undecided` lists the rules that are too costly to sample.
+//! 6. `groups`, `output`, `requests` and `history` present the result.
+//!
+//! `absent_targets` and `not_compared` report the changes that no sample can show, and `acceptance` lists those of them
+//! that a repository lets pass. `load_errors` finds the errors that are new.
 
 mod absent_targets;
 mod acceptance;
@@ -61,7 +69,7 @@ pub(crate) use requests::ChangedRequest;
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Diff {
-    /// In the order of their groups.
+    /// The changes, in the order of their groups.
     changes: Vec<Change>,
     /// The rules for which not every request could be examined.
     may_change: Vec<UndecidedRule>,
@@ -78,11 +86,12 @@ pub struct Diff {
     own_errors: Both<Vec<Diagnostic>>,
 }
 
+/// A changed rule for which not every request could be examined.
 #[derive(Debug, Serialize)]
 struct UndecidedRule {
     #[serde(flatten)]
     source: Source,
-    /// Whether it has a protection, or may take requests from a rule that has one.
+    /// Whether the rule has a protection, or may take requests from a rule that has one.
     #[serde(rename = "protected")]
     is_protected: bool,
 }
@@ -91,23 +100,24 @@ struct UndecidedRule {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Change {
-    /// The one under which it is listed.
+    /// The group under which the change is listed: the most serious one that it belongs to.
     group: Group,
     #[serde(flatten)]
     difference: Difference,
     requests: Vec<Requests>,
 }
 
+/// How the treatment of a request differs between the two sides.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Difference {
     kind: ChangeKind,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     lost_protections: Vec<&'static str>,
-    /// The kinds that stay, but let more requests pass.
+    /// The kinds of protection that stay, but let more requests pass.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     weakened_protections: Vec<&'static str>,
-    /// The kinds whose settings differ in any other way.
+    /// The kinds of protection whose settings differ in any other way.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     changed_protections: Vec<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -116,6 +126,7 @@ struct Difference {
     exposed_backends: Vec<String>,
     /// What held before, and no longer does.
     old: Vec<Statement>,
+    /// What holds now, and did not before.
     new: Vec<Statement>,
 }
 
@@ -128,6 +139,7 @@ enum ChangeKind {
     Added,
 }
 
+/// One fact about the treatment of a request, in words.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 struct Statement {
     aspect: &'static str,
@@ -137,12 +149,12 @@ struct Statement {
 /// The requests that the same rule got before, and the same rule gets now.
 #[derive(Debug, Serialize)]
 struct Requests {
-    /// In words.
+    /// Describes the requests in words.
     scope: String,
     sample: Sample,
     /// The rules, and the policies and certificates that differ.
     sources: Vec<Source>,
-    /// The route that gets them on each side.
+    /// The route that gets the requests on each side.
     #[serde(skip)]
     routes: Both<Option<Origin>>,
 }
@@ -157,7 +169,7 @@ struct Sample {
     /// Each as `NAME: VALUE`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     headers: Vec<String>,
-    /// Only if several Gateways have the port.
+    /// The Gateway that gets the request. Only set if several Gateways have the port.
     #[serde(skip_serializing_if = "Option::is_none")]
     gateway: Option<String>,
     /// The namespace of the pod, for a call to a Service.
@@ -183,18 +195,21 @@ impl Diff {
         let configurations = Both { old, new };
         let mut collector = Collector::new(configurations);
         let mut changed_services = renames::changed_services(configurations);
-        let dns_challenges = configurations.map_with_side(|_, it| it.dns_challenges());
+        let dns_challenges = configurations.map_with_side(|_, configuration| configuration.dns_challenges());
+
         for entry in entries::paired(configurations) {
             changed_services.extend(restrictions::backends_of_changed_routes(&entry, configurations));
             let matches = Matches::of(&entry.models, &changed_services);
+
+            // Differences that concern a whole port, or whole hosts, need no sample.
             if let Some(difference) = ports::difference(&entry, configurations, &dns_challenges) {
                 collector.add_for_port(&entry, &matches, difference);
             }
-            let of_owners = host_owners::differences(&entry, configurations);
-            for (name, difference) in
-                of_owners.into_iter().chain(restrictions::of_listeners(&entry, configurations))
-            {
-                collector.add_for_hosts(&entry, &matches, &name, difference);
+            for (hosts, difference) in host_owners::differences(&entry, configurations) {
+                collector.add_for_hosts(&entry, &matches, &hosts, difference);
+            }
+            for (hosts, difference) in restrictions::of_listeners(&entry, configurations) {
+                collector.add_for_hosts(&entry, &matches, &hosts, difference);
             }
             if matches.has_changes() {
                 collector.examine(&entry, &matches);
@@ -211,7 +226,8 @@ impl Diff {
         Diff::accepting(old, new, &Acceptance::default())
     }
 
-    /// Like [`of_inputs`](Self::of_inputs), and accepts more than the old side's `.portcullis-diff.yaml` does.
+    /// Like [`of_inputs`](Self::of_inputs), and accepts what `further` lists as well as what the old side's
+    /// `.portcullis-diff.yaml` does.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
@@ -231,7 +247,7 @@ impl Diff {
         diff.not_compared = findings.not_compared;
         diff.accepted = findings.accepted;
 
-        let errors = LoadErrors::of(configurations);
+        let errors = LoadErrors::new(configurations);
         diff.existing_errors = errors.existing;
         diff.existing_errors.extend(findings.list_error);
         diff.own_errors = errors.own;
@@ -260,8 +276,8 @@ impl Diff {
         !self.new_acknowledgements.is_empty()
     }
 
-    /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it; or that could not
-    /// be ruled out.
+    /// Whether a request no longer has to pass a kind of protection, or only a clearly weaker form of it. Also true if such
+    /// a loss could not be ruled out.
     pub fn loses_protection(&self) -> bool {
         self.has(Group::LostProtection) || self.may_change.iter().any(|rule| rule.is_protected)
     }

@@ -1,6 +1,7 @@
 //! Compares the policies whose targets are not in a cluster's manifests, such as the routes that a chart makes.
 //!
-//! Both sides get the same placeholder for each target, in place of all their own Gateways and routes.
+//! No request reaches such a policy, so no sample would show its change. Both sides therefore get the same placeholder
+//! for each absent target, in place of all their own Gateways and routes, and are compared again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use crate::origin::origin;
 /// The name of the placeholders' class and backend, and the start of other names.
 const PLACEHOLDER: &str = "placeholder";
 
+/// The Gateways or routes that a policy targets.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Target {
     kind: Kind,
@@ -33,34 +35,35 @@ enum Selection {
 /// The names of the rules or listeners that policies target.
 type Sections = BTreeSet<Arc<str>>;
 
-/// The protections that such targets lose, or have changed.
+/// The changes in which an absent target loses a protection, or has one changed. Empty unless the manifests are for a
+/// cluster.
 pub(super) fn changes(configurations: Both<&Configuration>) -> Result<Vec<Change>, FatalError> {
     let targets = absent_targets(configurations);
     if targets.is_empty() || !configurations.new.is_for_cluster() {
         return Ok(Vec::new());
     }
-    let mut placeholders = Vec::new();
-    let mut by_route = BTreeMap::new();
-    for (number, (target, sections)) in targets.iter().enumerate() {
-        let [gateway, route] = target.placeholders(number, sections).map(|object| admit(object).object);
-        by_route.extend(route.as_ref().map(|route| (origin(&route.key()), target)));
-        placeholders.extend(gateway.into_iter().chain(route));
-    }
-    let with_placeholders = |configuration: &Configuration| {
-        let kept = configuration.offline().store.objects().filter(|object| !is_replaced(object.kind()));
-        configuration.with_objects(kept.chain(&placeholders).cloned().collect())
-    };
 
-    let diff =
-        Diff::between(&with_placeholders(configurations.old)?, &with_placeholders(configurations.new)?);
-    let mut changes = diff.changes;
+    let mut placeholders = Vec::new();
+    let mut targets_by_route = BTreeMap::new();
+    for (number, (target, sections)) in targets.iter().enumerate() {
+        let [gateway, route] = target.placeholders(number, sections);
+        if let Some(gateway) = admit(gateway).object {
+            placeholders.push(gateway);
+        }
+        if let Some(route) = admit(route).object {
+            targets_by_route.insert(origin(&route.key()), target);
+            placeholders.push(route);
+        }
+    }
+    let old = with_placeholders(configurations.old, &placeholders)?;
+    let new = with_placeholders(configurations.new, &placeholders)?;
+    let mut changes = Diff::between(&old, &new).changes;
     changes.retain(|change| change.group <= Group::ChangedProtection);
+
+    // The output names the target, and hides the placeholders.
     for requests in changes.iter_mut().flat_map(|change| &mut change.requests) {
-        let Some((route, target)) =
-            requests.routes.new.as_ref().and_then(|route| by_route.get_key_value(route))
-        else {
-            continue;
-        };
+        let Some(route) = &requests.routes.new else { continue };
+        let Some(target) = targets_by_route.get(route) else { continue };
         requests.scope = format!("{}, which is not in these manifests", target.words());
         requests.sample.gateway = None;
         requests.sources.retain(|source| source.object != route.to_string());
@@ -68,16 +71,27 @@ pub(super) fn changes(configurations: Both<&Configuration>) -> Result<Vec<Change
     Ok(changes)
 }
 
+/// A copy of the configuration that has the placeholders instead of its own Gateways and routes.
+fn with_placeholders(
+    configuration: &Configuration,
+    placeholders: &[Object],
+) -> Result<Configuration, FatalError> {
+    let kept = configuration.offline().store.objects().filter(|object| !is_replaced(object.kind()));
+    configuration.with_objects(kept.chain(placeholders).cloned().collect())
+}
+
+/// Whether objects of this kind give way to the placeholders.
 fn is_replaced(kind: Kind) -> bool {
     kind.is_route() || matches!(kind, Kind::Gateway | Kind::ListenerSet | Kind::Ingress | Kind::IngressClass)
 }
 
-/// Those that neither side has.
+/// The targets of either side's policies that neither side has, each with the sections that the policies name.
 fn absent_targets(configurations: Both<&Configuration>) -> BTreeMap<Target, Sections> {
+    let old_objects = configurations.old.offline().store.objects();
+    let new_objects = configurations.new.offline().store.objects();
+
     let mut targets: BTreeMap<Target, Sections> = BTreeMap::new();
-    for object in
-        configurations.old.offline().store.objects().chain(configurations.new.offline().store.objects())
-    {
+    for object in old_objects.chain(new_objects) {
         for (target, section) in targets_of(object) {
             targets.entry(target).or_default().extend(section);
         }
@@ -91,7 +105,10 @@ pub(super) fn in_other_namespaces(configuration: &Configuration) -> BTreeSet<(Ob
     let store = &configuration.offline().store;
     let mut pairs = BTreeSet::new();
     for policy in store.objects() {
-        for (target, _) in targets_of(policy).into_iter().filter(|(target, _)| !target.is_in(configuration)) {
+        for (target, _) in targets_of(policy) {
+            if target.is_in(configuration) {
+                continue;
+            }
             let selected = store.list(target.kind).filter(|object| target.selection.selects(object));
             pairs.extend(selected.map(|object| (policy.key(), object.key())));
         }
@@ -102,27 +119,30 @@ pub(super) fn in_other_namespaces(configuration: &Configuration) -> BTreeSet<(Ob
 /// The Gateways and routes that a policy targets, each with the section that it names.
 fn targets_of(object: &Object) -> Vec<(Target, Option<Arc<str>>)> {
     let Some(policy) = object.policy() else { return Vec::new() };
+    let namespace = &object.key().namespace;
     let mut targets = Vec::new();
-    let mut add = |kind: &str, selection, section: Option<Arc<str>>| {
-        let known = [Kind::Gateway, Kind::HttpRoute, Kind::GrpcRoute]
-            .into_iter()
-            .find(|known| known.as_str() == kind);
-        if let Some(kind) = known {
-            targets
-                .push((Target { kind, namespace: Arc::clone(&object.key().namespace), selection }, section));
-        }
-    };
+
     for reference in policy.references() {
+        let Some(kind) = target_kind(reference.kind.as_str()) else { continue };
+        let selection = Selection::Name(reference.name.as_str().into());
         let section = reference.section_name.as_ref().map(|name| name.as_str().into());
-        add(reference.kind.as_str(), Selection::Name(reference.name.as_str().into()), section);
+        targets.push((Target { kind, namespace: Arc::clone(namespace), selection }, section));
     }
+
     for selector in &policy.target_selectors {
-        add(selector.kind.as_str(), Selection::Labels(selected_labels(selector)), None);
+        let Some(kind) = target_kind(selector.kind.as_str()) else { continue };
+        let selection = Selection::Labels(selected_labels(selector));
+        targets.push((Target { kind, namespace: Arc::clone(namespace), selection }, None));
     }
     targets
 }
 
-/// Labels that a selector matches.
+/// The kind with this name. `None` unless a placeholder can be made for it.
+fn target_kind(name: &str) -> Option<Kind> {
+    [Kind::Gateway, Kind::HttpRoute, Kind::GrpcRoute].into_iter().find(|kind| kind.as_str() == name)
+}
+
+/// Labels with which an object would match the selector.
 fn selected_labels(selector: &TargetSelector) -> BTreeMap<Arc<str>, Arc<str>> {
     let mut labels = selector.match_labels.clone();
     for requirement in &selector.match_expressions {
@@ -156,6 +176,7 @@ impl Target {
         }
     }
 
+    /// Names the target in the output.
     fn words(&self) -> String {
         match &self.selection {
             Selection::Name(name) => format!("{}/{}/{name}", self.kind, self.namespace),
@@ -165,41 +186,64 @@ impl Target {
         }
     }
 
-    /// A Gateway and a route on it, one of which is the target. `number` differs from target to target.
+    /// The manifests of a Gateway and of a route on it, one of which is the target. `number` differs from target to target,
+    /// and keeps the generated names apart.
     fn placeholders(&self, number: usize, sections: &Sections) -> [Value; 2] {
-        let other_name = format!("{PLACEHOLDER}-{number}");
-        let (route_kind, listener_names, rule_names) = match self.kind {
-            Kind::Gateway => (Kind::HttpRoute, sections, &Sections::new()),
-            kind => (kind, &Sections::new(), sections),
-        };
-        let name_of = |kind| match &self.selection {
-            Selection::Name(name) if kind == self.kind => &**name,
-            _ => other_name.as_str(),
-        };
-        let object = |kind: Kind, spec: Value| {
-            let labels = match &self.selection {
-                Selection::Labels(labels) if kind == self.kind => Some(labels),
-                _ => None,
-            };
-            let metadata = json!({"namespace": self.namespace, "name": name_of(kind), "labels": labels});
-            json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": metadata, "spec": spec})
-        };
-
-        let listener = |name: &str| json!({"name": name, "hostname": format!("{name}.invalid"), "port": 80, "protocol": "HTTP"});
-        let listeners: Vec<Value> =
-            listener_names.iter().map(AsRef::as_ref).chain([other_name.as_str()]).map(listener).collect();
+        let generated_name = format!("{PLACEHOLDER}-{number}");
+        let is_gateway = self.kind == Kind::Gateway;
+        let route_kind = if is_gateway { Kind::HttpRoute } else { self.kind };
         let backends = json!([{"name": PLACEHOLDER, "port": 80}]);
-        let rule = |name| json!({"name": name, "matches": [{"headers": [{"name": "rule", "value": name}]}], "backendRefs": backends});
-        let rules: Vec<Value> =
-            rule_names.iter().map(rule).chain([json!({"backendRefs": backends})]).collect();
+
+        // Each section gets a listener with its own hostname, or a rule with its own match, so that a sample reaches it.
+        let mut listeners = Vec::new();
+        let mut rules = Vec::new();
+        for name in sections {
+            if is_gateway {
+                listeners.push(placeholder_listener(name));
+            } else {
+                let matches = json!([{"headers": [{"name": "rule", "value": name}]}]);
+                rules.push(json!({"name": name, "matches": matches, "backendRefs": backends}));
+            }
+        }
+
+        // One more listener and rule stand for the sections that no policy names.
+        listeners.push(placeholder_listener(&generated_name));
+        rules.push(json!({"backendRefs": backends}));
+
+        let gateway_name = self.placeholder_name(Kind::Gateway, &generated_name);
+        let gateway_spec = json!({"gatewayClassName": PLACEHOLDER, "listeners": listeners});
+        let route_spec = json!({"parentRefs": [{"name": gateway_name}], "rules": rules});
         [
-            object(Kind::Gateway, json!({"gatewayClassName": PLACEHOLDER, "listeners": listeners})),
-            object(route_kind, json!({"parentRefs": [{"name": name_of(Kind::Gateway)}], "rules": rules})),
+            self.placeholder_manifest(Kind::Gateway, &generated_name, &gateway_spec),
+            self.placeholder_manifest(route_kind, &generated_name, &route_spec),
         ]
+    }
+
+    /// The name of the placeholder of this kind: the target's own name if it has one and is of that kind.
+    fn placeholder_name<'n>(&'n self, kind: Kind, generated_name: &'n str) -> &'n str {
+        match &self.selection {
+            Selection::Name(name) if kind == self.kind => name,
+            _ => generated_name,
+        }
+    }
+
+    /// The manifest of one placeholder. If it is of the target's kind, it has the target's name or labels.
+    fn placeholder_manifest(&self, kind: Kind, generated_name: &str, spec: &Value) -> Value {
+        let name = self.placeholder_name(kind, generated_name);
+        let labels = match &self.selection {
+            Selection::Labels(labels) if kind == self.kind => Some(labels),
+            _ => None,
+        };
+        let metadata = json!({"namespace": self.namespace, "name": name, "labels": labels});
+        json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": metadata, "spec": spec})
     }
 }
 
+fn placeholder_listener(name: &str) -> Value {
+    json!({"name": name, "hostname": format!("{name}.invalid"), "port": 80, "protocol": "HTTP"})
+}
+
 fn has_labels(object: &Object, labels: &BTreeMap<Arc<str>, Arc<str>>) -> bool {
-    let own = |name: &str| Some(object.metadata().labels.as_ref()?.get(name)?.as_str());
-    labels.iter().all(|(name, value)| own(name) == Some(value))
+    let label_value = |name: &str| Some(object.metadata().labels.as_ref()?.get(name)?.as_str());
+    labels.iter().all(|(name, value)| label_value(name) == Some(value))
 }

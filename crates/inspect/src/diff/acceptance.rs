@@ -1,4 +1,4 @@
-//! What a repository accepts without a comparison, because it cannot affect its Gateways.
+//! The changes that a repository lets pass without a comparison, because they cannot affect its Gateways.
 //!
 //! [`mod@file`] finds and reads the list, and [`pattern`] matches its entries. `not_compared::accepted` applies it.
 
@@ -14,13 +14,14 @@ pub(super) use file::AcceptanceFile;
 use pattern::PathPattern;
 pub(super) use pattern::matches_name;
 
-/// The kinds, paths and updates whose changes are counted, and fail nothing.
+/// The kinds, paths and chart updates whose changes are only counted, and never fail `diff`.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acceptance {
     /// Each is `KIND` or `KIND.GROUP`, and may have `*`.
     kinds: Vec<String>,
     paths: Vec<PathPattern>,
+    /// Whether updates of chart versions are accepted.
     pub(super) has_chart_versions: bool,
 }
 
@@ -59,16 +60,25 @@ impl Acceptance {
         Ok(acceptance)
     }
 
+    /// Adds an entry of the form `KIND` or `KIND.GROUP`. A kind that `diff` can compare cannot be accepted.
     fn add_kind(&mut self, entry: &str) -> Result<(), InvalidEntry> {
-        let (name, group) = entry.split_once('.').map_or((entry, None), |(name, group)| (name, Some(group)));
+        let (name, group) = match entry.split_once('.') {
+            Some((name, group)) => (name, Some(group)),
+            None => (entry, None),
+        };
         let has_valid_characters = entry.chars().all(|c| c.is_ascii_alphanumeric() || "*.-".contains(c));
-        if !has_valid_characters || !name.starts_with(|c: char| c.is_ascii_uppercase() || c == '*') {
+        let starts_like_kind = name.starts_with(|c: char| c.is_ascii_uppercase() || c == '*');
+        if !has_valid_characters || !starts_like_kind {
             return Err(InvalidEntry::NotAKind);
         }
-        let is_meant = |kind: &Kind| kind.as_str() == name && group.is_none_or(|group| kind.group() == group);
-        if Kind::ALL.iter().any(is_meant) {
+
+        let is_compared = Kind::ALL
+            .iter()
+            .any(|kind| kind.as_str() == name && group.is_none_or(|group| kind.group() == group));
+        if is_compared {
             return Err(InvalidEntry::ComparedKind(name.to_owned()));
         }
+
         self.kinds.push(entry.to_owned());
         Ok(())
     }
@@ -81,8 +91,10 @@ impl Acceptance {
     /// The first entry that covers a kind.
     pub(super) fn entry_for_kind(&self, group: &str, kind: &str) -> Option<&str> {
         let qualified = format!("{kind}.{group}");
-        let covers = |entry: &&str| matches_name(entry, if entry.contains('.') { &qualified } else { kind });
-        self.kinds.iter().map(String::as_str).find(covers)
+        self.kinds.iter().map(String::as_str).find(|entry| {
+            let has_group = entry.contains('.');
+            matches_name(entry, if has_group { &qualified } else { kind })
+        })
     }
 
     /// The first entry that covers a file.

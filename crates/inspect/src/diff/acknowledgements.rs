@@ -1,5 +1,6 @@
 //! The warnings that an object newly acknowledges. No request changes by that, but `check --strict` no longer fails for them.
 
+use portcullis_api::Object;
 use portcullis_controller_core::acknowledgements::{Acknowledgement, written_on};
 use serde::Serialize;
 
@@ -16,22 +17,21 @@ pub(super) struct NewAcknowledgement {
     pub(super) reason: String,
 }
 
-/// Sorted by object and code.
+/// The acknowledgements that an object has on the new side but not on the old one, sorted by object and code.
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NewAcknowledgement> {
-    let has_reason = |line: &Acknowledgement<'_>| !line.reason.is_empty();
-
-    let mut found = Vec::new();
+    let mut acknowledgements = Vec::new();
     for object in configurations.new.offline().store.objects() {
-        for line in written_on(object).filter(has_reason) {
+        for line in with_reason(object) {
             let key = object.key();
             let old_object = configurations.old.offline().store.get(&key);
-            let mut old_lines = old_object.into_iter().flat_map(written_on).filter(has_reason);
-            if old_lines.any(|old| old.code == line.code) {
+            let was_acknowledged =
+                old_object.is_some_and(|old_object| with_reason(old_object).any(|old| old.code == line.code));
+            if was_acknowledged {
                 continue;
             }
 
             let source = configurations.new.source(Side::New, &origin(&key), None);
-            found.push(NewAcknowledgement {
+            acknowledgements.push(NewAcknowledgement {
                 object: source.object,
                 position: source.position,
                 code: line.code.to_owned(),
@@ -39,6 +39,11 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NewAcknowledgeme
             });
         }
     }
-    found.sort();
-    found
+    acknowledgements.sort();
+    acknowledgements
+}
+
+/// The acknowledgements on an object that give a reason.
+fn with_reason(object: &Object) -> impl Iterator<Item = Acknowledgement<'_>> {
+    written_on(object).filter(|line| !line.reason.is_empty())
 }

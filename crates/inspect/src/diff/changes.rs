@@ -1,4 +1,6 @@
-//! Traces samples through both configurations, and collects their differences.
+//! Traces sample requests through both configurations, and collects their differences.
+//!
+//! The work is done entry by entry. An entry is one port of a Gateway or Service, paired across both configurations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +19,7 @@ use crate::trace::{ConnectionQuery, Detail, Explainer, RequestQuery, l4};
 /// The most samples of one comparison. Further changed rules are reported as undecided.
 const MAX_SAMPLES: usize = 1_000_000;
 
-/// What makes the samples of an entry the same change.
+/// Samples of an entry that have the same key count as one change, for which only the first is shown.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ChangeKey {
     scheme: &'static str,
@@ -27,15 +29,25 @@ struct ChangeKey {
     aspects: BTreeSet<&'static str>,
 }
 
+/// Collects the changes of all entries into a `Diff`.
 pub(super) struct Collector<'c> {
     judge: Judge<'c>,
     changes: BTreeMap<Difference, Vec<Requests>>,
     undecided: UndecidedRules<'c>,
-    /// Of the current entry.
+    /// The changes of the current entry that already have a sample.
     seen: BTreeSet<ChangeKey>,
-    /// The schemes, hosts and new rules of the current entry that have had their further requests.
-    extended: BTreeSet<(&'static str, String, Option<Winner>)>,
+    /// The rules of the current entry whose further requests have been examined.
+    extended: BTreeSet<RuleOnHost>,
+    /// How many samples have been examined, for `MAX_SAMPLES`.
     samples: usize,
+}
+
+/// The rule that the new side chooses, for one scheme and host.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RuleOnHost {
+    scheme: &'static str,
+    host: String,
+    rule: Option<Winner>,
 }
 
 /// An entry, and what is needed to sample it.
@@ -58,13 +70,12 @@ impl<'c> Collector<'c> {
     }
 
     pub(super) fn finish(self) -> Diff {
-        let change = |(difference, requests): (Difference, _)| Change {
-            group: difference.group(),
-            difference,
-            requests,
-        };
-        let mut changes: Vec<Change> = self.changes.into_iter().map(change).collect();
+        let mut changes = Vec::new();
+        for (difference, requests) in self.changes {
+            changes.push(Change { group: difference.group(), difference, requests });
+        }
         changes.sort_by_key(|change| change.group);
+
         Diff {
             changes,
             may_change: self.undecided.finish(),
@@ -78,8 +89,10 @@ impl<'c> Collector<'c> {
 
     /// Adds a difference that concerns all clients of an entry.
     pub(super) fn add_for_port(&mut self, entry: &Entry, matches: &Matches<'_>, difference: Difference) {
-        let host = matches.by_host.keys().next().map(|pattern| samples::host(pattern, matches));
-        let Some((scheme, host)) = matches.schemes.first().zip(host) else { return };
+        // Any host and scheme of the port will do as the sample.
+        let Some(pattern) = matches.by_host.keys().next() else { return };
+        let Some(scheme) = matches.schemes.first() else { return };
+        let host = samples::host(pattern, matches);
         let sample = sample(entry, format!("{scheme}://{host}:{}", entry.port));
         let requests = Requests {
             scope: format!("port {}", entry.port),
@@ -109,48 +122,57 @@ impl<'c> Collector<'c> {
         self.changes.entry(difference).or_default().push(requests);
     }
 
+    /// Samples each host of an entry, and records the differences.
+    ///
+    /// If the samples run out, all changed rules of the entry are recorded as undecided.
     pub(super) fn examine(&mut self, entry: &Entry, matches: &Matches<'_>) {
         self.seen.clear();
         self.extended.clear();
+
         let sampling = Sampling { entry, matches, explainers: entry.models.map(Explainer::new) };
-        for (pattern, own) in &matches.by_host {
-            if !self.examine_host(&sampling, pattern, own) {
-                let all = || matches.by_host.values().flat_map(HostItems::iter);
-                return self.undecided.add(all().filter(|item| item.has_changed), all());
+        for (pattern, host_items) in &matches.by_host {
+            let is_complete = self.examine_host(&sampling, pattern, host_items);
+            if !is_complete {
+                let all_items = || matches.by_host.values().flat_map(HostItems::iter);
+                self.undecided.add(all_items().filter(|item| item.has_changed), all_items());
+                return;
             }
         }
     }
 
-    /// Returns false if the samples are used up.
+    /// Examines the connections and requests for one host pattern. Returns false if it stopped at `MAX_SAMPLES`.
     fn examine_host<'m>(
         &mut self,
         sampling: &Sampling<'_, 'm>,
         pattern: &HostPattern,
-        own: &HostItems<'m>,
+        host_items: &HostItems<'m>,
     ) -> bool {
         let Sampling { entry, matches, .. } = sampling;
         let host = match &entry.call {
-            Some((service, _)) => service.clone(),
+            Some(call) => call.service_host.clone(),
             None => samples::host(pattern, matches),
         };
         let is_http = |scheme: &&&str| scheme.starts_with("http");
-        let mut samples = HostSamples::new(pattern, own, matches);
+        let mut samples = HostSamples::new(pattern, host_items, matches);
         let paths = samples.paths();
+
         if !paths.is_empty() {
             for scheme in matches.schemes.iter().filter(|scheme| !is_http(scheme)) {
-                self.connection(entry, scheme, &host);
+                self.examine_connection(entry, scheme, &host);
             }
         }
+
         for path in &paths {
             if self.samples >= MAX_SAMPLES {
                 return false;
             }
             for fields in &samples.fields(path) {
                 for scheme in matches.schemes.iter().filter(is_http) {
-                    self.request_and_further(sampling, scheme, &host, path, fields);
+                    self.examine_request(sampling, scheme, &host, path, fields);
                 }
             }
         }
+
         if !samples.undecided.is_empty() {
             let covering = pattern.covering().filter_map(|pattern| matches.by_host.get(&pattern));
             self.undecided.add(samples.undecided.into_iter(), covering.flat_map(HostItems::iter));
@@ -158,8 +180,8 @@ impl<'c> Collector<'c> {
         true
     }
 
-    /// Examines a request, and those that its new rule may expose.
-    fn request_and_further(
+    /// Examines a request, and then the further requests for the same host by which its new rule may expose a backend.
+    fn examine_request(
         &mut self,
         sampling: &Sampling<'_, '_>,
         scheme: &'static str,
@@ -175,6 +197,7 @@ impl<'c> Collector<'c> {
             spellings = repeated_slash::spellings(&treatments);
             self.compare(sampling.entry, scheme, sample, treatments);
         });
+
         for FurtherRequest { method, path } in further {
             let mut request = sample(&path);
             request.method = method.or(request.method);
@@ -182,7 +205,8 @@ impl<'c> Collector<'c> {
                 self.compare(sampling.entry, scheme, sample, treatments);
             });
         }
-        // Any other change to these is of no interest, and every rule would have one.
+        // Other spellings of the path, with a repeated slash, only count if they newly bypass a protection. Any other change
+        // to them is of no interest, and every rule would have one.
         for spelling in spellings {
             self.samples += 1;
             trace(sampling, sample(&spelling), |_, sample, treatments| {
@@ -193,7 +217,8 @@ impl<'c> Collector<'c> {
         }
     }
 
-    /// Further requests for the same host, the first time that the new rule of a request has any.
+    /// The requests by which the sample's new rule may expose a backend. They are returned only once for each scheme, host
+    /// and rule, and never for a call to a Service.
     fn further_requests(
         &mut self,
         entry: &Entry,
@@ -201,10 +226,11 @@ impl<'c> Collector<'c> {
         query: &RequestQuery,
         treatments: &Both<Treatment<'_>>,
     ) -> BTreeSet<FurtherRequest> {
-        let key = (scheme, query.server.clone(), treatments.new.winner.clone());
+        let key = RuleOnHost { scheme, host: query.server.clone(), rule: treatments.new.winner.clone() };
         if entry.call.is_some() || self.extended.contains(&key) {
             return BTreeSet::new();
         }
+
         let further = self.judge.further_requests(treatments);
         if !further.is_empty() {
             self.extended.insert(key);
@@ -212,7 +238,8 @@ impl<'c> Collector<'c> {
         further
     }
 
-    fn connection(&mut self, entry: &Entry, scheme: &'static str, host: &str) {
+    /// Examines a TCP or TLS connection, or a UDP datagram, to a host.
+    fn examine_connection(&mut self, entry: &Entry, scheme: &'static str, host: &str) {
         let sample = sample(entry, format!("{scheme}://{host}:{}", entry.port));
         let Some(Ok(query)) = ConnectionQuery::parse(&sample.url) else { return };
         let explanations = entry.models.map(|model| l4::explain(model, &query));
@@ -221,6 +248,7 @@ impl<'c> Collector<'c> {
         self.compare(entry, scheme, sample, treatments);
     }
 
+    /// Compares what the two sides do with a sample, and records the difference unless an earlier sample showed it.
     fn compare(
         &mut self,
         entry: &Entry,
@@ -229,11 +257,14 @@ impl<'c> Collector<'c> {
         mut treatments: Both<Treatment<'_>>,
     ) {
         self.samples += 1;
+
+        // On a side where a Service has no port with routes for this client, the call bypasses the proxy.
         for treatment in [&mut treatments.old, &mut treatments.new] {
             if entry.call.is_some() && treatment.model.ports.is_empty() {
                 treatment.result = Some(RequestResult::NotIntercepted);
             }
         }
+
         let Some(verdict) = self.judge.verdict(&treatments, entry.call.is_some()) else { return };
         let difference = &verdict.difference;
         let key = ChangeKey {
@@ -243,9 +274,11 @@ impl<'c> Collector<'c> {
             group: difference.group(),
             aspects: difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect(),
         };
+
         if self.seen.insert(key) {
             let sources = self.judge.sources(&treatments, &verdict);
-            let routes = treatments.map(|it| it.winner.as_ref().map(|winner| winner.route.clone()));
+            let routes =
+                treatments.map(|treatment| treatment.winner.as_ref().map(|winner| winner.route.clone()));
             let requests =
                 Requests { scope: scope(entry, &treatments), sample: redacted(sample), sources, routes };
             self.changes.entry(verdict.difference).or_default().push(requests);
@@ -253,7 +286,9 @@ impl<'c> Collector<'c> {
     }
 }
 
-/// Gives `examine` what each side does with a request, unless neither reads it.
+/// Traces a request through both sides, and passes the two treatments to `examine`.
+///
+/// `examine` is not called if the sample is no valid request, or if only a TCP or TLS listener takes it.
 fn trace(
     sampling: &Sampling<'_, '_>,
     sample: Sample,
@@ -262,12 +297,14 @@ fn trace(
     let method = sample.method.as_deref().unwrap_or_default();
     let Ok(query) = RequestQuery::new(method, &sample.url, &sample.headers) else { return };
     let explanations = sampling.explainers.map(|explainer| explainer.explain_in(&query, Detail::Outcome));
+
     let has_l4_listener = explanations.old.has_l4_listener() || explanations.new.has_l4_listener();
     let has_http_rule = explanations.old.has_http_rule() || explanations.new.has_http_rule();
-    // Then the sample of the connection shows the change.
+    // The sample of the connection shows such a change.
     if has_l4_listener && !has_http_rule {
         return;
     }
+
     let mut treatments = explanations.map_with_side(|side, explanation| {
         Treatment::of_request(&query, explanation, sampling.entry.models.get(side))
     });
@@ -278,22 +315,24 @@ fn trace(
     examine(&query, sample, treatments);
 }
 
-/// What both rules match.
+/// Describes the requests that a change concerns: those that both the old and the new rule match.
 fn scope(entry: &Entry, treatments: &Both<Treatment<'_>>) -> String {
-    let matched = match treatments.map(|it| it.winner.as_ref().map(|winner| winner.scope.as_str())) {
-        Both { old: Some(old), new: Some(new) } if old != new => {
-            format!("only requests that matched {old} and now match {new}")
-        }
-        Both { old, new } => new.or(old).unwrap_or("no rule").to_owned(),
-    };
+    let matched =
+        match treatments.map(|treatment| treatment.winner.as_ref().map(|winner| winner.scope.as_str())) {
+            Both { old: Some(old), new: Some(new) } if old != new => {
+                format!("only requests that matched {old} and now match {new}")
+            }
+            Both { old, new } => new.or(old).unwrap_or("no rule").to_owned(),
+        };
     match &entry.call {
-        Some((service, client)) => format!("from {client} to {service}: {matched}"),
+        Some(call) => format!("from {} to {}: {matched}", call.client_namespace, call.service_host),
         None => matched,
     }
 }
 
+/// A sample with only a URL, as for a connection.
 fn sample(entry: &Entry, url: String) -> Sample {
-    let client = entry.call.as_ref().map(|(_, client)| client.clone());
+    let client = entry.call.as_ref().map(|call| call.client_namespace.clone());
     Sample { method: None, url, headers: Vec::new(), gateway: entry.gateway.clone(), client }
 }
 
@@ -302,6 +341,7 @@ fn redacted(sample: Sample) -> Sample {
     Sample { url, headers: sample.headers.iter().map(|header| shown_pair(header, ": ")).collect(), ..sample }
 }
 
+/// A sample HTTP request, with the method, headers and query that `fields` asks for.
 fn request_sample(entry: &Entry, scheme: &str, host: &str, path: &str, fields: &Fields<'_>) -> Sample {
     let RequestParts { method, headers, query } = RequestParts::of(fields);
     let is_default_port = matches!((scheme, entry.port), ("http", 80) | ("https", 443));

@@ -5,94 +5,120 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use portcullis_api::Kind;
-use portcullis_model::{BindAddress, HostPattern, Model, Origin, Port, Transport};
+use portcullis_model::{BindAddress, HostPattern, Listener, Model, Origin, Port, Transport};
 use portcullis_resolve::mesh_fleet;
 
-use super::{Both, Configuration, Side};
+use super::{Both, Configuration};
 use crate::trace::{Mesh, gateway_ports, listeners_for, model_of_frontend};
 
-/// A port of a Gateway or Service.
+/// A port of a Gateway or Service, on both sides of the comparison.
 pub(super) struct Entry {
     pub(super) port: u16,
-    /// Each has only that port, if any.
+    /// Each side's model, reduced to this port. It has no port on a side without it.
     pub(super) models: Both<Model>,
     /// Where a Gateway's port is bound. Empty on a side without it, and for a Service.
     pub(super) addresses: Both<BTreeSet<IpAddr>>,
-    /// Set if other Gateways have the same port.
+    /// The Gateway's name. Only set if other Gateways have the same port.
     pub(super) gateway: Option<String>,
-    /// For a Service: its host, and the namespace of a client.
-    pub(super) call: Option<(String, String)>,
+    /// Only set for a port of a Service.
+    pub(super) call: Option<ServiceCall>,
 }
 
-/// The listeners of a port number at some addresses.
-struct Bound<'m> {
+/// A call from a pod to a Service of the mesh.
+pub(super) struct ServiceCall {
+    /// `NAME.NAMESPACE`.
+    pub(super) service_host: String,
+    pub(super) client_namespace: String,
+}
+
+/// The listeners that some Gateways have on one port number, and the addresses at which they are bound.
+struct BoundPort<'m> {
     port: &'m Arc<Port>,
     addresses: BTreeSet<IpAddr>,
     gateways: BTreeSet<&'m Origin>,
 }
 
-type ByNumber<'m> = BTreeMap<(u16, Transport), Vec<Bound<'m>>>;
+type ByNumber<'m> = BTreeMap<(u16, Transport), Vec<BoundPort<'m>>>;
 
+/// All entries of the two sides: first the ports of Gateways, then those of Services.
 pub(super) fn paired(configurations: Both<&Configuration>) -> Vec<Entry> {
-    let models = configurations.map(|configuration| configuration.compared_model());
-    let models = Both { old: &models.old, new: &models.new };
+    let compared_models = configurations.map(|configuration| configuration.compared_model());
+    let models = Both { old: &compared_models.old, new: &compared_models.new };
     let Both { mut old, mut new } = models.map(|model| bound_ports(model));
     let numbers: BTreeSet<_> = old.keys().chain(new.keys()).copied().collect();
+
     let mut entries = Vec::new();
     for key @ (number, transport) in numbers {
-        let pairs = pair(old.remove(&key).unwrap_or_default(), new.remove(&key).unwrap_or_default());
+        let old_ports = old.remove(&key).unwrap_or_default();
+        let new_ports = new.remove(&key).unwrap_or_default();
+        let pairs = pair(old_ports, new_ports);
+
+        // Both sides get the same address, so that a sample finds the port wherever it is bound.
+        let address = BindAddress { ip: Ipv6Addr::UNSPECIFIED.into(), port: number, transport };
         let is_shared = pairs.len() > 1;
-        entries.extend(pairs.into_iter().map(|pair| {
-            let address = BindAddress { ip: Ipv6Addr::UNSPECIFIED.into(), port: number, transport };
-            let model = |side: Side| {
-                let ports = pair.get(side).iter().map(|bound| (address, Arc::clone(bound.port))).collect();
-                Model { ports, fleets: Arc::default(), ..Model::clone(models.get(side)) }
-            };
-            let gateway = pair
-                .new
-                .iter()
-                .chain(&pair.old)
-                .find_map(|bound| bound.gateways.first())
-                .filter(|_| is_shared);
-            let models = Both { old: model(Side::Old), new: model(Side::New) };
-            Entry {
+        for pair in pairs {
+            let old_model = model_with_only(models.old, address, pair.old.as_ref());
+            let new_model = model_with_only(models.new, address, pair.new.as_ref());
+            entries.push(Entry {
                 port: number,
-                models,
-                addresses: pair.map(|bound| bound.iter().flat_map(|it| &it.addresses).copied().collect()),
-                gateway: gateway.map(|it| it.qualified_name().to_string()),
+                models: Both { old: old_model, new: new_model },
+                addresses: pair
+                    .map(|bound| bound.as_ref().map(|bound| bound.addresses.clone()).unwrap_or_default()),
+                gateway: if is_shared { gateway_name(&pair) } else { None },
                 call: None,
-            }
-        }));
+            });
+        }
     }
     entries.extend(frontends(models, configurations.map(|configuration| configuration.mesh())));
     entries
 }
 
-/// HTTP/3 serves the same rules as TCP, and a Gateway is the same at all of its addresses.
+/// A copy of the model that has only this port, at `address`.
+fn model_with_only(model: &Model, address: BindAddress, bound: Option<&BoundPort<'_>>) -> Model {
+    let ports = bound.map(|bound| (address, Arc::clone(bound.port))).into_iter().collect();
+    Model { ports, fleets: Arc::default(), ..model.clone() }
+}
+
+/// The name of the first Gateway on a port, preferring the new side.
+fn gateway_name(pair: &Both<Option<BoundPort<'_>>>) -> Option<String> {
+    let gateway = [&pair.new, &pair.old].into_iter().flatten().find_map(|bound| bound.gateways.first())?;
+    Some(gateway.qualified_name().to_string())
+}
+
+/// The ports of a model's Gateways, by number and transport.
 fn bound_ports(model: &Model) -> ByNumber<'_> {
     let mut by_number = ByNumber::new();
-    for (address, port) in gateway_ports(model)
-        .filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()))
-    {
+    for (address, port) in gateway_ports(model) {
+        // HTTP/3 serves the same rules as TCP.
+        if address.transport == Transport::Udp && port.serves_http3() {
+            continue;
+        }
+
+        // A Gateway is the same at all of its addresses, so they are merged.
         let gateways: BTreeSet<&Origin> =
             port.listeners.iter().map(|listener| &listener.id.gateway).collect();
         let same_number = by_number.entry((address.port, address.transport)).or_default();
-        match same_number.iter_mut().find(|bound| bound.gateways == gateways) {
-            Some(bound) => drop(bound.addresses.insert(address.ip)),
-            None => same_number.push(Bound { port, addresses: [address.ip].into(), gateways }),
+        if let Some(bound) = same_number.iter_mut().find(|bound| bound.gateways == gateways) {
+            bound.addresses.insert(address.ip);
+        } else {
+            same_number.push(BoundPort { port, addresses: [address.ip].into(), gateways });
         }
     }
     by_number
 }
 
-/// By a Gateway of the same name, else by a common hostname or address, as for a renamed one.
-fn pair<'m>(mut old: Vec<Bound<'m>>, mut new: Vec<Bound<'m>>) -> Vec<Both<Option<Bound<'m>>>> {
-    type Test = fn(&Bound<'_>, &Bound<'_>) -> bool;
+/// Pairs the old and the new ports of one number. A port without a counterpart is paired with `None`.
+///
+/// Ports of a Gateway with the same name are paired first. The rest are paired by a common hostname, and then by a common
+/// address, which recognizes a renamed Gateway.
+fn pair<'m>(mut old: Vec<BoundPort<'m>>, mut new: Vec<BoundPort<'m>>) -> Vec<Both<Option<BoundPort<'m>>>> {
+    type Test = fn(&BoundPort<'_>, &BoundPort<'_>) -> bool;
     let tests: [Test; 3] = [
         |old, new| old.gateways.iter().any(|gateway| new.gateways.contains(gateway)),
         |old, new| !hostnames(old.port).is_disjoint(&hostnames(new.port)),
         |old, new| !old.addresses.is_disjoint(&new.addresses),
     ];
+
     let mut pairs = Vec::new();
     for is_same in tests {
         for old_bound in std::mem::take(&mut old) {
@@ -102,57 +128,74 @@ fn pair<'m>(mut old: Vec<Bound<'m>>, mut new: Vec<Bound<'m>>) -> Vec<Both<Option
             }
         }
     }
+
     pairs.extend(old.into_iter().map(|bound| Both { old: Some(bound), new: None }));
     pairs.extend(new.into_iter().map(|bound| Both { old: None, new: Some(bound) }));
     pairs
 }
 
+/// The hostnames of a port's listeners and routes, without the pattern that matches any host.
 fn hostnames(port: &Port) -> BTreeSet<&HostPattern> {
-    let of_routes =
+    let listener_hostnames = port.listeners.iter().map(|listener| &listener.hostname);
+    let route_hostnames =
         port.listeners.iter().flat_map(|listener| &listener.routes).flat_map(|route| &route.hostnames);
-    port.listeners
-        .iter()
-        .map(|listener| &listener.hostname)
-        .chain(of_routes)
-        .filter(|it| **it != HostPattern::Any)
-        .collect()
+    listener_hostnames.chain(route_hostnames).filter(|hostname| **hostname != HostPattern::Any).collect()
 }
 
-/// For each port of a Service with routes, an entry for each client that may differ from the others.
+/// The entries for the mesh's frontends, which are the ports of Services with routes.
+///
+/// The routes that apply to a call depend on the client's namespace. Each frontend therefore gets one entry for each
+/// distinct pair of an old and a new listener that some namespace gets.
 fn frontends(models: Both<&Model>, meshes: Both<Mesh<'_>>) -> Vec<Entry> {
-    let frontends: Both<BTreeMap<(&Origin, u16), &Port>> = models.map(|model| {
-        let ports = model.fleets.get(&mesh_fleet()).into_iter().flat_map(|ports| ports.values());
-        let by_service = ports.filter_map(|port| {
-            let listener = port.listeners.iter().next()?;
-            Some(((&listener.id.owner, listener.port), &**port))
-        });
-        by_service.collect()
-    });
-    let namespaces = meshes.sides().into_iter().flat_map(|(_, mesh)| mesh.store.list(Kind::Namespace));
-    let namespaces: BTreeSet<String> = namespaces.map(|namespace| namespace.key().name.to_string()).collect();
+    let frontends = models.map(|model| frontends_by_service_port(model));
+    let service_ports: BTreeSet<_> = frontends.old.keys().chain(frontends.new.keys()).collect();
+    let namespace_objects = meshes.sides().into_iter().flat_map(|(_, mesh)| mesh.store.list(Kind::Namespace));
+    let namespaces: BTreeSet<String> =
+        namespace_objects.map(|namespace| namespace.key().name.to_string()).collect();
+
     let mut entries = Vec::new();
-    for key @ (service, port) in frontends.old.keys().chain(frontends.new.keys()).collect::<BTreeSet<_>>() {
-        let listener = |side: Side, client: &str| {
-            let frontend = frontends.get(side).get(key).filter(|_| meshes.get(side).is_enrolled(client))?;
-            listeners_for(frontend, client).0
-        };
+    for key @ (service, port) in service_ports {
         let mut seen = BTreeSet::new();
         for client in &namespaces {
-            let listeners = Both { old: listener(Side::Old, client), new: listener(Side::New, client) };
-            if seen.insert((listeners.old.map(|it| &it.id), listeners.new.map(|it| &it.id))) {
-                let model = |side| {
-                    listeners.get(side).map(|it| model_of_frontend(models.get(side), it)).unwrap_or_default()
-                };
-                let call = Some((format!("{}.{}", service.name, service.namespace), client.clone()));
-                entries.push(Entry {
-                    port: *port,
-                    models: Both { old: model(Side::Old), new: model(Side::New) },
-                    addresses: Both::default(),
-                    gateway: None,
-                    call,
-                });
+            let old = client_listener(frontends.old.get(key).copied(), &meshes.old, client);
+            let new = client_listener(frontends.new.get(key).copied(), &meshes.new, client);
+            let is_first_client =
+                seen.insert((old.map(|listener| &listener.id), new.map(|listener| &listener.id)));
+            if !is_first_client {
+                continue;
             }
+
+            let old_model = old.map(|listener| model_of_frontend(models.old, listener)).unwrap_or_default();
+            let new_model = new.map(|listener| model_of_frontend(models.new, listener)).unwrap_or_default();
+            let service_host = format!("{}.{}", service.name, service.namespace);
+            entries.push(Entry {
+                port: *port,
+                models: Both { old: old_model, new: new_model },
+                addresses: Both::default(),
+                gateway: None,
+                call: Some(ServiceCall { service_host, client_namespace: client.clone() }),
+            });
         }
     }
     entries
+}
+
+fn frontends_by_service_port(model: &Model) -> BTreeMap<(&Origin, u16), &Port> {
+    let mut frontends = BTreeMap::new();
+    let Some(ports) = model.fleets.get(&mesh_fleet()) else { return frontends };
+    for port in ports.values() {
+        if let Some(listener) = port.listeners.iter().next() {
+            frontends.insert((&listener.id.owner, listener.port), &**port);
+        }
+    }
+    frontends
+}
+
+/// The listener of a frontend that serves clients in this namespace. `None` if the namespace is not in the mesh.
+fn client_listener<'m>(frontend: Option<&'m Port>, mesh: &Mesh<'_>, client: &str) -> Option<&'m Listener> {
+    let frontend = frontend?;
+    if !mesh.is_enrolled(client) {
+        return None;
+    }
+    listeners_for(frontend, client).0
 }

@@ -18,22 +18,24 @@ use super::{Both, Configuration};
 use crate::backend_access::{PathMapping, is_wider};
 use old_access::{OldAccess, OldOutcome};
 
+/// Finds the backends that the new side exposes.
 pub(super) struct Exposure<'c> {
     configurations: Both<&'c Configuration>,
-    /// Built at first use.
+    /// The ways by which the old side let requests reach each backend. Built at first use.
     old_access: OnceCell<OldAccess<'c>>,
     comparer: ProtectionComparer,
 }
 
-/// A request for the host of a sample.
+/// A request to examine after a sample, for the same host.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FurtherRequest {
-    /// `None` for the sample's.
+    /// `None` to keep the sample's method.
     pub(super) method: Option<String>,
     pub(super) path: String,
 }
 
-/// A backend of a sample, and the path that it gets. A connection has all paths.
+/// A backend that a sample reaches, and the path that the backend gets. The path is `None` for a connection, which can
+/// carry any path.
 type Arrival<'t> = (Reference<'t>, Option<&'t str>);
 
 impl<'c> Exposure<'c> {
@@ -57,26 +59,26 @@ impl<'c> Exposure<'c> {
     /// own samples need not have those paths.
     pub(super) fn further_requests(&self, treatments: &Both<Treatment<'_>>) -> BTreeSet<FurtherRequest> {
         let mut requests = BTreeSet::new();
-        let Some((rule, (_, explanation))) = treatments.new.rule.zip(treatments.new.request) else {
-            return requests;
-        };
-        for (backend, path) in self.new_arrivals(treatments) {
-            let mapping = PathMapping::between(&explanation.request.path, path.unwrap_or_default());
+        let Some(rule) = treatments.new.rule else { return requests };
+        let Some((_, explanation)) = treatments.new.request else { return requests };
+
+        for (backend, backend_path) in self.new_arrivals(treatments) {
+            let mapping = PathMapping::between(&explanation.request.path, backend_path.unwrap_or_default());
             for protected in self.old_access().protected_requests(backend, self.configurations.new) {
-                let path = mapping.client_path(&protected.path);
-                let matched = path.filter(|path| rule.matches.iter().any(|one| one.path.matches(path)));
-                requests
-                    .extend(matched.map(|path| FurtherRequest { method: protected.method.clone(), path }));
+                let Some(path) = mapping.client_path(&protected.path) else { continue };
+                if rule.matches.iter().any(|matcher| matcher.path.matches(&path)) {
+                    requests.insert(FurtherRequest { method: protected.method.clone(), path });
+                }
             }
         }
         requests
     }
 
     fn old_access(&self) -> &OldAccess<'c> {
-        self.old_access.get_or_init(|| OldAccess::of(self.configurations.old))
+        self.old_access.get_or_init(|| OldAccess::new(self.configurations.old))
     }
 
-    /// Those that the same sample did not have before.
+    /// The sample's arrivals on the new side, without those that it already had on the old side.
     fn new_arrivals<'t>(&self, treatments: &Both<Treatment<'t>>) -> Vec<Arrival<'t>> {
         let Both { old, mut new } = treatments.map(Treatment::arrivals);
         new.retain(|(backend, path)| {
@@ -88,12 +90,15 @@ impl<'c> Exposure<'c> {
         new
     }
 
+    /// Whether the new treatment gives more clients access to this path of the backend than the old side did.
     fn is_exposed(&mut self, backend: Reference<'_>, path: Option<&str>, new: &Treatment<'_>) -> bool {
-        let old_access = self.old_access.get_or_init(|| OldAccess::of(self.configurations.old));
+        let old_access = self.old_access.get_or_init(|| OldAccess::new(self.configurations.old));
         let request = new.request.map(|(query, _)| query).zip(path);
+
         let mut was_protected = false;
         for outcome in old_access.outcomes(backend, self.configurations.new, request) {
             match outcome {
+                // The old side already had a way to this path that was as open.
                 OldOutcome::Reached(old) if !is_wider(&mut self.comparer, &old, &new.protections) => {
                     return false;
                 }
@@ -103,7 +108,7 @@ impl<'c> Exposure<'c> {
                 }
             }
         }
-        // That also holds for a path that no old rule led to.
+        // A path that no old rule led to is exposed if it is more open than every old way to the backend.
         let widest = old_access.widest(backend, self.configurations.new);
         was_protected || widest.is_some_and(|old| new.protections.access() < old)
     }

@@ -1,4 +1,4 @@
-//! The files that one side was read from, including those that give it no object.
+//! The files that one side of a comparison was read from, including those that give it no object.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -14,11 +14,12 @@ use crate::offline::Rendered;
 pub(super) enum Files {
     /// A directory or a regular file.
     Path(PathBuf),
-    /// It can be read only once.
+    /// The content of standard input, a pipe or a command's output, which is kept because it can be read only once.
     Stream(Rendered),
 }
 
 impl Files {
+    /// Reads standard input (`-`) or a pipe at once. Any other path is only remembered.
     pub(super) fn open(path: PathBuf) -> Result<Files, FatalError> {
         let stream = if path.as_os_str() == "-" {
             Rendered::read(&path, io::stdin().lock())
@@ -47,54 +48,66 @@ impl Files {
         }
     }
 
-    /// The part of a file's path that is below the side's own.
-    pub(super) fn name_of<'p>(&self, file: &'p Path) -> Option<&'p Path> {
-        let (Files::Path(root) | Files::Stream(Rendered { name: root, .. })) = self;
-        file.strip_prefix(root).ok()
+    /// The path or name under which the side was given.
+    fn root(&self) -> &Path {
+        match self {
+            Files::Path(path) => path,
+            Files::Stream(stream) => &stream.name,
+        }
     }
 
-    /// Each file's path, by the part that is below the side's own. A directory that cannot be listed counts as a file.
+    /// A file's path relative to the side's root. `None` if it is outside.
+    pub(super) fn name_of<'p>(&self, file: &'p Path) -> Option<&'p Path> {
+        file.strip_prefix(self.root()).ok()
+    }
+
+    /// Each file's full path, by its path relative to the side's root. A directory that cannot be listed counts as a file.
     pub(super) fn list(&self) -> BTreeMap<PathBuf, PathBuf> {
-        let (Files::Path(root) | Files::Stream(Rendered { name: root, .. })) = self;
         let mut files = BTreeMap::new();
         let mut visited = HashSet::new();
-        let mut pending = vec![(PathBuf::new(), root.clone())];
+        let mut pending = vec![(PathBuf::new(), self.root().to_path_buf())];
+
         while let Some((relative, path)) = pending.pop() {
             let Some(mut entries) = self.entries(&path) else {
                 files.insert(relative, path);
                 continue;
             };
-            if visited.insert(fs::canonicalize(&path).unwrap_or_else(|_| path.clone())) {
-                entries.sort();
-                pending.extend(
-                    entries
-                        .iter()
-                        .filter(|name| !is_hidden(name))
-                        .map(|name| (relative.join(name), path.join(name))),
-                );
+
+            // Symbolic links can lead to a directory twice, or form a cycle.
+            let is_first_visit = visited.insert(fs::canonicalize(&path).unwrap_or_else(|_| path.clone()));
+            if !is_first_visit {
+                continue;
+            }
+
+            entries.sort();
+            for name in entries.iter().filter(|name| !is_hidden(name)) {
+                pending.push((relative.join(name), path.join(name)));
             }
         }
         files
     }
 
+    /// The names in a directory. `None` for a stream or a file, and if any entry cannot be read.
     fn entries(&self, directory: &Path) -> Option<Vec<PathBuf>> {
         let Files::Path(_) = self else { return None };
         fs::read_dir(directory).ok()?.map(|entry| Some(entry.ok()?.file_name().into())).collect()
     }
 
-    /// The content of one that is listed. `None` if it cannot be read.
+    /// The content of a file that `list` returned. `None` if it cannot be read.
     pub(super) fn read(&self, path: &Path) -> Option<Cow<'_, [u8]>> {
         match self {
             Files::Stream(stream) => Some(Cow::Borrowed(&stream.bytes)),
             Files::Path(_) if path.is_file() => {
-                Some(Rendered::read(path, File::open(path).ok()?).ok()?.bytes.into())
+                let file = File::open(path).ok()?;
+                let content = Rendered::read(path, file).ok()?;
+                Some(content.bytes.into())
             }
             Files::Path(_) => None,
         }
     }
 }
 
-/// Kustomize, Helm, Flux and Argo CD read the exceptions.
+/// Whether a file or directory is left out as hidden. Dot files that Kustomize, Helm, Flux or Argo CD read are not.
 fn is_hidden(name: &Path) -> bool {
     let name = name.to_string_lossy();
     name.starts_with('.')

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 /// Files of a revision in a temporary directory.
 pub(super) struct Checkout {
     _folder: TempDir,
-    /// It corresponds to the working directory.
+    /// The directory of the checkout that corresponds to the process's working directory.
     pub(super) directory: PathBuf,
     /// The compared path, from the top of the repository.
     pub(super) path_in_repository: PathBuf,
@@ -22,12 +22,12 @@ pub(super) struct Checkout {
 #[derive(Clone, Copy)]
 pub(super) enum Extent {
     Path,
-    /// For a tool that follows references such as `../base`.
+    /// The whole repository, for a tool that follows references such as `../base`.
     Repository,
 }
 
 impl Checkout {
-    /// A position with `REVISION:` in place of the directory.
+    /// The position as the user would name it: with `REVISION:` in place of the temporary directory.
     pub(super) fn as_given(&self, position: &Position) -> Position {
         let path = position.file.strip_prefix(&self.directory).unwrap_or(&position.file);
         let file = PathBuf::from(format!("{}:{}", self.revision, path.display()));
@@ -38,7 +38,10 @@ impl Checkout {
     pub(super) fn read_committed(&self, path: &Path) -> Option<(PathBuf, Vec<u8>)> {
         let name = format!("{}:{}", self.revision, path.display());
         let output = Command::new("git").args(["cat-file", "blob", &name]).output().ok()?;
-        output.status.success().then(|| (name.into(), output.stdout))
+        if !output.status.success() {
+            return None;
+        }
+        Some((name.into(), output.stdout))
     }
 }
 
@@ -47,37 +50,55 @@ pub(super) fn check_out(revision: &str, path: &Path, extent: Extent) -> Result<C
     if revision.is_empty() || revision.starts_with('-') || path.is_absolute() {
         return Err(FatalError::usage("write git:REVISION or git:REVISION:PATH, with a relative path"));
     }
+
     let failure = |error: &dyn std::fmt::Display| {
         FatalError::usage(format!("cannot read {} in {revision}: {error}", path.display()))
     };
     let folder = tempfile::tempdir().map_err(|error| failure(&error))?;
     let tree = folder.path().join("tree");
-    let git = |configure: &dyn Fn(&mut Command) -> &mut Command| {
-        let output =
-            configure(Command::new("git").env("GIT_INDEX_FILE", folder.path().join("index"))).output();
-        let output = output.map_err(|error| failure(&format!("git: {error}")))?;
-        let text =
-            |bytes: &[u8]| String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned();
-        if output.status.success() { Ok(text(&output.stdout)) } else { Err(failure(&text(&output.stderr))) }
-    };
-    let prefix = git(&|git| git.args(["rev-parse", "--show-prefix"]))?;
+    let index = folder.path().join("index");
+
+    // The prefix is the path from the top of the repository to the working directory.
+    let prefix =
+        run(git_with_index(&index).args(["rev-parse", "--show-prefix"])).map_err(|error| failure(&error))?;
     let directory = tree.join(&prefix);
     std::fs::create_dir_all(&directory).map_err(|error| failure(&error))?;
-    let repository = git(&|git| git.args(["rev-parse", "--absolute-git-dir"]))?;
+    let repository = run(git_with_index(&index).args(["rev-parse", "--absolute-git-dir"]))
+        .map_err(|error| failure(&error))?;
+
     let (start, selected) = match extent {
         Extent::Path => (&directory, path),
         Extent::Repository => (&tree, Path::new(".")),
     };
-    git(&|git| {
-        git.current_dir(start).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
-        git.args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"])
-            .arg(selected)
-    })?;
+    let mut restore = git_with_index(&index);
+    restore.current_dir(start).env("GIT_DIR", &repository).env("GIT_WORK_TREE", &tree);
+    restore
+        .args(["--literal-pathspecs", "restore", "--staged", "--worktree", "--source", revision, "--"])
+        .arg(selected);
+    run(&mut restore).map_err(|error| failure(&error))?;
+
     let path_in_repository = normalized(&Path::new(&prefix).join(path));
     Ok(Checkout { _folder: folder, directory, path_in_repository, revision: revision.to_owned() })
 }
 
-/// The top of the work tree that has a path.
+/// A git command that uses this index file instead of the repository's.
+fn git_with_index(index: &Path) -> Command {
+    let mut git = Command::new("git");
+    git.env("GIT_INDEX_FILE", index);
+    git
+}
+
+/// Runs git, and returns the first line of its output. The error is the first line of its complaint.
+fn run(git: &mut Command) -> Result<String, String> {
+    let output = git.output().map_err(|error| format!("git: {error}"))?;
+    if output.status.success() { Ok(first_line(&output.stdout)) } else { Err(first_line(&output.stderr)) }
+}
+
+fn first_line(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned()
+}
+
+/// The top directory of the git work tree that contains a path. `None` outside a repository.
 pub(super) fn repository_top(path: &Path) -> Option<PathBuf> {
     let path = path.canonicalize().ok()?;
     path.ancestors().find(|directory| directory.join(".git").exists()).map(Path::to_owned)

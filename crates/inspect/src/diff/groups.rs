@@ -48,7 +48,7 @@ impl Group {
         }
     }
 
-    /// What follows the number of its matches in the summary.
+    /// The words that follow the number of the group's changes in the summary line.
     pub(super) fn summary(self) -> &'static str {
         match self {
             Group::LostProtection => "with a lost protection",
@@ -61,7 +61,7 @@ impl Group {
         }
     }
 
-    /// Whether it is marked as a warning, and none of its changes is left out of the text.
+    /// Whether the group is marked as a warning. The text output leaves out none of a serious group's changes.
     pub(super) fn is_serious(self) -> bool {
         self < Group::Removed
     }
@@ -80,29 +80,38 @@ impl Difference {
         }
     }
 
-    /// The one under which it is listed.
+    /// The group under which the change is listed: the most serious one that it belongs to.
     pub(super) fn group(&self) -> Group {
         Group::ALL.into_iter().find(|group| self.is_in(*group)).unwrap_or(Group::Changed)
     }
 
-    /// Names each of its serious groups with what it is about, or else its only group.
+    /// The heading of a change. It names each serious group that the change belongs to, with the protections or the outage
+    /// concerned. A change in no such group gets the heading of its only group.
     pub(super) fn heading(&self) -> String {
-        let weakened = self.weakened_protections.iter().map(|kind| format!("{kind} (weakened)"));
-        let lost = self.lost_protections.iter().map(ToString::to_string).chain(weakened);
-        let mut subjects: Vec<(Group, Vec<String>)> = vec![
-            (Group::LostProtection, lost.collect()),
-            (Group::ChangedProtection, self.changed_protections.iter().map(ToString::to_string).collect()),
-            (Group::Outage, self.outage.iter().map(|outage| outage.words().to_owned()).collect()),
-        ];
-        subjects.retain(|(_, subjects)| !subjects.is_empty());
-        let mut parts: Vec<String> = subjects
-            .iter()
-            .map(|(group, subjects)| format!("{}: {}", group.heading(), subjects.join(", ")))
-            .collect();
-        // The names of backends are users' text, which headings do not have.
-        if self.is_in(Group::ExposedBackend) || parts.is_empty() {
-            let group = if parts.is_empty() { self.group() } else { Group::ExposedBackend };
-            parts.push(group.heading().to_owned());
+        let mut parts = Vec::new();
+
+        let mut lost: Vec<String> = self.lost_protections.iter().map(ToString::to_string).collect();
+        lost.extend(self.weakened_protections.iter().map(|kind| format!("{kind} (weakened)")));
+        if !lost.is_empty() {
+            parts.push(format!("{}: {}", Group::LostProtection.heading(), lost.join(", ")));
+        }
+        if !self.changed_protections.is_empty() {
+            parts.push(format!(
+                "{}: {}",
+                Group::ChangedProtection.heading(),
+                self.changed_protections.join(", ")
+            ));
+        }
+        if let Some(outage) = &self.outage {
+            parts.push(format!("{}: {}", Group::Outage.heading(), outage.words()));
+        }
+
+        if parts.is_empty() {
+            return self.group().heading().to_owned();
+        }
+        // The exposed backends are not named, because headings contain no text of the user's.
+        if self.is_in(Group::ExposedBackend) {
+            parts.push(Group::ExposedBackend.heading().to_owned());
         }
         parts.join(". ")
     }

@@ -11,25 +11,28 @@ use crate::Offline;
 use crate::overview::Overview;
 
 impl Diff {
-    /// Compares the configurations before and after the change `number` of `history`, which has the newest first. Both are
-    /// rebuilt from that of `overview`, and resolved. `None` if there is no such change.
+    /// Compares the configurations before and after the change `number` of `history`, which has the newest change first.
+    ///
+    /// Both configurations are rebuilt from the snapshot of `overview`, and resolved. `None` if there is no such change.
     pub fn of_change(overview: &Overview, history: &[Arc<ConfigurationChange>], number: u64) -> Option<Diff> {
         let change = history.iter().find(|change| change.number == number)?;
         let snapshot = overview.snapshot();
         let mut store = snapshot.store.clone();
-        // The snapshot may be older than the latest changes.
+        // The snapshot may be older than the latest changes, so all are applied before the later ones are undone.
         for change in history.iter().rev() {
             change.redo(&mut store);
         }
         for later in history.iter().take_while(|later| later.number > number) {
             later.undo(&mut store);
         }
+
         let new = configuration(snapshot, store.clone());
         change.undo(&mut store);
         Some(Diff::between(&configuration(snapshot, store), &new))
     }
 }
 
+/// Resolves a store as the running process would.
 fn configuration(snapshot: &Snapshot, store: Store) -> Configuration {
     let offline = Offline::of_store(store, snapshot.engine.clone());
     if snapshot.engine.source == Source::Files {

@@ -25,11 +25,11 @@ use crate::trace::Mesh;
 pub enum Input {
     /// A file or directory, or `-` for standard input.
     Path(PathBuf),
-    /// A path in a revision of the git repository of the working directory, relative to that.
+    /// A path in a revision of the working directory's git repository.
     Git {
-        /// As git takes it.
+        /// The revision, in any form that git accepts.
         revision: String,
-        /// It need not exist in the work tree.
+        /// The path, relative to the working directory. It need not exist in the work tree.
         path: PathBuf,
     },
     /// The cluster of a kubeconfig context, or of the current one.
@@ -37,20 +37,25 @@ pub enum Input {
 }
 
 impl Input {
-    /// Parses `cluster:[CONTEXT]`, `git:REVISION[:PATH]` or a path. A revision without a path gets that of `other`.
+    /// Parses `cluster:[CONTEXT]`, `git:REVISION[:PATH]` or a path. `other` is the argument for the other side, from which a
+    /// revision without a path takes its path.
     pub fn parse(text: &str, other: &str) -> Input {
         if let Some(context) = text.strip_prefix("cluster:") {
-            return Input::Cluster((!context.is_empty()).then(|| context.to_owned()));
+            let context = if context.is_empty() { None } else { Some(context.to_owned()) };
+            return Input::Cluster(context);
         }
         let Some(rest) = text.strip_prefix("git:") else { return Input::Path(text.into()) };
-        let default = || match other.strip_prefix("git:") {
-            Some(rest) => rest.split_once(':').map_or(".", |(_, path)| path),
-            None if other == "-" || other.starts_with("cluster:") => ".",
-            None => other,
-        };
-        let (revision, path) = rest.split_once(':').unwrap_or_else(|| (rest, default()));
+        let (revision, path) = rest.split_once(':').unwrap_or_else(|| (rest, path_in_argument(other)));
         Input::Git { revision: revision.to_owned(), path: path.into() }
     }
+}
+
+/// The path that the argument for one side names, or `.` if it names none.
+fn path_in_argument(argument: &str) -> &str {
+    if let Some(rest) = argument.strip_prefix("git:") {
+        return rest.split_once(':').map_or(".", |(_, path)| path);
+    }
+    if argument == "-" || argument.starts_with("cluster:") { "." } else { argument }
 }
 
 /// How one side of a comparison is read.
@@ -86,21 +91,30 @@ impl<'o> ReadOptions<'o> {
 /// One side of a comparison.
 pub struct Configuration {
     offline: Offline,
+    /// Whether the objects are meant for a cluster, where something else may create what they refer to.
     is_for_cluster: bool,
+    /// Whether the objects were read from a cluster.
     is_cluster: bool,
+    /// The temporary files, if the side is a git revision.
     checkout: Option<Arc<Checkout>>,
     /// The file or directory that was read or rendered.
     path: Option<PathBuf>,
-    /// What `--namespace` names.
+    /// The default namespace that `--namespace` names.
     supplied_namespace: Option<String>,
-    /// What it was read from, unless that is a cluster.
+    /// The files that the side was read from. `None` for a cluster.
     pub(super) files: Option<Files>,
-    /// What variables and patches set.
+    /// The fields whose values are unknown, because variables or patches set them.
     pub(super) unknown: UnknownFields,
     /// The Secrets that are placeholders, whose content is unknown.
     assumed: BTreeSet<ObjectKey>,
 }
 
+/// A Secret that one side refers to and lacks, and that is supplied to it.
+struct SuppliedSecret {
+    secret: Object,
+    /// Whether the Secret comes from the work tree. Otherwise it is a placeholder.
+    is_real: bool,
+}
 impl Configuration {
     /// Reads a configuration.
     ///
@@ -126,28 +140,34 @@ impl Configuration {
                 });
             }
         };
+
         let path = checkout.as_ref().map_or_else(|| given.clone(), |checkout| checkout.directory.join(given));
-        let files = match render.filter(|_| path.as_os_str() != "-") {
-            Some(command) if path.is_dir() => Files::Stream(Rendered::by_command(command, &path)?),
-            Some(_) => {
+        let is_standard_input = path.as_os_str() == "-";
+        let files = if let Some(command) = render
+            && !is_standard_input
+        {
+            if !path.is_dir() {
                 return Err(FatalError::usage(format!(
                     "--render runs in {}, which must be a directory on both sides",
                     given.display()
                 )));
             }
-            None => Files::open(path.clone())?,
+            Files::Stream(Rendered::by_command(command, &path)?)
+        } else {
+            Files::open(path.clone())?
         };
 
         let (loaded, unknown) = files.load(loader, for_cluster);
-        if loaded.diagnostics.iter().any(|found| found.rule == &MISSING) {
+        if loaded.diagnostics.iter().any(|diagnostic| diagnostic.rule == &MISSING) {
             return Err(FatalError::usage(format!("{}: no such file or directory", given.display())));
         }
+
         let resolved = if for_cluster {
             Self::for_cluster(ForCluster::new((loaded, unknown), source.envoy, options)?)
         } else {
             Self::of_files(Offline::new(loaded, source.envoy, options))
         };
-        let path = Some(path).filter(|path| path.is_dir() || path.is_file());
+        let path = if path.is_dir() || path.is_file() { Some(path) } else { None };
         let supplied_namespace = loader.namespace().map(str::to_owned);
         Ok(Configuration { checkout, path, supplied_namespace, files: Some(files), ..resolved })
     }
@@ -162,7 +182,7 @@ impl Configuration {
         }
     }
 
-    /// A cluster's manifests with other objects, but with the same options and positions.
+    /// A configuration of these objects, read as a cluster's manifests, with the options and source positions of this one.
     pub(super) fn with_objects(&self, objects: Vec<Object>) -> Result<Configuration, FatalError> {
         let engine = self.offline.resolver.engine();
         let options = ServingOptions {
@@ -180,7 +200,8 @@ impl Configuration {
         })
     }
 
-    /// A configuration that is compared as a cluster is: without the endpoints of Services, and certificates by their Secrets.
+    /// A configuration that is compared as a cluster is. The endpoints of Services are left out, and certificates are
+    /// compared by their Secrets.
     pub(crate) fn of_cluster_objects(offline: Offline) -> Configuration {
         Configuration { is_for_cluster: true, is_cluster: true, ..Self::of_files(offline) }
     }
@@ -219,7 +240,7 @@ impl Configuration {
         self.checkout.as_deref()
     }
 
-    /// `None` for a cluster or a stream.
+    /// The file or directory that was read. `None` for a cluster or a stream.
     pub(super) fn path(&self) -> Option<&Path> {
         self.path.as_deref()
     }
@@ -238,50 +259,76 @@ impl Configuration {
     /// Supplies the Secrets that a side refers to and lacks because they are kept out of git: from the other side if that is a
     /// work tree with them, and otherwise as placeholders. Without its certificate, a site would not be compared at all.
     ///
-    /// Returns their names, without the placeholders of a cluster's manifests, where those are the rule. A Secret that is only
-    /// missing from one of two like sides stays missing.
+    /// Returns the names of the supplied Secrets. Placeholders in a cluster's manifests are not named, because there they
+    /// are normal. A Secret that the other side has is only supplied from a work tree to a revision, and otherwise stays
+    /// missing.
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn supply_secrets(sides: &mut [Configuration; 2]) -> Result<BTreeSet<String>, FatalError> {
-        let (mut names, mut additions) = (BTreeSet::new(), [Vec::new(), Vec::new()]);
-        let [old, new] = &*sides;
-        for ((own, other), added) in [(old, new), (new, old)].into_iter().zip(&mut additions) {
-            let reads_work_tree = own.checkout.is_some() && other.checkout.is_none() && !other.is_cluster;
-            for placeholder in own.placeholder_secrets()? {
-                let key = placeholder.key();
-                let (secret, is_real) =
-                    match other.offline.store.get(&key).filter(|_| !other.assumed.contains(&key)) {
-                        Some(real) if reads_work_tree => (real.clone(), true),
-                        Some(_) => continue,
-                        None => (placeholder, false),
-                    };
-                names.extend((is_real || !own.is_for_cluster).then(|| key.to_string()));
-                added.push((secret, is_real));
-            }
-        }
-        for (Configuration { offline, assumed, .. }, added) in sides.iter_mut().zip(additions) {
-            for (secret, is_real) in &added {
-                if *is_real {
-                    assumed.remove(&secret.key());
-                } else {
-                    assumed.insert(secret.key());
+        let [old, new] = sides;
+        // Both lists are made before either side changes.
+        let for_old = old.secrets_to_supply(new)?;
+        let for_new = new.secrets_to_supply(old)?;
+
+        let mut names = BTreeSet::new();
+        for (side, secrets) in [(old, for_old), (new, for_new)] {
+            for supplied in &secrets {
+                if supplied.is_real || !side.is_for_cluster {
+                    names.insert(supplied.secret.key().to_string());
                 }
             }
-            let changes = offline.store.apply(added.into_iter().map(|(secret, _)| Change::Put(secret)));
-            offline.resolver.update(&offline.store, &changes);
+            side.add_secrets(secrets);
         }
         Ok(names)
     }
 
-    /// If this is the work tree and `other` a revision, the files that are kept out of git.
-    pub(super) fn ignored_files(&self, other: &Configuration) -> BTreeSet<PathBuf> {
-        let is_work_tree = self.checkout.is_none() && other.checkout.is_some();
-        let directory = self.files.as_ref().and_then(Files::directory).filter(|_| is_work_tree);
-        directory.map(ignored_files).unwrap_or_default()
+    /// What to supply for the Secrets that this side refers to and lacks.
+    fn secrets_to_supply(&self, other: &Configuration) -> Result<Vec<SuppliedSecret>, FatalError> {
+        let reads_work_tree = self.checkout.is_some() && other.checkout.is_none() && !other.is_cluster;
+
+        let mut supplied = Vec::new();
+        for placeholder in self.placeholder_secrets()? {
+            let key = placeholder.key();
+            let on_other_side =
+                if other.assumed.contains(&key) { None } else { other.offline.store.get(&key) };
+            match on_other_side {
+                Some(real) if reads_work_tree => {
+                    supplied.push(SuppliedSecret { secret: real.clone(), is_real: true });
+                }
+                // The change itself adds or removes this Secret.
+                Some(_) => {}
+                None => supplied.push(SuppliedSecret { secret: placeholder, is_real: false }),
+            }
+        }
+        Ok(supplied)
     }
 
-    /// One for each Secret that it refers to and lacks.
+    /// Stores the Secrets, and resolves again.
+    fn add_secrets(&mut self, secrets: Vec<SuppliedSecret>) {
+        for supplied in &secrets {
+            if supplied.is_real {
+                self.assumed.remove(&supplied.secret.key());
+            } else {
+                self.assumed.insert(supplied.secret.key());
+            }
+        }
+
+        let changes =
+            self.offline.store.apply(secrets.into_iter().map(|supplied| Change::Put(supplied.secret)));
+        self.offline.resolver.update(&self.offline.store, &changes);
+    }
+
+    /// The files of this side that git ignores. Empty unless this side is the work tree and `other` is a revision.
+    pub(super) fn ignored_files(&self, other: &Configuration) -> BTreeSet<PathBuf> {
+        let is_work_tree = self.checkout.is_none() && other.checkout.is_some();
+        if !is_work_tree {
+            return BTreeSet::new();
+        }
+        self.files.as_ref().and_then(Files::directory).map(ignored_files).unwrap_or_default()
+    }
+
+    /// A placeholder for each Secret that this side refers to and lacks.
     fn placeholder_secrets(&self) -> Result<Vec<Object>, FatalError> {
         let store = &self.offline.store;
         if self.is_for_cluster {
@@ -301,22 +348,27 @@ impl Configuration {
 
     /// The errors of the files and objects that could not be loaded, and so are missing from the comparison.
     pub fn errors(&self) -> Vec<Diagnostic> {
-        let errors = self.offline.admission.iter().filter(|found| found.is_error());
+        let errors = self.offline.admission.iter().filter(|diagnostic| diagnostic.is_error());
         errors.map(|error| self.diagnostic_as_given(error)).collect()
     }
 
     /// The warnings about rendered objects whose namespace is not known, so that their policies may not be found.
     #[doc(hidden)]
     pub fn missing_namespaces(&self) -> Vec<Diagnostic> {
-        let warnings = self.offline.admission.iter().filter(|found| found.rule == &NAMESPACE_MISSING);
+        let warnings =
+            self.offline.admission.iter().filter(|diagnostic| diagnostic.rule == &NAMESPACE_MISSING);
         warnings.map(|warning| self.diagnostic_as_given(warning)).collect()
     }
 
-    pub(super) fn diagnostic_as_given(&self, found: &Diagnostic) -> Diagnostic {
-        Diagnostic { position: found.position.as_ref().map(|it| self.as_given(it)), ..found.clone() }
+    /// The diagnostic with its position as the user would name it. See `as_given`.
+    pub(super) fn diagnostic_as_given(&self, diagnostic: &Diagnostic) -> Diagnostic {
+        Diagnostic {
+            position: diagnostic.position.as_ref().map(|position| self.as_given(position)),
+            ..diagnostic.clone()
+        }
     }
 
-    /// Whether it serves nothing at all, which suggests that its Gateway is elsewhere.
+    /// Whether the configuration serves nothing at all, which suggests that its Gateway is defined elsewhere.
     pub fn is_without_listeners(&self) -> bool {
         self.model().ports.is_empty() && self.model().fleets.values().all(|ports| ports.is_empty())
     }
@@ -325,59 +377,74 @@ impl Configuration {
         &self.offline.resolver.resolved().model
     }
 
-    /// In a cluster the endpoints of Services and pools come and go, so there they are left out.
+    /// Whether the backend's endpoints take part in the comparison. In a cluster the endpoints of Services and pools come
+    /// and go, so there they are left out.
     pub(super) fn compares_endpoints(&self, backend: &Origin) -> bool {
-        !self.is_for_cluster
-            || ![Kind::Service, Kind::InferencePool].map(Kind::as_str).contains(&&*backend.kind)
+        let is_service_or_pool =
+            [Kind::Service, Kind::InferencePool].map(Kind::as_str).contains(&&*backend.kind);
+        !(self.is_for_cluster && is_service_or_pool)
     }
 
-    /// Those of a Service's port, or of a Backend, whose key has no port.
+    /// The endpoints of a Service's port or of a Backend. `None` if they are unknown or not compared.
     pub(super) fn compared_endpoints(&self, backend: &Origin, port: Option<u16>) -> Option<&[Endpoint]> {
-        let keys = [port.unwrap_or(0), 0].into_iter().flat_map(|port| {
-            [Transport::Tcp, Transport::Udp].map(|transport| EndpointsKey {
-                origin: backend.clone(),
-                port,
-                transport,
-            })
-        });
-        let found = keys
-            .filter(|_| self.compares_endpoints(backend))
-            .find_map(|key| self.model().endpoints.get(&key));
-        found.map(|found| found.endpoints.as_slice())
+        if !self.compares_endpoints(backend) {
+            return None;
+        }
+
+        // The key of a Backend has port 0, whatever port the reference names.
+        for port in [port.unwrap_or(0), 0] {
+            for transport in [Transport::Tcp, Transport::Udp] {
+                let key = EndpointsKey { origin: backend.clone(), port, transport };
+                if let Some(endpoint_set) = self.model().endpoints.get(&key) {
+                    return Some(endpoint_set.endpoints.as_slice());
+                }
+            }
+        }
+        None
     }
 
-    /// A Service's EndpointSlices, or a Backend itself, if they are new or differ from those of `old`.
+    /// The objects that define a backend's endpoints, and are new or differ from those of `old`. These are a Service's
+    /// EndpointSlices, or a Backend itself.
     pub(super) fn endpoints_edited_since(&self, old: &Configuration, backend: &Origin) -> Vec<Origin> {
-        let Some(key) = object_key(backend).filter(|_| self.compares_endpoints(backend)) else {
+        if !self.compares_endpoints(backend) {
             return Vec::new();
-        };
-        let (store, slices) = (&self.offline.store, Bucket::endpoints_of(key.clone()));
-        let keys = store.keys(&slices).chain(Some(&key).filter(|key| key.kind != Kind::Service));
-        keys.filter(|key| store.get(key) != old.offline.store.get(key)).map(origin).collect()
+        }
+        let Some(backend_key) = object_key(backend) else { return Vec::new() };
+
+        let store = &self.offline.store;
+        let slices = Bucket::endpoints_of(backend_key.clone());
+        let mut keys: Vec<&ObjectKey> = store.keys(&slices).collect();
+        if backend_key.kind != Kind::Service {
+            keys.push(&backend_key);
+        }
+        keys.into_iter().filter(|key| store.get(key) != old.offline.store.get(key)).map(origin).collect()
     }
 
-    /// An object, unless it is a placeholder.
+    /// The object as the input defines it. `None` if it is missing or only a placeholder.
     pub(super) fn defined(&self, object: &Origin) -> Option<&Object> {
-        let is_defined = |key: &ObjectKey| match key.kind {
-            Kind::Secret => !self.assumed.contains(key),
-            _ => self.is_cluster || self.offline.sources.locate(key, &FieldPath::ROOT).is_some(),
+        let key = object_key(object)?;
+        let is_defined = match key.kind {
+            Kind::Secret => !self.assumed.contains(&key),
+            // In files, only a placeholder has no position.
+            _ => self.is_cluster || self.offline.sources.locate(&key, &FieldPath::ROOT).is_some(),
         };
-        self.offline.store.get(&object_key(object).filter(is_defined)?)
+        if is_defined { self.offline.store.get(&key) } else { None }
     }
 
     /// The Secrets and ConfigMaps that a policy refers to.
     pub(super) fn data_objects(&self, policy: &Origin) -> Vec<Origin> {
-        let mut found = Vec::new();
+        let mut objects = Vec::new();
         if let Some(policy) = object_key(policy).and_then(|key| self.offline.store.get(&key)) {
             each_target(policy, &mut |target| {
                 if matches!(target.kind, Kind::Secret | Kind::ConfigMap) {
-                    found.push(origin(&target));
+                    objects.push(origin(&target));
                 }
             });
         }
-        found
+        objects
     }
 
+    /// A copy of the model without the endpoints that are not compared.
     pub(super) fn compared_model(&self) -> Model {
         let mut model = self.model().clone();
         if self.is_for_cluster {
@@ -397,7 +464,7 @@ impl Configuration {
         self.offline.resolver.dns_challenges(&self.offline.store)
     }
 
-    /// Those that apply to a Gateway.
+    /// The host owners that apply to a Gateway. `None` if it has none.
     pub(super) fn host_owners(&self, gateway: &Origin) -> Option<Arc<HostOwners>> {
         let key = object_key(gateway).filter(|key| key.kind == Kind::Gateway)?;
         self.offline.resolver.host_owners(&self.offline.store, &key)
@@ -407,7 +474,7 @@ impl Configuration {
         self.offline.resolver.restrictions(&self.offline.store, parent)
     }
 
-    /// An object, even a placeholder.
+    /// The object from the store, even if it is a placeholder.
     pub(super) fn object(&self, object: &Origin) -> Option<&Object> {
         self.offline.store.get(&object_key(object)?)
     }
@@ -430,19 +497,22 @@ impl Configuration {
         self.is_for_cluster
     }
 
-    /// The rules of an Ingress do not correspond to those of its `spec`.
+    /// Where an object, or one of its rules, is defined.
     pub(super) fn source(&self, side: Side, object: &Origin, rule: Option<usize>) -> Source {
-        let rule = rule.filter(|_| *object.kind != *Kind::Ingress.as_str());
+        // The rules that an Ingress is translated to do not correspond to those of its `spec`.
+        let is_ingress = *object.kind == *Kind::Ingress.as_str();
+        let rule = if is_ingress { None } else { rule };
         let path = rule.map_or(FieldPath::ROOT, |index| FieldPath::of("spec").field("rules").index(index));
         let position = object_key(object).and_then(|key| self.offline.sources.locate(&key, &path));
         Source {
             side,
             object: object.to_string(),
             rule,
-            position: position.map(|it| self.as_given(&it).to_string()),
+            position: position.map(|position| self.as_given(&position).to_string()),
         }
     }
 
+    /// The position as the user would name it. In a git revision, `REVISION:` replaces the temporary directory.
     pub(super) fn as_given(&self, position: &Position) -> Position {
         self.checkout.as_ref().map_or_else(|| position.clone(), |checkout| checkout.as_given(position))
     }

@@ -1,4 +1,4 @@
-//! Tells the errors that a change brings from those that both sides have.
+//! Separates the errors in loading that a change brings or removes from those that both sides have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,6 +8,7 @@ use portcullis_files::parse_documents;
 use portcullis_files::rules::NOT_CHECKED;
 use serde::Serialize;
 
+use super::files::Files;
 use super::not_compared::documents::{Document, parse};
 use super::{Both, Configuration};
 
@@ -25,7 +26,7 @@ pub(super) struct ExistingError {
 #[derive(Debug, Default)]
 pub(super) struct LoadErrors {
     pub(super) existing: Vec<ExistingError>,
-    /// Those that only one side has.
+    /// The errors that only one side has.
     pub(super) own: Both<Vec<Diagnostic>>,
 }
 
@@ -33,11 +34,11 @@ pub(super) struct LoadErrors {
 type FileErrors<'c> = Vec<&'c Diagnostic>;
 
 impl LoadErrors {
-    pub(super) fn of(configurations: Both<&Configuration>) -> LoadErrors {
+    pub(super) fn new(configurations: Both<&Configuration>) -> LoadErrors {
         // An error without a file is listed under `None`.
         let mut by_file: BTreeMap<Option<&Path>, Both<FileErrors<'_>>> = BTreeMap::new();
         for (side, configuration) in configurations.sides() {
-            for error in configuration.offline().admission.iter().filter(|found| found.is_error()) {
+            for error in configuration.offline().admission.iter().filter(|diagnostic| diagnostic.is_error()) {
                 let name =
                     error.position.as_ref().and_then(|at| configuration.files.as_ref()?.name_of(&at.file));
                 by_file.entry(name).or_default().get_mut(side).push(error);
@@ -52,26 +53,25 @@ impl LoadErrors {
         errors
     }
 
+    /// Sorts the errors of one file into those that both sides have and those that only one has.
     fn add_file(&mut self, errors: &Both<FileErrors<'_>>, configurations: Both<&Configuration>) {
+        // The file's path and content, on each side where it has an error.
         let contents = configurations.map_with_side(|side, configuration| {
             let path = &errors.get(side).first()?.position.as_ref()?.file;
             Some((path, configuration.files.as_ref()?.read(path)?))
         });
         let is_same_file =
             matches!(&contents, Both { old: Some((_, old)), new: Some((_, new)) } if old == new);
-        // Rendered output is one file, so there an error stays as long as its object does.
+
+        // In a file that has changed, an error counts as existing if its object is unchanged. That matters for rendered
+        // output, which is all one file.
         let documents = contents.map(|content| match content {
             Some((path, bytes)) if !is_same_file => parse(path, Some(bytes)),
             _ => Vec::new(),
         });
         let is_same_error = |old: &Diagnostic, new: &Diagnostic| {
-            if (old.rule.code, &old.object, &old.path, old.omitted)
-                != (new.rule.code, &new.object, &new.path, new.omitted)
-            {
-                return false;
-            }
-            let objects = object_with(old, &documents.old).zip(object_with(new, &documents.new));
-            is_same_file || objects.is_some_and(|(old, new)| old.content == new.content)
+            is_same_complaint(old, new)
+                && (is_same_file || is_object_unchanged(Both { old, new }, &documents))
         };
 
         let mut unmatched = errors.old.clone();
@@ -92,42 +92,75 @@ impl LoadErrors {
     }
 }
 
-/// The YAML errors in unchanged manifests of other kinds, such as a Deployment. Loading a checkout makes notes of those.
+/// Whether two errors have the same code, object and field. Their positions may differ.
+fn is_same_complaint(old: &Diagnostic, new: &Diagnostic) -> bool {
+    old.rule.code == new.rule.code
+        && old.object == new.object
+        && old.path == new.path
+        && old.omitted == new.omitted
+}
+
+/// Whether the objects that two errors are about have the same content.
+fn is_object_unchanged(errors: Both<&Diagnostic>, documents: &Both<Vec<Document>>) -> bool {
+    let Some(old) = object_with(errors.old, &documents.old) else { return false };
+    let Some(new) = object_with(errors.new, &documents.new) else { return false };
+    old.content == new.content
+}
+
+/// The YAML errors in unchanged manifests of other kinds, such as a Deployment.
+///
+/// Loading a checkout turns such errors into notes, so the files with those notes are parsed again.
 fn in_other_manifests(configurations: Both<&Configuration>) -> Vec<ExistingError> {
     let Some(files) = configurations.map(|configuration| configuration.files.as_ref()).both() else {
         return Vec::new();
     };
-    let notes = configurations.new.offline().admission.iter();
+    let diagnostics = configurations.new.offline().admission.iter();
     let notes: Vec<&Diagnostic> =
-        notes.filter(|note| note.rule == &NOT_CHECKED && note.object.is_none()).collect();
+        diagnostics.filter(|note| note.rule == &NOT_CHECKED && note.object.is_none()).collect();
     let paths: BTreeSet<&Path> =
         notes.iter().filter_map(|note| Some(note.position.as_ref()?.file.as_path())).collect();
-    // A template is no YAML either, but its note gives another cause.
-    let has_note = |error: &Diagnostic| {
-        notes.iter().any(|note| note.position == error.position && note.message.ends_with(&error.message))
-    };
 
-    let errors_in = |path: &Path| {
-        let old = files.old.read(&files.old.directory()?.join(files.new.name_of(path)?))?;
-        let new = files.new.read(path)?;
-        if old != new || !String::from_utf8_lossy(&new).contains("apiVersion") {
-            return None;
+    let mut existing = Vec::new();
+    for path in paths {
+        let Some(errors) = yaml_errors_if_unchanged(path, files.old, files.new) else { continue };
+        for error in errors {
+            // A template is no YAML either, but its note gives another cause.
+            let has_note = notes
+                .iter()
+                .any(|note| note.position == error.position && note.message.ends_with(&error.message));
+            if has_note {
+                existing.push(ExistingError {
+                    code: error.rule.code,
+                    position: error
+                        .position
+                        .map(|position| configurations.new.as_given(&position).to_string()),
+                    message: error.message,
+                });
+            }
         }
-        parse_documents(path, &new).err()
-    };
-    let existing = |error: Diagnostic| ExistingError {
-        code: error.rule.code,
-        position: error.position.map(|position| configurations.new.as_given(&position).to_string()),
-        message: error.message,
-    };
-    paths.into_iter().filter_map(errors_in).flatten().filter(has_note).map(existing).collect()
+    }
+    existing
 }
 
-/// The object that an error is about. `None` if the error concerns the whole file, or stands for further ones.
+/// The YAML errors of a file of the new side. `None` if it has none, differs from the old side's, or is no manifest.
+fn yaml_errors_if_unchanged(path: &Path, old_files: &Files, new_files: &Files) -> Option<Vec<Diagnostic>> {
+    let old_path = old_files.directory()?.join(new_files.name_of(path)?);
+    let old = old_files.read(&old_path)?;
+    let new = new_files.read(path)?;
+    if old != new || !String::from_utf8_lossy(&new).contains("apiVersion") {
+        return None;
+    }
+    parse_documents(path, &new).err()
+}
+
+/// The object that an error is about. `None` if the error concerns the whole file, or stands for further errors.
 fn object_with<'d>(error: &Diagnostic, documents: &'d [Document]) -> Option<&'d Document> {
     if error.object.is_none() || error.omitted > 0 {
         return None;
     }
     let position = error.position.as_ref()?;
-    documents.iter().rfind(|document| document.position <= *position).filter(|it| !it.content.is_null())
+    documents
+        .iter()
+        .rfind(|document| document.position <= *position)
+        .filter(|document| !document.content.is_null())
 }

@@ -6,25 +6,29 @@ use super::{Diff, Group};
 
 /// A protection that a sample no longer has, or only in a weaker form.
 pub(crate) struct Loss<'d> {
-    /// The name of its category.
+    /// The name of the protection's category.
     pub(crate) category: &'static str,
     pub(crate) url: &'d str,
     pub(crate) new_route: Option<&'d Origin>,
 }
 
 impl Diff {
+    /// One loss for each lost or weakened category of each change, and for each of that change's samples.
     pub(crate) fn losses(&self) -> impl Iterator<Item = Loss<'_>> {
-        self.changes.iter().flat_map(|change| {
+        let mut losses = Vec::new();
+        for change in &self.changes {
             let difference = &change.difference;
-            let categories = difference.lost_protections.iter().chain(&difference.weakened_protections);
-            categories.flat_map(|category| {
-                change.requests.iter().map(|requests| Loss {
-                    category,
-                    url: &requests.sample.url,
-                    new_route: requests.routes.new.as_ref(),
-                })
-            })
-        })
+            for category in difference.lost_protections.iter().chain(&difference.weakened_protections) {
+                for requests in &change.requests {
+                    losses.push(Loss {
+                        category,
+                        url: &requests.sample.url,
+                        new_route: requests.routes.new.as_ref(),
+                    });
+                }
+            }
+        }
+        losses.into_iter()
     }
 
     /// A URL for each new way to a backend that bypasses its protections.

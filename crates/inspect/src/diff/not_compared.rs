@@ -1,7 +1,9 @@
-//! Accounts for the whole input: what differs is compared, cannot matter, or is listed with the reason.
+//! Accounts for the whole input. Each difference is either compared by samples, or cannot matter, or is listed here as "not
+//! compared", with the reason.
 //!
-//! [`documents`] finds what differs in the files, and [`unloaded`] judges what gave no object. [`unserved`] finds the objects
-//! whose changes no sample can show, and [`unmodelled`] such fields. [`accepted`] decides which of those fail nothing.
+//! - [`documents`] finds the documents in which the files differ, and [`unloaded`] judges those that gave no object.
+//! - [`unserved`] finds the objects whose changes no sample can show, and [`unmodelled`] finds such fields.
+//! - [`accepted`] decides which of the findings do not fail the command.
 
 mod accepted;
 mod chart_routes;
@@ -35,7 +37,7 @@ use accepted::{Ground, Lists};
 pub(super) struct Findings {
     pub(super) not_compared: Vec<NotCompared>,
     pub(super) accepted: Vec<Accepted>,
-    /// The error of a list of accepted changes, if both sides have it.
+    /// The error in the file of accepted changes, if both sides have the same error.
     pub(super) list_error: Option<ExistingError>,
 }
 
@@ -43,14 +45,14 @@ pub(super) struct Findings {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct NotCompared {
     pub(super) reason: Reason,
-    /// `FILE:LINE:COLUMN`, on the new side unless it is removed.
+    /// `FILE:LINE:COLUMN`, on the new side unless the file or object is removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) position: Option<String>,
     /// Absent for a whole file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) object: Option<String>,
     pub(super) change: Edit,
-    /// The paths of the fields that differ. Their values may be credentials.
+    /// The paths of the fields that differ. Their values are left out, because they may be credentials.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) fields: Vec<String>,
     /// More about the reason.
@@ -58,6 +60,7 @@ pub(super) struct NotCompared {
     pub(super) message: Option<String>,
 }
 
+/// Why a difference is not compared. `words` explains each reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Reason {
@@ -78,6 +81,7 @@ pub(super) enum Reason {
     ChartVersion,
 }
 
+/// What the change does to a file or object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Edit {
@@ -112,7 +116,8 @@ impl Reason {
 }
 
 impl Edit {
-    fn of<T>(versions: &Both<Option<T>>) -> Edit {
+    /// The edit that leads from the old version to the new one.
+    fn between<T>(versions: &Both<Option<T>>) -> Edit {
         match versions {
             Both { old: None, .. } => Edit::Added,
             Both { new: None, .. } => Edit::Removed,
@@ -130,7 +135,8 @@ impl Edit {
     }
 }
 
-/// `options` is what the command line accepts, besides the old side's file.
+/// Finds everything that differs and is not compared. `options` is what the command line accepts, besides the old side's
+/// file of accepted changes.
 pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -> Findings {
     let mut findings = Findings::default();
     findings.not_compared.extend(unserved::find(configurations));
@@ -138,18 +144,21 @@ pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -
     findings.not_compared.extend(namespaces::find(configurations));
     findings.not_compared.extend(source_ignores::find(configurations));
 
-    let files = configurations.map_with_side(|side, own| {
-        if !own.is_for_cluster() {
+    let files = configurations.map_with_side(|side, configuration| {
+        if !configuration.is_for_cluster() {
             return None;
         }
-        AcceptanceFile::find(own, configurations.get(side.other()))
+        AcceptanceFile::find(configuration, configurations.get(side.other()))
     });
-    let mut lists = Lists(vec![(options, PathBuf::new())]);
+    let mut lists = Lists::default();
+    lists.add(options, PathBuf::new());
     // The new side's list does not count, or a change could excuse itself.
     if let Some(AcceptanceFile { list: Ok(list), to_side, .. }) = &files.old {
-        lists.0.push((list, to_side.clone()));
+        lists.add(list, to_side.clone());
     }
     unloaded::find(configurations, &lists, &mut findings);
+
+    // A cluster or a stream has no file of accepted changes, which must not look like its removal.
     if configurations.old.path().is_some() && configurations.new.path().is_some() {
         findings.compare_lists(&files);
     }
@@ -160,6 +169,7 @@ pub(super) fn find(configurations: Both<&Configuration>, options: &Acceptance) -
 }
 
 impl Findings {
+    /// Lists an item as accepted if there is a ground for that, and otherwise as not compared.
     fn add(&mut self, item: NotCompared, ground: Option<Ground>) {
         match ground {
             Some(ground) => self.accepted.push(Accepted { ground, item }),
@@ -167,7 +177,9 @@ impl Findings {
         }
     }
 
-    /// A change of the list needs a review, or one pull request could excuse the next.
+    /// Lists a change to the file of accepted changes. It needs a review, or one pull request could excuse the next.
+    ///
+    /// If the file is unchanged but invalid, its error is recorded instead.
     fn compare_lists(&mut self, files: &Both<Option<AcceptanceFile>>) {
         let Some(file) = files.new.as_ref().or(files.old.as_ref()) else { return };
         let error = file.list.as_ref().err();
@@ -178,16 +190,18 @@ impl Findings {
         let position = Some(position);
         let message = error.map(ToString::to_string);
 
-        if matches!(files, Both { old: Some(old), new: Some(new) } if old.is_like(new)) {
+        let is_unchanged = matches!(files, Both { old: Some(old), new: Some(new) } if old.is_like(new));
+        if is_unchanged {
             let code = portcullis_files::rules::INVALID_ACCEPTED_LIST.code;
             self.list_error = message.map(|message| ExistingError { code, position, message });
             return;
         }
+
         self.not_compared.push(NotCompared {
             reason: Reason::AcceptedList,
             position,
             object: None,
-            change: Edit::of(files),
+            change: Edit::between(files),
             fields: Vec::new(),
             message,
         });

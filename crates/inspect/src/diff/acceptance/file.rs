@@ -1,4 +1,4 @@
-//! The file in which a repository lists what it accepts.
+//! `.portcullis-diff.yaml`, the file in which a repository lists the changes that it accepts without a comparison.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -17,13 +17,13 @@ const FILE_NAME: &str = ".portcullis-diff.yaml";
 const VERSION_KEY: &str = "portcullisDiff";
 const VERSION: &str = "v1";
 
-/// The file that applies to one side.
+/// The acceptance file that applies to one side of the comparison.
 pub(in crate::diff) struct AcceptanceFile {
-    /// As the user would write it.
+    /// The file's path, as the user would write it.
     pub(in crate::diff) name: PathBuf,
     /// The path from the file's directory to the compared one.
     pub(in crate::diff) to_side: PathBuf,
-    /// An invalid file accepts nothing.
+    /// What the file accepts. An invalid file accepts nothing.
     pub(in crate::diff) list: Result<Acceptance, InvalidFile>,
 }
 
@@ -35,9 +35,11 @@ pub(in crate::diff) struct InvalidFile {
 }
 
 impl AcceptanceFile {
-    /// The nearest file in or above the compared directory of `own`, within its repository.
-    pub(in crate::diff) fn find(own: &Configuration, other: &Configuration) -> Option<AcceptanceFile> {
-        if let Some(checkout) = own.checkout() {
+    /// The nearest file in or above the compared directory of `side`, within its repository. `other_side` is the
+    /// configuration that `side` is compared with.
+    pub(in crate::diff) fn find(side: &Configuration, other_side: &Configuration) -> Option<AcceptanceFile> {
+        // A Git revision has the file as it was committed.
+        if let Some(checkout) = side.checkout() {
             return checkout.path_in_repository.ancestors().find_map(|directory| {
                 let (name, bytes) = checkout.read_committed(&directory.join(FILE_NAME))?;
                 let to_side = checkout.path_in_repository.strip_prefix(directory).ok()?.to_owned();
@@ -45,15 +47,12 @@ impl AcceptanceFile {
             });
         }
 
-        let given = own.path()?;
-        let side = given.canonicalize().ok()?;
-        // If both sides are directories of one work tree, a file above them belongs to the change under review.
-        let other_top = other.path().filter(|_| other.checkout().is_none()).and_then(repository_top);
-        let top = repository_top(given).filter(|top| Some(top) != other_top.as_ref());
-        let top = top.unwrap_or_else(|| side.clone());
-
-        let mut directories = side.ancestors().take_while(|directory| directory.starts_with(&top));
+        let given_path = side.path()?;
+        let side_path = given_path.canonicalize().ok()?;
+        let top = unshared_repository_top(given_path, other_side).unwrap_or_else(|| side_path.clone());
+        let mut directories = side_path.ancestors().take_while(|directory| directory.starts_with(&top));
         let directory = directories.find(|directory| directory.join(FILE_NAME).is_file())?;
+
         let path = directory.join(FILE_NAME);
         let working_directory = Path::new(".").canonicalize().unwrap_or_default();
         let name = path.strip_prefix(working_directory).unwrap_or(&path).to_owned();
@@ -61,23 +60,35 @@ impl AcceptanceFile {
             Ok(content) => parse(&name, &content.bytes),
             Err(error) => Err(InvalidFile { position: None, message: describe_io_error(&error) }),
         };
-        Some(AcceptanceFile { name, to_side: side.strip_prefix(directory).ok()?.to_owned(), list })
+        let to_side = side_path.strip_prefix(directory).ok()?.to_owned();
+        Some(AcceptanceFile { name, to_side, list })
     }
 
     /// Whether both files accept the same, or have the same error.
     pub(in crate::diff) fn is_like(&self, other: &AcceptanceFile) -> bool {
         match (&self.list, &other.list) {
-            (Ok(own), Ok(others)) => own == others && self.to_side == other.to_side,
-            (Err(own), Err(others)) => own.message == others.message,
+            (Ok(list), Ok(other_list)) => list == other_list && self.to_side == other.to_side,
+            (Err(error), Err(other_error)) => error.message == other_error.message,
             _ => false,
         }
     }
+}
+
+/// The top directory of the repository that contains `path`.
+///
+/// `None` outside a repository, and if the other side is a directory of the same work tree: a file above both sides then
+/// belongs to the change under review, which must not accept itself.
+fn unshared_repository_top(path: &Path, other_side: &Configuration) -> Option<PathBuf> {
+    let is_other_side_a_revision = other_side.checkout().is_some();
+    let other_top = if is_other_side_a_revision { None } else { other_side.path().and_then(repository_top) };
+    repository_top(path).filter(|top| Some(top) != other_top.as_ref())
 }
 
 fn invalid(value: &YamlValue, message: impl Into<String>) -> InvalidFile {
     InvalidFile { position: Some(value.position()), message: message.into() }
 }
 
+/// Parses the content of an acceptance file. Only its first error is reported.
 fn parse(name: &Path, bytes: &[u8]) -> Result<Acceptance, InvalidFile> {
     let documents = parse_documents(name, bytes).map_err(|errors| {
         let first = errors.into_iter().next();
@@ -87,6 +98,7 @@ fn parse(name: &Path, bytes: &[u8]) -> Result<Acceptance, InvalidFile> {
     let [document] = documents.as_slice() else {
         return Err(InvalidFile { position: None, message: "expected one YAML document".to_owned() });
     };
+
     let fields = document.entries().unwrap_or_default();
     if !fields.iter().any(|(key, value)| *key == VERSION_KEY && value.text() == Some(VERSION)) {
         return Err(invalid(document, format!("expected {VERSION_KEY}: {VERSION}")));
@@ -109,6 +121,7 @@ fn parse(name: &Path, bytes: &[u8]) -> Result<Acceptance, InvalidFile> {
     Ok(acceptance)
 }
 
+/// Calls `add` for each item of a YAML list. A key without a value counts as an empty list.
 fn add_entries(
     list: &YamlValue,
     mut add: impl FnMut(&str) -> Result<(), InvalidEntry>,

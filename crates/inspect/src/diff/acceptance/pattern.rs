@@ -33,6 +33,9 @@ pub(in crate::diff) fn matches_name(pattern: &str, name: &str) -> bool {
     matches(pattern.as_bytes(), name.as_bytes(), |byte| *byte == b'*', |one, other| one == other)
 }
 
+/// Glob matching for any sequence: a wildcard stands for any number of items, and each other part of the pattern for one
+/// item that `fits` it.
+///
 /// Only the latest wildcard is ever extended, so the time is at most the product of the lengths.
 fn matches<P, T>(
     pattern: &[P],
@@ -40,24 +43,27 @@ fn matches<P, T>(
     is_wildcard: impl Fn(&P) -> bool,
     fits: impl Fn(&P, &T) -> bool,
 ) -> bool {
-    let mut in_pattern = 0;
-    let mut in_items = 0;
+    let mut pattern_index = 0;
+    let mut item_index = 0;
+    // The indices of the first part after the latest wildcard, and of the first item that this wildcard has not consumed.
     let mut after_wildcard = None;
-    while let Some(item) = items.get(in_items) {
-        let part = pattern.get(in_pattern);
+
+    while let Some(item) = items.get(item_index) {
+        let part = pattern.get(pattern_index);
         if part.is_some_and(&is_wildcard) {
-            in_pattern += 1;
-            after_wildcard = Some((in_pattern, in_items));
+            pattern_index += 1;
+            after_wildcard = Some((pattern_index, item_index));
         } else if part.is_some_and(|part| fits(part, item)) {
-            in_pattern += 1;
-            in_items += 1;
+            pattern_index += 1;
+            item_index += 1;
         } else if let Some((next_part, first_item)) = after_wildcard {
-            in_pattern = next_part;
-            in_items = first_item + 1;
-            after_wildcard = Some((in_pattern, in_items));
+            // Backtrack: the latest wildcard consumes one more item.
+            pattern_index = next_part;
+            item_index = first_item + 1;
+            after_wildcard = Some((pattern_index, item_index));
         } else {
             return false;
         }
     }
-    pattern.iter().skip(in_pattern).all(is_wildcard)
+    pattern.iter().skip(pattern_index).all(is_wildcard)
 }

@@ -1,4 +1,7 @@
 //! The ways to each backend through the Gateways of the old configuration.
+//!
+//! A *way* is a rule or an L4 route that leads to the backend. An *entrance* is a virtual host together with the path
+//! rewrite that a way on it applies. `exposure` compares the new configuration's access to a backend with these.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,8 +16,8 @@ use crate::diff::treatment::Treatment;
 use crate::samples::Paths;
 use crate::trace::{Detail, Explainer, RequestQuery, gateway_ports};
 
-/// The most hosts and rewrites of one backend that are traced. Beyond them an open way may be missed, and so an exposure
-/// reported that is none.
+/// The most entrances of one backend that are traced. Beyond them an open way may be missed, which would report an
+/// exposure that is none.
 const MAX_ENTRANCES: usize = 64;
 /// The most protected paths of one backend that are tried on a new rule.
 const MAX_PROTECTED_REQUESTS: usize = 256;
@@ -22,19 +25,20 @@ const MAX_PROTECTED_REQUESTS: usize = 256;
 /// The most labels of a selector whose subsets are looked up. A larger one is compared with all that share a label.
 const MAX_LABELS: usize = 8;
 
+/// The backends of the old configuration, indexed by everything under which a new backend can be the same as an old one.
 pub(super) struct OldAccess<'c> {
     configuration: &'c Configuration,
     explainer: Explainer,
     backends: Vec<Backend<'c>>,
-    /// Indexes of `backends`.
+    /// This map and the following ones hold indexes into `backends`.
     by_name: BTreeMap<Reference<'c>, usize>,
     /// A Backend with the DNS name of a Service is another way to it.
     by_service: BTreeMap<ServicePort, Vec<usize>>,
     /// A second Service for the same addresses is another way to them.
     by_address: BTreeMap<ApplicationAddress<'c>, Vec<usize>>,
-    /// So is a Service or pool for the same pods. By their namespace, and by each label that they select.
+    /// A Service or pool for the same pods is another way to them. The key is the namespace and one label of the selector.
     by_label: BTreeMap<(&'c str, Label<'c>), Vec<usize>>,
-    /// The same by all of those labels.
+    /// Like `by_label`, but the key has all labels of the selector.
     by_selector: BTreeMap<(&'c str, Vec<Label<'c>>), Vec<usize>>,
     /// The rules that deny every request.
     denials: BTreeMap<VirtualHost<'c>, Vec<&'c Rule>>,
@@ -43,22 +47,32 @@ pub(super) struct OldAccess<'c> {
 /// A name and a value.
 type Label<'c> = (&'c str, &'c str);
 
+/// A backend of the old configuration, and the ways to it.
 struct Backend<'c> {
     reference: Reference<'c>,
-    /// Each with whether it restricts access.
-    rules: Vec<(VirtualHost<'c>, &'c Rule, bool)>,
-    /// Those of the L4 routes to it.
+    rules: Vec<RuleOnHost<'c>>,
+    /// The protections of each L4 route to the backend.
     connections: Vec<Protections>,
+    /// The most open access that any way gives.
     widest: Access,
+    /// Computed at first use.
     traced: OnceCell<Traced<'c>>,
+}
+
+/// A rule that forwards to a backend, on one of its hosts.
+struct RuleOnHost<'c> {
+    site: VirtualHost<'c>,
+    rule: &'c Rule,
+    restricts_access: bool,
 }
 
 /// What tracing a request of each rule of a backend shows.
 #[derive(Default)]
 struct Traced<'c> {
     entrances: BTreeSet<(VirtualHost<'c>, PathMapping)>,
+    /// The requests that the backend got behind a protection, or that were denied on one of its hosts.
     protected: BTreeSet<ProtectedRequest>,
-    /// Those of its first protected rules, which a connection would bypass.
+    /// The protections of the backend's first protected rules, which a connection to it would bypass.
     protections: Vec<Protections>,
 }
 
@@ -71,14 +85,14 @@ pub(super) struct ProtectedRequest {
 
 /// The protections of an old way to a backend.
 pub(super) enum OldOutcome {
-    /// It brought the backend the request in question.
+    /// The way brought the backend the request in question.
     Reached(Protections),
-    /// It denied that request, or is one of many that a connection allows.
+    /// The way denied that request. For a connection: the way is a protected rule that the connection would bypass.
     Other(Protections),
 }
 
 impl<'c> OldAccess<'c> {
-    pub(super) fn of(configuration: &'c Configuration) -> OldAccess<'c> {
+    pub(super) fn new(configuration: &'c Configuration) -> OldAccess<'c> {
         let mut access = OldAccess {
             configuration,
             explainer: Explainer::new(configuration.model()),
@@ -90,8 +104,11 @@ impl<'c> OldAccess<'c> {
             by_selector: BTreeMap::new(),
             denials: BTreeMap::new(),
         };
+
         for (address, port) in gateway_ports(configuration.model()) {
-            port.listeners.iter().for_each(|listener| access.add_listener(listener, address.port));
+            for listener in &port.listeners {
+                access.add_listener(listener, address.port);
+            }
         }
         for (reference, index) in &access.by_name {
             for service in services_of(*reference, configuration) {
@@ -117,20 +134,26 @@ impl<'c> OldAccess<'c> {
         access
     }
 
+    /// Records the listener's denials, and its ways to backends.
     fn add_listener(&mut self, listener: &'c Listener, port: u16) {
         for route in listener.routes.iter().chain(&listener.grpc_routes) {
             let sites = VirtualHost::all(listener, port, &route.hostnames);
             for rule in &route.rules {
                 let protections = Protections::of_request(listener, rule);
                 if protections.has(ProtectionCategory::Denial) {
-                    sites.iter().for_each(|site| self.denials.entry(*site).or_default().push(rule));
+                    for site in &sites {
+                        self.denials.entry(*site).or_default().push(rule);
+                    }
                 }
+
+                let restricts_access = protections.restricts_access();
                 for backend in rule.backends().iter().filter(|backend| backend.weight > 0) {
-                    let rules = sites.iter().map(|site| (*site, &**rule, protections.restricts_access()));
+                    let rules = sites.iter().map(|site| RuleOnHost { site: *site, rule, restricts_access });
                     self.add_way(backend, protections.access(), |record| record.rules.extend(rules));
                 }
             }
         }
+
         for route in listener.protocol.l4_routes() {
             let protections = Protections::of_connection(listener, route);
             for backend in route.backends.iter().filter(|backend| backend.weight > 0) {
@@ -141,10 +164,12 @@ impl<'c> OldAccess<'c> {
         }
     }
 
+    /// Finds or creates the backend's record, widens its access, and lets `add` store the way in it.
     fn add_way(&mut self, backend: &'c WeightedBackend, access: Access, add: impl FnOnce(&mut Backend<'c>)) {
         let reference = Reference::of(backend);
         let index = *self.by_name.entry(reference).or_insert(self.backends.len());
-        if index == self.backends.len() {
+        let is_first_way = index == self.backends.len();
+        if is_first_way {
             let traced = OnceCell::new();
             self.backends.push(Backend {
                 reference,
@@ -154,22 +179,27 @@ impl<'c> OldAccess<'c> {
                 traced,
             });
         }
+
         if let Some(record) = self.backends.get_mut(index) {
             record.widest = record.widest.min(access);
             add(record);
         }
     }
 
-    /// The old backends that a backend of the new configuration is.
+    /// The old backends that lead to the same application as `backend`, which is one of the `new` configuration.
     fn same_as(&self, backend: Reference<'_>, new: &Configuration) -> Vec<&Backend<'c>> {
         let mut indexes = self.with_same_destination(backend, new);
+
+        // A Backend that names a Service is also the same as whatever that Service is the same as.
         for service in services_of(backend, new) {
             indexes.extend(self.by_service.get(&service).into_iter().flatten());
-            let named = Reference { object: &service.0, port: Some(service.1) };
-            if named != backend {
-                indexes.extend(self.with_same_destination(named, new));
+            let (object, port) = &service;
+            let service_reference = Reference { object, port: Some(*port) };
+            if service_reference != backend {
+                indexes.extend(self.with_same_destination(service_reference, new));
             }
         }
+
         indexes.into_iter().filter_map(|index| self.backends.get(index)).collect()
     }
 
@@ -182,29 +212,33 @@ impl<'c> OldAccess<'c> {
                 indexes.extend(addresses.filter_map(|address| self.by_address.get(&address)).flatten());
             }
             Some(ref pods @ Destination::Pods { namespace, ref selector, .. }) => {
-                let destination =
-                    |index: &usize| self.backends.get(*index)?.reference.destination(self.configuration);
-                let candidates = self.with_similar_selector(namespace, selector).into_iter();
-                indexes.extend(
-                    candidates.filter(|index| destination(index).is_some_and(|old| old.shares_pods(pods))),
-                );
+                for index in self.with_similar_selector(namespace, selector) {
+                    let Some(candidate) = self.backends.get(index) else { continue };
+                    let old_destination = candidate.reference.destination(self.configuration);
+                    if old_destination.is_some_and(|old| old.shares_pods(pods)) {
+                        indexes.insert(index);
+                    }
+                }
             }
             None => {}
         }
         indexes
     }
 
-    /// The backends that select a part of these labels, or may select all and more.
+    /// The candidates for sharing pods with a selector: the backends that select a subset of its labels, or may select a
+    /// superset.
     fn with_similar_selector(&self, namespace: &str, selector: &[Label<'_>]) -> Vec<usize> {
-        let with_label = selector
+        let backends_per_label = selector
             .iter()
             .map(|label| self.by_label.get(&(namespace, *label)).map_or(&[][..], Vec::as_slice));
         if selector.len() > MAX_LABELS {
-            return with_label.flatten().copied().collect();
+            return backends_per_label.flatten().copied().collect();
         }
 
-        let mut indexes = with_label.min_by_key(|indexes| indexes.len()).unwrap_or_default().to_vec();
+        // A superset has every label, so the backends with the rarest label include all supersets.
+        let mut indexes = backends_per_label.min_by_key(|indexes| indexes.len()).unwrap_or_default().to_vec();
 
+        // Each subset is looked up as a whole.
         let mut subsets = vec![Vec::new()];
         for label in selector {
             let extended: Vec<_> = subsets.iter().map(|subset| [subset, &[*label][..]].concat()).collect();
@@ -216,12 +250,12 @@ impl<'c> OldAccess<'c> {
         indexes
     }
 
-    /// The widest access that any rule or route had to it.
+    /// The widest access that any old rule or route gave to the backend. `None` if none led to it.
     pub(super) fn widest(&self, backend: Reference<'_>, new: &Configuration) -> Option<Access> {
         self.same_as(backend, new).iter().map(|record| record.widest).min()
     }
 
-    /// Requests that it got behind a protection, or that were denied beside it.
+    /// The requests that the backend used to get behind a protection, or that were denied on one of its hosts.
     pub(super) fn protected_requests(
         &self,
         backend: Reference<'_>,
@@ -231,7 +265,9 @@ impl<'c> OldAccess<'c> {
         records.into_iter().flat_map(|record| &self.traced(record).protected).collect()
     }
 
-    /// What became of a request that would bring the backend this path, on each way to it. `None` stands for a connection.
+    /// What each old way to the backend did with a request like this one that would bring the backend this path.
+    ///
+    /// `request` is `None` for a connection.
     pub(super) fn outcomes(
         &self,
         backend: Reference<'_>,
@@ -241,70 +277,82 @@ impl<'c> OldAccess<'c> {
         let mut outcomes = Vec::new();
         for record in self.same_as(backend, new) {
             outcomes.extend(record.connections.iter().cloned().map(OldOutcome::Reached));
+
             let traced = self.traced(record);
-            match request {
-                Some((query, path)) => {
-                    let entrances = traced.entrances.iter();
-                    outcomes.extend(
-                        entrances
-                            .filter_map(|entrance| self.outcome(record.reference, entrance, query, path)),
-                    );
+            if let Some((query, path)) = request {
+                for entrance in &traced.entrances {
+                    outcomes.extend(self.outcome(record.reference, entrance, query, path));
                 }
-                None => outcomes.extend(traced.protections.iter().cloned().map(OldOutcome::Other)),
+            } else {
+                outcomes.extend(traced.protections.iter().cloned().map(OldOutcome::Other));
             }
         }
         outcomes
     }
 
+    /// Traces a copy of `template` through one entrance, with the client path for which the backend would get `path`.
+    ///
+    /// `None` if there is no such request, or if it neither reached the backend nor was denied.
     fn outcome(
         &self,
         backend: Reference<'_>,
         (site, mapping): &(VirtualHost<'_>, PathMapping),
-        like: &RequestQuery,
+        template: &RequestQuery,
         path: &str,
     ) -> Option<OldOutcome> {
-        let mut query = site.query(&like.method, &mapping.client_path(path)?)?;
-        query.query.clone_from(&like.query);
-        query.headers.extend(like.headers.iter().filter(|(name, _)| name.as_str() != "host").cloned());
+        let mut query = site.query(&template.method, &mapping.client_path(path)?)?;
+        query.query.clone_from(&template.query);
+        query.headers.extend(template.headers.iter().filter(|(name, _)| name.as_str() != "host").cloned());
+
         self.trace(&query, |treatment| {
             if arriving_path(&treatment, backend) == Some(path) {
                 Some(OldOutcome::Reached(treatment.protections))
+            } else if treatment.protections.has(ProtectionCategory::Denial) {
+                Some(OldOutcome::Other(treatment.protections))
             } else {
-                treatment
-                    .protections
-                    .has(ProtectionCategory::Denial)
-                    .then_some(OldOutcome::Other(treatment.protections))
+                None
             }
         })
     }
 
+    /// Traces a request through the old configuration. The treatment borrows from the trace, so `read` extracts the result.
     fn trace<T>(&self, query: &RequestQuery, read: impl FnOnce(Treatment<'_>) -> T) -> T {
         let explanation = self.explainer.explain_in(query, Detail::Outcome);
         read(Treatment::of_request(query, &explanation, self.configuration.model()))
     }
 
+    /// The backend's entrances and protected requests, which are traced at first use.
     fn traced<'s>(&self, record: &'s Backend<'c>) -> &'s Traced<'c> {
-        record.traced.get_or_init(|| {
-            let mut traced = Traced::default();
-            let sites: BTreeSet<VirtualHost<'c>> = record.rules.iter().map(|(site, ..)| *site).collect();
-            let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
-            for matched in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
-                traced.protected.extend(
-                    Paths::of(&matched.path).sample().map(|path| ProtectedRequest::new(matched, path)),
-                );
-            }
-            let is_protected = record.rules.iter().any(|(.., is_restricted)| *is_restricted);
-            if is_protected || !traced.protected.is_empty() || !record.connections.is_empty() {
-                for (site, rule, _) in &record.rules {
-                    rule.matches
-                        .iter()
-                        .for_each(|matched| self.trace_match(record.reference, *site, matched, &mut traced));
-                }
-            }
-            traced
-        })
+        record.traced.get_or_init(|| self.trace_backend(record))
     }
 
+    fn trace_backend(&self, record: &Backend<'c>) -> Traced<'c> {
+        let mut traced = Traced::default();
+
+        // A denial on one of the backend's hosts keeps its path from the backend, so that path counts as protected.
+        let sites: BTreeSet<VirtualHost<'c>> = record.rules.iter().map(|way| way.site).collect();
+        let denials = sites.iter().filter_map(|site| self.denials.get(site)).flatten();
+        for matched in denials.flat_map(|rule| &rule.matches).take(MAX_PROTECTED_REQUESTS) {
+            if let Some(path) = Paths::of(&matched.path).sample() {
+                traced.protected.insert(ProtectedRequest::new(matched, path));
+            }
+        }
+
+        // If every way to the backend is an open rule, it has nothing to expose, and no rule needs tracing.
+        let has_protected_rule = record.rules.iter().any(|way| way.restricts_access);
+        let has_denial = !traced.protected.is_empty();
+        let has_l4_route = !record.connections.is_empty();
+        if has_protected_rule || has_denial || has_l4_route {
+            for way in &record.rules {
+                for matched in &way.rule.matches {
+                    self.trace_match(record.reference, way.site, matched, &mut traced);
+                }
+            }
+        }
+        traced
+    }
+
+    /// Traces one sample of a match. Records its entrance, and its request if that is protected.
     fn trace_match(
         &self,
         backend: Reference<'_>,
@@ -315,17 +363,18 @@ impl<'c> OldAccess<'c> {
         let Some(path) = Paths::of(&matched.path).sample() else { return };
         let Some(query) = site.query(matched.method.as_deref().unwrap_or("GET"), &path) else { return };
         self.trace(&query, |treatment| {
-            // If another rule takes the sample, this one is taken not to rewrite.
+            // If another rule takes the sample, this rule is assumed not to rewrite the path.
             let arriving = arriving_path(&treatment, backend).unwrap_or(&path);
             if traced.entrances.len() < MAX_ENTRANCES {
                 traced.entrances.insert((site, PathMapping::between(&path, arriving)));
             }
+
             let is_protected = treatment.protections.restricts_access() && !treatment.backends().is_empty();
-            if is_protected
-                && traced.protected.len() < MAX_PROTECTED_REQUESTS
-                && traced.protected.insert(ProtectedRequest::new(matched, arriving.to_owned()))
-            {
-                traced.protections.push(treatment.protections.clone());
+            if is_protected && traced.protected.len() < MAX_PROTECTED_REQUESTS {
+                let is_new = traced.protected.insert(ProtectedRequest::new(matched, arriving.to_owned()));
+                if is_new {
+                    traced.protections.push(treatment.protections.clone());
+                }
             }
         });
     }
@@ -337,6 +386,8 @@ impl ProtectedRequest {
     }
 }
 
+/// The path that the backend gets. `None` if the request does not reach it.
 fn arriving_path<'t>(treatment: &Treatment<'t>, backend: Reference<'_>) -> Option<&'t str> {
-    treatment.arrivals().into_iter().find(|(own, _)| *own == backend)?.1
+    let (_, path) = treatment.arrivals().into_iter().find(|(reached, _)| *reached == backend)?;
+    path
 }

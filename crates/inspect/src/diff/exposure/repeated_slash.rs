@@ -8,12 +8,18 @@ use portcullis_model::{Action, FailureReason, PathSource, Rule};
 use crate::diff::Both;
 use crate::diff::treatment::Treatment;
 
-/// The other spellings of a sample's path, if both sides block it.
+/// The spellings of a sample's path with one of its slashes doubled. Empty unless the old side blocks the path and the
+/// new side does not forward it.
 pub(in crate::diff) fn spellings(treatments: &Both<Treatment<'_>>) -> Vec<String> {
     let Some((_, explanation)) = treatments.old.request else { return Vec::new() };
     let path = &explanation.request.path;
-    // A redirect of `/` alone leads to the application's first page.
-    if path == "/" || !treatments.old.rule.is_some_and(blocks) || treatments.new.rule.is_some_and(forwards) {
+
+    // A redirect of `/` alone blocks nothing: it leads to the application's first page.
+    if path == "/" {
+        return Vec::new();
+    }
+    let stays_blocked = treatments.old.rule.is_some_and(blocks) && !treatments.new.rule.is_some_and(forwards);
+    if !stays_blocked {
         return Vec::new();
     }
     let with_repeated_slash = |(at, _)| {
@@ -31,10 +37,13 @@ pub(in crate::diff) fn is_opened(treatments: &Both<Treatment<'_>>) -> bool {
         && treatments.new.rule.is_some_and(forwards)
 }
 
+/// Whether the rule sends any request to a backend that exists.
 fn forwards(rule: &Rule) -> bool {
     rule.backends().iter().any(|backend| backend.weight > 0 && backend.cluster().is_some())
 }
 
+/// Whether the rule keeps its requests from every backend. A rule that is only implied, or that stands for the absence of
+/// a rule, does not count.
 fn blocks(rule: &Rule) -> bool {
     let is_implied = rule.path_rank().is_some_and(|rank| rank.source == PathSource::Implied);
     if is_implied {

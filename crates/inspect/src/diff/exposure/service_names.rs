@@ -31,7 +31,8 @@ pub(super) fn services_of(backend: Reference<'_>, configuration: &Configuration)
     services
 }
 
-/// The cluster's domain can be any. A pod of a headless Service has a further label in front.
+/// The Service that a DNS name stands for: `NAME.NAMESPACE`, or `NAME.NAMESPACE.svc` with any cluster domain. A pod of a
+/// headless Service has a further label in front.
 fn service_named(hostname: &str) -> Option<Origin> {
     let labels: Vec<&str> = hostname.split('.').collect();
     let ([name, namespace] | [name, namespace, "svc", ..] | [_, name, namespace, "svc", ..]) = labels[..]
@@ -41,16 +42,22 @@ fn service_named(hostname: &str) -> Option<Origin> {
     Some(origin(&ObjectKey::new(Kind::Service, namespace, name)))
 }
 
-/// The name of a headless Service resolves to its pods, so a client uses their port.
+/// The ports of a headless Service that lead to the pod port `target`. Empty for any other Service.
+///
+/// The name of a headless Service resolves to its pods, so a client uses their port instead of the Service's.
 fn ports_with_target(service: &Origin, target: u16, configuration: &Configuration) -> Vec<u16> {
     let Some(Object::Service(service)) = configuration.defined(service) else { return Vec::new() };
-    let headless = service.spec.iter().filter(|spec| spec.cluster_ip.as_deref() == Some("None"));
-    let ports = headless.flat_map(|spec| spec.ports.iter().flatten());
-    let leading_there = ports.filter(|port| match &port.target_port {
+    let Some(spec) = &service.spec else { return Vec::new() };
+    let is_headless = spec.cluster_ip.as_deref() == Some("None");
+    if !is_headless {
+        return Vec::new();
+    }
+
+    let matching_ports = spec.ports.iter().flatten().filter(|port| match &port.target_port {
         Some(IntOrString::Int(number)) => *number == i32::from(target),
-        // Only the pods know the number of a name.
+        // Only the pods know the number of a named port, so it may be the target.
         Some(IntOrString::String(_)) => true,
         None => false,
     });
-    leading_there.filter_map(|port| u16::try_from(port.port).ok()).collect()
+    matching_ports.filter_map(|port| u16::try_from(port.port).ok()).collect()
 }

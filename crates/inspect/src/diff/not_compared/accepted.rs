@@ -1,6 +1,8 @@
-//! Decides whether a change that is not compared is accepted: by the repository's list, or without an entry.
+//! Decides whether a change that is not compared is accepted, so that it fails nothing. An entry in the repository's list
+//! can accept it, and a few harmless changes are accepted without an entry.
 //!
-//! No entry covers a change that shows a sign of routing. Otherwise a change could put anything into an accepted path.
+//! No kind or path entry covers a change that shows a sign of routing. Otherwise a change could put anything into an
+//! accepted path.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -88,79 +90,109 @@ impl Ground {
     }
 }
 
-/// The lists in effect, each with the path from the start of its own paths to the compared directory.
-pub(super) struct Lists<'a>(pub(super) Vec<(&'a Acceptance, PathBuf)>);
+/// The lists of accepted changes that are in effect.
+#[derive(Default)]
+pub(super) struct Lists<'a>(Vec<List<'a>>);
 
-impl Lists<'_> {
+struct List<'a> {
+    acceptance: &'a Acceptance,
+    /// The path to the compared directory from the directory at which the list's own paths start.
+    to_side: PathBuf,
+}
+
+impl<'a> Lists<'a> {
+    pub(super) fn add(&mut self, acceptance: &'a Acceptance, to_side: PathBuf) {
+        self.0.push(List { acceptance, to_side });
+    }
+
+    /// The first entry that accepts a file. `name` is relative to the compared directory.
     pub(super) fn for_path(&self, name: &Path) -> Option<Ground> {
-        let entry = self.0.iter().find_map(|(list, to_side)| list.entry_for_path(&to_side.join(name)))?;
+        let entry =
+            self.0.iter().find_map(|list| list.acceptance.entry_for_path(&list.to_side.join(name)))?;
         Some(Ground::Path(entry.to_owned()))
     }
 
+    /// The first entry that accepts a kind.
     fn for_kind(&self, (group, kind): (&str, &str)) -> Option<Ground> {
-        let entry = self.0.iter().find_map(|(list, _)| list.entry_for_kind(group, kind))?;
+        let entry = self.0.iter().find_map(|list| list.acceptance.entry_for_kind(group, kind))?;
         Some(Ground::Kind(entry.to_owned()))
+    }
+
+    fn accept_chart_versions(&self) -> bool {
+        self.0.iter().any(|list| list.acceptance.has_chart_versions)
     }
 }
 
+/// Whether the field only says when Flux applies something.
 pub(super) fn is_schedule(field: &FieldPath, document: &Document) -> bool {
-    let is_of_flux = document.kind().is_some_and(|(group, _)| group.ends_with(".toolkit.fluxcd.io"));
-    is_of_flux && SCHEDULE_FIELDS.iter().any(|name| field.is_within(&FieldPath::of("spec").field(name)))
+    let is_flux_object = document.kind().is_some_and(|(group, _)| group.ends_with(".toolkit.fluxcd.io"));
+    is_flux_object && SCHEDULE_FIELDS.iter().any(|name| field.is_within(&FieldPath::of("spec").field(name)))
 }
 
-/// A document that differs, and that is not compared.
+/// A document that differs and is not compared, and so is a candidate for acceptance.
 pub(super) struct Candidate<'a> {
+    /// The old and the new version of the document.
     pub(super) pair: &'a Both<Option<Document>>,
     /// The file's name below the compared directory.
     pub(super) name: &'a Path,
+    /// The fields that differ.
     pub(super) fields: &'a [FieldPath],
     pub(super) loaded: &'a Both<Loaded<'a>>,
 }
 
 impl Candidate<'_> {
-    /// `None` if the change needs a review.
+    /// Why the change is accepted. `None` if it needs a review. `reason` is why it is not compared.
     pub(super) fn ground(&self, reason: Reason, lists: &Lists<'_>) -> Option<Ground> {
-        if reason == Reason::ChartVersion && lists.0.iter().any(|(list, _)| list.has_chart_versions) {
+        if reason == Reason::ChartVersion && lists.accept_chart_versions() {
             return Some(Ground::ChartVersions);
         }
+
+        // Only input to other tools can be accepted, never a kind that Portcullis reads.
         let is_for_another_tool =
             matches!(reason, Reason::ChartVersion | Reason::NotRendered | Reason::OtherKind);
         if !is_for_another_tool || self.versions().any(|(_, document)| document.is_of_own_kind()) {
             return None;
         }
+
+        // These two are harmless without an entry.
         if self.all_fields(is_schedule) {
             return Some(Ground::Schedule);
         }
-        if self.all_fields(|field, document| {
-            is_known(document) && !routing_words::is_in_field_names(field, document)
-        }) {
+        if self.all_fields(is_harmless_field_of_known_kind) {
             return Some(Ground::KnownKind);
         }
 
-        let ground =
-            self.by_entry(lists).or_else(|| self.is_unreferenced().then_some(Ground::Unreferenced))?;
+        let ground = match self.by_entry(lists) {
+            Some(ground) => ground,
+            None if self.is_unreferenced() => Ground::Unreferenced,
+            None => return None,
+        };
         if self.concerns_routing() {
             return None;
         }
         Some(ground)
     }
 
+    /// The versions of the document that exist, each with its side. The old one comes first.
     fn versions(&self) -> impl Iterator<Item = (&Loaded<'_>, &Document)> {
         let sides = self.pair.sides().into_iter();
         sides.filter_map(|(side, document)| Some((self.loaded.get(side), document.as_ref()?)))
     }
 
+    /// Whether a condition holds for every changed field in every version.
     fn all_fields(&self, holds: impl Fn(&FieldPath, &Document) -> bool) -> bool {
         self.versions().all(|(_, document)| self.fields.iter().all(|field| holds(field, document)))
     }
 
+    /// The entry of a list that accepts the document's kind, or else its path.
     fn by_entry(&self, lists: &Lists<'_>) -> Option<Ground> {
-        // An object may keep its name, and change its group.
+        // The kinds of both versions must be accepted, because an object may keep its name and change its group.
         let by_kind: Option<Vec<Ground>> =
             self.versions().map(|(_, document)| lists.for_kind(document.kind()?)).collect();
         if let Some(ground) = by_kind.and_then(|mut grounds| grounds.pop()) {
             return Some(ground);
         }
+
         // Rendered output has no paths.
         if self.versions().any(|(loaded, _)| loaded.directory().is_none()) {
             return None;
@@ -168,85 +200,116 @@ impl Candidate<'_> {
         lists.for_path(self.name)
     }
 
+    /// Whether this is a plain file, without Kubernetes objects, to which no manifest of either side may refer.
     fn is_unreferenced(&self) -> bool {
-        let is_plain = |document: &Document| {
+        let is_plain_file = self.versions().all(|(_, document)| {
             document.kind().is_none() && !routing_words::has_routing_objects(&document.content.to_string())
-        };
-        self.versions().all(|(_, document)| is_plain(document))
-            && !self.loaded.old.may_refer_to(self.name)
-            && !self.loaded.new.may_refer_to(self.name)
+        });
+        is_plain_file && !self.loaded.old.may_refer_to(self.name) && !self.loaded.new.may_refer_to(self.name)
     }
 
+    /// Whether the change shows any sign of affecting routes, Gateways or policies.
     fn concerns_routing(&self) -> bool {
-        if self.versions().any(|(_, document)| document.content.is_null()) {
-            let text = |side| {
-                let document = self.pair.get(side).as_ref();
-                document
-                    .map(|document| self.loaded.get(side).text_of(&document.position.file))
-                    .unwrap_or_default()
-            };
-            if routing_words::is_in_text(&text(Side::Old), &text(Side::New)) {
-                return true;
-            }
+        // A file that is not YAML has no fields, so its text is searched.
+        let is_unparsed = self.versions().any(|(_, document)| document.content.is_null());
+        if is_unparsed && routing_words::is_in_text(&self.file_text(Side::Old), &self.file_text(Side::New)) {
+            return true;
         }
-        self.versions().any(|(loaded, document)| {
-            // A patch's target may override its kind. Only a release's values have words to go by.
-            let is_patch = loaded.tooling.inclusions.is_routing_patch(self.name)
-                && document.text("/kind") != Some("HelmRelease");
-            let is_data = !document.is_kustomization() && loaded.supplies_data(self.name);
-            is_patch
-                || is_data
-                || self.fields.iter().any(|field| self.field_concerns_routing(field, document, loaded))
-        })
+        self.versions().any(|(loaded, document)| self.version_concerns_routing(document, loaded))
+    }
+
+    /// The text of the document's file. Empty on a side without the document.
+    fn file_text(&self, side: Side) -> String {
+        let Some(document) = self.pair.get(side) else { return String::new() };
+        self.loaded.get(side).text_of(&document.position.file)
+    }
+
+    fn version_concerns_routing(&self, document: &Document, loaded: &Loaded<'_>) -> bool {
+        // A patch's kind proves nothing, because its target may override it. Only the patch of a HelmRelease is judged by
+        // the words in its values.
+        let is_routing_patch = loaded.tooling.inclusions.is_routing_patch(self.name)
+            && document.text("/kind") != Some("HelmRelease");
+        let is_data_in_use = !document.is_kustomization() && loaded.supplies_data(self.name);
+        is_routing_patch
+            || is_data_in_use
+            || self.fields.iter().any(|field| self.field_concerns_routing(field, document, loaded))
     }
 
     fn field_concerns_routing(&self, field: &FieldPath, document: &Document, loaded: &Loaded<'_>) -> bool {
-        let inclusions = &loaded.tooling.inclusions;
         if is_schedule(field, document) {
             return false;
         }
-        if !document.is_kustomization() {
-            let deployed =
-                loaded.directory().map(|root| application_paths(document, root)).unwrap_or_default();
-            return deployed.iter().any(|path| inclusions.may_patch_routing(path))
-                || routing_words::is_in_field(field, document);
+        if document.is_kustomization() {
+            return self.kustomization_field_concerns_routing(field, document, loaded);
         }
 
-        let top = match field.steps().first() {
+        // An object of Flux or Argo CD can patch whatever it deploys.
+        let deployed = loaded.directory().map(|root| application_paths(document, root)).unwrap_or_default();
+        let deploys_routing = deployed.iter().any(|path| loaded.tooling.inclusions.may_patch_routing(path));
+        deploys_routing || routing_words::is_in_field(field, document)
+    }
+
+    fn kustomization_field_concerns_routing(
+        &self,
+        field: &FieldPath,
+        document: &Document,
+        loaded: &Loaded<'_>,
+    ) -> bool {
+        let top_field = match field.steps().first() {
             Some(Step::Field(name)) => &**name,
             _ => "",
         };
-        if RESOURCE_LISTS.contains(&top) && top != "components" {
-            return self.changed_entries(top).into_iter().any(|entry| self.entry_concerns_routing(entry));
+
+        // A resource only adds its own objects. A component can also patch the others, so it is judged below.
+        if RESOURCE_LISTS.contains(&top_field) && top_field != "components" {
+            return self
+                .changed_entries(top_field)
+                .into_iter()
+                .any(|entry| self.entry_concerns_routing(entry));
         }
-        let may_change_objects = match top {
+
+        let may_change_objects = match top_field {
             "helmCharts" => false,
             "configMapGenerator" | "secretGenerator" => loaded.supplies_data(self.name),
-            _ => loaded.supplies_data(self.name) || inclusions.may_patch_routing(directory_of(self.name)),
+            _ => {
+                loaded.supplies_data(self.name)
+                    || loaded.tooling.inclusions.may_patch_routing(directory_of(self.name))
+            }
         };
         may_change_objects || routing_words::is_in_field(field, document)
     }
 
     /// The entries of a kustomization's list that only one side has.
     fn changed_entries(&self, list: &str) -> Vec<&str> {
-        let listed = self.pair.map(|document| {
-            document.iter().flat_map(|document| entries(document, list)).collect::<BTreeSet<&str>>()
+        let listed: Both<BTreeSet<&str>> = self.pair.map(|document| match document {
+            Some(document) => entries(document, list).into_iter().collect(),
+            None => BTreeSet::new(),
         });
         listed.old.symmetric_difference(&listed.new).copied().collect()
     }
 
-    /// What is not among the compared files, such as a URL, may contain anything.
+    /// Whether an entry in a kustomization's resources may lead to routes, Gateways or policies.
     fn entry_concerns_routing(&self, entry: &str) -> bool {
+        // What is not among the compared files, such as a URL, may contain anything.
         let Some(path) = resolve(directory_of(self.name), entry) else { return true };
         let sides = [&self.loaded.old, &self.loaded.new];
-        !sides.iter().any(|loaded| loaded.tooling.has_manifests_at(&path))
-            || sides.iter().any(|loaded| loaded.tooling.inclusions.reaches_routing(&path))
+        let is_among_compared_files = sides.iter().any(|loaded| loaded.tooling.has_manifests_at(&path));
+        if !is_among_compared_files {
+            return true;
+        }
+
+        sides.iter().any(|loaded| loaded.tooling.inclusions.reaches_routing(&path))
     }
 }
 
-fn is_known(document: &Document) -> bool {
+/// Whether the document is of a known API group, and the names in this field do not suggest routing.
+fn is_harmless_field_of_known_kind(field: &FieldPath, document: &Document) -> bool {
     let Some((group, _)) = document.kind() else { return false };
-    let is_within =
-        |known: &&str| group.strip_suffix(known).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
-    KNOWN_GROUPS.iter().any(is_within)
+    let is_known = KNOWN_GROUPS.iter().any(|known| is_within_domain(group, known));
+    is_known && !routing_words::is_in_field_names(field, document)
+}
+
+/// Whether `group` is `domain` or a subdomain of it.
+fn is_within_domain(group: &str, domain: &str) -> bool {
+    group.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }

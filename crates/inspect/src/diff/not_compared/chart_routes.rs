@@ -1,6 +1,7 @@
-//! The routes that share a host or a backend with a route that a chart makes.
+//! The routes that share a host or a backend with a route that a Helm chart makes.
 //!
-//! The chart's route is on neither side. So no sample shows that another route takes its requests, or leaves requests to it.
+//! Charts are not rendered, so the chart's route is on neither side of the comparison. No sample therefore shows that
+//! another route takes its requests, or leaves requests to it.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -14,11 +15,10 @@ use serde_json::Value;
 use super::documents::{Document, is_manifest, parse};
 use super::loaded::Loaded;
 use super::routing_words::has_word;
-use crate::diff::files::Files;
 use crate::diff::{Both, Configuration};
 use crate::origin::origin;
 
-/// A file that installs a chart contains one of these.
+/// A file that installs a chart contains one of these texts.
 const RELEASE_MARKS: [&str; 3] = ["HelmRelease", "argoproj.io", "helmCharts"];
 /// The fields in which a release has its values.
 const VALUES: [&str; 3] = ["values", "valuesInline", "valuesObject"];
@@ -28,15 +28,19 @@ const MATCHING_FIELDS: [&str; 7] =
 
 pub(super) struct ChartRoutes<'c> {
     loaded: &'c Both<Loaded<'c>>,
-    /// Each with the release or values file that names it. Only a changed route needs them.
+    /// The hosts that charts route, each with the release or values file that names it. Computed at first use, because only
+    /// a changed route needs them.
     hosts: OnceCell<Vec<(String, Position)>>,
 }
 
-/// Where a value is in a release.
+/// The context of a value in a release, judged by the names of the fields around it.
 #[derive(Clone, Copy)]
 struct Place {
+    /// The value is among the chart's values.
     is_in_values: bool,
+    /// The name of some field around the value suggests routing.
     is_about_routing: bool,
+    /// The name of the innermost field suggests hostnames.
     is_about_hosts: bool,
 }
 
@@ -45,28 +49,42 @@ impl<'c> ChartRoutes<'c> {
         ChartRoutes { loaded, hosts: OnceCell::new() }
     }
 
-    /// Says what a changed route shares with a chart's.
+    /// Says what a changed route or Ingress shares with a chart's route. `None` if it shares nothing, and for other kinds.
     pub(super) fn shared_with(&self, pair: &Both<Option<Document>>, fields: &[FieldPath]) -> Option<String> {
-        let keys = pair.map_with_side(|side, document| {
-            let key = self.loaded.get(side).objects.get(&document.as_ref()?.position)?;
-            (key.kind.is_route() || key.kind == Kind::Ingress).then_some(key)
+        let route_keys = pair.map_with_side(|side, document| {
+            let key = self.loaded.get(side).objects.get(&document.as_ref()?.position);
+            key.filter(|key| key.kind.is_route() || key.kind == Kind::Ingress)
         });
-        keys.new.or(keys.old).filter(|_| self.loaded.new.tooling.installs_charts)?;
+        let is_route = route_keys.old.is_some() || route_keys.new.is_some();
+        if !is_route || !self.loaded.new.tooling.installs_charts {
+            return None;
+        }
 
-        let shared_host = if fields.iter().any(decides_matching) { self.shared_host(pair) } else { None };
-        shared_host.or_else(|| self.shared_backend(keys.new?))
+        if fields.iter().any(decides_matching)
+            && let Some(message) = self.shared_host(pair)
+        {
+            return Some(message);
+        }
+        self.shared_backend(route_keys.new?)
     }
 
+    /// Names the first host of either version of the route that a chart's values also route.
     fn shared_host(&self, pair: &Both<Option<Document>>) -> Option<String> {
-        let of_charts = self.hosts.get_or_init(|| hosts_of_charts(&self.loaded.new));
-        pair.old.iter().chain(&pair.new).flat_map(hosts_of_route).find_map(|host| {
-            let (_, position) = of_charts.iter().find(|(of_chart, _)| may_be_same(host, of_chart))?;
-            let position = self.loaded.new.configuration.as_given(position);
-            Some(format!("the values at {position} also route {host}"))
-        })
+        let chart_hosts = self.hosts.get_or_init(|| hosts_of_charts(&self.loaded.new));
+        let versions = [&pair.old, &pair.new].into_iter().flatten();
+        for host in versions.flat_map(hosts_of_route) {
+            if let Some((_, position)) =
+                chart_hosts.iter().find(|(chart_host, _)| may_be_same(host, chart_host))
+            {
+                let position = self.loaded.new.configuration.as_given(position);
+                return Some(format!("the values at {position} also route {host}"));
+            }
+        }
+        None
     }
 
-    /// Charts usually give a route and its Service the same name.
+    /// Names a Service that the route newly leads to, and that may be the backend of a chart's protected route. Charts
+    /// usually give a route and its Service the same name.
     fn shared_backend(&self, route: &ObjectKey) -> Option<String> {
         let services = self.loaded.map(|loaded| services_of(route, loaded.configuration));
         let new = self.loaded.new.configuration;
@@ -76,6 +94,7 @@ impl<'c> ChartRoutes<'c> {
     }
 }
 
+/// Whether a change of this field can change which requests a route or Ingress gets.
 fn decides_matching(field: &FieldPath) -> bool {
     let names = field.steps().iter().filter_map(|step| match step {
         Step::Field(name) | Step::Key(name) => Some(&**name),
@@ -83,6 +102,7 @@ fn decides_matching(field: &FieldPath) -> bool {
     });
     let names: Vec<&str> = names.collect();
     match names.as_slice() {
+        // The whole object, the whole spec, or the number of rules or paths.
         [] | ["spec"] | ["spec", .., "rules" | "http" | "paths"] => true,
         ["spec", rest @ ..] => {
             !rest.contains(&"filters") && rest.iter().any(|name| MATCHING_FIELDS.contains(name))
@@ -91,48 +111,54 @@ fn decides_matching(field: &FieldPath) -> bool {
     }
 }
 
-/// As they are written, with their variables.
+/// The hosts of a route or Ingress as they are written, with their variables.
 fn hosts_of_route(route: &Document) -> impl Iterator<Item = &str> {
     let items =
         |pointer: &str| route.content.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
-    let of_ingress = items("/spec/rules").filter_map(|rule| rule.get("host"));
-    items("/spec/hostnames").chain(of_ingress).filter_map(Value::as_str)
+    let ingress_hosts = items("/spec/rules").filter_map(|rule| rule.get("host"));
+    items("/spec/hostnames").chain(ingress_hosts).filter_map(Value::as_str)
 }
 
-/// A variable after the first label may stand for any domain.
+/// Whether two hosts may be the same. A variable after the first label may stand for any domain.
 fn may_be_same(one: &str, other: &str) -> bool {
-    let has_variable = |text: &str| text.contains(['$', '{']);
     if one.eq_ignore_ascii_case(other) {
         return true;
     }
-    let Some(((label, _), (other_label, _))) = one.split_once('.').zip(other.split_once('.')) else {
-        return false;
-    };
+    let Some((label, _)) = one.split_once('.') else { return false };
+    let Some((other_label, _)) = other.split_once('.') else { return false };
     label == other_label && !has_variable(label) && (has_variable(one) || has_variable(other))
 }
 
+fn has_variable(text: &str) -> bool {
+    text.contains(['$', '{'])
+}
+
+/// The hosts that the side's releases and values files seem to route, each with the position of its document.
 fn hosts_of_charts(loaded: &Loaded<'_>) -> Vec<(String, Position)> {
-    let mut found = Vec::new();
-    let files = loaded.configuration.files.iter().flat_map(Files::list);
-    for (name, path) in files.filter(|(name, _)| is_manifest(name)) {
+    let Some(files) = &loaded.configuration.files else { return Vec::new() };
+
+    let mut chart_hosts = Vec::new();
+    for (name, path) in files.list().into_iter().filter(|(name, _)| is_manifest(name)) {
         let text = loaded.text_of(&path);
         let is_values_file = name.to_string_lossy().contains("values");
         if !is_values_file && !RELEASE_MARKS.iter().any(|mark| text.contains(mark)) {
             continue;
         }
+
         for document in parse(&path, Some(text.as_bytes())) {
             let is_in_values = is_values_file && document.kind().is_none();
             let place = Place { is_in_values, is_about_routing: false, is_about_hosts: false };
             let mut hosts = Vec::new();
             place.collect_hosts(&document.content, &mut hosts);
-            found.extend(
-                hosts.iter().map(|host| (with_release_name(host, &document), document.position.clone())),
-            );
+            for host in &hosts {
+                chart_hosts.push((with_release_name(host, &document), document.position.clone()));
+            }
         }
     }
-    found
+    chart_hosts
 }
 
+/// Replaces `{{ .Release.Name }}` in a host by the name of the release.
 fn with_release_name(host: &str, release: &Document) -> String {
     let Some(name) = release.text("/spec/releaseName").or_else(|| release.text("/metadata/name")) else {
         return host.to_owned();
@@ -141,6 +167,7 @@ fn with_release_name(host: &str, release: &Document) -> String {
 }
 
 impl Place {
+    /// Collects the hosts in a value at this place. A section with `enabled: false` is skipped.
     fn collect_hosts(self, value: &Value, hosts: &mut Vec<String>) {
         match value {
             Value::String(host) if self.is_about_routing && self.is_about_hosts => hosts.push(host.clone()),
@@ -154,6 +181,7 @@ impl Place {
         }
     }
 
+    /// Collects the hosts in the field `name` of an object at this place.
     fn collect_from_field(self, name: &str, value: &Value, hosts: &mut Vec<String>) {
         if self.is_in_values {
             let is_about_routing = self.is_about_routing || has_word(name);
@@ -163,18 +191,20 @@ impl Place {
         }
 
         let place = Place { is_in_values: VALUES.contains(&name), ..self };
-        match value.as_str().filter(|_| place.is_in_values) {
+        if place.is_in_values
+            && let Some(text) = value.as_str()
+        {
             // Argo CD has the values as text.
-            Some(text) => {
-                for values in parse(name.as_ref(), Some(text.as_bytes())) {
-                    place.collect_hosts(&values.content, hosts);
-                }
+            for values in parse(name.as_ref(), Some(text.as_bytes())) {
+                place.collect_hosts(&values.content, hosts);
             }
-            None => place.collect_hosts(value, hosts),
+        } else {
+            place.collect_hosts(value, hosts);
         }
     }
 }
 
+/// The Services that a route refers to.
 fn services_of(route: &ObjectKey, configuration: &Configuration) -> BTreeSet<ObjectKey> {
     let mut services = BTreeSet::new();
     if let Some(route) = configuration.offline().store.get(route) {
@@ -190,12 +220,18 @@ fn services_of(route: &ObjectKey, configuration: &Configuration) -> BTreeSet<Obj
 /// Whether a SecurityPolicy targets a route that has the name of a Service, and is not in the manifests.
 fn is_named_like_a_protected_route(service: &ObjectKey, configuration: &Configuration) -> bool {
     let policies = configuration.offline().store.list(Kind::SecurityPolicy);
-    let neighbours = policies.filter(|policy| policy.key().namespace == service.namespace);
-    neighbours.filter_map(Object::policy).flat_map(PolicySpec::references).any(|target| {
-        let is_absent = |kind: Kind| {
+    let in_same_namespace = policies.filter(|policy| policy.key().namespace == service.namespace);
+
+    for target in in_same_namespace.filter_map(Object::policy).flat_map(PolicySpec::references) {
+        if target.name.as_str() != &*service.name {
+            continue;
+        }
+        for kind in [Kind::HttpRoute, Kind::GrpcRoute] {
             let route = ObjectKey::new(kind, &service.namespace, &*service.name);
-            target.kind.as_str() == kind.as_str() && configuration.defined(&origin(&route)).is_none()
-        };
-        target.name.as_str() == &*service.name && (is_absent(Kind::HttpRoute) || is_absent(Kind::GrpcRoute))
-    })
+            if target.kind.as_str() == kind.as_str() && configuration.defined(&origin(&route)).is_none() {
+                return true;
+            }
+        }
+    }
+    false
 }

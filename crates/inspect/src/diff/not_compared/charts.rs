@@ -8,7 +8,7 @@ use portcullis_api::field_path::Step;
 use super::documents::Document;
 use super::tooling::Tooling;
 
-/// Whether a field has nothing but the version of a chart.
+/// Whether a field holds nothing but the version of a chart, in an object of Flux, Argo CD, Kustomize, Helmfile or Helm.
 pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooling) -> bool {
     let names: Vec<&str> = field
         .steps()
@@ -19,10 +19,6 @@ pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooli
         })
         .collect();
     let file: &Path = &document.position.file;
-    let is_beside_chart = || {
-        let parent = field.steps().split_last().and_then(|(_, parent)| document.at(parent));
-        parent.is_some_and(|parent| parent.get("chart").is_some())
-    };
 
     match (document.kind(), names.as_slice()) {
         (Some(("helm.toolkit.fluxcd.io", "HelmRelease")), ["spec", "chart", "spec", "version"])
@@ -36,7 +32,7 @@ pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooli
             Some(("argoproj.io", "Application" | "ApplicationSet")),
             [.., "source", "targetRevision"] | [.., "sources", "*", "targetRevision"],
         )
-        | (None, ["releases", "*", "version"]) => is_beside_chart(),
+        | (None, ["releases", "*", "version"]) => has_sibling_named_chart(field, document),
         (_, ["helmCharts", "*", "version"]) => document.is_kustomization(),
         (None, ["dependencies", "*", "version"] | ["version" | "appVersion"]) => file.ends_with("Chart.yaml"),
         // Helm checks the lock file against `Chart.yaml`.
@@ -45,7 +41,14 @@ pub(super) fn is_version(field: &FieldPath, document: &Document, tooling: &Tooli
     }
 }
 
-/// The old and new versions, if they are text.
+fn has_sibling_named_chart(field: &FieldPath, document: &Document) -> bool {
+    let Some((_, parent_steps)) = field.steps().split_last() else { return false };
+    document.at(parent_steps).is_some_and(|parent| parent.get("chart").is_some())
+}
+
+/// Names the old and the new version. `None` unless both are text.
 pub(super) fn describe(field: &FieldPath, old: &Document, new: &Document) -> Option<String> {
-    Some(format!("from {} to {}", old.at(field.steps())?.as_str()?, new.at(field.steps())?.as_str()?))
+    let old_version = old.at(field.steps())?.as_str()?;
+    let new_version = new.at(field.steps())?.as_str()?;
+    Some(format!("from {old_version} to {new_version}"))
 }

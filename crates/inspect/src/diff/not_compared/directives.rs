@@ -7,7 +7,7 @@ use super::documents::Document;
 use super::loaded::Loaded;
 use crate::diff::Both;
 
-/// The keys that can keep an object, or an edit of it, from a cluster. Each has the values that do not.
+/// The keys that can keep an object, or an edit of it, from reaching a cluster. Each is listed with its harmless values.
 const NOT_APPLIED: [(&str, &[&str]); 13] = [
     ("argocd.argoproj.io/hook", &[]),
     ("argocd.argoproj.io/hook-delete-policy", &[]),
@@ -33,43 +33,62 @@ const NOT_DELETED: [(&str, &str); 3] = [
 /// A key, and its value in lower case.
 type Directive = (&'static str, String);
 
-/// Names the key because of which a cluster may not get this change as it is compared.
+/// Names the annotation or label because of which a cluster may not get this change as it is compared. `None` if there is
+/// none, or if the object does not matter to routing.
 pub(super) fn find(pair: &Both<Option<Document>>, loaded: &Both<Loaded<'_>>) -> Option<String> {
     if !loaded.new.configuration.is_for_cluster() {
         return None;
     }
-    let directives = pair.map(|document| document.as_ref().map(against_applying).unwrap_or_default());
+
+    // The newest version of the document stands for the object.
     let (side, document) = match pair {
         Both { new: Some(new), .. } => (&loaded.new, new),
         Both { old, .. } => (&loaded.old, old.as_ref()?),
     };
     let key = side.objects.get(&document.position)?;
 
-    // A route that outlives its policy is open.
+    // Deletion only matters for routes: a route that outlives its policy is open.
     let is_removed_route = pair.new.is_none() && (key.kind.is_route() || key.kind == Kind::Ingress);
-    let kept_by = if is_removed_route { against_deleting(document) } else { None };
-    let name = directives.new.iter().chain(&directives.old).map(|(name, _)| *name).next().or(kept_by)?;
+    let directives = pair.map(|document| document.as_ref().map(against_applying).unwrap_or_default());
+    let name = match directives.new.first().or(directives.old.first()) {
+        Some((name, _)) => *name,
+        None if is_removed_route => against_deleting(document)?,
+        None => return None,
+    };
 
-    let matters =
-        side.routing_key(document).is_some() || (directives.old != directives.new && is_used(key, side));
-    matters.then(|| format!("see {name}"))
-}
-
-fn against_applying(document: &Document) -> Vec<Directive> {
-    let mut found = Vec::new();
-    for (name, harmless) in NOT_APPLIED {
-        let effective = values(document, name).filter(|value| !harmless.contains(&value.as_str()));
-        found.extend(effective.map(|value| (name, value)));
+    // On a general object, such as a Service, only a changed directive matters, and only if something uses the object.
+    let is_routing_object = side.routing_key(document).is_some();
+    let matters = is_routing_object || (directives.old != directives.new && is_used(key, side));
+    if !matters {
+        return None;
     }
-    found
+    Some(format!("see {name}"))
 }
 
+/// The document's directives that can keep it from being applied.
+fn against_applying(document: &Document) -> Vec<Directive> {
+    let mut directives = Vec::new();
+    for (name, harmless) in NOT_APPLIED {
+        for value in values(document, name) {
+            if !harmless.contains(&value.as_str()) {
+                directives.push((name, value));
+            }
+        }
+    }
+    directives
+}
+
+/// The first key of the document that keeps its object from being deleted.
 fn against_deleting(document: &Document) -> Option<&'static str> {
-    let is_set = |(name, part): &(&str, &str)| values(document, name).any(|value| value.contains(part));
-    NOT_DELETED.into_iter().find(is_set).map(|(name, _)| name)
+    for (name, part) in NOT_DELETED {
+        if values(document, name).any(|value| value.contains(part)) {
+            return Some(name);
+        }
+    }
+    None
 }
 
-/// Flux reads labels as well as annotations.
+/// The values of the annotation and of the label with this name, in lower case. Flux reads both.
 fn values<'d>(document: &'d Document, name: &'d str) -> impl Iterator<Item = String> + 'd {
     ["/metadata/annotations", "/metadata/labels"].into_iter().filter_map(move |pointer| {
         let value = document.content.pointer(pointer)?.get(name)?;

@@ -15,7 +15,7 @@ use crate::diff::files::Files;
 /// A YAML document or an item of a List, or a whole file that is not YAML.
 pub(in crate::diff) struct Document {
     pub(in crate::diff) position: Position,
-    /// Null for a whole file.
+    /// Null for a whole file that is not YAML.
     pub(in crate::diff) content: Value,
 }
 
@@ -36,19 +36,19 @@ impl Document {
         })
     }
 
-    /// Its API group and kind.
+    /// The document's API group and kind.
     pub(super) fn kind(&self) -> Option<(&str, &str)> {
         let group = self.text("/apiVersion")?.split_once('/').map_or("", |(group, _)| group);
         Some((group, self.text("/kind")?))
     }
 
-    /// Whether Portcullis reads its kind, or the kind is in a group of the Gateway API.
+    /// Whether Portcullis reads the document's kind, or the kind is in a group of the Gateway API.
     pub(super) fn is_of_own_kind(&self) -> bool {
         self.kind()
             .is_some_and(|(group, kind)| Kind::of(group, kind).is_some() || group.starts_with("gateway."))
     }
 
-    /// Whether it is Kustomize's Kustomization or Component, which need not name its kind.
+    /// Whether the document is a Kustomization or Component of Kustomize, which need not name its kind.
     pub(super) fn is_kustomization(&self) -> bool {
         match self.kind() {
             Some((group, _)) => group == "kustomize.config.k8s.io",
@@ -56,7 +56,7 @@ impl Document {
         }
     }
 
-    /// `KIND/NAMESPACE/NAME`, as far as it is written.
+    /// `KIND/NAMESPACE/NAME`, without the parts that are not written. `None` if the document has no name.
     pub(super) fn name(&self) -> Option<String> {
         self.text("/metadata/name")?;
         let parts =
@@ -65,23 +65,30 @@ impl Document {
     }
 }
 
-/// The versions of each document that differs. A side without files has none.
+/// The old and the new version of each document that differs. A side without files has no documents.
 pub(super) fn differing(
     files: Both<Option<&Files>>,
     ignored: &BTreeSet<PathBuf>,
 ) -> Vec<Both<Option<Document>>> {
     let listed = files.map(|files| files.map(Files::list).unwrap_or_default());
     let names: BTreeSet<&PathBuf> = listed.old.keys().chain(listed.new.keys()).collect();
+
     let mut versions: BTreeMap<Identity<'_>, Both<Vec<Document>>> = BTreeMap::new();
     for name in names.into_iter().filter(|name| !ignored.contains(*name)) {
         let paths = listed.map(|listed| listed.get(name));
-        let contents = paths.map_with_side(|side, path| (*files.get(side))?.read((*path)?));
+        let contents = paths.map_with_side(|side, path| {
+            let side_files = (*files.get(side))?;
+            side_files.read((*path)?)
+        });
+        // A file that cannot be read counts as changed.
         if contents.old.is_some() && contents.old == contents.new {
             continue;
         }
+
         for (side, path) in paths.sides() {
             let Some(path) = path else { continue };
-            for document in parse(path, contents.get(side).as_deref().filter(|_| is_manifest(name))) {
+            let yaml = if is_manifest(name) { contents.get(side).as_deref() } else { None };
+            for document in parse(path, yaml) {
                 versions.entry((name, document.name())).or_default().get_mut(side).push(document);
             }
         }
@@ -89,6 +96,7 @@ pub(super) fn differing(
     versions.into_values().flat_map(paired).filter(|pair| !is_same(pair)).collect()
 }
 
+/// Pairs documents of the same identity by their order.
 fn paired(documents: Both<Vec<Document>>) -> impl Iterator<Item = Both<Option<Document>>> {
     let count = documents.old.len().max(documents.new.len());
     let mut old = documents.old.into_iter();
@@ -96,11 +104,13 @@ fn paired(documents: Both<Vec<Document>>) -> impl Iterator<Item = Both<Option<Do
     (0..count).map(move |_| Both { old: old.next(), new: new.next() })
 }
 
+/// Whether both versions have the same content. A file that is not YAML never counts as the same, because only files
+/// that differ get here.
 fn is_same(pair: &Both<Option<Document>>) -> bool {
     matches!(pair, Both { old: Some(old), new: Some(new) } if !old.content.is_null() && old.content == new.content)
 }
 
-/// A side that is a single file has no name below itself.
+/// Whether a file is read as YAML. The name is empty for a side that is a single file.
 pub(super) fn is_manifest(name: &Path) -> bool {
     name.as_os_str().is_empty() || has_extension(name, &["yaml", "yml", "json"])
 }
@@ -110,9 +120,13 @@ pub(super) fn is_kustomization_file(path: &Path) -> bool {
 }
 
 pub(super) fn has_extension(path: &Path, extensions: &[&str]) -> bool {
-    path.extension().is_some_and(|own| extensions.iter().any(|one| own.eq_ignore_ascii_case(one)))
+    path.extension()
+        .is_some_and(|actual| extensions.iter().any(|extension| actual.eq_ignore_ascii_case(extension)))
 }
 
+/// The documents of a file, with each List replaced by its items.
+///
+/// If `bytes` is `None` or not YAML, the result is one document with null content, which stands for the whole file.
 pub(in crate::diff) fn parse(path: &Path, bytes: Option<&[u8]>) -> Vec<Document> {
     let Some(documents) = bytes.and_then(|bytes| parse_documents(path, bytes).ok()) else {
         let position = Position { file: Arc::new(path.to_owned()), line: 1, column: 1 };
@@ -123,27 +137,40 @@ pub(in crate::diff) fn parse(path: &Path, bytes: Option<&[u8]>) -> Vec<Document>
     objects.map(|object| Document { position: object.position(), content: object.to_json() }).collect()
 }
 
+/// The items of a Kubernetes List. `None` for any other document.
 fn list_items(document: &YamlValue) -> Option<Vec<YamlValue>> {
     let fields: BTreeMap<&str, YamlValue> = document.entries()?.into_iter().collect();
-    fields.get("kind")?.text()?.strip_suffix("List")?;
+    if !fields.get("kind")?.text()?.ends_with("List") {
+        return None;
+    }
     fields.get("items")?.items()
 }
 
-/// The outermost fields that only one side has, and the innermost that differ.
+/// The paths at which two values differ: the outermost fields that only one side has, and the innermost that differ.
+/// Lists of different lengths count as one field.
 pub(super) fn changed_fields(old: &Value, new: &Value, path: &FieldPath) -> Vec<FieldPath> {
+    if old == new {
+        return Vec::new();
+    }
+
     match (old, new) {
-        _ if old == new => Vec::new(),
         (Value::Object(old), Value::Object(new)) => {
             let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-            let of_field = |name: &String| match old.get(name).zip(new.get(name)) {
-                Some((old, new)) => changed_fields(old, new, &path.field(name)),
-                None => vec![path.field(name)],
-            };
-            names.into_iter().flat_map(of_field).collect()
+            let mut changed = Vec::new();
+            for name in names {
+                match (old.get(name), new.get(name)) {
+                    (Some(old), Some(new)) => changed.extend(changed_fields(old, new, &path.field(name))),
+                    _ => changed.push(path.field(name)),
+                }
+            }
+            changed
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
-            let items = old.iter().zip(new).enumerate();
-            items.flat_map(|(index, (old, new))| changed_fields(old, new, &path.index(index))).collect()
+            let mut changed = Vec::new();
+            for (index, (old, new)) in old.iter().zip(new).enumerate() {
+                changed.extend(changed_fields(old, new, &path.index(index)));
+            }
+            changed
         }
         _ => vec![path.clone()],
     }

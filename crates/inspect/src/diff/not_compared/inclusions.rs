@@ -1,6 +1,6 @@
 //! Which files and directories a side's kustomizations, and those of Flux and Argo CD, include.
 //!
-//! All paths here are names below the side's directory.
+//! All paths here are relative to the side's directory. "Routing" means routes, Gateways and their policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
@@ -18,17 +18,19 @@ const PATCH_LISTS: [&str; 6] =
 /// A kustomization's lists that make ConfigMaps and Secrets.
 const GENERATOR_LISTS: [&str; 2] = ["configMapGenerator", "secretGenerator"];
 
+/// The graph of what includes or patches what, on one side.
 #[derive(Default)]
 pub(super) struct Inclusions {
     /// What includes each path: the directory of a kustomization, or the file of an object of Flux or Argo CD.
     includers: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
     /// The directories that have a kustomization.
     kustomizations: BTreeSet<PathBuf>,
-    /// Those among them that only add to others.
+    /// The directories whose kustomization is a Component, which only adds to the kustomizations that use it.
     components: BTreeSet<PathBuf>,
     /// The directories of the kustomizations that name each patch.
     patch_users: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
-    /// The names of the ConfigMaps and Secrets that are generated from each file, or by each kustomization's file.
+    /// For each file, the names of the ConfigMaps and Secrets that are generated from it. A kustomization's own file counts
+    /// for everything that it generates.
     generated: BTreeMap<PathBuf, BTreeSet<String>>,
     /// The files that have routes, Gateways or policies, or a chart's values for them.
     routing_files: BTreeSet<PathBuf>,
@@ -39,7 +41,7 @@ impl Inclusions {
         self.routing_files.insert(name.to_owned());
     }
 
-    /// Adds a document of the file `name` below `root`.
+    /// Records what a document includes, patches and generates. The document is in the file `name` below `root`.
     pub(super) fn add(&mut self, document: &Document, name: &Path, root: &Path) {
         if !document.is_kustomization() {
             for path in application_paths(document, root) {
@@ -59,6 +61,7 @@ impl Inclusions {
         for path in paths(&PATCH_LISTS) {
             self.patch_users.entry(path).or_default().insert(directory.to_owned());
         }
+
         self.add_generators(document, name);
         self.kustomizations.insert(directory.to_owned());
         if document.text("/kind") == Some("Component") {
@@ -70,13 +73,10 @@ impl Inclusions {
         let lists = GENERATOR_LISTS.iter().filter_map(|list| kustomization.content.get(list)?.as_array());
         for generator in lists.flatten() {
             let Some(object) = generator.get("name").and_then(Value::as_str) else { continue };
-            let listed =
-                ["envs", "files"].iter().filter_map(|list| generator.get(list)?.as_array()).flatten();
-            // An entry is `PATH` or `KEY=PATH`.
-            let paths =
-                listed.chain(generator.get("env")).filter_map(|entry| entry.as_str()?.rsplit('=').next());
-            let files = paths.filter_map(|path| resolve(directory_of(name), path));
-            for file in files.chain([name.to_owned()]) {
+            let mut files = generator_inputs(generator, directory_of(name));
+            // The kustomization itself can have literal values.
+            files.push(name.to_owned());
+            for file in files {
                 self.generated.entry(file).or_default().insert(object.to_owned());
             }
         }
@@ -96,16 +96,22 @@ impl Inclusions {
         self.includers_of(path).is_some()
     }
 
+    /// What includes the path itself, or else the nearest directory above it. A directory with a kustomization ends the
+    /// search, because it only includes what it lists.
     fn includers_of(&self, path: &Path) -> Option<&BTreeSet<PathBuf>> {
         let directories = path.ancestors().skip(1).take_while(|directory| !self.has_kustomization(directory));
         [path].into_iter().chain(directories).find_map(|path| self.includers.get(path))
     }
 
-    /// Whether every chain of inclusions from a path ends at something that a kustomization above it does not list.
+    /// Whether nothing deploys a path.
+    ///
+    /// Each chain of inclusions is followed upwards to its end, which nothing includes. An end is deployed by itself, unless
+    /// it is a Component or lies below a kustomization, which then fails to list it.
     pub(super) fn is_left_out(&self, path: &Path) -> bool {
         let mut visited = BTreeSet::from([path]);
         let mut pending = vec![path];
         let mut has_unlisted_end = false;
+
         while let Some(path) = pending.pop() {
             let Some(includers) = self.includers_of(path) else {
                 let is_below_kustomization =
@@ -116,9 +122,13 @@ impl Inclusions {
                 has_unlisted_end = true;
                 continue;
             };
-            pending
-                .extend(includers.iter().map(PathBuf::as_path).filter(|includer| visited.insert(includer)));
+            for includer in includers {
+                if visited.insert(includer) {
+                    pending.push(includer);
+                }
+            }
         }
+
         // Without any end the chain is a cycle, as when Flux deploys its own Kustomization.
         has_unlisted_end
     }
@@ -142,17 +152,32 @@ impl Inclusions {
 
     /// Whether the patches of a directory's kustomization can apply to routes, Gateways or policies.
     pub(super) fn may_patch_routing(&self, directory: &Path) -> bool {
-        // Those of a Component apply to the objects of its users.
-        let users = self.includers.get(directory).filter(|_| self.components.contains(directory));
-        self.reaches_routing(directory) || users.into_iter().flatten().any(|user| self.reaches_routing(user))
+        if self.reaches_routing(directory) {
+            return true;
+        }
+
+        // The patches of a Component apply to the objects of the kustomizations that use it.
+        if !self.components.contains(directory) {
+            return false;
+        }
+        self.includers.get(directory).is_some_and(|users| users.iter().any(|user| self.reaches_routing(user)))
     }
 
-    /// Whether a file is a patch of such a kustomization.
+    /// Whether a kustomization whose patches can apply to routes, Gateways or policies names this file as a patch.
     pub(super) fn is_routing_patch(&self, name: &Path) -> bool {
-        self.patch_users.get(name).into_iter().flatten().any(|directory| self.may_patch_routing(directory))
+        let Some(directories) = self.patch_users.get(name) else { return false };
+        directories.iter().any(|directory| self.may_patch_routing(directory))
     }
 }
 
+/// The files that a generator of ConfigMaps or Secrets reads. `directory` is that of its kustomization.
+fn generator_inputs(generator: &Value, directory: &Path) -> Vec<PathBuf> {
+    let listed = ["envs", "files"].iter().filter_map(|list| generator.get(list)?.as_array()).flatten();
+    let written = listed.chain(generator.get("env")).filter_map(Value::as_str);
+    // An entry is `PATH` or `KEY=PATH`.
+    let paths = written.filter_map(|entry| entry.rsplit('=').next());
+    paths.filter_map(|path| resolve(directory, path)).collect()
+}
 pub(super) fn directory_of(name: &Path) -> &Path {
     name.parent().unwrap_or(Path::new(""))
 }
@@ -163,7 +188,7 @@ pub(super) fn entries<'d>(kustomization: &'d Document, list: &str) -> Vec<&'d st
     items.filter_map(|item| item.get("path").unwrap_or(item).as_str()).collect()
 }
 
-/// `None` if the path leaves the side's directory.
+/// Joins a directory and a relative path, and resolves `.` and `..`. `None` if the result leaves the side's directory.
 pub(super) fn resolve(directory: &Path, relative: &str) -> Option<PathBuf> {
     let mut path = directory.to_owned();
     for component in Path::new(relative).components() {
@@ -184,11 +209,13 @@ pub(super) fn resolve(directory: &Path, relative: &str) -> Option<PathBuf> {
 /// The directories below `root` that an object of Flux or Argo CD deploys.
 pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf> {
     let Some(spec) = document.content.get("spec") else { return Vec::new() };
+
+    // Flux has the path in the spec itself, and Argo CD in `source` or `sources`.
     let further_sources = spec.get("sources").and_then(Value::as_array).into_iter().flatten();
     let sources = [spec].into_iter().chain(spec.get("source")).chain(further_sources);
     let mut paths: Vec<PathBuf> =
         sources.filter_map(|source| below_root(source.get("path")?.as_str()?, root)).collect();
-
+    // Flux's components are relative to its path.
     let components = spec.get("components").and_then(Value::as_array).into_iter().flatten();
     let components: Vec<PathBuf> =
         components.filter_map(|component| resolve(paths.first()?, component.as_str()?)).collect();
@@ -196,11 +223,19 @@ pub(super) fn application_paths(document: &Document, root: &Path) -> Vec<PathBuf
     paths
 }
 
-/// Such a path starts at the top of the repository, so its first names may be the last of `root`.
+/// Converts the path in an object of Flux or Argo CD into one below `root`. `None` if there is no such directory.
+///
+/// The written path starts at the top of the repository, and `root` may be deeper. So the first names of the path may be
+/// the last names of `root`. The longest such overlap is tried first.
 fn below_root(written: &str, root: &Path) -> Option<PathBuf> {
     let path = resolve(Path::new(""), written.trim_start_matches('/'))?;
     let root = root.canonicalize().ok()?;
-    let starts = path.ancestors().filter(|start| root.ends_with(start));
-    let mut rests = starts.filter_map(|start| path.strip_prefix(start).ok());
-    rests.find(|rest| root.join(rest).is_dir()).map(Path::to_owned)
+    for overlap in path.ancestors().filter(|start| root.ends_with(start)) {
+        if let Ok(rest) = path.strip_prefix(overlap)
+            && root.join(rest).is_dir()
+        {
+            return Some(rest.to_owned());
+        }
+    }
+    None
 }

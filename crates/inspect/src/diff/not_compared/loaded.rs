@@ -1,9 +1,11 @@
-//! What loading has made of one side's documents, and so whether a change of one is compared.
+//! What loading has made of one side's documents. That decides whether the samples cover a change of a document, or
+//! whether it must be listed as not compared.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
+use portcullis_api::policy::PolicySpec;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_files::{TEST_FILE_KEY, decode_text};
 
@@ -19,16 +21,19 @@ const INERT_GROUPS: [&str; 8] =
     ["", "apps", "autoscaling", "batch", "policy", "bitnami.com", "cert-manager.io", "monitoring.coreos.com"];
 /// The kinds that are, or make, a Secret or ConfigMap.
 const DATA_KINDS: [&str; 5] = ["Certificate", "ConfigMap", "ExternalSecret", "SealedSecret", "Secret"];
-/// Where they have its name.
+/// Where those kinds have the name of the Secret or ConfigMap. The first that exists counts.
 const DATA_NAMES: [&str; 3] = ["/spec/secretName", "/spec/target/name", "/metadata/name"];
+/// The extensions of documentation and images, which no tool deploys.
 const DOCUMENTATION: [&str; 7] = ["adoc", "gif", "jpg", "md", "png", "rst", "svg"];
 
 pub(super) struct Loaded<'c> {
     pub(super) configuration: &'c Configuration,
+    /// The key of each loaded object, by the position of its document.
     pub(super) objects: HashMap<Position, ObjectKey>,
+    /// The positions of the errors in loading.
     errors: BTreeSet<&'c Position>,
     pub(super) tooling: Tooling,
-    /// Most comparisons do not need them.
+    /// The files that manifests refer to. Computed at first use, because most comparisons do not need them.
     references: OnceCell<References>,
     /// The text of each route, Gateway or policy that an error keeps from being loaded.
     broken_objects: OnceCell<Vec<(Position, String)>>,
@@ -37,18 +42,24 @@ pub(super) struct Loaded<'c> {
 impl<'c> Loaded<'c> {
     pub(super) fn new(configuration: &'c Configuration) -> Loaded<'c> {
         let offline = configuration.offline();
-        let located = |key: ObjectKey| Some((offline.sources.locate(&key, &FieldPath::ROOT)?, key));
-        let errors = offline.admission.iter().filter(|found| found.is_error());
+
+        let mut objects = HashMap::new();
+        for key in offline.store.objects().map(Object::key) {
+            if let Some(position) = offline.sources.locate(&key, &FieldPath::ROOT) {
+                objects.insert(position, key);
+            }
+        }
+
+        let errors = offline.admission.iter().filter(|diagnostic| diagnostic.is_error());
+        let tooling = match &configuration.files {
+            Some(files) if configuration.is_for_cluster() => Tooling::from_files(files),
+            _ => Tooling::default(),
+        };
         Loaded {
             configuration,
-            objects: offline.store.objects().filter_map(|object| located(object.key())).collect(),
+            objects,
             errors: errors.filter_map(|error| error.position.as_ref()).collect(),
-            tooling: configuration
-                .files
-                .as_ref()
-                .filter(|_| configuration.is_for_cluster())
-                .map(Tooling::of)
-                .unwrap_or_default(),
+            tooling,
             references: OnceCell::new(),
             broken_objects: OnceCell::new(),
         }
@@ -64,20 +75,21 @@ impl<'c> Loaded<'c> {
         name.unwrap_or(&position.file)
     }
 
-    /// Empty if the file cannot be read.
+    /// The text of one of the side's files. Empty if the file cannot be read.
     pub(super) fn text_of(&self, file: &Path) -> String {
         let bytes = self.configuration.files.as_ref().and_then(|files| files.read(file)).unwrap_or_default();
         decode_text(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes)).into_owned()
     }
 
-    /// Whether a manifest may refer to a file, or a tool may find it by itself.
+    /// Whether a manifest may refer to a file, or a tool may find it by itself. Always true if the side is no directory,
+    /// because then that cannot be checked.
     pub(super) fn may_refer_to(&self, name: &Path) -> bool {
         let Some(files) = self.configuration.files.as_ref().filter(|files| files.directory().is_some())
         else {
             return true;
         };
         self.tooling.inclusions.is_included(name)
-            || self.references.get_or_init(|| References::of(files)).contains(name)
+            || self.references.get_or_init(|| References::new(files)).contains(name)
     }
 
     /// Whether a file, such as a script or a list of users, becomes a ConfigMap or Secret that may be in use.
@@ -88,72 +100,96 @@ impl<'c> Loaded<'c> {
 
     /// The key of a document's object, if that is a route, a Gateway, a policy or another kind that only serves them.
     pub(super) fn routing_key(&self, document: &Document) -> Option<&ObjectKey> {
-        let is_general = |kind: Kind| kind.group().is_empty() || kind == Kind::EndpointSlice;
-        self.objects.get(&document.position).filter(|key| !is_general(key.kind))
+        let key = self.objects.get(&document.position)?;
+        let is_general_kind = key.kind.group().is_empty() || key.kind == Kind::EndpointSlice;
+        if is_general_kind { None } else { Some(key) }
     }
 
-    /// Where an object is that cannot be loaded, and may refer to that of a document. A cluster may still have it, and
-    /// lose its protection by the change.
+    /// The position of an object that cannot be loaded, and that may refer to this document's object. A cluster may still
+    /// have the broken object, which could lose its protection by the change.
     pub(super) fn broken_referrer(&self, document: &Document) -> Option<&Position> {
         if !self.configuration.is_for_cluster() {
             return None;
         }
         let key = self.objects.get(&document.position).filter(|key| key.kind != Kind::Namespace)?;
-        let may_refer = |text: &str| {
-            let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
-            words.any(|word| word == &*key.name)
-                || (text.contains("targetSelectors") && text.contains(key.kind.as_str()))
-        };
         let broken_objects = self.broken_objects.get_or_init(|| self.find_broken_objects());
-        broken_objects.iter().find(|(_, text)| may_refer(text)).map(|(position, _)| position)
+        broken_objects.iter().find(|(_, text)| may_refer_to_object(text, key)).map(|(position, _)| position)
     }
 
+    /// The routes, Gateways and policies in files with errors that gave no object, each with its text.
     fn find_broken_objects(&self) -> Vec<(Position, String)> {
         let files: BTreeSet<_> = self.errors.iter().map(|position| &position.file).collect();
-        let mut found = Vec::new();
+        let mut broken = Vec::new();
         for file in files {
             let whole = self.text_of(file);
             for Document { position, content } in documents::parse(file, Some(whole.as_bytes())) {
                 let text = if content.is_null() { whole.clone() } else { content.to_string() };
                 if !self.objects.contains_key(&position) && has_routing_objects(&text) {
-                    found.push((position, text));
+                    broken.push((position, text));
                 }
             }
         }
-        found
+        broken
     }
 
-    /// `None` if a change of these fields is compared, or cannot matter.
+    /// Why a change of these fields of a document is not compared. `None` if it is compared, or cannot matter.
     pub(super) fn reason(&self, document: &Document, fields: &[FieldPath]) -> Option<Reason> {
         let key = self.objects.get(&document.position);
         let is_other_kind = document.kind().is_some() && !document.is_of_own_kind();
         if key.is_none() && !is_other_kind && self.has_error_from(&document.position) {
             return Some(Reason::NotLoaded);
         }
-        // `run` serves only what it loads.
+
+        // The other reasons concern deployment tools. `run` has none, and serves only what it loads.
         if !self.configuration.is_for_cluster() {
             return None;
         }
+
         if let Some(name) = data_name(document) {
-            let is_unknown =
-                (key.is_none() && self.is_assumed(name)) || self.tooling.value_sources.contains(name);
-            if is_unknown {
-                return Some(Reason::UnknownContent);
-            }
-            return key.filter(|key| self.is_in_another_overlay(key, document)).map(|_| Reason::NotRendered);
+            return self.reason_for_data(document, key, name);
         }
-        let Some(key) = key else { return reason_without_object(document, is_other_kind) };
+        match key {
+            Some(key) => self.reason_for_object(document, key, fields),
+            None => reason_without_object(document, is_other_kind),
+        }
+    }
+
+    /// The reason for a document that is or makes the Secret or ConfigMap `name`. `key` is `None` if it gave no object.
+    fn reason_for_data(&self, document: &Document, key: Option<&ObjectKey>, name: &str) -> Option<Reason> {
+        let stands_for_placeholder = key.is_none() && self.is_assumed(name);
+        if stands_for_placeholder || self.tooling.value_sources.contains(name) {
+            return Some(Reason::UnknownContent);
+        }
+        if key.is_some_and(|key| self.is_in_another_overlay(key, document)) {
+            return Some(Reason::NotRendered);
+        }
+        None
+    }
+
+    /// The reason for a document that was loaded as the object `key`.
+    fn reason_for_object(
+        &self,
+        document: &Document,
+        key: &ObjectKey,
+        fields: &[FieldPath],
+    ) -> Option<Reason> {
+        // If patches select objects by their metadata, a change there can change which patches apply.
         let may_change_patches = self.tooling.selects_metadata
             && fields.iter().any(|field| field.is_within(&FieldPath::of("metadata")));
         if may_change_patches || self.is_any_unknown(key, fields) || self.is_in_another_overlay(key, document)
         {
             return Some(Reason::NotRendered);
         }
+
         let object = self.configuration.offline().store.get(key)?;
-        (self.tooling.installs_charts && concerns_any_route(object, fields)).then_some(Reason::OtherRoutes)
+        if self.tooling.installs_charts && concerns_any_route(object, fields) {
+            return Some(Reason::OtherRoutes);
+        }
+        None
     }
 
-    /// That definition has a note, and takes the place of this one if it is removed.
+    /// Whether another file defines the same object. Loading gives that definition a note, and it takes the place of this
+    /// one if this one is removed.
     fn is_in_another_overlay(&self, key: &ObjectKey, document: &Document) -> bool {
         let notes =
             self.configuration.offline().admission.iter().filter(|note| note.object.as_ref() == Some(key));
@@ -162,17 +198,21 @@ impl<'c> Loaded<'c> {
             .any(|position| position.file != document.position.file)
     }
 
-    /// Whether the rest of the file has an error.
+    /// Whether the file has an error at or after this position.
     fn has_error_from(&self, position: &Position) -> bool {
         self.errors.range::<Position, _>(position..).next().is_some_and(|at| at.file == position.file)
     }
 
+    /// Whether any of the fields overlaps one whose value is unknown, because a variable or a patch sets it.
     fn is_any_unknown(&self, key: &ObjectKey, fields: &[FieldPath]) -> bool {
-        let mut unknown = self.configuration.unknown.get(key).into_iter().flatten();
-        unknown.any(|unknown| fields.iter().any(|field| field.is_within(unknown) || unknown.is_within(field)))
+        let Some(unknown_fields) = self.configuration.unknown.get(key) else { return false };
+        unknown_fields
+            .iter()
+            .any(|unknown| fields.iter().any(|field| field.is_within(unknown) || unknown.is_within(field)))
     }
 
-    /// Whether the side has a Secret or ConfigMap that such a document could stand for. A tool may set its namespace.
+    /// Whether the side has a Secret or ConfigMap with this name. The namespace is ignored, because a tool may set it. A name
+    /// with a variable may stand for any.
     fn is_assumed(&self, name: &str) -> bool {
         let store = &self.configuration.offline().store;
         let mut data = store.list(Kind::Secret).chain(store.list(Kind::ConfigMap));
@@ -180,6 +220,12 @@ impl<'c> Loaded<'c> {
     }
 }
 
+/// Whether the text of an object that cannot be loaded has the name of `key`, or may select it by labels.
+fn may_refer_to_object(text: &str, key: &ObjectKey) -> bool {
+    let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
+    let has_name = words.any(|word| word == &*key.name);
+    has_name || (text.contains("targetSelectors") && text.contains(key.kind.as_str()))
+}
 /// Whether these fields can matter to routes that the object does not name.
 fn concerns_any_route(object: &Object, fields: &[FieldPath]) -> bool {
     let has_field_in =
@@ -190,19 +236,21 @@ fn concerns_any_route(object: &Object, fields: &[FieldPath]) -> bool {
         Kind::Gateway | Kind::ListenerSet | Kind::ReferenceGrant => changes_spec,
         // These target a Service, which a chart's route may lead to.
         Kind::BackendTlsPolicy | Kind::XBackendTrafficPolicy => changes_spec,
-        _ => {
-            changes_spec
-                && object.policy().is_some_and(|policy| {
-                    !policy.target_selectors.is_empty()
-                        || policy.references().any(|target| !target.kind.as_str().ends_with("Route"))
-                })
-        }
+        _ => changes_spec && object.policy().is_some_and(reaches_unnamed_routes),
     }
 }
 
+/// Whether a policy has a selector, or targets something other than a route, such as a Gateway.
+fn reaches_unnamed_routes(policy: &PolicySpec) -> bool {
+    !policy.target_selectors.is_empty()
+        || policy.references().any(|target| !target.kind.as_str().ends_with("Route"))
+}
+
+/// Why a document that gave no object is not compared. `None` if it cannot affect routing.
 fn reason_without_object(document: &Document, is_other_kind: bool) -> Option<Reason> {
-    if has_extension(&document.position.file, &DOCUMENTATION) || document.content.get(TEST_FILE_KEY).is_some()
-    {
+    let is_documentation = has_extension(&document.position.file, &DOCUMENTATION);
+    let is_route_test = document.content.get(TEST_FILE_KEY).is_some();
+    if is_documentation || is_route_test {
         return None;
     }
     match document.kind() {
@@ -216,6 +264,9 @@ fn reason_without_object(document: &Document, is_other_kind: bool) -> Option<Rea
 
 /// The name of the Secret or ConfigMap that a document is or makes.
 fn data_name(document: &Document) -> Option<&str> {
-    document.kind().filter(|(_, kind)| DATA_KINDS.contains(kind))?;
+    let (_, kind) = document.kind()?;
+    if !DATA_KINDS.contains(&kind) {
+        return None;
+    }
     DATA_NAMES.into_iter().find_map(|pointer| document.text(pointer))
 }

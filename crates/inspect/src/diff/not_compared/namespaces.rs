@@ -1,4 +1,5 @@
-//! The objects that may have been read into the wrong namespace, apart from their policies.
+//! The objects that may have been read into the wrong namespace. That would separate them from their policies, and hide
+//! a lost protection.
 
 use portcullis_api::{Diagnostic, FieldPath, ObjectKey};
 
@@ -7,19 +8,19 @@ use super::{Edit, NotCompared, Reason};
 use crate::diff::{Both, Configuration, Side, absent_targets};
 use crate::origin::origin;
 
-/// The old side's are only listed if the new side has none.
+/// The new side's objects with a doubtful namespace. The old side's are only listed if the new side has none.
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
-    let of_side = |side: Side| {
-        let configuration = configurations.get(side);
-        let mut items = without_namespace(configuration);
-        items.extend(in_doubtful_namespace(configuration, side));
-        items
-    };
-    let items = of_side(Side::New);
-    if items.is_empty() { of_side(Side::Old) } else { items }
+    let items = find_on_side(configurations.new, Side::New);
+    if items.is_empty() { find_on_side(configurations.old, Side::Old) } else { items }
 }
 
-/// The first object of each output whose namespace is unknown.
+fn find_on_side(configuration: &Configuration, side: Side) -> Vec<NotCompared> {
+    let mut items = without_namespace(configuration);
+    items.extend(in_doubtful_namespace(configuration, side));
+    items
+}
+
+/// The first object whose namespace is unknown, for each rendered output.
 fn without_namespace(configuration: &Configuration) -> Vec<NotCompared> {
     let item = |warning: Diagnostic| NotCompared {
         reason: Reason::NoNamespace,
@@ -35,22 +36,31 @@ fn without_namespace(configuration: &Configuration) -> Vec<NotCompared> {
 /// The objects that `--namespace` separates from their policies or targets.
 fn in_doubtful_namespace(configuration: &Configuration, side: Side) -> Vec<NotCompared> {
     let Some(supplied) = configuration.supplied_namespace() else { return Vec::new() };
-    let is_supplied =
+    let has_supplied_namespace =
         |key: &ObjectKey| *key.namespace == *supplied && !has_written_namespace(key, configuration);
-    let judge = |(policy, target): (ObjectKey, ObjectKey)| {
-        let (placed, other) = if is_supplied(&target) { (&target, &policy) } else { (&policy, &target) };
-        is_supplied(placed).then(|| NotCompared {
+
+    let mut items = Vec::new();
+    for (policy, target) in absent_targets::in_other_namespaces(configuration) {
+        let (placed, other) = if has_supplied_namespace(&target) {
+            (&target, &policy)
+        } else if has_supplied_namespace(&policy) {
+            (&policy, &target)
+        } else {
+            continue;
+        };
+        items.push(NotCompared {
             reason: Reason::NoNamespace,
             position: configuration.source(side, &origin(placed), None).position,
             object: Some(placed.to_string()),
             change: Edit::Unknown,
             fields: Vec::new(),
             message: Some(format!("--namespace {supplied} separates it from {other}")),
-        })
-    };
-    absent_targets::in_other_namespaces(configuration).into_iter().filter_map(judge).collect()
+        });
+    }
+    items
 }
 
+/// Whether the object's manifest names a namespace. Also true for an object without a manifest, such as a placeholder.
 fn has_written_namespace(key: &ObjectKey, configuration: &Configuration) -> bool {
     let Some(position) = configuration.offline().sources.locate(key, &FieldPath::ROOT) else { return true };
     let bytes = configuration.files.as_ref().and_then(|files| files.read(&position.file));

@@ -1,4 +1,4 @@
-//! Whether a manifest refers to a file that is no Kubernetes object, or a tool finds it by itself.
+//! Decides whether a file that is no Kubernetes object may be in use: a manifest refers to it, or a tool finds it by itself.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,8 @@ use crate::diff::files::Files;
 /// The languages that generate manifests, and may be run from outside the repository.
 const GENERATORS: [&str; 5] = ["cue", "gotmpl", "jsonnet", "libsonnet", "star"];
 
-/// What one side's manifests may refer to. Only the last name of a path is compared, which errs towards a reference.
+/// The files that one side's manifests may refer to. Only the file name is compared, not the whole path, so that a doubt
+/// counts as a reference.
 #[derive(Default)]
 pub(super) struct References {
     /// The text of all manifests and generators.
@@ -25,7 +26,7 @@ pub(super) struct References {
 }
 
 impl References {
-    pub(super) fn of(files: &Files) -> References {
+    pub(super) fn new(files: &Files) -> References {
         let mut references = References::default();
         for (name, path) in
             files.list().iter().filter(|(name, _)| is_manifest(name) || is_found_by_tools(name))
@@ -33,8 +34,11 @@ impl References {
             if name.ends_with("Chart.yaml") {
                 references.charts.push(directory_of(name).to_owned());
             }
+
             let bytes = files.read(path).unwrap_or_default();
             let text = decode_text(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes));
+
+            // Argo CD and Helmfile can name files by a pattern.
             if text.contains("argoproj.io/v") || name.to_string_lossy().contains("helmfile") {
                 references.patterns.extend(patterns(&text));
             }
@@ -45,16 +49,17 @@ impl References {
         references
     }
 
+    /// Whether the file may be in use. Every file of a Helm chart is.
     pub(super) fn contains(&self, name: &Path) -> bool {
-        let last = name.file_name().unwrap_or_default().to_string_lossy();
+        let file_name = name.file_name().unwrap_or_default().to_string_lossy();
         is_found_by_tools(name)
-            || self.text.contains(&*last)
-            || self.patterns.iter().any(|pattern| matches_name(pattern, &last))
+            || self.text.contains(&*file_name)
+            || self.patterns.iter().any(|pattern| matches_name(pattern, &file_name))
             || self.charts.iter().any(|chart| name.starts_with(chart))
     }
 }
 
-/// A command line or a tool's convention usually names these, and no manifest.
+/// Whether a file is of a sort that a command line or a tool's convention usually names, rather than a manifest.
 fn is_found_by_tools(name: &Path) -> bool {
     let text = name.to_string_lossy();
     let is_hidden = name.file_name().is_some_and(|last| last.to_string_lossy().starts_with('.'));
@@ -66,9 +71,12 @@ fn is_found_by_tools(name: &Path) -> bool {
         || has_extension(name, &["env"])
 }
 
+/// The file names in a text that have a wildcard or a template. A template, and all before it, becomes `*`.
 fn patterns(text: &str) -> impl Iterator<Item = String> {
-    let names = text.split(|c: char| c.is_whitespace() || "/,\"'[]".contains(c));
-    let names =
-        names.map(|name| name.rsplit_once("}}").map_or(name.to_owned(), |(_, end)| format!("*{end}")));
+    let words = text.split(|c: char| c.is_whitespace() || "/,\"'[]".contains(c));
+    let names = words.map(|word| match word.rsplit_once("}}") {
+        Some((_, after_template)) => format!("*{after_template}"),
+        None => word.to_owned(),
+    });
     names.filter(|name| name.contains('*') && name.contains('.'))
 }

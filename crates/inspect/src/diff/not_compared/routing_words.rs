@@ -10,20 +10,22 @@ use serde_json::Value;
 
 use super::documents::Document;
 
-/// What an object of the Gateway API, an Ingress or a chart's values for a route contain.
+/// Texts that mark an object of the Gateway API, an Ingress, or a chart's values for a route.
 const MARKS: [&str; 5] =
     ["gateway.networking.", "gateway.envoyproxy.", "parentRefs", "kind: Ingress", "\"kind\":\"Ingress\""];
-/// The parts of the names that charts and operators give to such settings, in lower case.
+/// The parts of the names that charts and operators give to routing settings, in lower case.
 const WORDS: [&str; 7] =
     ["extensionpolicy", "gateway", "ingress", "parentref", "route", "securitypolicy", "trafficpolicy"];
 /// The fields that rename, move or relabel a chart's routes, so that a policy may no longer find them.
 const NAMING_FIELDS: [&str; 5] =
     ["commonlabels", "nameoverride", "namespaceoverride", "releasename", "targetnamespace"];
 
+/// Whether a text seems to define a route, a Gateway or a policy.
 pub(super) fn has_routing_objects(text: &str) -> bool {
     MARKS.iter().any(|mark| text.contains(mark))
 }
 
+/// Whether a text contains a word that suggests routing, in any case.
 pub(super) fn has_word(text: &str) -> bool {
     contains_any(text, &WORDS)
 }
@@ -33,7 +35,8 @@ fn contains_any(text: &str, words: &[&str]) -> bool {
     words.iter().any(|word| text.contains(word))
 }
 
-/// Whether a line that only one version of a text has is about routing, or any line defines such an object.
+/// Whether the change of a text is about routing: either version defines a routing object, or a line that only one
+/// version has contains a routing word.
 pub(super) fn is_in_text(old: &str, new: &str) -> bool {
     let old_lines: BTreeSet<&str> = old.lines().collect();
     let new_lines: BTreeSet<&str> = new.lines().collect();
@@ -42,13 +45,14 @@ pub(super) fn is_in_text(old: &str, new: &str) -> bool {
         || old_lines.symmetric_difference(&new_lines).any(|line| has_word(line))
 }
 
-/// Whether a field is about routing by its path, its value, or the embedded object or list item that it is part of.
+/// Whether a field is about routing, judging by its path, its value, or the embedded object or list item that it is part of.
 pub(super) fn is_in_field(field: &FieldPath, document: &Document) -> bool {
     let path = field.to_string();
     if has_word(&path) || contains_any(&path, &NAMING_FIELDS) {
         return true;
     }
 
+    // Walk down to the field, and check the kind of each object on the way.
     let mut value = &document.content;
     for step in field.steps() {
         if ["apiVersion", "kind"].iter().filter_map(|key| value.get(key)?.as_str()).any(has_word) {
@@ -60,24 +64,33 @@ pub(super) fn is_in_field(field: &FieldPath, document: &Document) -> bool {
         };
         let Some(child) = child else { return false };
         value = child;
-        // A patch has its target beside it, in the same item.
+        // The whole list item is judged, because a patch has its target beside it in the same item.
         if matches!(step, Step::Index(_)) {
             break;
         }
     }
+
     let text = value.to_string();
-    // A whole release that is added or removed has a name in any case.
-    has_word(&text) || (!field.is_root() && !path.contains('[') && contains_any(&text, &NAMING_FIELDS))
+    if has_word(&text) {
+        return true;
+    }
+    // A whole document or list item, such as a release that is added, has naming fields in any case.
+    let is_whole_document_or_item = field.is_root() || path.contains('[');
+    !is_whole_document_or_item && contains_any(&text, &NAMING_FIELDS)
 }
 
 /// Like [`is_in_field`], but only the names of fields count, and not text such as a dashboard's.
 pub(super) fn is_in_field_names(field: &FieldPath, document: &Document) -> bool {
-    fn has_name(value: &Value) -> bool {
-        match value {
-            Value::Object(fields) => fields.iter().any(|(name, value)| has_word(name) || has_name(value)),
-            Value::Array(items) => items.iter().any(has_name),
-            _ => false,
+    has_word(&field.to_string()) || document.at(field.steps()).is_some_and(has_routing_field_name)
+}
+
+/// Whether the name of any field in a value, at any depth, has a routing word.
+fn has_routing_field_name(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => {
+            fields.iter().any(|(name, value)| has_word(name) || has_routing_field_name(value))
         }
+        Value::Array(items) => items.iter().any(has_routing_field_name),
+        _ => false,
     }
-    has_word(&field.to_string()) || document.at(field.steps()).is_some_and(has_name)
 }

@@ -15,50 +15,68 @@ const FILE_NAME: &str = ".sourceignore";
 /// The patterns of each file, by its path from the top of the repository.
 type Patterns = BTreeMap<PathBuf, Vec<String>>;
 
-/// The files whose patterns differ. There are none unless both sides are in a repository.
+/// The `.sourceignore` files whose patterns differ. Empty unless both sides are in a repository.
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
-    let found = configurations.map(|configuration| patterns_above(configuration));
-    let Some(files) = found.map(Option::as_ref).both() else {
+    let patterns = configurations.map(|configuration| patterns_above(configuration));
+    let Some(files) = patterns.map(Option::as_ref).both() else {
         return Vec::new();
     };
     let paths: BTreeSet<&PathBuf> = files.old.keys().chain(files.new.keys()).collect();
-    let judge = |path: &PathBuf| {
+
+    let mut items = Vec::new();
+    for path in paths {
         let versions = files.map(|patterns| patterns.get(path));
-        (versions.old != versions.new).then(|| NotCompared {
-            reason: Reason::NotApplied,
-            position: Some(format!("{}:1:1", path.display())),
-            object: None,
-            change: Edit::of(&versions),
-            fields: Vec::new(),
-            message: Some("Flux leaves out the files that it matches".to_owned()),
-        })
-    };
-    paths.into_iter().filter_map(judge).collect()
+        if versions.old != versions.new {
+            items.push(NotCompared {
+                reason: Reason::NotApplied,
+                position: Some(format!("{}:1:1", path.display())),
+                object: None,
+                change: Edit::between(&versions),
+                fields: Vec::new(),
+                message: Some("Flux leaves out the files that it matches".to_owned()),
+            });
+        }
+    }
+    items
 }
 
+/// The `.sourceignore` files above a side, from its git revision or its work tree. `None` unless the side is a cluster's
+/// manifests in a repository.
 fn patterns_above(configuration: &Configuration) -> Option<Patterns> {
-    let given = configuration.path().filter(|_| configuration.is_for_cluster())?;
+    if !configuration.is_for_cluster() {
+        return None;
+    }
+    let given = configuration.path()?;
+
     if let Some(checkout) = configuration.checkout() {
-        let read = |path: &Path| Some(checkout.read_committed(path)?.1);
+        let read = |path: &Path| checkout.read_committed(path).map(|(_, bytes)| bytes);
         return Some(read_above(&checkout.path_in_repository, configuration, read));
     }
 
     let top = repository_top(given)?;
     let side = given.canonicalize().ok()?;
-    let read = |path: &Path| {
-        let file = Some(top.join(path)).filter(|file| file.is_file())?;
-        Some(Rendered::read(path, File::open(file).ok()?).ok()?.bytes)
-    };
-    Some(read_above(side.strip_prefix(&top).ok()?, configuration, read))
+    let path_in_repository = side.strip_prefix(&top).ok()?;
+    Some(read_above(path_in_repository, configuration, |path| read_from_work_tree(&top, path)))
 }
 
-/// `side` and the argument of `read` start at the top of the repository.
+/// The content of a regular file, by its path from `top`.
+fn read_from_work_tree(top: &Path, path: &Path) -> Option<Vec<u8>> {
+    let full_path = top.join(path);
+    if !full_path.is_file() {
+        return None;
+    }
+    let file = File::open(full_path).ok()?;
+    Some(Rendered::read(path, file).ok()?.bytes)
+}
+
+/// Reads the `.sourceignore` of each directory from `side` up to the top of the repository. `side` and the argument of
+/// `read` start at that top.
 fn read_above(
     side: &Path,
     configuration: &Configuration,
     read: impl Fn(&Path) -> Option<Vec<u8>>,
 ) -> Patterns {
-    // The file in a directory is compared with its other files, unless the directory is rendered.
+    // The side's own `.sourceignore` is compared with its other files and so skipped here, unless the side is rendered.
     let is_listed = configuration.files.as_ref().and_then(Files::directory).is_some();
     let mut files = Patterns::new();
     for directory in side.ancestors().skip(usize::from(is_listed)) {

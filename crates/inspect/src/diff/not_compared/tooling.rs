@@ -15,14 +15,16 @@ use crate::diff::files::Files;
 
 /// The lists that name the objects from which variables and values are taken.
 const VALUE_SOURCES: [&str; 3] = ["replacements", "substituteFrom", "valuesFrom"];
-/// The parts of the tools' API groups.
+/// Texts that the API groups of those tools contain.
 const GROUPS: [&str; 3] = ["argoproj.io", "fluxcd.io", "kustomize."];
 /// A kustomization's lists of paths.
 const INCLUSIONS: [&str; 5] = ["bases", "components", "patches", "patchesStrategicMerge", "resources"];
 
+/// What the deployment tools will do with one side's files.
 #[derive(Default)]
 pub(super) struct Tooling {
-    /// The words in [`VALUE_SOURCES`], and in the patches that have one.
+    /// Every word in a field under [`VALUE_SOURCES`], or in a patch that has such a field. The names of the ConfigMaps and
+    /// Secrets that supply values are among them.
     pub(super) value_sources: BTreeSet<String>,
     /// Whether the cluster gets charts, which may have routes.
     pub(super) installs_charts: bool,
@@ -40,7 +42,7 @@ pub(super) struct Tooling {
 }
 
 impl Tooling {
-    pub(super) fn of(files: &Files) -> Tooling {
+    pub(super) fn from_files(files: &Files) -> Tooling {
         let mut tooling = Tooling::default();
         for (name, path) in files.list().iter().filter(|(name, _)| is_manifest(name)) {
             let bytes = files.read(path).unwrap_or_default();
@@ -49,18 +51,20 @@ impl Tooling {
             if has_routing_objects(&text) {
                 tooling.inclusions.add_routing_file(name);
             }
-            if !is_kustomization_file(name) && !contains_any(&text, &GROUPS) {
+
+            let is_for_tool = is_kustomization_file(name) || contains_any(&text, &GROUPS);
+            if !is_for_tool {
                 continue;
             }
             for document in parse(path, Some(&bytes)) {
                 tooling.add(&document);
-                if let Some(root) = files.directory() {
-                    tooling.inclusions.add(&document, name, root);
+
+                // Paths can only be followed in a directory.
+                let Some(root) = files.directory() else { continue };
+                tooling.inclusions.add(&document, name, root);
+                if let Some(outside) = outside_path(&document, name, root) {
+                    tooling.outside_paths.push((document.position.clone(), outside.to_owned()));
                 }
-                let outside = files.directory().and_then(|root| outside_path(&document, name, root));
-                tooling
-                    .outside_paths
-                    .extend(outside.map(|outside| (document.position.clone(), outside.to_owned())));
             }
         }
         tooling
@@ -76,6 +80,7 @@ impl Tooling {
         self.manifests.iter().any(|name| name.starts_with(path))
     }
 
+    /// Records what one document says about charts, selectors and sources of values.
     fn add(&mut self, document: &Document) {
         self.chart_sources.extend(document.text("/spec/chartRef/name").map(str::to_owned));
         self.manifest_sources.extend(document.text("/spec/sourceRef/name").map(str::to_owned));
@@ -83,10 +88,13 @@ impl Tooling {
         let is_release =
             matches!(document.text("/kind"), Some("HelmRelease" | "Application" | "ApplicationSet"));
         self.installs_charts |= is_release || document.content.get("helmCharts").is_some();
+
+        // A patch may be YAML in a string, so each leaf is searched as text, together with its path.
         for (path, value) in leaves(&document.content) {
             let text = format!("{path} {value}").replace("\\n", " ");
-            self.selects_metadata |=
-                !is_release && contains_any(&text, &["labelSelector", "annotationSelector"]);
+            if !is_release && contains_any(&text, &["labelSelector", "annotationSelector"]) {
+                self.selects_metadata = true;
+            }
             if contains_any(&text, &VALUE_SOURCES) {
                 let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c));
                 self.value_sources.extend(words.map(str::to_owned));
@@ -99,23 +107,29 @@ fn contains_any(text: &str, parts: &[&str]) -> bool {
     parts.iter().any(|part| text.contains(part))
 }
 
-/// The first path outside `root` that a document includes. `file` is its own, below `root`.
+/// The first path outside `root` that a document includes. `file` is the document's file, relative to `root`.
 fn outside_path<'d>(document: &'d Document, file: &Path, root: &Path) -> Option<&'d str> {
-    // Those of Flux and Argo CD start at the top of the repository.
+    // The paths of Flux and Argo CD start at the top of the repository.
     if let Some(path) = document.text("/spec/path").or_else(|| document.text("/spec/source/path")) {
         // Flux installs itself from the whole of an artifact, which is not this repository.
         let is_artifact = document.text("/spec/sourceRef/kind").is_some_and(|kind| kind != "GitRepository");
         if is_artifact && path.trim_matches(['.', '/']).is_empty() {
             return None;
         }
+
         let root = root.canonicalize().ok()?;
         let top = root.ancestors().find(|directory| directory.join(".git").exists())?;
         let included = top.join(path.trim_start_matches('/')).canonicalize().ok()?;
-        return (!included.starts_with(&root)).then_some(path);
+        return if included.starts_with(&root) { None } else { Some(path) };
     }
+
+    // The paths of a kustomization are relative to its file. An entry with a line break is an inline patch.
     let entries = INCLUSIONS.into_iter().filter_map(|list| document.content.get(list)?.as_array()).flatten();
     let mut paths = entries.map(|entry| entry.get("path").unwrap_or(entry)).filter_map(Value::as_str);
-    let levels_up =
-        |path: &str| Path::new(path).components().filter(|part| *part == Component::ParentDir).count();
     paths.find(|path| !path.contains('\n') && levels_up(path) >= file.components().count())
+}
+
+/// The number of `..` in a path.
+fn levels_up(path: &str) -> usize {
+    Path::new(path).components().filter(|part| *part == Component::ParentDir).count()
 }

@@ -1,10 +1,11 @@
-//! The documents that differ, but gave no object, or one that a cluster gets in another form.
+//! Judges the documents that differ, but that samples do not cover: they gave no object, or a cluster gets their object in
+//! another form than the one that was loaded.
 
 use std::collections::HashMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use portcullis_api::field_path::Step;
-use portcullis_api::{FieldPath, Kind, Position};
+use portcullis_api::{FieldPath, Kind, ObjectKey, Position};
 use serde_json::Value;
 
 use super::accepted::{Candidate, Ground, Lists, is_schedule};
@@ -19,9 +20,10 @@ use crate::diff::{Both, Configuration, Side};
 const IMAGE_PARTS: [&str; 10] =
     ["digest", "name", "newName", "newTag", "pullPolicy", "registry", "repository", "sha", "tag", "version"];
 
-/// Where the objects that a file has gained are, by their `spec`.
+/// The positions of the documents that the new side adds to a file, by the JSON of their `spec`.
 type AddedSpecs<'d> = HashMap<String, &'d Position>;
 
+/// The old and the new version of a document.
 type Pair = Both<Option<Document>>;
 
 /// What the documents that differ are judged with.
@@ -33,6 +35,7 @@ struct Context<'c> {
     lists: &'c Lists<'c>,
 }
 
+/// Adds to `findings` each differing document that is not compared, and each inclusion of files that were not read.
 pub(super) fn find(configurations: Both<&Configuration>, lists: &Lists<'_>, findings: &mut Findings) {
     let loaded = configurations.map(|configuration| Loaded::new(configuration));
     let Both { old, new } = configurations;
@@ -40,42 +43,66 @@ pub(super) fn find(configurations: Both<&Configuration>, lists: &Lists<'_>, find
     let files = configurations.map(|configuration| configuration.files.as_ref());
     let pairs = documents::differing(files, &ignored);
 
-    let added = pairs.iter().filter(|pair| pair.old.is_none()).flat_map(|pair| &pair.new);
-    let added = added.filter_map(|document| Some((spec(document)?, &document.position))).collect();
-    let mut new_files = NewFiles::of(files, &ignored);
+    let mut new_files = NewFiles::find(files, &ignored);
     if let Some(new_files) = &mut new_files {
         doubt_replacing_policies(&pairs, &loaded, new_files);
     }
+    let added = added_specs(&pairs);
     let context =
         Context { loaded: &loaded, added, new_files, chart_routes: ChartRoutes::new(&loaded), lists };
     for (item, ground) in pairs.iter().filter_map(|pair| context.judge(pair)) {
         findings.add(item, ground);
     }
 
+    add_outside_paths(&loaded, lists, findings);
+}
+
+fn added_specs(pairs: &[Pair]) -> AddedSpecs<'_> {
+    let mut added = AddedSpecs::new();
+    for pair in pairs {
+        if let Both { old: None, new: Some(document) } = pair
+            && let Some(spec) = spec(document)
+        {
+            added.insert(spec, &document.position);
+        }
+    }
+    added
+}
+
+/// Lists the paths that the new side includes from outside its directory. Their files may have changed unseen.
+fn add_outside_paths(loaded: &Both<Loaded<'_>>, lists: &Lists<'_>, findings: &mut Findings) {
     for (position, path) in &loaded.new.tooling.outside_paths {
         let item = NotCompared {
             reason: Reason::NotRead,
-            position: Some(new.as_given(position).to_string()),
+            position: Some(loaded.new.configuration.as_given(position).to_string()),
             object: None,
             change: Edit::Unknown,
             fields: Vec::new(),
             message: Some(format!("it includes {path}")),
         };
-        // A change must not bring in files by an inclusion that it adds to an accepted path.
+
+        // Only an inclusion that the old side has too can be accepted. Otherwise a change could bring in any files by adding
+        // an inclusion to an accepted path.
         let name = loaded.new.name_of(position);
-        let is_same =
-            |(at, included): &(Position, String)| loaded.old.name_of(at) == name && included == path;
-        let is_unchanged = loaded.old.tooling.outside_paths.iter().any(is_same);
-        findings.add(item, if is_unchanged { lists.for_path(name) } else { None });
+        let mut old_inclusions = loaded.old.tooling.outside_paths.iter();
+        let is_unchanged = old_inclusions
+            .any(|(old_position, old_path)| loaded.old.name_of(old_position) == name && old_path == path);
+        let ground = if is_unchanged { lists.for_path(name) } else { None };
+        findings.add(item, ground);
     }
 }
 
-/// A new policy may make up for an edit of another object, and yet be deployed elsewhere, as by another overlay.
+/// Marks the files of changed policies as doubtful, if the change also edits or removes a routing object.
+///
+/// A new policy may seem to make up for that edit, and yet be deployed elsewhere, such as by another overlay.
 fn doubt_replacing_policies(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files: &mut NewFiles) {
-    if !pairs.iter().flat_map(|pair| &pair.old).any(|old| loaded.old.routing_key(old).is_some()) {
+    let mut old_versions = pairs.iter().filter_map(|pair| pair.old.as_ref());
+    let edits_routing_object = old_versions.any(|old| loaded.old.routing_key(old).is_some());
+    if !edits_routing_object {
         return;
     }
-    for new in pairs.iter().flat_map(|pair| &pair.new) {
+
+    for new in pairs.iter().filter_map(|pair| pair.new.as_ref()) {
         if loaded.new.routing_key(new).is_some_and(|key| key.kind.is_policy()) {
             new_files.doubt(loaded.new.name_of(&new.position));
         }
@@ -83,14 +110,17 @@ fn doubt_replacing_policies(pairs: &[Pair], loaded: &Both<Loaded<'_>>, new_files
 }
 
 impl Context<'_> {
-    /// `None` if the change is compared, or cannot matter. Otherwise the item, and why it is accepted if it is.
+    /// The item to list for a differing document, and the ground for accepting it, if there is one. `None` if the change is
+    /// compared, or cannot matter.
     fn judge(&self, pair: &Pair) -> Option<(NotCompared, Option<Ground>)> {
         let loaded = self.loaded;
         let side = if pair.new.is_some() { Side::New } else { Side::Old };
         let document = pair.get(side).as_ref()?;
         let name = loaded.get(side).name_of(&document.position);
         let fields = self.relevant_fields(pair, document, name);
-        fields.first()?;
+        if fields.is_empty() {
+            return None;
+        }
 
         let (reason, message) = self.reason(pair, name, &fields)?;
         let ground = Candidate { pair, name, fields: &fields, loaded }.ground(reason, self.lists);
@@ -98,11 +128,11 @@ impl Context<'_> {
             reason,
             position: Some(loaded.get(side).configuration.as_given(&document.position).to_string()),
             object: document.name(),
-            // A cluster is not asked for other kinds.
+            // A cluster is not asked for other kinds, so whether it has this object is unknown.
             change: if loaded.get(side.other()).configuration.is_cluster() {
                 Edit::Unknown
             } else {
-                Edit::of(pair)
+                Edit::between(pair)
             },
             fields: fields.iter().filter(|field| !field.is_root()).map(ToString::to_string).collect(),
             message,
@@ -110,7 +140,7 @@ impl Context<'_> {
         Some((item, ground))
     }
 
-    /// The fields that differ, without images and the lines of new files.
+    /// The fields that differ, without container images and without a kustomization's listing of new files.
     fn relevant_fields(&self, pair: &Pair, document: &Document, name: &Path) -> Vec<FieldPath> {
         let mut fields = match pair {
             Both { old: Some(old), new: Some(new) } if !old.content.is_null() => {
@@ -118,7 +148,7 @@ impl Context<'_> {
             }
             _ => vec![FieldPath::ROOT],
         };
-        // The image of a Wasm module may be a protection.
+        // Images are ignored, except that of a Wasm module, which may be a protection.
         if document.text("/kind") != Some(Kind::EnvoyExtensionPolicy.as_str()) {
             fields.retain(|field| {
                 !is_image(field)
@@ -126,6 +156,7 @@ impl Context<'_> {
                     && !has_other_images_only(field, pair)
             });
         }
+
         let inclusions = &self.loaded.new.tooling.inclusions;
         if let Some(part) =
             self.new_files.as_ref().and_then(|files| files.compared_part(pair, name, inclusions))
@@ -135,18 +166,22 @@ impl Context<'_> {
         fields
     }
 
-    /// Also returns more about the reason.
+    /// Why the change of a document is not compared, with a message that says more. `None` if it is compared, or cannot
+    /// matter. The first reason that applies is returned.
     fn reason(&self, pair: &Pair, name: &Path, fields: &[FieldPath]) -> Option<(Reason, Option<String>)> {
         let loaded = self.loaded;
         let reason_on = |side| loaded.get(side).reason(pair.get(side).as_ref()?, fields);
         if let Some(reason) = reason_on(Side::New).or_else(|| reason_on(Side::Old)) {
             let is_for_another_tool = matches!(reason, Reason::NotRendered | Reason::OtherKind);
-            let update = if is_for_another_tool { self.chart_update(pair, fields) } else { None };
-            return Some(update.unwrap_or((reason, None)));
+            if is_for_another_tool && let Some(update) = self.chart_update(pair, fields) {
+                return Some(update);
+            }
+            return Some((reason, None));
         }
 
         for (side, document) in pair.sides() {
-            if let Some(position) = document.as_ref().and_then(|it| loaded.get(side).broken_referrer(it)) {
+            let Some(document) = document else { continue };
+            if let Some(position) = loaded.get(side).broken_referrer(document) {
                 let position = loaded.get(side).configuration.as_given(position);
                 return Some((
                     Reason::NotLoaded,
@@ -154,9 +189,11 @@ impl Context<'_> {
                 ));
             }
         }
+
         if let Some(message) = directives::find(pair, loaded) {
             return Some((Reason::NotApplied, Some(message)));
         }
+
         match pair {
             Both { old: Some(old), new: None } if has_moved(old, loaded, &self.added) => {
                 Some((Reason::Moved, None))
@@ -164,26 +201,29 @@ impl Context<'_> {
             Both { old: None, new: Some(new) } if self.is_unlisted(new, name) => {
                 Some((Reason::NotListed, None))
             }
-            _ => Some((Reason::ChartRoute, Some(self.chart_routes.shared_with(pair, fields)?))),
+            _ => {
+                let message = self.chart_routes.shared_with(pair, fields)?;
+                Some((Reason::ChartRoute, Some(message)))
+            }
         }
     }
 
-    /// The reason for a change of nothing but the versions of charts.
+    /// `Reason::ChartVersion` with the versions, if nothing changes but versions of charts and Flux's schedule.
     fn chart_update(&self, pair: &Pair, fields: &[FieldPath]) -> Option<(Reason, Option<String>)> {
         let old = pair.old.as_ref()?;
         let new = pair.new.as_ref()?;
-        let versions: Vec<&FieldPath> = fields.iter().filter(|field| !is_schedule(field, new)).collect();
-        let is_version = |field: &&FieldPath| {
+        let changed: Vec<&FieldPath> = fields.iter().filter(|field| !is_schedule(field, new)).collect();
+        let has_only_versions = changed.iter().all(|field| {
             charts::is_version(field, old, &self.loaded.old.tooling)
                 && charts::is_version(field, new, &self.loaded.new.tooling)
-        };
-        if !versions.iter().all(is_version) {
+        });
+        if !has_only_versions {
             return None;
         }
-        Some((Reason::ChartVersion, charts::describe(versions.first()?, old, new)))
+        Some((Reason::ChartVersion, charts::describe(changed.first()?, old, new)))
     }
 
-    /// Whether a new file is compared as if it were deployed, although its line is missing.
+    /// Whether a routing object is in a new file that no deployed kustomization lists. The comparison takes it as deployed.
     fn is_unlisted(&self, document: &Document, name: &Path) -> bool {
         self.new_files.as_ref().is_some_and(|files| files.contains(name))
             && self.loaded.new.routing_key(document).is_some()
@@ -191,21 +231,42 @@ impl Context<'_> {
     }
 }
 
-/// Whether an object that has left a file of a cluster's manifests is in another, under any name.
-fn has_moved(document: &Document, loaded: &Both<Loaded<'_>>, added: &AddedSpecs<'_>) -> bool {
-    let file_below_root = |side: Side| {
-        let configuration = loaded.get(side).configuration;
-        let root = configuration.files.as_ref()?.directory().filter(|_| configuration.is_for_cluster())?;
-        let position = configuration
-            .offline()
-            .sources
-            .locate(loaded.old.objects.get(&document.position)?, &FieldPath::ROOT);
-        let position = position.as_ref().or_else(|| added.get(&spec(document)?).copied())?;
-        Some(position.file.strip_prefix(root).ok()?.to_owned())
+/// Whether an object that has left a file of a cluster's manifests is now in another file, under any name.
+fn has_moved(old_document: &Document, loaded: &Both<Loaded<'_>>, added: &AddedSpecs<'_>) -> bool {
+    let Some(key) = loaded.old.objects.get(&old_document.position) else { return false };
+    let Some(old_file) = file_of_object(key, old_document, loaded.old.configuration, added) else {
+        return false;
     };
-    file_below_root(Side::Old).zip(file_below_root(Side::New)).is_some_and(|(old, new)| old != new)
+    let Some(new_file) = file_of_object(key, old_document, loaded.new.configuration, added) else {
+        return false;
+    };
+    old_file != new_file
 }
 
+/// The file in which a side defines an object, relative to the side's directory. If the side has no object with this key,
+/// an added one with the document's `spec` counts as the same object, renamed.
+///
+/// `None` unless the side is a directory of a cluster's manifests.
+fn file_of_object(
+    key: &ObjectKey,
+    document: &Document,
+    configuration: &Configuration,
+    added: &AddedSpecs<'_>,
+) -> Option<PathBuf> {
+    if !configuration.is_for_cluster() {
+        return None;
+    }
+    let root = configuration.files.as_ref()?.directory()?;
+
+    let position_by_key = configuration.offline().sources.locate(key, &FieldPath::ROOT);
+    let position = match &position_by_key {
+        Some(position) => position,
+        None => *added.get(&spec(document)?)?,
+    };
+    Some(position.file.strip_prefix(root).ok()?.to_owned())
+}
+
+/// The document's `spec` as JSON text.
 fn spec(document: &Document) -> Option<String> {
     Some(document.content.get("spec")?.to_string())
 }
@@ -216,11 +277,16 @@ fn is_image(field: &FieldPath) -> bool {
         Step::Field(name) | Step::Key(name) => Some(&**name),
         Step::Index(_) => None,
     });
-    let names_image =
-        |name: &str| ["image", "images", "imageName", "imageTag"].contains(&name) || name.ends_with("Image");
-    names.next().is_some_and(|last| {
-        names_image(last) || (IMAGE_PARTS.contains(&last) && names.next().is_some_and(names_image))
-    })
+    let Some(last) = names.next() else { return false };
+    if is_image_field_name(last) {
+        return true;
+    }
+    let parent = names.next();
+    IMAGE_PARTS.contains(&last) && parent.is_some_and(is_image_field_name)
+}
+
+fn is_image_field_name(name: &str) -> bool {
+    ["image", "images", "imageName", "imageTag"].contains(&name) || name.ends_with("Image")
 }
 
 /// Whether a field is the value of a Helm parameter of Argo CD, such as `image.tag`.
@@ -237,11 +303,15 @@ fn has_other_images_only(field: &FieldPath, pair: &Both<Option<Document>>) -> bo
     if **name != *"values" && !has_extension(file, &["yaml", "yml"]) {
         return false;
     }
-    let values = |document: &Option<Document>| {
-        let text = document.as_ref()?.at(field.steps())?.as_str()?;
-        let [values] = <[Document; 1]>::try_from(documents::parse(file, Some(text.as_bytes()))).ok()?;
-        Some(values.content).filter(Value::is_object)
-    };
-    let Some((old, new)) = values(&pair.old).zip(values(&pair.new)) else { return false };
+
+    let Some(old) = embedded_values(pair.old.as_ref(), field, file) else { return false };
+    let Some(new) = embedded_values(pair.new.as_ref(), field, file) else { return false };
     changed_fields(&old, &new, &FieldPath::ROOT).iter().all(is_image)
+}
+
+/// Parses the text in a field as the YAML file `file`. `None` unless it is exactly one mapping.
+fn embedded_values(document: Option<&Document>, field: &FieldPath, file: &Path) -> Option<Value> {
+    let text = document?.at(field.steps())?.as_str()?;
+    let [values] = <[Document; 1]>::try_from(documents::parse(file, Some(text.as_bytes()))).ok()?;
+    if values.content.is_object() { Some(values.content) } else { None }
 }

@@ -10,14 +10,17 @@ use crate::diff::{Both, Configuration, Side};
 use crate::offline::references::json;
 use crate::origin::origin;
 
-/// A bootstrap and Envoy's arguments can add listeners. A fleet's Service decides who can connect, and from which address.
-const OF_ENVOY_PROXY: [&str; 3] =
+/// The fields of an EnvoyProxy that are not in the model. A bootstrap and Envoy's arguments can add listeners. A fleet's
+/// Service decides who can connect, and from which address.
+const ENVOY_PROXY_FIELDS: [&str; 3] =
     ["spec.bootstrap", "spec.extraArgs", "spec.provider.kubernetes.envoyService"];
 
-/// Beside configured endpoints it only goes into the key of cookies, so that a change ends all sessions.
+/// The field of a SecurityPolicy that is not in the model if the OIDC endpoints are configured. The issuer then only goes
+/// into the key of cookies, so that changing it ends all sessions.
 const ISSUER: &str = "spec.oidc.provider.issuer";
 const TOKEN_ENDPOINT: &str = "spec.oidc.provider.tokenEndpoint";
 
+/// The EnvoyProxies and SecurityPolicies in which such a field differs.
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     let stores = [configurations.old, configurations.new].map(|configuration| &configuration.offline().store);
     let objects = stores
@@ -27,6 +30,7 @@ pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
     keys.iter().filter_map(|key| judge(key, configurations)).collect()
 }
 
+/// The item for one object. `None` if none of its unmodelled fields differs.
 fn judge(key: &ObjectKey, configurations: Both<&Configuration>) -> Option<NotCompared> {
     let name = origin(key);
     let objects = configurations.map(|configuration| configuration.defined(&name));
@@ -35,18 +39,27 @@ fn judge(key: &ObjectKey, configurations: Both<&Configuration>) -> Option<NotCom
     }
 
     let contents = objects.map(|object| object.and_then(json).unwrap_or_default());
-    let values = |field: &str| contents.map(|content| field.split('.').try_fold(content, Value::get));
-    let unmodelled = if values(TOKEN_ENDPOINT).both().is_some() { &[ISSUER][..] } else { &OF_ENVOY_PROXY };
+    let values = |field: &str| contents.map(|content| value_at(content, field));
+    let has_configured_endpoints = values(TOKEN_ENDPOINT).both().is_some();
+    let unmodelled = if has_configured_endpoints { &[ISSUER][..] } else { &ENVOY_PROXY_FIELDS };
     let changed = unmodelled.iter().filter(|field| values(field).old != values(field).new);
     let fields: Vec<String> = changed.map(ToString::to_string).collect();
+    if fields.is_empty() {
+        return None;
+    }
 
     let side = if objects.new.is_some() { Side::New } else { Side::Old };
-    (!fields.is_empty()).then(|| NotCompared {
+    Some(NotCompared {
         reason: Reason::NotModelled,
         position: configurations.get(side).source(side, &name, None).position,
         object: Some(key.to_string()),
-        change: Edit::of(&objects),
+        change: Edit::between(&objects),
         fields,
         message: None,
     })
+}
+
+/// The value at a path of field names that are separated by dots.
+fn value_at<'v>(object: &'v Value, path: &str) -> Option<&'v Value> {
+    path.split('.').try_fold(object, Value::get)
 }

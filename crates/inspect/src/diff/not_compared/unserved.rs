@@ -1,4 +1,6 @@
 //! The objects that differ, but are in effect on neither side, so that no sample shows their change.
+//!
+//! A route whose Gateway is in another repository is an example: the cluster may serve it, although these manifests do not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,25 +30,27 @@ const OWN_ANNOTATIONS: [&str; 2] = ["portcullis", "envoyproxy"];
 
 /// Why an object, or a part of it, is not in effect.
 struct Cause {
-    /// A rule, a listener or the root.
+    /// The path of a rule or a listener, or the root for the whole object.
     part: FieldPath,
     message: String,
 }
 
-/// Those of one side.
+/// For each object of one side, the causes for which it is wholly or partly not in effect.
 #[derive(Default)]
 struct Causes(BTreeMap<ObjectKey, Vec<Cause>>);
 
+/// One item for each object whose change is in a part that is not in effect.
 pub(super) fn find(configurations: Both<&Configuration>) -> Vec<NotCompared> {
-    let causes = configurations.map(|configuration| Causes::of(configuration));
+    let causes = configurations.map(|configuration| Causes::find(configuration));
     let keys: BTreeSet<&ObjectKey> = causes.old.0.keys().chain(causes.new.0.keys()).collect();
-    let judge = |key| {
-        judge(key, configurations, &causes).or_else(|| listener_of_one_side(key, configurations, &causes))
-    };
-    keys.into_iter().filter_map(judge).collect()
+    keys.into_iter()
+        .filter_map(|key| {
+            judge(key, configurations, &causes).or_else(|| listener_of_one_side(key, configurations, &causes))
+        })
+        .collect()
 }
 
-/// A listener that is added to an object or removed from it, and is not in effect.
+/// The item for an object that gains or loses a listener which is not in effect.
 fn listener_of_one_side(
     key: &ObjectKey,
     configurations: Both<&Configuration>,
@@ -55,21 +59,32 @@ fn listener_of_one_side(
     let name = origin(key);
     let listeners =
         configurations.map(|configuration| declared_listeners(configuration.defined(&name)?)).both()?;
-    [Side::New, Side::Old].into_iter().find_map(|side| {
-        let is_own =
-            |listener: &api::Listener| listeners.get(side.other()).iter().all(|it| it.name != listener.name);
-        let own = listeners.get(side).iter().enumerate().filter(|(_, listener)| is_own(listener));
-        let parts: Vec<FieldPath> = own.map(|(index, _)| listener_path(index)).collect();
-        let cause = causes.get(side).0.get(key)?.iter().find(|cause| parts.contains(&cause.part))?;
-        Some(NotCompared {
+
+    for side in [Side::New, Side::Old] {
+        let parts = paths_of_extra_listeners(listeners.get(side), listeners.get(side.other()));
+        let Some(object_causes) = causes.get(side).0.get(key) else { continue };
+        let Some(cause) = object_causes.iter().find(|cause| parts.contains(&cause.part)) else { continue };
+        return Some(NotCompared {
             reason: Reason::NotServed,
             position: configurations.new.source(Side::New, &name, None).position,
             object: Some(key.to_string()),
             change: Edit::Changed,
             fields: vec![FieldPath::ROOT.fields("spec.listeners").to_string()],
             message: Some(cause.message.clone()),
-        })
-    })
+        });
+    }
+    None
+}
+
+/// The paths of the `listeners` whose names `others` does not have.
+fn paths_of_extra_listeners(listeners: &[api::Listener], others: &[api::Listener]) -> Vec<FieldPath> {
+    let mut paths = Vec::new();
+    for (index, listener) in listeners.iter().enumerate() {
+        if others.iter().all(|other| other.name != listener.name) {
+            paths.push(listener_path(index));
+        }
+    }
+    paths
 }
 
 fn declared_listeners(object: &Object) -> Option<&[api::Listener]> {
@@ -84,6 +99,7 @@ fn listener_path(index: usize) -> FieldPath {
     FieldPath::of("spec").field("listeners").index(index)
 }
 
+/// The item for an object with changed fields that are in effect on neither side. `None` if it has no such field.
 fn judge(
     key: &ObjectKey,
     configurations: Both<&Configuration>,
@@ -92,28 +108,30 @@ fn judge(
     let name = origin(key);
     let objects = configurations.map(|configuration| configuration.defined(&name));
     let has_cluster = configurations.old.is_cluster() || configurations.new.is_cluster();
+
+    let is_out_of_effect = |side: Side, field: &FieldPath| {
+        objects.get(side).is_none() || causes.get(side).for_field(key, field).is_some()
+    };
     let mut fields = changed_parts(objects, has_cluster);
     fields.retain(|field| !is_foreign_annotation(field));
-    fields.retain(|field| {
-        objects
-            .sides()
-            .iter()
-            .all(|(side, object)| object.is_none() || causes.get(*side).of_field(key, field).is_some())
-    });
+    fields.retain(|field| is_out_of_effect(Side::Old, field) && is_out_of_effect(Side::New, field));
 
     let side = if objects.new.is_some() { Side::New } else { Side::Old };
-    let cause = causes.get(side).of_field(key, fields.first()?)?;
+    let cause = causes.get(side).for_field(key, fields.first()?)?;
     Some(NotCompared {
         reason: Reason::NotServed,
         position: configurations.get(side).source(side, &name, None).position,
         object: Some(key.to_string()),
-        change: Edit::of(&objects),
+        change: Edit::between(&objects),
         fields: fields.iter().filter(|field| !field.is_root()).map(ToString::to_string).collect(),
         message: Some(cause.message.clone()),
     })
 }
 
-/// A cluster adds to the metadata, and to the specs of Kubernetes' own kinds, so those tell nothing there.
+/// The fields in which the two versions of an object differ, or the root if only one side has it.
+///
+/// A cluster adds to the metadata, and to the specs of Kubernetes' own kinds. So if one side is a cluster, only the specs
+/// are compared, and objects of those kinds, for which `json` gives nothing, are not.
 fn changed_parts(objects: Both<Option<&Object>>, has_cluster: bool) -> Vec<FieldPath> {
     if objects.old == objects.new {
         return Vec::new();
@@ -136,18 +154,21 @@ fn is_foreign_annotation(field: &FieldPath) -> bool {
 }
 
 impl Causes {
-    /// Each step passes on what those before it have found.
-    fn of(configuration: &Configuration) -> Causes {
+    /// Finds the causes of one side. The order matters: policies inherit the causes of their targets, and then referenced
+    /// objects inherit those of the objects that use them.
+    fn find(configuration: &Configuration) -> Causes {
         let store = &configuration.offline().store;
         let mut causes = Causes::default();
         causes.add_diagnostics(configuration);
-        listeners(configuration.model()).for_each(|listener| causes.add_failing_rules(listener));
+        for listener in listeners(configuration.model()) {
+            causes.add_failing_rules(listener);
+        }
         causes.add_unused_listeners(configuration);
         if configuration.is_for_cluster() {
             causes.add_unused(configuration);
-
             causes.add_unserved_ingresses(configuration);
         }
+
         causes.add_policies(store);
         causes.add_referents(store);
         causes
@@ -157,25 +178,32 @@ impl Causes {
         self.0.entry(key).or_default().push(Cause { part, message: message.into() });
     }
 
-    /// A field outside all parts, such as a route's hostnames, concerns each of them.
-    fn of_field(&self, key: &ObjectKey, field: &FieldPath) -> Option<&Cause> {
-        let own = part_of(field);
-        self.0.get(key)?.iter().find(|cause| cause.part.is_root() || own.is_root() || cause.part == own)
+    /// The first cause that keeps a field from having an effect. A field outside all rules and listeners, such as a route's
+    /// hostnames, concerns each of them.
+    fn for_field(&self, key: &ObjectKey, field: &FieldPath) -> Option<&Cause> {
+        let field_part = part_of(field);
+        self.0
+            .get(key)?
+            .iter()
+            .find(|cause| cause.part.is_root() || field_part.is_root() || cause.part == field_part)
     }
 
+    /// Adds each error of resolution. For a cluster's manifests, also adds each warning that an object is not attached.
     fn add_diagnostics(&mut self, configuration: &Configuration) {
         for (key, diagnostics) in &configuration.offline().resolver.resolved().diagnostics {
-            for found in diagnostics.iter().filter(|found| !SUMMARIES.contains(&found.rule.code)) {
-                if found.is_error()
-                    || (configuration.is_for_cluster() && UNATTACHED.contains(&found.rule.code))
-                {
-                    self.add(key.clone(), part_of(&found.path), &found.message);
+            for diagnostic in
+                diagnostics.iter().filter(|diagnostic| !SUMMARIES.contains(&diagnostic.rule.code))
+            {
+                let is_unattached =
+                    configuration.is_for_cluster() && UNATTACHED.contains(&diagnostic.rule.code);
+                if diagnostic.is_error() || is_unattached {
+                    self.add(key.clone(), part_of(&diagnostic.path), &diagnostic.message);
                 }
             }
         }
     }
 
-    /// A rule that a policy blocks has no error of its own.
+    /// Adds the rules that fail every request. The diagnostics miss them if the error is that of a policy.
     fn add_failing_rules(&mut self, listener: &Listener) {
         for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
             if let Action::Fail(failure) = &rule.action
@@ -187,7 +215,8 @@ impl Causes {
         }
     }
 
-    /// A cluster may have further routes, such as those of charts.
+    /// Adds the backends, filters and ReferenceGrants that nothing uses. A cluster may have further routes that do, such as
+    /// those of charts.
     fn add_unused(&mut self, configuration: &Configuration) {
         let store = &configuration.offline().store;
         let mut used = BTreeSet::new();
@@ -200,16 +229,19 @@ impl Causes {
                 used.insert(target);
             }
         }
+
         for key in store.objects().map(Object::key) {
             let is_unused_grant =
                 key.kind == Kind::ReferenceGrant && !granting_namespaces.contains(&key.namespace);
-            if is_unused_grant || (USED_BY_ROUTES.contains(&key.kind) && !used.contains(&key)) {
+            let is_unused_referent = USED_BY_ROUTES.contains(&key.kind) && !used.contains(&key);
+            if is_unused_grant || is_unused_referent {
                 self.add(key, FieldPath::ROOT, "no route or policy uses it");
             }
         }
     }
 
-    /// One whose class is missing has no diagnostic, since it may be another controller's.
+    /// Adds the Ingresses that no listener serves. One whose class is missing has no diagnostic, since it may be another
+    /// controller's.
     fn add_unserved_ingresses(&mut self, configuration: &Configuration) {
         let routes = listeners(configuration.model()).flat_map(|listener| &listener.routes);
         let served: BTreeSet<_> = routes.map(|route| &route.origin).collect();
@@ -224,12 +256,13 @@ impl Causes {
         }
     }
 
+    /// Adds the declared listeners that have no route.
     fn add_unused_listeners(&mut self, configuration: &Configuration) {
-        let used = listeners(configuration.model()).filter(|listener| has_routes(listener));
-        let used: BTreeSet<_> = used
-            .map(|listener| listener.id.declared())
-            .map(|id| (id.owner.clone(), id.name.to_string()))
-            .collect();
+        let mut used = BTreeSet::new();
+        for listener in listeners(configuration.model()).filter(|listener| has_routes(listener)) {
+            let id = listener.id.declared();
+            used.insert((id.owner.clone(), id.name.to_string()));
+        }
         let store = &configuration.offline().store;
         for owner in store.list(Kind::Gateway).chain(store.list(Kind::ListenerSet)) {
             for (index, listener) in declared_listeners(owner).into_iter().flatten().enumerate() {
@@ -241,21 +274,26 @@ impl Causes {
         }
     }
 
+    /// Adds the policies with a target that is not wholly in effect.
     fn add_policies(&mut self, store: &Store) {
         for policy in store.objects().filter(|object| object.kind().is_policy()) {
-            let of_target =
-                |target: &ObjectKey| Some(format!("on {target}, {}", self.0.get(target)?.first()?.message));
-            if let Some(message) = targets(policy).iter().find_map(of_target) {
+            let message = targets(policy).iter().find_map(|target| {
+                let cause = self.0.get(target)?.first()?;
+                Some(format!("on {target}, {}", cause.message))
+            });
+            if let Some(message) = message {
                 self.add(policy.key(), FieldPath::ROOT, message);
             }
         }
     }
 
-    /// Such as the Secret of a policy, or the Backend of a route.
+    /// Adds everything that an object with a cause refers to, directly or not, such as the Secret of a policy or the Backend
+    /// of a route.
     fn add_referents(&mut self, store: &Store) {
         let mut pending: Vec<ObjectKey> = self.0.keys().cloned().collect();
         while let Some(referrer) = pending.pop() {
-            for target in store.get(&referrer).into_iter().flat_map(targets) {
+            let Some(object) = store.get(&referrer) else { continue };
+            for target in targets(object) {
                 if !takes_policies(target.kind) && !self.0.contains_key(&target) {
                     self.add(
                         target.clone(),
@@ -269,16 +307,19 @@ impl Causes {
     }
 }
 
+/// Whether policies or routes attach to this kind. A reference to it is an attachment, not a use.
 fn takes_policies(kind: Kind) -> bool {
     kind.is_route() || matches!(kind, Kind::Gateway | Kind::ListenerSet)
 }
 
+/// Every object that this one refers to.
 fn targets(object: &Object) -> Vec<ObjectKey> {
-    let mut found = Vec::new();
-    each_target(object, &mut |target| found.push(target));
-    found
+    let mut keys = Vec::new();
+    each_target(object, &mut |target| keys.push(target));
+    keys
 }
 
+/// The listeners of all ports, including those of fleets.
 fn listeners(model: &Model) -> impl Iterator<Item = &Listener> {
     let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
     ports.flat_map(|port| &port.listeners).map(AsRef::as_ref)
@@ -290,7 +331,7 @@ fn has_routes(listener: &Listener) -> bool {
         || !listener.protocol.l4_routes().is_empty()
 }
 
-/// The rule or listener that has a field, or else the root.
+/// The path of the rule or listener that contains a field, or else the root.
 fn part_of(field: &FieldPath) -> FieldPath {
     match field.steps() {
         [_, Step::Field(list), Step::Index(index), ..] if matches!(&**list, "rules" | "listeners") => {
