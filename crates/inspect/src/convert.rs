@@ -1,7 +1,8 @@
 //! Converts Ingresses to Gateway API objects and policies.
 //!
-//! It starts from the rules that serving them would give, so annotations are parsed once. A host is converted whole or not at
-//! all: if one protected path were left out, a broader route would take its requests.
+//! The conversion starts from the rules that serving the Ingresses would give, so annotations are parsed only once.
+//! A host is converted whole or not at all: if one protected path were left out, a broader route would take its
+//! requests. A *difference* is a change in behaviour that the report lists, and that does not stop the conversion.
 //!
 //! Read in this order: `source` (resolving the input), `gateway` and `l4`, `target` (what the output is applied to), `hosts`,
 //! `listeners`, `certificates`, `paths` (keeping nginx's order), `rules`, `filters`, `policies`, `limits`, `backends`,
@@ -41,11 +42,11 @@ use crate::Offline;
 pub struct ConvertOptions {
     /// The name of the IngressClass.
     pub class: String,
-    /// The Gateway of the routes, in place of the class's. It is written unless the input has it.
+    /// The Gateway that the routes attach to, instead of the IngressClass's. It is written unless the input has it.
     pub gateway: Option<ObjectKey>,
-    /// The class of a Gateway that is written.
+    /// The `gatewayClassName` of the Gateway, if the conversion writes one.
     pub gateway_class: String,
-    /// The ConfigMap of ingress-nginx, in place of the class's.
+    /// The ConfigMap of ingress-nginx, instead of the one that the IngressClass names.
     pub config_map: Option<ObjectKey>,
     /// The ConfigMap of `--tcp-services-configmap`.
     pub tcp_services: Option<ObjectKey>,
@@ -58,7 +59,10 @@ impl ConvertOptions {
     #[must_use]
     pub fn config_maps(&self) -> Vec<ObjectKey> {
         let main = self.config_map.clone().unwrap_or_else(source::usual_config_map);
-        [main].into_iter().chain(self.tcp_services.clone()).chain(self.udp_services.clone()).collect()
+        let mut config_maps = vec![main];
+        config_maps.extend(self.tcp_services.clone());
+        config_maps.extend(self.udp_services.clone());
+        config_maps
     }
 }
 
@@ -75,16 +79,19 @@ pub fn convert(input: &Offline, options: &ConvertOptions) -> Result<Conversion, 
         return Err(FatalError::new(format!("no Ingress has the class {:?}", options.class))
             .hint("name their class with --class"));
     }
+
     gateway::convert(&source, options, l4_listeners, &mut conversion)?;
     let target = Target::new(&source, &conversion.objects)?;
     let mut plan = Plan::new(&source, &target);
     let manifests = verified_manifests(&source, &target, &mut plan);
+
     conversion.objects.by_key.extend(manifests.by_key);
     report_hosts(plan, &mut conversion);
     Ok(conversion)
 }
 
-/// Leaves out hosts until the objects of the others pass the check.
+/// Assembles the objects of all hosts, and verifies them. A host that fails is left out of `plan`, and the objects are
+/// assembled again without it, until the remaining hosts pass.
 fn verified_manifests(source: &Source<'_>, target: &Target, plan: &mut Plan) -> Manifests {
     let verifier = Verifier::new(target);
     loop {
@@ -93,12 +100,14 @@ fn verified_manifests(source: &Source<'_>, target: &Target, plan: &mut Plan) -> 
         if faults.is_empty() {
             return assembly.manifests;
         }
+
         for (host, reason) in faults {
             plan.hosts.insert(host, Err(reason));
         }
     }
 }
 
+/// Records in `conversion` the differences of each converted host, and the reason for each host that was left out.
 fn report_hosts(plan: Plan, conversion: &mut Conversion) {
     for (host, result) in plan.hosts {
         match result {

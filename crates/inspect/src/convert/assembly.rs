@@ -16,6 +16,7 @@ use crate::origin::origin;
 /// The most that the API allows in a route.
 const MAX_HOSTNAMES: usize = 16;
 
+/// The objects to write for the converted hosts, and where each object comes from.
 #[derive(Default)]
 pub(super) struct Assembly<'p> {
     pub(super) manifests: Manifests,
@@ -38,7 +39,7 @@ struct SharedPolicy<'p> {
 }
 
 impl<'p> Assembly<'p> {
-    /// No object gets a name that `existing` has.
+    /// Builds the objects for the converted hosts of `plan`. No object gets a name that is taken in `existing`.
     pub(super) fn new(plan: &'p Plan, existing: &Store) -> Assembly<'p> {
         let mut assembly = Assembly::default();
         for (host, host_plan) in plan.converted() {
@@ -48,6 +49,7 @@ impl<'p> Assembly<'p> {
                 assembly.hosts.entry(key.clone()).or_default().insert(host);
             }
         }
+
         let mut security = Vec::new();
         let mut traffic = Vec::new();
         for route in shared_routes(plan) {
@@ -56,6 +58,7 @@ impl<'p> Assembly<'p> {
             share_policy(&mut security, &route_plan.policies.security, &key);
             share_policy(&mut traffic, &route_plan.policies.traffic, &key);
         }
+
         for policy in &security {
             assembly.add_policy(Kind::SecurityPolicy, policy, existing);
         }
@@ -65,30 +68,34 @@ impl<'p> Assembly<'p> {
         assembly
     }
 
+    /// Adds an HTTPRoute that is named after its Ingress, and returns its key.
     fn add_route(&mut self, SharedRoute { plan, hosts }: SharedRoute<'p>, existing: &Store) -> ObjectKey {
         let suffix = if plan.scheme == Scheme::Http { "-http" } else { "" };
         let name = format!("{}{suffix}", plan.ingress.name);
         let spec = json!({"parentRefs": plan.parents, "hostnames": hostnames(hosts.iter().copied()), "rules": plan.rules});
         let wanted = ObjectKey::new(Kind::HttpRoute, &plan.ingress.namespace, name);
         let key = self.manifests.add_annotated(existing, &wanted, plan.policies.annotations(), spec);
+
         self.ingresses.insert(origin(&key), &plan.ingress);
         self.hosts.insert(key.clone(), hosts);
         key
     }
 
-    /// It is named after its first route.
+    /// Adds a policy that targets all the routes that share it. The policy is named after the first of them.
     fn add_policy(&mut self, kind: Kind, policy: &SharedPolicy<'_>, existing: &Store) {
         let Some(first) = policy.routes.iter().min() else { return };
         let mut spec = policy.settings.clone();
         spec.insert("targetRefs".into(), policy.routes.iter().map(reference).collect());
         let key =
             self.manifests.add(existing, &ObjectKey::new(kind, &first.namespace, &*first.name), spec.into());
+
         let hosts =
             policy.routes.iter().filter_map(|route| self.hosts.get(route)).flatten().copied().collect();
         self.hosts.insert(key, hosts);
     }
 }
 
+/// Groups the equal routes of different hosts, so that each group becomes one HTTPRoute with several hostnames.
 fn shared_routes(plan: &Plan) -> Vec<SharedRoute<'_>> {
     let mut by_ingress: BTreeMap<&Origin, Vec<SharedRoute<'_>>> = BTreeMap::new();
     for (host, host_plan) in plan.converted() {
@@ -106,7 +113,7 @@ fn shared_routes(plan: &Plan) -> Vec<SharedRoute<'_>> {
 }
 
 impl SharedRoute<'_> {
-    /// A route for all hosts has no hostnames.
+    /// Whether `host` can join this route's hostnames. A route for all hosts has no hostnames, so it is never shared.
     fn has_room_for(&self, host: &HostPattern) -> bool {
         self.hosts.len() < MAX_HOSTNAMES
             && *host != HostPattern::Any
@@ -114,7 +121,9 @@ impl SharedRoute<'_> {
     }
 }
 
-/// A policy can only target the routes of its own namespace.
+/// Adds `route` to the policy that has the same settings, or else to a new policy.
+///
+/// A policy can only target the routes of its own namespace, so routes of different namespaces never share one.
 fn share_policy<'p>(
     policies: &mut Vec<SharedPolicy<'p>>,
     settings: &'p Map<String, Value>,
@@ -123,11 +132,12 @@ fn share_policy<'p>(
     if settings.is_empty() {
         return;
     }
-    let equal = policies.iter_mut().find(|policy| {
-        policy.routes.first().is_some_and(|other| other.namespace == route.namespace)
-            && policy.settings == settings
+
+    let equal_policy = policies.iter_mut().find(|policy| {
+        let is_in_namespace = policy.routes.first().is_some_and(|other| other.namespace == route.namespace);
+        is_in_namespace && policy.settings == settings
     });
-    match equal {
+    match equal_policy {
         Some(policy) => policy.routes.push(route.clone()),
         None => policies.push(SharedPolicy { settings, routes: vec![route.clone()] }),
     }

@@ -1,4 +1,4 @@
-//! References to Services, and Backends for what such a reference cannot say.
+//! The `backendRefs` of a rule: references to Services, and Backend objects where such a reference is not enough.
 
 use std::net::IpAddr;
 
@@ -14,6 +14,7 @@ use super::output::reference;
 use super::rules::{Inexpressible, RuleConverter};
 
 impl RuleConverter<'_, '_> {
+    /// Converts a backend to an entry of `backendRefs`. The entry has a `weight` only if `is_weighted`.
     pub(super) fn backend(
         &mut self,
         backend: &WeightedBackend,
@@ -26,7 +27,9 @@ impl RuleConverter<'_, '_> {
         if !backend.filters.is_empty() {
             return self.inexpressible("a route cannot keep a session on one side of a weighted canary");
         }
+
         let service = &backend.origin;
+        // Endpoints without a namespace are the host of a URL, not a Service.
         let is_url = key.endpoints.origin.namespace.is_empty();
         if !is_url && service.namespace != self.ingress.namespace {
             return self.inexpressible("its canary is in another namespace");
@@ -36,8 +39,10 @@ impl RuleConverter<'_, '_> {
                 "a port of {service} is named, and that Service is not in the input"
             ));
         }
+
+        // A reference to a Service cannot name a URL, nor say how to speak to the endpoints.
         let has_own_tls = self.tls(key).is_some_and(|tls| tls.origin == *self.ingress);
-        let mut written = if is_url || has_own_tls || key.protocol == UpstreamProtocol::Http2 {
+        let mut backend_ref = if is_url || has_own_tls || key.protocol == UpstreamProtocol::Http2 {
             self.backend_object(key)
         } else {
             if key.endpoints.origin != *service {
@@ -45,10 +50,11 @@ impl RuleConverter<'_, '_> {
             }
             json!({"name": service.name, "port": backend.port})
         };
-        if is_weighted && let Some(fields) = written.as_object_mut() {
+
+        if is_weighted && let Some(fields) = backend_ref.as_object_mut() {
             fields.insert("weight".into(), backend.weight.into());
         }
-        Ok(written)
+        Ok(backend_ref)
     }
 
     /// Adds a Backend, and returns the reference to it.
@@ -65,35 +71,45 @@ impl RuleConverter<'_, '_> {
         } else {
             json!({"fqdn": {"hostname": name, "port": port}})
         };
+
         let protocols = (key.protocol == UpstreamProtocol::Http2).then_some(["gateway.envoyproxy.io/h2c"]);
         let spec = json!({"endpoints": [endpoint], "appProtocols": protocols, "tls": self.tls(key).map(tls_settings)});
         reference(&self.add(Kind::Backend, spec))
     }
 
+    /// The TLS settings for connections to the cluster. `None` if they are plaintext.
     fn tls(&self, key: &ClusterKey) -> Option<&UpstreamTls> {
         self.host.source.resolved.model.clusters.get(key)?.tls.as_deref()
     }
 
-    /// A placeholder gives named ports arbitrary numbers.
+    /// Whether the Service is missing from the input, while an Ingress refers to one of its ports by name.
+    ///
+    /// The placeholder for such a Service gives named ports arbitrary numbers, which must not be written.
     fn has_unknown_port(&self, Origin { namespace, name, .. }: &Origin) -> bool {
         let store = &self.host.source.input.store;
-        let names_port = |object: &Object| {
-            matches!(object, Object::Ingress(ingress) if ingress.metadata.namespace.as_deref() == Some(namespace)
-                && ingress.services().any(|(other, port)| other == name && matches!(port, BackendPort::Name(_))))
-        };
-        store.get(&ObjectKey::new(Kind::Service, namespace, &**name)).is_none()
-            && store.list(Kind::Ingress).any(names_port)
+        if store.get(&ObjectKey::new(Kind::Service, namespace, &**name)).is_some() {
+            return false;
+        }
+
+        store.list(Kind::Ingress).any(|object| {
+            let Object::Ingress(ingress) = object else { return false };
+            if ingress.metadata.namespace.as_deref() != Some(namespace) {
+                return false;
+            }
+            ingress.services().any(|(service, port)| service == name && matches!(port, BackendPort::Name(_)))
+        })
     }
 }
 
+/// The `tls` field of a Backend.
 fn tls_settings(UpstreamTls { server_name, trust, identity, options, .. }: &UpstreamTls) -> Value {
-    let local = |origin: &Origin| json!({"group": "", "kind": origin.kind, "name": origin.name});
+    let local_reference = |origin: &Origin| json!({"group": "", "kind": origin.kind, "name": origin.name});
     json!({
         "sni": if let UpstreamName::Given(name) = server_name { Some(name) } else { None },
         "insecureSkipVerify": (*trust == Trust::Unchecked).then_some(true),
         "wellKnownCACertificates": (*trust == Trust::System).then_some("System"),
-        "caCertificateRefs": if let Trust::Given(set) = trust { set.origins().map(local).collect() } else { Vec::new() },
-        "clientCertificateRef": identity.as_ref().map(|certificate| local(certificate.origin())),
+        "caCertificateRefs": if let Trust::Given(set) = trust { set.origins().map(local_reference).collect() } else { Vec::new() },
+        "clientCertificateRef": identity.as_ref().map(|certificate| local_reference(certificate.origin())),
         "minVersion": (options.min_version == TlsVersion::V1_3).then_some("1.3"),
     })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_controller_core::object_key;
-use portcullis_model::{Certificate, HostPattern, Listener};
+use portcullis_model::{HostPattern, Listener};
 use serde_json::{Value, json};
 
 use super::hosts::HostConverter;
@@ -13,33 +13,40 @@ use super::listeners::HostListeners;
 use super::source::{Scheme, Source};
 use crate::origin::origin;
 
-/// How the reasons begin for which a host would lose its certificate.
+/// The beginning of each reason that is reported for a host that would lose its certificate.
 pub(super) const NEEDS_LISTENER_SET: &str =
     "its certificate is not in the certificateRefs of its listener, so it needs a ListenerSet";
 
 const HTTPS_PORT: u16 = 443;
 
 impl HostConverter<'_> {
-    /// The `parentRefs` for HTTPS, or why the host would lose its certificate.
+    /// The `parentRefs` of the host's HTTPS routes, or why the host would lose its certificate.
+    ///
+    /// These are the Gateway's listeners if they all present the host's certificate. Otherwise a ListenerSet with that
+    /// certificate is added, which admits the routes of `namespaces`.
     pub(super) fn https_parents(
         &mut self,
         listeners: &HostListeners,
         namespaces: &BTreeSet<&Arc<str>>,
     ) -> Result<Vec<Value>, String> {
-        let of_gateway = listeners.parents(&self.source.gateway, Scheme::Https);
-        let Some(secret) = own_certificate(self.source, self.host) else { return Ok(of_gateway) };
-        let is_kept = listeners.of(Scheme::Https).all(|(_, listener)| keeps(listener, &secret, self.host));
-        if is_kept && !of_gateway.is_empty() {
-            return Ok(of_gateway);
+        let gateway_parents = listeners.parents(&self.source.gateway, Scheme::Https);
+        let Some(secret) = ingress_certificate(self.source, self.host) else { return Ok(gateway_parents) };
+        let is_kept = listeners
+            .for_scheme(Scheme::Https)
+            .all(|(_, listener)| presents_certificate(listener, &secret, self.host));
+        if is_kept && !gateway_parents.is_empty() {
+            return Ok(gateway_parents);
         }
+
         if let Some(obstacle) = self.obstacle_to_listener_set(listeners) {
             return Err(format!("{NEEDS_LISTENER_SET}. But {obstacle}"));
         }
         let mut ports: BTreeSet<u16> =
-            listeners.of(Scheme::Https).map(|(_, listener)| listener.port).collect();
+            listeners.for_scheme(Scheme::Https).map(|(_, listener)| listener.port).collect();
         if ports.is_empty() {
             ports.insert(HTTPS_PORT);
         }
+
         let listener = |port: &u16| {
             json!({
                 "name": format!("https-{port}"), "protocol": "HTTPS", "port": port, "hostname": self.host.to_string(),
@@ -51,21 +58,24 @@ impl HostConverter<'_> {
             "parentRef": {"name": &*self.source.gateway.name, "namespace": &*self.source.gateway.namespace},
             "listeners": ports.iter().map(listener).collect::<Vec<_>>(),
         });
+
         let set = self.add(&ObjectKey::new(Kind::ListenerSet, &secret.namespace, &*secret.name), spec);
         let parent = json!({"group": set.kind.group(), "kind": set.kind.as_str(), "name": &*set.name, "namespace": &*set.namespace});
         Ok(vec![parent])
     }
 
+    /// Why a ListenerSet for the host would change behaviour. `None` if it would not.
     fn obstacle_to_listener_set(&self, listeners: &HostListeners) -> Option<String> {
-        let is_below =
+        let is_covered_by_host =
             |other: &&HostPattern| *other != self.host && other.covering().any(|name| name == *self.host);
         if matches!(self.host, HostPattern::Suffix(_))
-            && let Some(other) = self.source.hostnames().find(is_below)
+            && let Some(other) = self.source.hostnames().find(is_covered_by_host)
         {
             return Some(format!("that would take the requests for {other} too"));
         }
+
         let store = &self.target.without_ingresses;
-        for (name, _) in listeners.of(Scheme::Https) {
+        for (name, _) in listeners.for_scheme(Scheme::Https) {
             let mut policies = POLICY_KINDS.into_iter().flat_map(|kind| store.list(kind));
             if let Some(policy) = policies.find(|policy| targets_listener(policy, &self.source.gateway, name))
             {
@@ -76,21 +86,23 @@ impl HostConverter<'_> {
     }
 }
 
+/// The kinds of policy that can target a single listener.
 const POLICY_KINDS: [Kind; 4] =
     [Kind::SecurityPolicy, Kind::ClientTrafficPolicy, Kind::BackendTrafficPolicy, Kind::EnvoyExtensionPolicy];
 
+/// Whether the policy targets this listener of the Gateway by its `sectionName`.
 fn targets_listener(policy: &Object, gateway: &ObjectKey, listener: &str) -> bool {
     let Some(targets) = policy.policy() else { return false };
-    let is_named = targets.references().any(|to| {
-        to.kind.as_str() == Kind::Gateway.as_str()
-            && *to.name.as_str() == *gateway.name
-            && to.section_name.as_ref().is_some_and(|section| section.as_str() == listener)
+    let is_named = targets.references().any(|target| {
+        target.kind.as_str() == Kind::Gateway.as_str()
+            && *target.name.as_str() == *gateway.name
+            && target.section_name.as_ref().is_some_and(|section| section.as_str() == listener)
     });
     is_named && policy.key().namespace == gateway.namespace
 }
 
 /// The Secret that the Ingresses present for a host.
-fn own_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectKey> {
+fn ingress_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectKey> {
     let by_host = &source.listener(Scheme::Https)?.protocol.tls()?.by_host;
     match host.covering().find_map(|name| by_host.get(&name)?.certificate.as_ref()) {
         Some(certificate) => object_key(certificate.origin()),
@@ -98,11 +110,15 @@ fn own_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectKey>
     }
 }
 
-/// An entry of `spec.tls` without hosts serves those that its certificate names. Without the Secret, that may be any of them.
+/// A Secret that is missing from the input and may hold the host's certificate.
+///
+/// An entry of `spec.tls` without hosts serves the hosts that its certificate names. Without the Secret, that may be
+/// any host of the Ingress.
 fn unread_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectKey> {
     if *host == HostPattern::Any {
         return None;
     }
+
     for (_, ingress) in source.ingresses() {
         let mut secrets = ingress
             .tls
@@ -118,18 +134,20 @@ fn unread_certificate(source: &Source<'_>, host: &HostPattern) -> Option<ObjectK
     None
 }
 
-/// Whether a listener has the certificate, or one for that exact name, which an Ingress's never replaces.
-fn keeps(listener: &Listener, secret: &ObjectKey, host: &HostPattern) -> bool {
-    let is_it = |certificate: &Arc<Certificate>| {
-        *certificate.origin() == origin(secret) || certificate.names().contains(host)
-    };
-    listener.protocol.tls().is_some_and(|tls| tls.certificates.iter().any(is_it))
+/// Whether the listener already presents the right certificate for `host`: the one in `secret`, or one for exactly that
+/// name, which the certificate of an Ingress never replaces.
+fn presents_certificate(listener: &Listener, secret: &ObjectKey, host: &HostPattern) -> bool {
+    let Some(tls) = listener.protocol.tls() else { return false };
+    tls.certificates
+        .iter()
+        .any(|certificate| *certificate.origin() == origin(secret) || certificate.names().contains(host))
 }
 
-/// Null for the default, which is the ListenerSet's own namespace.
-fn allowed_routes(namespaces: &BTreeSet<&Arc<str>>, own: &str) -> Value {
+/// The `allowedRoutes` that admit the routes of `namespaces`. Null for the default, which admits only the namespace of
+/// the ListenerSet.
+fn allowed_routes(namespaces: &BTreeSet<&Arc<str>>, set_namespace: &str) -> Value {
     let names: Vec<&str> = namespaces.iter().map(|name| &***name).collect();
-    if names == [own] {
+    if names == [set_namespace] {
         return Value::Null;
     }
     let is_listed = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": names});

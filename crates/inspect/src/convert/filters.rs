@@ -11,6 +11,7 @@ use super::rules::{Inexpressible, RuleConverter, header};
 use super::source::Scheme;
 
 impl RuleConverter<'_, '_> {
+    /// Converts one filter of `rule`, and adds the result to the parts of the converted rule.
     pub(super) fn filter(&mut self, filter: &Filter, rule: &Rule) -> Result<(), Inexpressible> {
         match filter {
             Filter::ProxyHeaders(_) if rule.backends().is_empty() => {}
@@ -70,6 +71,7 @@ impl RuleConverter<'_, '_> {
         Ok(())
     }
 
+    /// Adds a RequestMirror filter, unless the Ingress mirrors requests without their bodies.
     fn mirror(&mut self, mirror: &Mirror, rule: &Rule) {
         if rule.proxying().is_some_and(|proxying| !proxying.mirrors_bodies) {
             return self
@@ -79,6 +81,7 @@ impl RuleConverter<'_, '_> {
         self.parts.filters.push(json!({"type": "RequestMirror", "requestMirror": {"backendRef": backend}}));
     }
 
+    /// Converts cookie affinity to the rule's `sessionPersistence`.
     fn session(&mut self, SessionPersistence { carrier, absolute_timeout }: &SessionPersistence) {
         let SessionCarrier::Cookie { name, path, permanent } = carrier else { return };
         let cookie = json!({"name": name, "path": path, "lifetimeType": permanent.then_some("Permanent")});
@@ -87,8 +90,10 @@ impl RuleConverter<'_, '_> {
         self.differs("sessionPersistence needs the experimental CRDs of the Gateway API");
     }
 
-    /// The text of a value that is the same for all requests of the rule.
-    fn constant(&self, value: &Template) -> Option<String> {
+    /// The text of a header's value, if that is the same for all requests of the rule.
+    ///
+    /// A converted rule serves one scheme, so the forwarded scheme counts as constant.
+    fn constant_text(&self, value: &Template) -> Option<String> {
         if value.to_string() != "$http_x_forwarded_proto" {
             return value.to_text();
         }
@@ -96,10 +101,12 @@ impl RuleConverter<'_, '_> {
         Some(scheme.to_owned())
     }
 
-    /// A header that cannot be set is removed, because the backend may trust it.
+    /// Converts the headers that nginx sets for the backend.
+    ///
+    /// A header whose value cannot be set is removed, because the backend may trust it.
     fn proxy_headers(&mut self, headers: &ProxyHeaders) {
         for (name, value) in &headers.0 {
-            let text = self.constant(value);
+            let text = self.constant_text(value);
             if text.is_none() && name.as_str() == "x-forwarded-for" {
                 self.differs("x-forwarded-for is that of any route, not only the client's address");
                 continue;
@@ -110,8 +117,11 @@ impl RuleConverter<'_, '_> {
                     name.as_str()
                 ));
             }
+
             let mut change = HeaderModifier::default();
-            match text.filter(|text| !text.is_empty()).and_then(|text| HeaderValue::new(text.as_bytes())) {
+            let value =
+                text.filter(|text| !text.is_empty()).and_then(|text| HeaderValue::new(text.as_bytes()));
+            match value {
                 Some(value) => change.set.push((name.clone(), value)),
                 None => change.remove.push(name.clone()),
             }
@@ -120,28 +130,34 @@ impl RuleConverter<'_, '_> {
     }
 }
 
-/// A route has one modifier, in which a name may appear once.
-fn merge(all: &mut HeaderModifier, later: &HeaderModifier) {
+/// Merges `later` into `merged`, so that the result has the effect of applying both in order.
+///
+/// A route has only one modifier, in which a name may appear only once.
+fn merge(merged: &mut HeaderModifier, later: &HeaderModifier) {
     let is_replaced =
         |name: &HeaderName| later.remove.contains(name) || later.set.iter().any(|(other, _)| other == name);
-    all.set.retain(|(name, _)| !is_replaced(name));
-    all.add.retain(|(name, _)| !is_replaced(name));
-    all.remove.retain(|name| !is_replaced(name));
-    all.set.extend_from_slice(&later.set);
-    all.remove.extend_from_slice(&later.remove);
+    merged.set.retain(|(name, _)| !is_replaced(name));
+    merged.add.retain(|(name, _)| !is_replaced(name));
+    merged.remove.retain(|name| !is_replaced(name));
+    merged.set.extend_from_slice(&later.set);
+    merged.remove.extend_from_slice(&later.remove);
+
     for added @ (name, value) in &later.add {
-        if let Some((_, earlier)) = all.set.iter_mut().chain(&mut all.add).find(|(other, _)| other == name) {
-            *earlier = HeaderValue::new(&[earlier.as_bytes(), b", ", value.as_bytes()].concat())
-                .unwrap_or_else(|| value.clone());
-        } else if all.remove.extract_if(.., |other| other == name).count() > 0 {
-            all.set.push(added.clone());
+        let mut written = merged.set.iter_mut().chain(&mut merged.add);
+        if let Some((_, earlier)) = written.find(|(other, _)| other == name) {
+            let joined = [earlier.as_bytes(), b", ", value.as_bytes()].concat();
+            *earlier = HeaderValue::new(&joined).unwrap_or_else(|| value.clone());
+        } else if merged.remove.contains(name) {
+            // To remove a header and then add it is to set it.
+            merged.remove.retain(|other| other != name);
+            merged.set.push(added.clone());
         } else {
-            all.add.push(added.clone());
+            merged.add.push(added.clone());
         }
     }
 }
 
-/// `None` if it changes nothing.
+/// The settings of a RequestHeaderModifier or ResponseHeaderModifier filter. `None` if no header changes.
 pub(super) fn header_modifier(changes: &HeaderModifier) -> Option<Value> {
     if *changes == HeaderModifier::default() {
         return None;
@@ -155,10 +171,12 @@ fn header_list(headers: &[(HeaderName, HeaderValue)]) -> Vec<Value> {
     headers.iter().map(|(name, value)| header(name, &String::from_utf8_lossy(value.as_bytes()))).collect()
 }
 
+/// Whether an allowed origin has a `*` that stands for exactly one DNS label.
 fn has_wildcard_label(origins: &Origins) -> bool {
     matches!(origins, Origins::LabelGlobs(globs) if globs.iter().any(|glob| glob.as_str().contains('*')))
 }
 
+/// The settings of a CORS filter.
 fn cors(Cors { origins, credentials, methods, request_headers, exposed_headers, max_age }: &Cors) -> Value {
     fn list<T: serde::Serialize>(items: &ListOrWildcard<T>) -> Value {
         match items {
@@ -166,6 +184,7 @@ fn cors(Cors { origins, credentials, methods, request_headers, exposed_headers, 
             ListOrWildcard::Only(items) => json!(items),
         }
     }
+
     let origins = match origins {
         Origins::Any => vec!["*".to_owned()],
         Origins::Matching(patterns) => patterns.iter().map(ToString::to_string).collect(),

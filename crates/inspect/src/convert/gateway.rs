@@ -27,11 +27,14 @@ pub(super) fn convert(
     for secret in &secrets {
         conversion.differs(secret, "deleting an Ingress ends cert-manager's renewal of its certificate");
     }
+
     let store = &source.input.store;
     let Some(Object::Gateway(gateway)) = store.get(&source.gateway) else {
         let listeners = new_gateway(source, options, &secrets, l4_listeners, conversion);
         return add_client_policy(source, &listeners, conversion);
     };
+
+    // An existing Gateway is never changed, so TCP and UDP listeners go in a second one.
     if !l4_listeners.is_empty() {
         let spec = json!({"gatewayClassName": gateway.spec.gateway_class_name, "listeners": l4_listeners});
         let added = conversion.objects.add(store, &l4::gateway(source), spec);
@@ -40,19 +43,24 @@ pub(super) fn convert(
             "TCP and UDP services have a Gateway of their own, which may get another address",
         );
     }
+
     let listeners: Vec<Value> = gateway.spec.listeners.iter().map(|listener| json!(listener)).collect();
     add_client_policy(source, &listeners, conversion)
 }
 
-/// The Secrets of `spec.tls`.
+/// The Secrets that the Ingresses name in `spec.tls`.
 fn certificates(source: &Source<'_>) -> BTreeSet<ObjectKey> {
-    let named = source.ingresses().flat_map(|(_, ingress)| {
-        ingress.tls.iter().filter_map(|entry| ingress.local_object(Kind::Secret, entry.secret_name.as_ref()?))
-    });
-    named.collect()
+    let mut secrets = BTreeSet::new();
+    for (_, ingress) in source.ingresses() {
+        let names = ingress.tls.iter().filter_map(|entry| entry.secret_name.as_ref());
+        secrets.extend(names.filter_map(|name| ingress.local_object(Kind::Secret, name)));
+    }
+    secrets
 }
 
-/// Returns its listeners. The certificates for which it has no room get ListenerSets.
+/// Adds the Gateway, and returns its listeners.
+///
+/// If the HTTPS listener has no room for all certificates, the Gateway allows ListenerSets for the others.
 fn new_gateway(
     source: &Source<'_>,
     options: &ConvertOptions,
@@ -60,39 +68,45 @@ fn new_gateway(
     l4_listeners: Vec<Value>,
     conversion: &mut Conversion,
 ) -> Vec<Value> {
-    let all = json!({"namespaces": {"from": "All"}});
-    let mut listeners = vec![json!({"name": "http", "protocol": "HTTP", "port": 80, "allowedRoutes": all})];
-    let mut references = Vec::new();
+    let from_all_namespaces = json!({"namespaces": {"from": "All"}});
+    let mut listeners =
+        vec![json!({"name": "http", "protocol": "HTTP", "port": 80, "allowedRoutes": from_all_namespaces})];
+
+    let mut certificate_refs = Vec::new();
     for secret in secrets.iter().take(MAX_CERTIFICATES) {
-        references.push(json!({"name": &*secret.name, "namespace": &*secret.namespace}));
+        certificate_refs.push(json!({"name": &*secret.name, "namespace": &*secret.namespace}));
         conversion.differs(secret, "a listener's certificate serves all of its names");
         if secret.namespace != source.gateway.namespace {
-            grant(source, secret, conversion);
+            add_reference_grant(source, secret, conversion);
         }
     }
-    if references.is_empty() {
+    if certificate_refs.is_empty() {
         conversion.differs("every host", "no Ingress has a certificate, so nothing is written for HTTPS: add a Gateway that has one to the input, and name it with --gateway");
     } else {
-        let tls = json!({"certificateRefs": references});
+        let tls = json!({"certificateRefs": certificate_refs});
         listeners.push(
-            json!({"name": "https", "protocol": "HTTPS", "port": 443, "allowedRoutes": all, "tls": tls}),
+            json!({"name": "https", "protocol": "HTTPS", "port": 443, "allowedRoutes": from_all_namespaces, "tls": tls}),
         );
     }
     listeners.extend(l4_listeners);
-    let listener_sets = (secrets.len() > MAX_CERTIFICATES).then_some(&all);
+
+    let listener_sets = (secrets.len() > MAX_CERTIFICATES).then_some(&from_all_namespaces);
     let spec = json!({"gatewayClassName": options.gateway_class, "allowedListeners": listener_sets, "listeners": listeners});
     conversion.objects.add(&source.input.store, &source.gateway, spec);
     listeners
 }
 
-fn grant(source: &Source<'_>, secret: &ObjectKey, conversion: &mut Conversion) {
+/// Adds a ReferenceGrant that lets the Gateway use a Secret of another namespace.
+fn add_reference_grant(source: &Source<'_>, secret: &ObjectKey, conversion: &mut Conversion) {
     let from =
         json!({"group": Kind::Gateway.group(), "kind": "Gateway", "namespace": &*source.gateway.namespace});
     let key = ObjectKey::new(Kind::ReferenceGrant, &secret.namespace, &*secret.name);
     conversion.objects.add(&source.input.store, &key, json!({"from": [from], "to": [reference(secret)]}));
 }
 
-/// `listeners` are all those of the Gateway.
+/// Adds a ClientTrafficPolicy with the ConfigMap's settings for clients, if it has any.
+///
+/// `listeners` are all listeners of the Gateway. Fails if the policy would weaken a protection of an existing route.
 fn add_client_policy(
     source: &Source<'_>,
     listeners: &[Value],
@@ -104,16 +118,19 @@ fn add_client_policy(
     if !configured.access_logs.is_empty() {
         conversion.differs(gateway, "log-format-upstream is left out: an EnvoyProxy configures logs");
     }
+
     let targets = client_policy_targets(source, listeners);
     let has_settings = *configured.client != ClientOptions::default() || requires_tls13(configured);
     if !has_settings || targets.is_empty() {
         return Ok(());
     }
+
     report_client_differences(gateway, &configured.client, conversion);
     if store.list(Kind::ClientTrafficPolicy).any(|policy| policy.key().namespace == gateway.namespace) {
         conversion.differs(gateway, "the ConfigMap's settings for clients and their addresses are left out, because a ClientTrafficPolicy exists");
         return Ok(());
     }
+
     let key = ObjectKey::new(Kind::ClientTrafficPolicy, &gateway.namespace, &*gateway.name);
     let spec = client_policy(configured, &targets);
     check_client_policy(source, &manifest(&key, spec.clone()))?;
@@ -124,23 +141,37 @@ fn add_client_policy(
     Ok(())
 }
 
-/// The whole Gateway, so that it covers new ListenerSets. Or else only its HTTP and HTTPS listeners, if there are any others.
+/// The `targetRefs` of the ClientTrafficPolicy.
+///
+/// The target is the whole Gateway, so that the policy covers the new ListenerSets too. If the Gateway has listeners of
+/// other protocols, or the input has ListenerSets, the targets are only the Gateway's HTTP and HTTPS listeners.
 fn client_policy_targets(source: &Source<'_>, listeners: &[Value]) -> Vec<Value> {
-    let is_http =
-        |listener: &Value| matches!(listener.get("protocol").and_then(Value::as_str), Some("HTTP" | "HTTPS"));
     let has_listener_sets = source.input.store.list(Kind::ListenerSet).next().is_some();
-    if listeners.iter().all(is_http) && !has_listener_sets {
+    if listeners.iter().all(is_http_or_https) && !has_listener_sets {
         return vec![reference(&source.gateway)];
     }
-    let section = |listener: &Value| json!({"group": Kind::Gateway.group(), "kind": "Gateway", "name": &*source.gateway.name, "sectionName": listener.get("name")});
-    listeners.iter().filter(|listener| is_http(listener)).map(section).collect()
+
+    let mut targets = Vec::new();
+    for listener in listeners.iter().filter(|listener| is_http_or_https(listener)) {
+        targets.push(json!({
+            "group": Kind::Gateway.group(),
+            "kind": "Gateway",
+            "name": &*source.gateway.name,
+            "sectionName": listener.get("name"),
+        }));
+    }
+    targets
+}
+
+fn is_http_or_https(listener: &Value) -> bool {
+    matches!(listener.get("protocol").and_then(Value::as_str), Some("HTTP" | "HTTPS"))
 }
 
 fn requires_tls13(listener: &Listener) -> bool {
     listener.protocol.tls().is_some_and(|tls| tls.options.min_version == TlsVersion::V1_3)
 }
 
-/// What a ClientTrafficPolicy has no field for.
+/// Reports the settings for clients that a ClientTrafficPolicy has no field for.
 fn report_client_differences(gateway: &ObjectKey, client: &ClientOptions, conversion: &mut Conversion) {
     if client.proxy_protocol_peers.is_some() {
         conversion.differs(gateway, "proxy-real-ip-cidr ends with the IngressClass, and any peer can then claim an address by the PROXY protocol: admit only the load balancer, or give the native proxy --trusted-proxies");
@@ -160,6 +191,7 @@ fn report_client_differences(gateway: &ObjectKey, client: &ClientOptions, conver
     }
 }
 
+/// The spec of a ClientTrafficPolicy with the settings of `listener`. Null fields are dropped when it is written.
 fn client_policy(listener: &Listener, targets: &[Value]) -> Value {
     let ClientOptions { socket, connection, timeouts, client_ip, .. } = &*listener.client;
     let detection = match &client_ip.source {
@@ -169,13 +201,21 @@ fn client_policy(listener: &Listener, targets: &[Value]) -> Value {
         ClientIpSource::Header { name, .. } => json!({"customHeader": {"name": name.as_str()}}),
         ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => Value::Null,
     };
-    let http = json!({"idleTimeout": timeouts.http_idle.map(duration), "requestHeadersReceivedTimeout": timeouts.request_head.map(duration)});
+
+    let has_timeout = timeouts.http_idle.is_some() || timeouts.request_head.is_some();
+    let http_timeouts = json!({
+        "idleTimeout": timeouts.http_idle.map(duration),
+        "requestHeadersReceivedTimeout": timeouts.request_head.map(duration),
+    });
+    let connection_limit =
+        connection.max_requests.map(|count| json!({"connectionLimit": {"maxRequestsPerConnection": count}}));
+
     json!({
         "targetRefs": targets,
-        "proxyProtocol": socket.proxy_protocol.map(|_| json!({})),
+        "proxyProtocol": socket.proxy_protocol.is_some().then(|| json!({})),
         "clientIPDetection": detection,
-        "connection": connection.max_requests.map(|count| json!({"connectionLimit": {"maxRequestsPerConnection": count}})),
-        "timeout": timeouts.http_idle.or(timeouts.request_head).map(|_| json!({"http": http})),
+        "connection": connection_limit,
+        "timeout": has_timeout.then(|| json!({"http": http_timeouts})),
         "tls": requires_tls13(listener).then(|| json!({"minVersion": "1.3"})),
     })
 }

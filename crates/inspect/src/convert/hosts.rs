@@ -19,18 +19,19 @@ const MAX_RULES: usize = 16;
 
 /// What all hosts are converted to.
 pub(super) struct Plan {
-    /// For a host that is left out, the reason.
+    /// The plan of each host, or the reason why the host is left out.
     pub(super) hosts: BTreeMap<HostPattern, Result<HostPlan, String>>,
-    /// What their routes refer to, such as Backends.
+    /// The objects that the routes refer to, such as Backends.
     pub(super) referenced: Manifests,
 }
 
+/// What one host is converted to.
 #[derive(Default)]
 pub(super) struct HostPlan {
     pub(super) routes: Vec<RoutePlan>,
-    /// Those of [`Plan::referenced`] that it needs.
+    /// The objects in [`Plan::referenced`] that this host needs.
     pub(super) referenced: BTreeSet<ObjectKey>,
-    /// Each with the Ingress that it concerns.
+    /// The differences in behaviour, each with the Ingress that it concerns.
     pub(super) differences: BTreeSet<(Origin, String)>,
 }
 
@@ -56,10 +57,12 @@ pub(super) struct HostConverter<'c> {
 }
 
 impl Plan {
+    /// Converts each host of `source`.
     pub(super) fn new(source: &Source<'_>, target: &Target) -> Plan {
         let admissions = Admissions::find(source, target);
         let has_broader_routes = source.input.store.list(Kind::HttpRoute).next().is_some()
             || source.hostnames().any(|host| !matches!(host, HostPattern::Exact(_)));
+
         let mut referenced = Manifests::default();
         let mut hosts = BTreeMap::new();
         for (host, routes) in source.hosts() {
@@ -85,15 +88,18 @@ impl HostConverter<'_> {
         key
     }
 
+    /// Converts the host's HTTP and HTTPS routes, or says why the host must be left out.
     fn convert(mut self, routes: &HostRoutes<'_>, admissions: &Admissions) -> Result<HostPlan, String> {
-        let listeners = admissions.of(self.host)?;
+        let listeners = admissions.for_host(self.host)?;
         let http = listeners.parents(&self.source.gateway, Scheme::Http);
         self.convert_scheme(&routes.http, &http, Scheme::Http).map_err(|error| error.to_string())?;
+
         let https = self.https_parents(listeners, &routes.namespaces())?;
         self.convert_scheme(&routes.https, &https, Scheme::Https).map_err(|error| error.to_string())?;
         Ok(self.plan)
     }
 
+    /// Converts the rules of `routes` for one scheme, and attaches them to `parents`.
     fn convert_scheme(
         &mut self,
         routes: &[&Arc<Route>],
@@ -103,12 +109,16 @@ impl HostConverter<'_> {
         if parents.is_empty() {
             return self.skip_scheme(routes, scheme);
         }
+
         for ordered in paths::ordered(routes) {
             let rule = ordered.rule;
             let is_protected = rule.filters.iter().any(|filter| filter.protection_category().is_some());
+
+            // Without a broader route that could take them, unmatched requests get 404 even without this rule.
             if is_not_found(rule) && !is_protected && !self.has_broader_routes {
                 continue;
             }
+
             let mut converted = RuleConverter::convert(self, &ordered, scheme)?;
             self.keep_inherited(&rule.id.route, &mut converted.policies)?;
             self.add_rule(&rule.id.route, parents, scheme, converted);
@@ -116,15 +126,18 @@ impl HostConverter<'_> {
         Ok(())
     }
 
-    /// Nothing is written without a listener, but the host must not count as converted if this scheme fails.
+    /// Reports that no listener admits `routes` for `scheme`, so that nothing is written for them.
+    ///
+    /// A rule that responds with an error still fails the host, which must not count as converted.
     fn skip_scheme(&mut self, routes: &[&Arc<Route>], scheme: Scheme) -> Result<(), Inexpressible> {
         for rule in routes.iter().flat_map(|route| &route.rules) {
             if let Action::Fail(failure) = &rule.action
                 && !is_not_found(rule)
             {
-                return Err(Inexpressible::of(&rule.id.route, &failure.message));
+                return Err(Inexpressible::new(&rule.id.route, &failure.message));
             }
         }
+
         for route in routes {
             let difference = format!("no listener admits its routes for {}", scheme.protocol());
             self.plan.differences.insert((route.origin.clone(), difference));
@@ -132,16 +145,16 @@ impl HostConverter<'_> {
         Ok(())
     }
 
-    /// Rules of one Ingress with the same policies share a route.
+    /// Adds a rule to the host's routes. Rules of one Ingress with the same policies share a route while it has room.
     fn add_rule(&mut self, ingress: &Origin, parents: &[Value], scheme: Scheme, converted: ConvertedRule) {
         let ConvertedRule { rule, policies } = converted;
-        let alike = self.plan.routes.iter_mut().find(|route| {
+        let shared_route = self.plan.routes.iter_mut().find(|route| {
             route.ingress == *ingress
                 && route.scheme == scheme
                 && route.policies == policies
                 && route.rules.len() < MAX_RULES
         });
-        match alike {
+        match shared_route {
             Some(route) => route.rules.push(rule),
             None => self.plan.routes.push(RoutePlan {
                 ingress: ingress.clone(),
@@ -153,14 +166,16 @@ impl HostConverter<'_> {
         }
     }
 
-    /// Annotations add to the Gateway's policies, but a route's policy replaces them.
+    /// Keeps the Gateway's policies in force for a rule that has `policies`, or fails if that is impossible.
+    ///
+    /// Annotations add to the Gateway's policies, but a route's policy replaces them unless it has a `mergeType`.
     fn keep_inherited(&self, ingress: &Origin, policies: &mut Policies) -> Result<(), Inexpressible> {
         if !policies.security.is_empty() && self.may_inherit(Kind::SecurityPolicy) {
-            return Err(Inexpressible::of(ingress, "its SecurityPolicy would replace the Gateway's"));
+            return Err(Inexpressible::new(ingress, "its SecurityPolicy would replace the Gateway's"));
         }
         if !policies.traffic.is_empty() && self.may_inherit(Kind::BackendTrafficPolicy) {
             if policies.traffic.contains_key("rateLimit") {
-                return Err(Inexpressible::of(ingress, "its rate limit could replace the Gateway's"));
+                return Err(Inexpressible::new(ingress, "its rate limit could replace the Gateway's"));
             }
             policies.traffic.insert("mergeType".into(), "StrategicMerge".into());
         }
@@ -173,15 +188,17 @@ impl HostConverter<'_> {
     }
 }
 
+/// Whether the policy names the Gateway, or has a selector for Gateways. The selector's labels are not compared.
 fn may_target(policy: &Object, gateway: &ObjectKey) -> bool {
     let Some(targets) = policy.policy() else { return false };
-    let is_named =
-        targets.references().any(|to| to.kind.as_str() == "Gateway" && *to.name.as_str() == *gateway.name);
+    let is_named = targets
+        .references()
+        .any(|target| target.kind.as_str() == "Gateway" && *target.name.as_str() == *gateway.name);
     let has_selector = targets.target_selectors.iter().any(|selector| selector.kind.as_str() == "Gateway");
     has_selector || (is_named && policy.key().namespace == gateway.namespace)
 }
 
-/// Whether it is the rule for the requests that match no path of its host.
+/// Whether `rule` is the one that responds with 404 to the requests that match no path of its host.
 fn is_not_found(rule: &Rule) -> bool {
     matches!(&rule.action, Action::Fail(failure) if failure.reason == FailureReason::NoRule)
 }

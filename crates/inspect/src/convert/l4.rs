@@ -1,4 +1,4 @@
-//! The ConfigMaps of TCP and UDP services.
+//! Converts ingress-nginx's ConfigMaps of TCP and UDP services to listeners, TCPRoutes and UDPRoutes.
 
 use portcullis_api::ingress::qualified_object;
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::source::{Source, config_data};
 use super::{Conversion, ConvertOptions};
 
-/// The Gateway with their listeners. An existing one is never changed.
+/// The Gateway that gets the TCP and UDP listeners. An existing Gateway is never changed, so it gets a sibling.
 pub(super) fn gateway(Source { gateway, input, .. }: &Source<'_>) -> ObjectKey {
     match input.store.get(gateway) {
         Some(_) => ObjectKey::new(Kind::Gateway, &gateway.namespace, format!("{}-l4", gateway.name)),
@@ -16,7 +16,7 @@ pub(super) fn gateway(Source { gateway, input, .. }: &Source<'_>) -> ObjectKey {
     }
 }
 
-/// Adds the routes, and returns their listeners.
+/// Adds a TCPRoute or UDPRoute for each entry of the ConfigMaps, and returns the listeners that these routes need.
 pub(super) fn convert(
     source: &Source<'_>,
     options: &ConvertOptions,
@@ -29,16 +29,18 @@ pub(super) fn convert(
     {
         let Some(map) = map else { continue };
         for (port, target) in config_data(source.input, map)? {
-            let Some((port, ServicePort { service, number })) =
-                port.parse::<u16>().ok().zip(backend(source, target))
+            let (Ok(port), Some(ServicePort { service, number })) =
+                (port.parse::<u16>(), parse_backend(source, target))
             else {
                 let reason = "it must be namespace/service:port, without PROXY; a port's name needs its Service in the input";
                 conversion.skipped.insert(format!("{protocol} port {port}"), reason.to_owned());
                 continue;
             };
+
             let name = format!("{}-{port}", protocol.to_ascii_lowercase());
             let only_owner = json!({"from": "Selector", "selector": {"matchLabels": {"kubernetes.io/metadata.name": &*service.namespace}}});
             listeners.push(json!({"name": name, "protocol": protocol, "port": port, "allowedRoutes": {"namespaces": only_owner}}));
+
             let spec = json!({
                 "parentRefs": [{"name": &*gateway.name, "namespace": &*gateway.namespace, "sectionName": name}],
                 "rules": [{"backendRefs": [{"name": &*service.name, "port": number}]}],
@@ -58,14 +60,22 @@ struct ServicePort {
     number: u16,
 }
 
-fn backend(source: &Source<'_>, target: &str) -> Option<ServicePort> {
+/// Parses the value of a ConfigMap entry, `namespace/service:port`. `None` if it has another form, or names an unknown
+/// port.
+fn parse_backend(source: &Source<'_>, target: &str) -> Option<ServicePort> {
     let (name, port) = target.trim().trim_end_matches(':').split_once(':')?;
-    let key = qualified_object(Kind::Service, name)?;
-    let by_name = || {
-        let Object::Service(service) = source.input.store.get(&key)? else { return None };
-        let mut ports = service.spec.as_ref()?.ports.iter().flatten();
-        ports.find(|one| one.name.as_deref() == Some(port))?.port.try_into().ok()
+    let service = qualified_object(Kind::Service, name)?;
+    let number = match port.parse() {
+        Ok(number) => number,
+        Err(_) => named_port(source, &service, port)?,
     };
-    let number = port.parse().ok().or_else(by_name)?;
-    Some(ServicePort { service: key, number })
+    Some(ServicePort { service, number })
+}
+
+/// The number of the Service's port with this name, if the input has that Service.
+fn named_port(source: &Source<'_>, service: &ObjectKey, name: &str) -> Option<u16> {
+    let Object::Service(service) = source.input.store.get(service)? else { return None };
+    let ports = service.spec.as_ref()?.ports.as_ref()?;
+    let port = ports.iter().find(|port| port.name.as_deref() == Some(name))?;
+    port.port.try_into().ok()
 }

@@ -1,6 +1,7 @@
 //! The listeners that admit a host's routes.
 //!
-//! `allowedRoutes`, hostnames and host owners all decide that. So an empty route is resolved for each host and namespace.
+//! `allowedRoutes`, hostnames and host owners all decide whether a listener admits a route. Instead of repeating these
+//! rules, this module resolves a *probe*, an empty HTTPRoute, for each host and namespace, and sees where it attaches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,10 +19,11 @@ use crate::origin::origin;
 #[derive(Default)]
 pub(super) struct HostListeners(BTreeMap<String, Arc<Listener>>);
 
-/// Those of each host, by the namespaces of its Ingresses.
+/// For each host, and each namespace that has an Ingress for it, the listeners that admit its HTTPRoutes.
 pub(super) struct Admissions(BTreeMap<HostPattern, BTreeMap<Arc<str>, HostListeners>>);
 
 impl Admissions {
+    /// Resolves the probes against `target`, and records which listeners each one attaches to.
     pub(super) fn find(source: &Source<'_>, target: &Target) -> Admissions {
         let mut admissions: BTreeMap<HostPattern, BTreeMap<Arc<str>, HostListeners>> = BTreeMap::new();
         let mut probes: BTreeMap<Origin, &HostPattern> = BTreeMap::new();
@@ -34,21 +36,22 @@ impl Admissions {
                 manifests
                     .push(manifest(&key, json!({"parentRefs": [parent], "hostnames": hostnames([host])})));
                 probes.insert(origin(&key), host);
-                let of_host = admissions.entry(host.clone()).or_default();
-                of_host.insert(Arc::clone(namespace), HostListeners::default());
+                let by_namespace = admissions.entry(host.clone()).or_default();
+                by_namespace.insert(Arc::clone(namespace), HostListeners::default());
             }
         }
+
         let probed = target.after(manifests.into_iter().filter_map(put));
         for port in probed.resolver.resolved().model.ports.values() {
             for listener in &port.listeners {
                 for route in &listener.routes {
                     let Some(&host) = probes.get(&route.origin) else { continue };
-                    let found = admissions.get_mut(host).and_then(|all| all.get_mut(&route.origin.namespace));
-                    if let Some(found) = found
-                        && !is_hidden(listener, port, host)
-                    {
-                        found.0.insert(declared_name(listener).to_owned(), Arc::clone(listener));
+                    if is_hidden(listener, port, host) {
+                        continue;
                     }
+                    let Some(by_namespace) = admissions.get_mut(host) else { continue };
+                    let Some(admitting) = by_namespace.get_mut(&route.origin.namespace) else { continue };
+                    admitting.0.insert(declared_name(listener).to_owned(), Arc::clone(listener));
                 }
             }
         }
@@ -57,19 +60,22 @@ impl Admissions {
 
     /// The listeners of a host, or why it cannot be converted.
     ///
-    /// All of its namespaces need the same ones. Otherwise a broader path of one would get the requests of another.
-    pub(super) fn of(&self, host: &HostPattern) -> Result<&HostListeners, String> {
+    /// All namespaces of the host need the same listeners. Otherwise, on some listener, a broader path of one namespace
+    /// would get the requests for a path of another.
+    pub(super) fn for_host(&self, host: &HostPattern) -> Result<&HostListeners, String> {
         let by_namespace = || self.0.get(host).into_iter().flatten();
-        let all: BTreeSet<&String> = by_namespace().flat_map(|(_, listeners)| listeners.0.keys()).collect();
+        let all_names: BTreeSet<&String> =
+            by_namespace().flat_map(|(_, listeners)| listeners.0.keys()).collect();
         for (namespace, listeners) in by_namespace() {
-            if let Some(name) = all.iter().find(|name| !listeners.0.contains_key(name.as_str())) {
+            if let Some(name) = all_names.iter().find(|name| !listeners.0.contains_key(name.as_str())) {
                 return Err(format!(
                     "the listener {name} does not admit its HTTPRoutes of namespace {namespace}: see allowedRoutes and the host's owners"
                 ));
             }
         }
+
         match by_namespace().next() {
-            Some((_, listeners)) if !all.is_empty() => Ok(listeners),
+            Some((_, listeners)) if !all_names.is_empty() => Ok(listeners),
             _ => Err(
                 "no listener admits its HTTPRoutes: see their hostnames, allowedRoutes and the host's owners"
                     .to_owned(),
@@ -79,8 +85,8 @@ impl Admissions {
 }
 
 impl HostListeners {
-    /// Each with its name.
-    pub(super) fn of(&self, scheme: Scheme) -> impl Iterator<Item = (&str, &Listener)> {
+    /// The listeners that serve `scheme`, each with its name.
+    pub(super) fn for_scheme(&self, scheme: Scheme) -> impl Iterator<Item = (&str, &Listener)> {
         let all = self.0.iter().map(|(name, listener)| (name.as_str(), &**listener));
         all.filter(move |(_, listener)| scheme_of(listener) == scheme)
     }
@@ -88,7 +94,7 @@ impl HostListeners {
     /// The `parentRefs` of a route. They name no port, since HTTP and HTTPS may share one.
     pub(super) fn parents(&self, gateway: &ObjectKey, scheme: Scheme) -> Vec<Value> {
         let parent = |name: &str| json!({"name": &*gateway.name, "namespace": &*gateway.namespace, "sectionName": name});
-        self.of(scheme).map(|(name, _)| parent(name)).collect()
+        self.for_scheme(scheme).map(|(name, _)| parent(name)).collect()
     }
 }
 
@@ -101,7 +107,9 @@ fn scheme_of(listener: &Listener) -> Scheme {
     if matches!(listener.protocol, ListenerProtocol::Http) { Scheme::Http } else { Scheme::Https }
 }
 
-/// The copy that serves a name with host owners has that name appended.
+/// The listener's name in the Gateway's spec.
+///
+/// For a hostname that has owners, the model has a copy of the listener, whose name has `@` and the hostname appended.
 fn declared_name(listener: &Listener) -> &str {
     let name: &str = &listener.id.name;
     name.split_once('@').map_or(name, |(declared, _)| declared)
@@ -109,9 +117,9 @@ fn declared_name(listener: &Listener) -> &str {
 
 /// Whether a more specific listener gets all requests for the host.
 fn is_hidden(listener: &Listener, port: &Port, host: &HostPattern) -> bool {
-    let closer: Vec<HostPattern> =
+    let more_specific: Vec<HostPattern> =
         host.covering().filter(|name| name.rank() > listener.hostname.rank()).collect();
     port.listeners
         .iter()
-        .any(|other| scheme_of(other) == scheme_of(listener) && closer.contains(&other.hostname))
+        .any(|other| scheme_of(other) == scheme_of(listener) && more_specific.contains(&other.hostname))
 }

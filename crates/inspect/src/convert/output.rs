@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 #[derive(Debug, Default)]
 pub struct Conversion {
     pub(super) objects: Manifests,
-    /// Each with what it concerns.
+    /// Each difference in behaviour, with the objects or hosts that it concerns.
     pub(super) differences: BTreeMap<String, BTreeSet<String>>,
     /// What was not converted, and why.
     pub(super) skipped: BTreeMap<String, String>,
@@ -44,6 +44,7 @@ impl Conversion {
         for (subject, reason) in &self.skipped {
             let _ = writeln!(text, "not converted: {subject}\n  {reason}");
         }
+
         let _ = writeln!(
             text,
             "hosts converted: {}; not converted: {}; differences: {}",
@@ -54,6 +55,7 @@ impl Conversion {
         text
     }
 
+    /// Records a difference in behaviour that concerns `subject`.
     pub(super) fn differs(&mut self, subject: impl Display, difference: impl Display) {
         self.differences.entry(difference.to_string()).or_default().insert(subject.to_string());
     }
@@ -63,12 +65,14 @@ impl Conversion {
 #[derive(Debug, Default)]
 pub(super) struct Manifests {
     pub(super) by_key: BTreeMap<ObjectKey, Value>,
-    /// By kind, namespace and the text of the annotations and the spec.
+    /// The key of each object, by its kind, its namespace and the text of its annotations and spec.
     by_content: BTreeMap<(Kind, Arc<str>, String), ObjectKey>,
 }
 
 impl Manifests {
-    /// Adds an object unless its namespace has an equal one, and returns its name. That gets a number if it is taken.
+    /// Adds an object unless its namespace has an equal one, and returns the key of the added or equal object.
+    ///
+    /// If the name in `wanted` is taken, here or in `existing`, a number is appended to it.
     pub(super) fn add(&mut self, existing: &Store, wanted: &ObjectKey, spec: Value) -> ObjectKey {
         self.add_annotated(existing, wanted, None, spec)
     }
@@ -85,42 +89,49 @@ impl Manifests {
         if let Some(equal) = self.by_content.get(&content) {
             return equal.clone();
         }
+
         let mut key = wanted.clone();
         let mut number = 1;
         while existing.get(&key).is_some() || self.by_key.contains_key(&key) {
             number += 1;
             key = ObjectKey::new(wanted.kind, &wanted.namespace, format!("{}-{number}", wanted.name));
         }
+
         let mut object = manifest(&key, spec);
         if let (Some(annotations), Some(Value::Object(metadata))) = (annotations, object.get_mut("metadata"))
         {
             metadata.insert("annotations".into(), annotations);
         }
+
         self.by_key.insert(key.clone(), object);
         self.by_content.insert(content, key.clone());
         key
     }
 }
 
-/// An object, without the fields that are null or empty lists.
+/// The manifest of an object, without the fields that are null or empty lists. A Secret has `spec` as its `stringData`.
 pub(super) fn manifest(key: &ObjectKey, spec: Value) -> Value {
     let namespace = Some(&*key.namespace).filter(|name| !name.is_empty());
     let content = if key.kind == Kind::Secret { "stringData" } else { "spec" };
+
     let mut fields = Map::new();
     fields.insert("apiVersion".into(), json!(key.kind.api_version()));
     fields.insert("kind".into(), json!(key.kind.as_str()));
     fields.insert("metadata".into(), json!({"name": &*key.name, "namespace": namespace}));
     fields.insert(content.into(), spec);
+
     let mut object = Value::Object(fields);
     prune(&mut object);
     object
 }
 
+/// Removes the fields that are null or empty lists, at any depth.
 fn prune(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.retain(|_, field| {
-                !field.is_null() && field.as_array().is_none_or(|items| !items.is_empty())
+                let is_empty_list = field.as_array().is_some_and(Vec::is_empty);
+                !field.is_null() && !is_empty_list
             });
             fields.values_mut().for_each(prune);
         }
@@ -129,12 +140,12 @@ fn prune(value: &mut Value) {
     }
 }
 
-/// A reference within a namespace.
+/// A reference to an object from within its namespace.
 pub(super) fn reference(key: &ObjectKey) -> Value {
     json!({"group": key.kind.group(), "kind": key.kind.as_str(), "name": &*key.name})
 }
 
-/// In the Gateway API's notation, whose numbers have at most five digits.
+/// Writes a duration in the Gateway API's notation, whose numbers have at most five digits.
 pub(super) fn duration(time: std::time::Duration) -> String {
     match time.as_secs() {
         seconds @ ..100_000 => format!("{seconds}s"),

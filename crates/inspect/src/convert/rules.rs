@@ -28,7 +28,7 @@ pub(super) struct Inexpressible {
 }
 
 impl Inexpressible {
-    pub(super) fn of(ingress: &Origin, reason: impl Display) -> Inexpressible {
+    pub(super) fn new(ingress: &Origin, reason: impl Display) -> Inexpressible {
         Inexpressible { ingress: ingress.clone(), reason: reason.to_string() }
     }
 }
@@ -184,7 +184,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
     }
 
     pub(super) fn inexpressible<T>(&self, reason: impl Display) -> Result<T, Inexpressible> {
-        Err(Inexpressible::of(self.ingress, reason))
+        Err(Inexpressible::new(self.ingress, reason))
     }
 
     /// Only an HTTPRouteFilter can match cookies.
