@@ -1,7 +1,7 @@
-//! Path matches whose precedence in the Gateway API is that of nginx.
+//! Writes path matches so that their precedence in an HTTPRoute is the one that they have in nginx.
 //!
-//! There, every regular expression precedes every prefix, and the longer expression wins. So a prefix that has to win over an
-//! expression becomes one, and an expression that is too short is padded.
+//! In an HTTPRoute, every regular expression precedes every prefix, and the longer expression wins. So a prefix that
+//! has to win over an expression is written as an expression, and an expression that is too short is padded.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use std::sync::Arc;
 use portcullis_model::{PathMatch, Route, Rule};
 use serde_json::{Value, json};
 
-/// It matches the empty text.
+/// An expression that matches the empty text. Appending it makes an expression longer without changing its meaning.
 const PADDING: &str = "(?:)";
 
 /// A rule, and what gives it its precedence in a route.
 pub(super) struct OrderedRule<'r> {
     pub(super) rule: &'r Rule,
     pub(super) path: Value,
-    /// Conditions on headers that all of its requests meet.
+    /// Header matches that only raise the rule's precedence: all of its requests meet them anyway.
     pub(super) padding: Vec<Value>,
 }
 
@@ -28,54 +28,63 @@ struct Location<'r> {
 
 /// What decides the precedence of a regular expression.
 struct Expression {
-    /// The literal text with which it starts.
+    /// The literal text with which the expression starts. Expressions whose starts diverge never match the same path.
     start: String,
     length: usize,
 }
 
 impl Location<'_> {
-    /// A path belongs to one Ingress, which may have several conditions for it, as for a canary.
+    /// Whether `rule` can still get requests after the rules that this location has.
+    ///
+    /// A path belongs to one Ingress, which may have several rules with different conditions for it, as for a canary.
     fn has_room_for(&self, rule: &Rule) -> bool {
         self.rules.iter().all(|other| other.id.route == rule.id.route && other.matches != rule.matches)
     }
 }
 
-/// The rules of a host's routes with their paths, the highest precedence first. Those that can get no request are left out.
+/// The rules of a host's routes with their path matches, the highest precedence first.
+///
+/// Rules that can get no request are left out.
 pub(super) fn ordered<'r>(routes: &[&'r Arc<Route>]) -> Vec<OrderedRule<'r>> {
+    // Work upwards from the lowest precedence, since each match has to win over those that were written before it.
     let mut lower = Vec::new();
     let mut result = Vec::new();
     for Location { path, rules } in locations(routes).into_iter().rev() {
-        let written = above(path, &mut lower);
+        let path_match = match_above(path, &mut lower);
         let mut most_headers = 0;
         for rule in rules.into_iter().rev() {
             let headers = rule.matches.first().map_or(0, |first| first.headers.len());
-            let has_cookies = rule.matches.iter().all(|one| !one.cookies.is_empty());
+            let has_cookies = rule.matches.iter().all(|route_match| !route_match.cookies.is_empty());
             let mut padding = Vec::new();
-            // In a route, headers count before cookies. But a canary's session precedes its header.
+            // In a route, header matches count before cookie matches. But a canary's session cookie must win over
+            // its header, so that rule gets a header match that each request with cookies meets.
             if has_cookies && headers < most_headers {
                 padding.push(json!({"name": "cookie", "type": "RegularExpression", "value": ".+"}));
             }
+
             most_headers = most_headers.max(headers);
-            result.push(OrderedRule { rule, path: written.clone(), padding });
+            result.push(OrderedRule { rule, path: path_match.clone(), padding });
         }
     }
+
     result.reverse();
     result
 }
 
-/// The highest precedence first.
+/// Groups the rules of `routes` by path, the highest precedence first. Rules that can get no request are left out.
 fn locations<'r>(routes: &[&'r Arc<Route>]) -> Vec<Location<'r>> {
-    let mut all: Vec<(&Arc<Route>, &Rule)> = routes
-        .iter()
-        .copied()
-        .flat_map(|route| route.rules.iter().map(move |rule| (route, &**rule)))
-        .collect();
-    all.sort_by_key(|&(route, rule)| {
+    let mut rules: Vec<(&Arc<Route>, &Rule)> = Vec::new();
+    for &route in routes {
+        rules.extend(route.rules.iter().map(|rule| (route, &**rule)));
+    }
+
+    // The longest path wins, and for equal paths the oldest Ingress.
+    rules.sort_by_key(|&(route, rule)| {
         let rank = rule.path_rank().map(|rank| (Reverse(rank.length), &rank.source));
         (rank, route.age, &route.origin)
     });
     let mut locations: Vec<Location<'r>> = Vec::new();
-    for (_, rule) in all {
+    for (_, rule) in rules {
         let Some(path) = rule.matches.first().map(|first| &first.path) else { continue };
         match locations.iter_mut().find(|location| location.path == path) {
             Some(location) if location.has_room_for(rule) => location.rules.push(rule),
@@ -86,14 +95,17 @@ fn locations<'r>(routes: &[&'r Arc<Route>]) -> Vec<Location<'r>> {
     locations
 }
 
-/// A match that wins over the expressions in `lower`. If it is an expression, it is added to them.
-fn above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
+/// Writes `path` as a match that wins over the expressions in `lower`.
+///
+/// If the result is a regular expression, it is added to `lower`.
+fn match_above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
     let mut expression = match path {
         PathMatch::Exact(text) => return json!({"type": "Exact", "value": text}),
         PathMatch::Prefix(text) => text.chars().map(escaped).collect::<String>() + "(?:/.*)?",
         PathMatch::Regex(pattern) => pattern.as_str().to_owned(),
         PathMatch::Call(_) => return Value::Null,
     };
+
     let start = literal_start(&expression);
     let overlapping =
         lower.iter().filter(|other| other.start.starts_with(&start) || start.starts_with(&other.start));
@@ -103,19 +115,25 @@ fn above(path: &PathMatch, lower: &mut Vec<Expression>) -> Value {
     } else if let PathMatch::Prefix(text) = path {
         return json!({"type": "PathPrefix", "value": if text.is_empty() { "/" } else { text }});
     }
+
     lower.push(Expression { start, length: expression.len() });
     json!({"type": "RegularExpression", "value": expression})
 }
 
+/// The regular expression that matches just this character.
 fn escaped(character: char) -> String {
     if r"\.+*?()|[]{}^$".contains(character) { format!(r"\{character}") } else { character.into() }
 }
 
-/// In lower case. The expressions of Ingresses that have alternatives at their top level start with `.*`.
+/// The literal text, in lower case, with which every match of `expression` starts.
+///
+/// Alternatives need no handling: an Ingress's expression that has them at its top level starts with `.*`.
 fn literal_start(expression: &str) -> String {
     let text = expression.strip_prefix("(?i)(?:").unwrap_or(expression);
     let mut start: String =
         text.chars().take_while(|c| c.is_ascii_alphanumeric() || "/-_".contains(*c)).collect();
+
+    // These quantifiers make the last character optional.
     if text.get(start.len()..).is_some_and(|rest| rest.starts_with(['?', '*', '{'])) {
         start.pop();
     }

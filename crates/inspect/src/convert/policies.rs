@@ -13,37 +13,46 @@ use serde_json::{Value, json};
 use super::output::duration;
 use super::rules::{Inexpressible, RuleConverter};
 
+/// The networks that together hold every client address.
 pub(super) const EVERYONE: [&str; 2] = ["0.0.0.0/0", "::/0"];
 /// The idle timeout and the retries of an Ingress without annotations. No policy is written for them.
 const DEFAULT_IDLE_SECONDS: u64 = 60;
 const DEFAULT_RETRIES: u32 = 2;
 
 impl RuleConverter<'_, '_> {
+    /// Converts allow and deny rules to the `authorization` of the rule's SecurityPolicy.
     pub(super) fn authorization(
         &mut self,
         AuthorizationRules { rules, default_action, .. }: &AuthorizationRules,
     ) {
-        let has_condition = |rule: &&AuthorizationRule| {
-            rule.client_networks.is_some() || rule.header_pattern.is_some() || !rule.methods.is_empty()
-        };
-        let default =
-            rules.iter().find(|rule| !has_condition(rule)).map_or(*default_action, |rule| rule.action);
-        let rules: Vec<_> = rules.iter().take_while(has_condition).map(authorization_rule).collect();
-        self.parts
-            .policies
-            .security
-            .insert("authorization".into(), json!({"defaultAction": action(default), "rules": rules}));
+        let mut default = *default_action;
+        let mut converted = Vec::new();
+        for rule in rules {
+            let has_condition =
+                rule.client_networks.is_some() || rule.header_pattern.is_some() || !rule.methods.is_empty();
+            if !has_condition {
+                // This rule decides all remaining requests, so it is the default, and later rules have no effect.
+                default = rule.action;
+                break;
+            }
+            converted.push(authorization_rule(rule));
+        }
+
+        let authorization = json!({"defaultAction": action(default), "rules": converted});
+        self.parts.policies.security.insert("authorization".into(), authorization);
     }
 
+    /// Converts password protection with the users in `secret` to the `basicAuth` of the rule's SecurityPolicy.
     pub(super) fn basic_auth(&mut self, secret: &Origin) -> Result<(), Inexpressible> {
         let users = self.htpasswd_secret(ObjectKey::new(Kind::Secret, &secret.namespace, &*secret.name))?;
         self.parts.policies.security.insert("basicAuth".into(), json!({"users": {"name": &*users.name}}));
         Ok(())
     }
 
-    /// The Secret that has the users of `key` where a SecurityPolicy reads them.
+    /// A Secret that has the users of the Secret `key` under `.htpasswd`, where a SecurityPolicy reads them.
     ///
-    /// They are copied only from a file, so that the output discloses nothing of a cluster.
+    /// An Ingress reads them under `auth`. If they are only there, they are copied to a new Secret. That is done only
+    /// for a Secret from a file, so that the output discloses nothing of a cluster.
     fn htpasswd_secret(&mut self, key: ObjectKey) -> Result<ObjectKey, Inexpressible> {
         let input = self.host.source.input;
         let Some(Object::Secret(secret)) = input.store.get(&key) else {
@@ -52,10 +61,12 @@ impl RuleConverter<'_, '_> {
             ));
             return Ok(key);
         };
+
         let users = secret.get("auth");
         if users.is_some() && users == secret.get(".htpasswd") {
             return Ok(key);
         }
+
         let is_in_file = input.sources.locate(&key, &FieldPath::ROOT).is_some();
         match users {
             Some(users) if is_in_file => {
@@ -71,46 +82,52 @@ impl RuleConverter<'_, '_> {
         }
     }
 
+    /// Converts `auth-url` to the `extAuth` of the rule's SecurityPolicy.
     pub(super) fn external_auth(&mut self, auth: &ForwardAuth) -> Result<(), Inexpressible> {
         let Some(path) = auth.target.to_text() else {
             return self.inexpressible("its auth-url has variables");
         };
-        let adds_headers = self.has(Annotation::AuthSnippet) || self.has(Annotation::AuthProxySetHeaders);
+        let adds_headers = self.has_annotation(Annotation::AuthSnippet)
+            || self.has_annotation(Annotation::AuthProxySetHeaders);
         if auth.sign_in.is_some() || adds_headers {
             return self.inexpressible("extAuth has neither auth-signin nor added headers");
         }
+
         self.differs("the authorizer gets the request's own method and Host, no X-Original-URL, and of the client's headers only \
              Authorization and Cookie; only its 200 allows, and clients see its other responses: check that it decides the same");
-        let http = json!({"backendRefs": [self.backend_object(&auth.cluster)], "pathOverride": path, "headersToBackend": auth.response_headers});
-        self.parts
-            .policies
-            .security
-            .insert("extAuth".into(), json!({"http": http, "headersToExtAuth": ["cookie"]}));
+        let backend = self.backend_object(&auth.cluster);
+        let http = json!({"backendRefs": [backend], "pathOverride": path, "headersToBackend": auth.response_headers});
+        let ext_auth = json!({"http": http, "headersToExtAuth": ["cookie"]});
+        self.parts.policies.security.insert("extAuth".into(), ext_auth);
         Ok(())
     }
 
+    /// Converts response compression to the `compressor` of the rule's BackendTrafficPolicy.
     pub(super) fn compression(&mut self, Compression { compressors, media_types }: &Compression) {
         if !media_types.is_empty() {
             self.differs("the default media types are compressed, not the listed ones");
         }
-        let written = compressors.iter().map(|one| {
-            let kind = if one.coding == ContentCoding::Brotli { "Brotli" } else { "Gzip" };
+
+        let converted = compressors.iter().map(|compressor| {
+            let kind = if compressor.coding == ContentCoding::Brotli { "Brotli" } else { "Gzip" };
             let field = kind.to_ascii_lowercase();
-            json!({"type": kind, field: {}, "minContentLength": one.min_length})
+            json!({"type": kind, field: {}, "minContentLength": compressor.min_length})
         });
-        self.parts.policies.traffic.insert("compressor".into(), written.collect());
+        self.parts.policies.traffic.insert("compressor".into(), converted.collect());
     }
 
-    /// Timeouts, retries and load balancing.
+    /// Converts timeouts, retries and load balancing to fields of the rule's BackendTrafficPolicy.
     pub(super) fn traffic_policy(&mut self, rule: &Rule) {
         self.differs(
             "timeouts and retries that are not set are those of any route, not nginx's 60 s and three tries; one idle timeout \
              stands for reading and sending, and a request that an endpoint has received is retried only with non_idempotent",
         );
+
+        // The settings of the rule's first backend stand for all of its backends.
         let source = self.host.source;
-        let key = rule.backends().first().and_then(WeightedBackend::cluster);
-        let policy =
-            key.and_then(|key| source.resolved.model.clusters.get(key)).map(|cluster| &cluster.policy);
+        let cluster_key = rule.backends().first().and_then(WeightedBackend::cluster);
+        let cluster = cluster_key.and_then(|key| source.resolved.model.clusters.get(key));
+        let policy = cluster.map(|cluster| &cluster.policy);
         let traffic = &mut self.parts.policies.traffic;
         if let Some(timeout) = timeout(rule, policy.and_then(|policy| policy.connect_timeout)) {
             traffic.insert("timeout".into(), timeout);
@@ -124,26 +141,28 @@ impl RuleConverter<'_, '_> {
     }
 }
 
-/// `None` for the defaults.
+/// The `timeout` of a BackendTrafficPolicy. `None` if the rule has only the default timeouts.
 fn timeout(rule: &Rule, connect: Option<Duration>) -> Option<Value> {
     let idle = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
     let idle = idle.filter(|time| time.as_secs() != DEFAULT_IDLE_SECONDS);
     if idle.is_none() && connect.is_none() {
         return None;
     }
+
     let http = idle.map(|time| json!({"streamIdleTimeout": duration(time), "requestTimeout": "0s"}));
     let tcp = connect.map(|time| json!({"connectTimeout": duration(time)}));
     Some(json!({"http": http, "tcp": tcp}))
 }
 
-/// `None` for the default.
+/// The `retry` of a BackendTrafficPolicy. `None` if the rule has the default retries.
 fn retry(retry: &Retry) -> Option<Value> {
-    // A policy's triggers apply to every method.
+    // A policy's triggers apply to every method, so resets are retried only if the Ingress does so for any method.
     let after_reset =
         retry.options.resend.as_ref().is_some_and(|resend| resend.any_method && resend.after_reset);
     if retry.attempts == DEFAULT_RETRIES && retry.codes.is_empty() && !after_reset {
         return None;
     }
+
     let mut triggers = vec!["connect-failure"];
     if after_reset {
         triggers.push("reset");
@@ -160,6 +179,7 @@ fn action(action: AuthorizationAction) -> &'static str {
     if action == AuthorizationAction::Allow { "Allow" } else { "Deny" }
 }
 
+/// One of the `rules` of a SecurityPolicy's `authorization`. A pattern for a header becomes a CEL expression.
 fn authorization_rule(rule: &AuthorizationRule) -> Value {
     // A JSON string is a CEL string too.
     let expression = rule.header_pattern.as_ref().map(|(name, pattern)| {
@@ -167,6 +187,7 @@ fn authorization_rule(rule: &AuthorizationRule) -> Value {
         let pattern = json!(format!("^(?:{})$", pattern.as_str()));
         format!("{name} in request.headers && request.headers[{name}].matches({pattern})")
     });
+
     let networks =
         rule.client_networks.as_ref().map_or(json!(EVERYONE), |networks| json!(networks.as_slice()));
     json!({
@@ -177,6 +198,7 @@ fn authorization_rule(rule: &AuthorizationRule) -> Value {
     })
 }
 
+/// The `loadBalancer` of a BackendTrafficPolicy. `None` if none is to be written.
 fn load_balancer(balancer: &LoadBalancer) -> Option<Value> {
     let hash = match balancer {
         LoadBalancer::RoundRobin => return Some(json!({"type": "RoundRobin"})),

@@ -1,4 +1,4 @@
-//! One rule of an Ingress as a rule of an HTTPRoute.
+//! Converts one rule of an Ingress to a rule of an HTTPRoute.
 
 use std::fmt::Display;
 
@@ -33,18 +33,19 @@ impl Inexpressible {
     }
 }
 
-/// What a rule shares with the others of its route: the fields of a SecurityPolicy and a BackendTrafficPolicy, and
-/// annotations.
+/// The settings that a rule shares with the other rules of its route: the fields of a SecurityPolicy and of a
+/// BackendTrafficPolicy, and the route's annotations.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Policies {
     pub(super) security: Map<String, Value>,
     pub(super) traffic: Map<String, Value>,
     pub(super) max_body_size: Option<String>,
+    /// The protections without which the route must not serve.
     required: Requirements,
 }
 
 impl Policies {
-    /// Those of the route, if it has any.
+    /// The annotations of the route. `None` if it needs none.
     pub(super) fn annotations(&self) -> Option<Value> {
         let mut annotations = Map::new();
         if let Some(size) = &self.max_body_size {
@@ -56,15 +57,18 @@ impl Policies {
         if !self.required.is_empty() {
             annotations.insert(REQUIRE_ANNOTATION.into(), self.required.to_string().into());
         }
-        (!annotations.is_empty()).then(|| annotations.into())
+
+        if annotations.is_empty() { None } else { Some(annotations.into()) }
     }
 }
 
+/// A rule of an HTTPRoute, and the policies that its route needs.
 pub(super) struct ConvertedRule {
     pub(super) rule: Value,
     pub(super) policies: Policies,
 }
 
+/// Converts one rule. The modules `filters`, `policies`, `limits` and `backends` add methods to it.
 pub(super) struct RuleConverter<'r, 'c> {
     pub(super) host: &'r mut HostConverter<'c>,
     pub(super) ingress: &'r Origin,
@@ -72,10 +76,11 @@ pub(super) struct RuleConverter<'r, 'c> {
     pub(super) parts: RuleParts,
 }
 
+/// The parts of the converted rule, which are collected while its settings are converted.
 #[derive(Default)]
 pub(super) struct RuleParts {
     pub(super) filters: Vec<Value>,
-    /// The fields of its HTTPRouteFilter.
+    /// The fields of the rule's HTTPRouteFilter.
     pub(super) extension: Map<String, Value>,
     pub(super) request_headers: HeaderModifier,
     pub(super) response_headers: HeaderModifier,
@@ -85,6 +90,7 @@ pub(super) struct RuleParts {
 }
 
 impl<'r, 'c> RuleConverter<'r, 'c> {
+    /// Converts a rule for one scheme. Differences and the objects that the rule refers to are added to `host`.
     pub(super) fn convert(
         host: &'r mut HostConverter<'c>,
         ordered: &OrderedRule<'r>,
@@ -96,6 +102,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         if rule.parse_extras().is_ok_and(|extras| extras.client_header.is_some()) {
             return converter.inexpressible("a route cannot have a real_ip_header of its own");
         }
+
         for filter in &rule.filters {
             converter.filter(filter, rule)?;
         }
@@ -104,24 +111,19 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         converter.match_cookies(&rule.matches);
         let backends = converter.action(rule)?;
         let filters = converter.finish_filters();
+
         let RuleParts { session, policies, .. } = converter.parts;
-        let matches: Vec<Value> = rule.matches.iter().map(|one| route_match(one, ordered)).collect();
+        let matches: Vec<Value> = rule.matches.iter().map(|matched| route_match(matched, ordered)).collect();
         let rule = json!({"matches": matches, "filters": filters, "backendRefs": backends, "sessionPersistence": session});
         Ok(ConvertedRule { rule, policies })
     }
 
-    /// An Ingress's protections cannot go missing, but a policy can. The body limit is an annotation itself.
+    /// Makes the route require each protection of the rule, besides those that the Ingress already requires.
+    ///
+    /// An Ingress's protections cannot go missing, but a policy can. The body limit needs no requirement, since it is
+    /// an annotation of the route itself.
     fn require_protections(&mut self, rule: &Rule) {
-        let key = ObjectKey::new(Kind::Ingress, &self.ingress.namespace, &*self.ingress.name);
-        let annotations = self
-            .host
-            .source
-            .input
-            .store
-            .get(&key)
-            .and_then(|ingress| ingress.metadata().annotations.as_ref());
-        let mut required: Requirements =
-            annotations.and_then(|all| all.get(REQUIRE_ANNOTATION)?.parse().ok()).unwrap_or_default();
+        let mut required = self.ingress_requirements().unwrap_or_default();
 
         let mut categories = rule.guaranteed_categories(&ListenerGuards::default());
         categories.retain(|category| {
@@ -133,6 +135,15 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         self.parts.policies.required = required;
     }
 
+    /// The requirements in the Ingress's own annotation. `None` if that is missing or invalid.
+    fn ingress_requirements(&self) -> Option<Requirements> {
+        let key = ObjectKey::new(Kind::Ingress, &self.ingress.namespace, &*self.ingress.name);
+        let ingress = self.host.source.input.store.get(&key)?;
+        let annotations = ingress.metadata().annotations.as_ref()?;
+        annotations.get(REQUIRE_ANNOTATION)?.parse().ok()
+    }
+
+    /// Reports the differences in how requests are logged, counted and forwarded, which no field of a route can keep.
     fn report_options(&mut self, rule: &Rule) {
         if rule.options.as_ref().is_some_and(|options| options.skips_access_log) {
             self.differs("its requests are logged");
@@ -146,12 +157,16 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
                  X-Accel-Redirect pass, X-Request-ID is replaced, and there are no X-Original-Forwarded- headers",
             );
         }
-        if rule.forwarding().is_some_and(|it| it.sets_port() || it.host != ForwardedHost::Ignored) {
+        if rule
+            .forwarding()
+            .is_some_and(|forwarding| forwarding.sets_port() || forwarding.host != ForwardedHost::Ignored)
+        {
             self.differs("the load balancer's X-Forwarded-Host, X-Forwarded-Port and PROXY port are handled as for any route");
         }
     }
 
-    /// The rule's filters, with those that several settings add to.
+    /// Takes the rule's filters, and appends those that combine several settings: the header modifiers and the
+    /// reference to an HTTPRouteFilter.
     fn finish_filters(&mut self) -> Vec<Value> {
         let mut filters = std::mem::take(&mut self.parts.filters);
         if let Some(modifier) = header_modifier(&self.parts.request_headers) {
@@ -160,6 +175,7 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
         if let Some(modifier) = header_modifier(&self.parts.response_headers) {
             filters.push(json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": modifier}));
         }
+
         let extension = std::mem::take(&mut self.parts.extension);
         if !extension.is_empty() {
             let key = self.add(Kind::HttpRouteFilter, extension.into());
@@ -174,38 +190,38 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
     }
 
     /// Whether the Ingress has this annotation.
-    pub(super) fn has(&self, annotation: Annotation) -> bool {
+    pub(super) fn has_annotation(&self, annotation: Annotation) -> bool {
         let key = ObjectKey::new(Kind::Ingress, &self.ingress.namespace, &*self.ingress.name);
-        matches!(self.host.source.input.store.get(&key), Some(Object::Ingress(ingress)) if ingress.has(annotation))
+        let object = self.host.source.input.store.get(&key);
+        matches!(object, Some(Object::Ingress(ingress)) if ingress.has(annotation))
     }
 
+    /// Records a difference in behaviour that concerns the rule's Ingress.
     pub(super) fn differs(&mut self, difference: impl Display) {
         self.host.plan.differences.insert((self.ingress.clone(), difference.to_string()));
     }
 
+    /// Fails the conversion of the host, because a route cannot express something of the rule's Ingress.
     pub(super) fn inexpressible<T>(&self, reason: impl Display) -> Result<T, Inexpressible> {
         Err(Inexpressible::new(self.ingress, reason))
     }
 
-    /// Only an HTTPRouteFilter can match cookies.
+    /// Moves the rule's cookie matches to its HTTPRouteFilter, since only that can match cookies.
     fn match_cookies(&mut self, matches: &[Match]) {
-        for Match { cookies, .. } in matches.iter().filter(|one| !one.cookies.is_empty()) {
+        for Match { cookies, .. } in matches.iter().filter(|matched| !matched.cookies.is_empty()) {
             let cookies: Vec<_> =
                 cookies.iter().map(|cookie| condition(&cookie.name, &cookie.value)).collect();
             self.parts.extension.insert("matches".into(), json!([{"cookies": cookies}]));
         }
     }
 
-    /// Returns the `backendRefs`.
+    /// Converts what the rule does with a request, and returns its `backendRefs`. Those are empty unless it forwards.
     fn action(&mut self, rule: &Rule) -> Result<Vec<Value>, Inexpressible> {
         match &rule.action {
             Action::Forward(forward) => {
                 self.traffic_policy(rule);
-                return forward
-                    .backends
-                    .iter()
-                    .map(|backend| self.backend(backend, forward.backends.len() > 1))
-                    .collect();
+                let is_weighted = forward.backends.len() > 1;
+                return forward.backends.iter().map(|backend| self.backend(backend, is_weighted)).collect();
             }
             Action::Redirect(redirect) => {
                 if redirect.path == Some(PathRewrite::WithoutFinalSlash) {
@@ -225,12 +241,15 @@ impl<'r, 'c> RuleConverter<'r, 'c> {
     }
 }
 
+/// One of the `matches` of a converted rule, with the path and the padding that give the rule its precedence.
 fn route_match(matched: &Match, ordered: &OrderedRule<'_>) -> Value {
-    let own = matched.headers.iter().map(|one| condition(one.name.as_str(), &one.value));
-    let headers: Vec<Value> = own.chain(ordered.padding.iter().cloned()).collect();
+    let mut headers: Vec<Value> =
+        matched.headers.iter().map(|header| condition(header.name.as_str(), &header.value)).collect();
+    headers.extend_from_slice(&ordered.padding);
     json!({"path": ordered.path, "headers": headers})
 }
 
+/// A match on a header or a cookie. An exact match has no `type`, since that is the default.
 fn condition(name: &str, value: &ValueMatch) -> Value {
     let kind = matches!(value, ValueMatch::Regex(_)).then_some("RegularExpression");
     json!({"name": name, "value": value.as_str(), "type": kind})
@@ -249,6 +268,7 @@ fn redirect_filter(Redirect { scheme, hostname, port, path, status }: &Redirect)
     json!({"type": "RequestRedirect", "requestRedirect": redirect})
 }
 
+/// The `directResponse` of an HTTPRouteFilter. Its body is a format string, in which a literal `%` is doubled.
 fn direct_response(CustomResponse { status, headers, body, .. }: &CustomResponse) -> Value {
     let text = body.as_ref().map(|body| match body {
         ResponseBody::Text(format) => format.as_str().to_owned(),
@@ -262,6 +282,7 @@ fn direct_response(CustomResponse { status, headers, body, .. }: &CustomResponse
     })
 }
 
+/// An entry of a list of headers to set or to add.
 pub(super) fn header(name: &HeaderName, value: &str) -> Value {
     json!({"name": name.as_str(), "value": value})
 }

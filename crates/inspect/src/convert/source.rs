@@ -1,4 +1,7 @@
-//! Resolves the Ingresses of a class on a Gateway of their own, so that their rules have nothing but their own settings.
+//! The input of a conversion, and what its Ingresses mean.
+//!
+//! The *analysis* resolves the Ingresses of one class on a Gateway that exists only for this purpose, so that their
+//! rules have nothing but their own settings. A *placeholder* stands in for an object that the input lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,13 +32,15 @@ const CERTIFICATE_UNUSABLE: &str = "PC0906";
 const ANALYZED_KINDS: [Kind; 5] =
     [Kind::Service, Kind::Secret, Kind::ConfigMap, Kind::Namespace, Kind::BackendTlsPolicy];
 
+/// The input, and the result of its analysis.
 pub(super) struct Source<'i> {
     pub(super) input: &'i Offline,
     /// The Gateway that the routes are for.
     pub(super) gateway: ObjectKey,
     class_name: String,
-    /// Those of the class, with every setting of the ConfigMap in effect.
+    /// The annotations of the IngressClass, changed so that every setting of the ConfigMap is in effect.
     class_annotations: BTreeMap<String, String>,
+    /// The objects of the analysis.
     store: Store,
     pub(super) resolved: Resolved,
 }
@@ -54,7 +59,7 @@ pub(super) struct HostRoutes<'s> {
 }
 
 impl Scheme {
-    /// As a listener names it.
+    /// The scheme as the `protocol` of a listener.
     pub(super) fn protocol(self) -> &'static str {
         match self {
             Scheme::Http => "HTTP",
@@ -64,52 +69,61 @@ impl Scheme {
 }
 
 impl<'s> HostRoutes<'s> {
+    /// The namespaces of the host's Ingresses.
     pub(super) fn namespaces(&self) -> BTreeSet<&'s Arc<str>> {
         self.http.iter().chain(&self.https).copied().map(|route| &route.origin.namespace).collect()
     }
 }
 
-/// Where the chart and the manifests of ingress-nginx put it.
+/// The ConfigMap of ingress-nginx, where its chart and its manifests put it.
 pub(super) fn usual_config_map() -> ObjectKey {
     ObjectKey::new(Kind::ConfigMap, "ingress-nginx", "ingress-nginx-controller")
 }
 
 impl<'i> Source<'i> {
+    /// Analyzes the Ingresses of the class that `options` name, and records in `conversion` what is left out.
     pub(super) fn resolve(
         input: &'i Offline,
         options: &ConvertOptions,
         conversion: &mut Conversion,
     ) -> Result<Source<'i>, FatalError> {
-        if let Some(error) = input.admission.iter().find(|found| found.severity() == Severity::Error) {
+        if let Some(error) =
+            input.admission.iter().find(|diagnostic| diagnostic.severity() == Severity::Error)
+        {
             let message = format!("the input has an error, which may hide a protection: {}", error.message);
             return Err(FatalError::new(message).hint("`portcullis check` shows where"));
         }
+
         let class = match input.store.get(&ObjectKey::new(Kind::IngressClass, "", options.class.as_str())) {
             Some(Object::IngressClass(class)) => Arc::clone(class),
             _ => Arc::default(),
         };
         let gateway = options.gateway.clone().or_else(|| named_gateway(&class));
+        let gateway =
+            gateway.unwrap_or_else(|| ObjectKey::new(Kind::Gateway, "default", options.class.as_str()));
         let mut source = Source {
             input,
-            gateway: gateway
-                .unwrap_or_else(|| ObjectKey::new(Kind::Gateway, "default", options.class.as_str())),
+            gateway,
             class_name: options.class.clone(),
             class_annotations: class_annotations(input, options, &class, conversion)?,
             store: Store::new(),
             resolved: Resolved::default(),
         };
+
         source.fill_store(is_default_class(&class), conversion)?;
         source.resolved = resolve(&source.store, &Engine::native_from_files().assuming_bound());
         source.report_diagnostics(conversion);
         Ok(source)
     }
 
-    fn fill_store(&mut self, is_default: bool, conversion: &mut Conversion) -> Result<(), FatalError> {
+    /// Fills the store of the analysis: the Ingresses of the class, the objects that they may refer to, a Gateway and
+    /// an IngressClass that serve them, and placeholders.
+    fn fill_store(&mut self, is_default_class: bool, conversion: &mut Conversion) -> Result<(), FatalError> {
         let mut changes = Vec::new();
         for object in self.input.store.objects() {
             match object {
                 Object::Ingress(ingress) => {
-                    if *ingress.class == *self.class_name || (ingress.class.is_empty() && is_default) {
+                    if *ingress.class == *self.class_name || (ingress.class.is_empty() && is_default_class) {
                         changes.push(Change::Put(without_fallback(object)));
                     } else {
                         let difference =
@@ -121,19 +135,22 @@ impl<'i> Source<'i> {
                 _ => {}
             }
         }
-        // The settings of an Ingress in the Gateway's namespace cover the other namespaces of its host.
+
+        // The settings of an Ingress in the Gateway's namespace cover the other namespaces of its host. So the Gateway
+        // of the analysis is in the same namespace as the real one.
         let gateway = ObjectKey::new(Kind::Gateway, &self.gateway.namespace, ANALYSIS);
         changes.extend(put(analysis_gateway(&gateway)));
         changes.extend(put(self.class_for(&gateway)));
         self.store.apply(changes);
+
         let mut placeholders = placeholders_for_hosts(&self.store)?;
-        // A missing ConfigMap may have protections.
+        // A missing ConfigMap may have protections, so no empty one may stand in for it.
         placeholders.retain(|object| object.kind() != Kind::ConfigMap);
         self.store.apply(placeholders.into_iter().map(Change::Put));
         Ok(())
     }
 
-    /// The IngressClass, if this Gateway served it.
+    /// The manifest of the IngressClass, changed so that `gateway` serves it.
     pub(super) fn class_for(&self, gateway: &ObjectKey) -> Value {
         let parameters = json!({
             "apiGroup": Kind::Gateway.group(), "kind": "Gateway", "name": &*gateway.name,
@@ -154,16 +171,18 @@ impl<'i> Source<'i> {
         })
     }
 
-    /// The same, without the annotations that the analysis leaves out.
+    /// The Ingresses of the class, without the annotations that the analysis leaves out.
     pub(super) fn analyzed_ingresses(&self) -> impl Iterator<Item = &Object> {
         self.store.list(Kind::Ingress)
     }
 
+    /// The listener of the analysis for `scheme`.
     pub(super) fn listener(&self, scheme: Scheme) -> Option<&Arc<Listener>> {
-        let mut all = self.resolved.model.ports.values().flat_map(|port| &port.listeners);
-        all.find(|listener| listener.protocol.as_str() == scheme.protocol())
+        let mut listeners = self.resolved.model.ports.values().flat_map(|port| &port.listeners);
+        listeners.find(|listener| listener.protocol.as_str() == scheme.protocol())
     }
 
+    /// What the Ingresses resolve to for `scheme`.
     fn routes(&self, scheme: Scheme) -> impl Iterator<Item = &Arc<Route>> {
         self.listener(scheme).into_iter().flat_map(|listener| &listener.routes)
     }
@@ -173,7 +192,7 @@ impl<'i> Source<'i> {
         self.routes(Scheme::Http).flat_map(|route| &route.hostnames)
     }
 
-    /// An alias is a host of its own.
+    /// The routes of each host. An alias counts as a host of its own.
     pub(super) fn hosts(&self) -> BTreeMap<&HostPattern, HostRoutes<'_>> {
         let mut hosts: BTreeMap<&HostPattern, HostRoutes<'_>> = BTreeMap::new();
         for route in self.routes(Scheme::Http) {
@@ -189,29 +208,33 @@ impl<'i> Source<'i> {
         hosts
     }
 
-    /// What serving the Ingresses would lose, the routes lose too.
+    /// Reports the warnings and errors of the Ingresses as differences: a setting that serving an Ingress would lose
+    /// is missing from its routes too.
     fn report_diagnostics(&self, conversion: &mut Conversion) {
         for (key, diagnostics) in &self.resolved.diagnostics {
             if !matches!(key.kind, Kind::Ingress | Kind::IngressClass) {
                 continue;
             }
-            for found in diagnostics.iter() {
-                if found.severity() > Severity::Info && found.rule.code != CERTIFICATE_UNUSABLE {
-                    conversion.differs(found.object.as_ref().unwrap_or(key), &found.message);
+            for diagnostic in diagnostics.iter() {
+                if diagnostic.severity() > Severity::Info && diagnostic.rule.code != CERTIFICATE_UNUSABLE {
+                    conversion.differs(diagnostic.object.as_ref().unwrap_or(key), &diagnostic.message);
                 }
             }
         }
+
         for (key, _) in self.ingresses().filter(|(_, ingress)| ingress.has(Annotation::DefaultBackend)) {
             conversion.differs(key, "default-backend is left out, with its error pages");
         }
     }
 }
 
-/// Adds a manifest to a store, if it is valid.
+/// The change that adds a manifest to a store. `None` if the manifest is invalid.
 pub(super) fn put(manifest: Value) -> Option<Change> {
     admit(manifest).object.map(Change::Put)
 }
 
+/// The annotations that the IngressClass has in the analysis. They name the ConfigMap and put all of its settings in
+/// effect, and they have no default backend.
 fn class_annotations(
     input: &Offline,
     options: &ConvertOptions,
@@ -225,8 +248,10 @@ fn class_annotations(
     if annotations.remove(DEFAULT_BACKEND_ANNOTATION).is_some() {
         conversion.differs("every host", "the class's default backend is left out, with its error pages");
     }
-    let usual = || Some(usual_config_map()).filter(|key| input.store.get(key).is_some());
-    let Some(key) = options.config_map.clone().or_else(|| class_config_map(class)).or_else(usual) else {
+
+    let usual_if_present = || Some(usual_config_map()).filter(|key| input.store.get(key).is_some());
+    let config_map = options.config_map.clone().or_else(|| class_config_map(class)).or_else(usual_if_present);
+    let Some(key) = config_map else {
         let difference =
             "no ConfigMap was read, so its defaults and protections are missing: name it with --config-map";
         conversion.differs("every host", difference);
@@ -239,7 +264,9 @@ fn class_annotations(
     Ok(annotations)
 }
 
-/// Which backend `default-backend` leaves depends on the moment.
+/// A copy of an Ingress without `default-backend`, and without the `custom-http-errors` that it serves.
+///
+/// With that annotation, the backend of a rule depends on whether its Service has endpoints at the moment.
 fn without_fallback(object: &Object) -> Object {
     let mut object = object.clone();
     if let Some(annotations) = &mut object.metadata_mut().annotations
@@ -250,6 +277,7 @@ fn without_fallback(object: &Object) -> Object {
     object
 }
 
+/// The entries of a ConfigMap. Fails if the input lacks the ConfigMap.
 pub(super) fn config_data<'i>(
     input: &'i Offline,
     key: &ObjectKey,
@@ -264,6 +292,7 @@ fn not_in_input(key: &ObjectKey) -> FatalError {
     FatalError::new(format!("{key} is not in the input"))
 }
 
+/// The Gateway of the analysis. It has a listener for each protocol that an Ingress can use, open to all namespaces.
 fn analysis_gateway(key: &ObjectKey) -> Value {
     let all = json!({"namespaces": {"from": "All"}});
     let spec = json!({"gatewayClassName": ANALYSIS, "listeners": [

@@ -21,24 +21,30 @@ use crate::origin::origin;
 /// The hosts that must be left out, each with the first reason.
 pub(super) type Faults = BTreeMap<HostPattern, String>;
 
+/// Finds the hosts whose converted objects are invalid, or would handle a request worse than their Ingresses do.
 pub(super) struct Verifier<'t> {
     target: &'t Target,
+    /// What `target` serves before the conversion.
     before: Configuration,
-    /// The same pair if the Services that the input lacks do not exist, which is a common way to block a path.
+    /// `target` and `before` for the case that the Services which the input lacks do not exist. A missing Service is a
+    /// common way to block a path.
     with_missing_services: Option<(Target, Configuration)>,
 }
 
 impl<'t> Verifier<'t> {
     pub(super) fn new(target: &'t Target) -> Verifier<'t> {
-        let before = |target: &Target| Configuration::of_cluster_objects(target.before());
+        let configuration_before = |target: &Target| Configuration::of_cluster_objects(target.before());
         let with_missing_services = target.with_missing_services().map(|target| {
-            let configuration = before(&target);
+            let configuration = configuration_before(&target);
             (target, configuration)
         });
-        Verifier { target, before: before(target), with_missing_services }
+        Verifier { target, before: configuration_before(target), with_missing_services }
     }
 
-    /// It names only hosts that `plan` converts. With any, the check has to be repeated without them.
+    /// The hosts of `plan` that must be left out. If there are any, the check has to be repeated without them.
+    ///
+    /// There are three stages: each object must be valid alone, then among the others, and then no request may be
+    /// harmed. The first stage that finds a fault ends the check.
     pub(super) fn faults(&self, plan: &Plan, assembly: &Assembly<'_>) -> Faults {
         let mut faults = Faults::new();
         let mut objects = Vec::new();
@@ -50,8 +56,9 @@ impl<'t> Verifier<'t> {
         if !faults.is_empty() {
             return faults;
         }
+
         let after = self.target.after(objects.clone());
-        // The error of a ListenerSet explains those of its routes.
+        // ListenerSets come first, because the error of a ListenerSet explains those of its routes.
         let mut keys: Vec<&ObjectKey> = assembly.hosts.keys().collect();
         keys.sort_by_key(|key| key.kind != Kind::ListenerSet);
         for key in keys {
@@ -62,9 +69,12 @@ impl<'t> Verifier<'t> {
         if !faults.is_empty() {
             return faults;
         }
+
         let diff = Diff::between(&self.before, &Configuration::of_cluster_objects(after));
         add_changed_requests(&mut faults, plan, assembly, diff.changed_requests());
         add_undecided(&mut faults, assembly, &diff);
+
+        // A path that a missing Service blocks must not become reachable through a repeated slash.
         if let Some((target, before)) = &self.with_missing_services {
             let diff = Diff::between(before, &Configuration::of_cluster_objects(target.after(objects)));
             let opened = diff.changed_requests().filter(ChangedRequest::has_repeated_slash);
@@ -74,8 +84,9 @@ impl<'t> Verifier<'t> {
     }
 }
 
+/// If the diagnostics of the object `key` hold an error, makes it a fault of each host that needs the object.
 fn add_error(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey, diagnostics: &[Diagnostic]) {
-    let Some(error) = diagnostics.iter().find(|found| found.is_error()) else { return };
+    let Some(error) = diagnostics.iter().find(|diagnostic| diagnostic.is_error()) else { return };
     let reason = if key.kind == Kind::ListenerSet {
         format!("{NEEDS_LISTENER_SET}. But {}: {}", error.message, error.hint())
     } else {
@@ -84,13 +95,17 @@ fn add_error(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey, diag
     add_for_object(faults, assembly, key, &reason);
 }
 
+/// Adds a fault for each host that needs the object `key`, unless the host already has one.
 fn add_for_object(faults: &mut Faults, assembly: &Assembly<'_>, key: &ObjectKey, reason: &str) {
     for &host in assembly.hosts.get(key).into_iter().flatten() {
         faults.entry(host.clone()).or_insert_with(|| reason.to_owned());
     }
 }
 
-/// A request belongs to the most specific host that matches it. If that is left out, its Ingresses go on serving it.
+/// Adds a fault for the host of each request whose change is not acceptable.
+///
+/// A request belongs to the most specific host that matches it. If that host is already left out, its Ingresses go on
+/// serving the request.
 fn add_changed_requests<'d>(
     faults: &mut Faults,
     plan: &Plan,
@@ -101,18 +116,21 @@ fn add_changed_requests<'d>(
         let requested = HostPattern::parse(request.host());
         let owner = requested.covering().find_map(|name| plan.hosts.get_key_value(&name));
         if let Some((host, Ok(_))) = owner
-            && let Some(reason) = fault_of(&request, assembly)
+            && let Some(reason) = unacceptable_change(&request, assembly)
         {
             faults.entry(host.clone()).or_insert(reason);
         }
     }
 }
 
-fn fault_of(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) -> Option<String> {
+/// Why the change of a request is not acceptable: it does harm, or moves to another Ingress's route. `None` if it is
+/// acceptable.
+fn unacceptable_change(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) -> Option<String> {
     // The listener itself responds to probes while it has Ingresses.
     if request.old_route.is_none() && request.new_route.is_none() {
         return None;
     }
+
     if request.harm.is_some() && request.has_repeated_slash() {
         return Some(format!(
             "{request} would reach a backend, since routes do not merge slashes. First give the Gateway a \
@@ -122,16 +140,20 @@ fn fault_of(request: &ChangedRequest<'_>, assembly: &Assembly<'_>) -> Option<Str
     if let Some(harm) = &request.harm {
         return Some(format!("{request} would change. {harm}"));
     }
+
     let old = request.old_route?;
     let new = request.new_route?;
-    let author: &Origin = assembly.ingresses.get(new).copied().unwrap_or(new);
-    if author == old {
+
+    // A converted route counts as the Ingress that it comes from.
+    let new_source: &Origin = assembly.ingresses.get(new).copied().unwrap_or(new);
+    if new_source == old {
         return None;
     }
-    Some(format!("{request} would move from {old} to {author}"))
+    Some(format!("{request} would move from {old} to {new_source}"))
 }
 
-/// The comparison has no result for a rule with too many kinds of requests.
+/// Adds a fault for the hosts of each route or Ingress for which the comparison has no result. That happens if a rule
+/// has too many kinds of requests.
 fn add_undecided(faults: &mut Faults, assembly: &Assembly<'_>, diff: &Diff) {
     for undecided in diff.undecided_protections() {
         for key in assembly.hosts.keys() {
@@ -146,14 +168,18 @@ fn add_undecided(faults: &mut Faults, assembly: &Assembly<'_>, diff: &Diff) {
     }
 }
 
-/// A ClientTrafficPolicy applies to the Gateway's existing routes too, so no host can be left out to spare those.
+/// Fails if the ClientTrafficPolicy `policy` would harm a request of an existing route.
+///
+/// The policy applies to all routes of the Gateway, so leaving out a host would not spare them.
 pub(super) fn check_client_policy(source: &Source<'_>, policy: &Value) -> Result<(), FatalError> {
     let mut before = input_with_one_gateway(source);
     before.apply(source.analyzed_ingresses().map(|ingress| Change::Remove(ingress.key())));
     let placeholders = placeholders_for_hosts(&before)?;
     before.apply(placeholders.into_iter().map(Change::Put));
+
     let mut after = before.clone();
     after.apply(put(policy.clone()));
+
     let diff = Diff::between(
         &Configuration::of_cluster_objects(resolved(before)),
         &Configuration::of_cluster_objects(resolved(after)),
