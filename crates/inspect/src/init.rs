@@ -1,8 +1,11 @@
 //! A first configuration: the folder of manifests that serves an application over HTTPS, or a further site in such a folder.
 //!
-//! [`Site::write`] generates all files in memory, checks them as `check` would, and only then writes them. Read in this order:
-//! `addresses` (the arguments), `placement` (the folder and the names), `manifests` (the text), `pem_files` and `local_ca` (certificates), `folder` (writing),
-//! `next_steps` (what is printed). `secrets` is for `portcullis secret`.
+//! A *site* is one application behind its hostnames. [`Site::write`] generates all of its files in memory, checks them
+//! as `check` would, and only then writes them.
+//!
+//! Read in this order: `addresses` (the arguments), `placement` (the folder and the names), `manifests` (the text),
+//! `pem_files` and `local_ca` (certificates), `folder` (writing), `next_steps` (what is printed). `secrets` is for
+//! `portcullis secret`.
 
 mod addresses;
 pub(crate) mod backend_manifests;
@@ -29,7 +32,7 @@ pub use pem_files::PemFiles;
 use pem_files::PemIdentity;
 pub use placement::Destination;
 use placement::Placement;
-pub(crate) use secrets::htpasswd_of;
+pub(crate) use secrets::htpasswd_text;
 pub use secrets::{Credentials, PasswordHash, credential_secret};
 
 /// The folder that `init` and `site` write unless another is named.
@@ -45,7 +48,7 @@ pub(crate) const OTHER_SECRETS: &str = "*.secret.yaml\n";
 pub(crate) const CA_CERTIFICATE_FILE: &str = "ca.crt";
 pub(crate) const CA_KEY_FILE: &str = "ca.key";
 
-/// A route has at most 32 parents.
+/// The site's routes have a parent for each host, and a route has at most 32 parents.
 const MAX_HOSTS: usize = 32;
 
 /// One application behind its hostnames.
@@ -61,14 +64,14 @@ pub struct Site {
     pub http_port: u16,
     /// The port that serves the application.
     pub https_port: u16,
-    /// Where its certificate comes from.
+    /// Where the site's certificate comes from.
     pub certificate: CertificateSource,
 }
 
 /// Where a site's certificate comes from.
 #[derive(Clone, Debug)]
 pub enum CertificateSource {
-    /// A CA of the folder that may sign for its names, or else a new one.
+    /// A local CA: one in the folder that may sign for the site's names, or else a new one.
     LocalCa,
     /// Existing files.
     Files(PemFiles),
@@ -90,7 +93,9 @@ pub struct AcmeSettings {
 }
 
 impl Site {
-    /// Writes the site's files to a new or empty directory. If that has other sites or their class, they go to a new directory in it.
+    /// Writes the site's files to a new or empty directory.
+    ///
+    /// If `directory` already has other sites or their GatewayClass, the files go to a new subdirectory.
     ///
     /// # Errors
     /// If a setting or PEM file is unusable, the directory has other files, the site conflicts with another, or writing
@@ -99,10 +104,10 @@ impl Site {
         self.write_to(&Destination::read(directory))
     }
 
-    /// As [`Self::write`], for a directory that has been read already.
+    /// Writes the site's files like [`Self::write`], to a directory that has been read already.
     ///
     /// # Errors
-    /// Those of [`Self::write`].
+    /// For the same reasons as [`Self::write`].
     pub fn write_to<'a>(&'a self, destination: &Destination) -> Result<NextSteps<'a>, FatalError> {
         let (place, steps) = self.place_and_generate(destination)?;
         let warnings = place.check(steps.files(), destination.objects())?;
@@ -110,11 +115,12 @@ impl Site {
         Ok(steps.with_warnings(warnings))
     }
 
-    /// The site's files, neither checked nor written.
+    /// Generates the site's files, without checking or writing them.
     pub(crate) fn generate<'a>(&'a self, destination: &Destination) -> Result<NextSteps<'a>, FatalError> {
         self.place_and_generate(destination).map(|(_, steps)| steps)
     }
 
+    /// Checks the arguments, chooses the site's directory and names, and generates its files in memory.
     fn place_and_generate<'a>(
         &'a self,
         destination: &Destination,
@@ -122,6 +128,7 @@ impl Site {
         self.check_hosts()?;
         self.check_ports()?;
         let place = Placement::find(destination, self)?;
+
         let mut files = vec![
             NewFile::public(
                 GATEWAY_FILE,
@@ -141,29 +148,38 @@ impl Site {
                 manifests::class(),
             ));
         }
+
         let now = Timestamp::now();
-        let known_ca = matches!(self.certificate, CertificateSource::LocalCa)
-            .then(|| LocalCa::find(&place, self, now))
-            .flatten();
-        files.extend(self.certificate_files(&place, known_ca.as_ref().map(|(_, leaf)| leaf), now)?);
-        let steps = NextSteps::new(self, &place, known_ca.as_ref().map(|(path, _)| path.as_path()), files);
+        let issued = match self.certificate {
+            CertificateSource::LocalCa => LocalCa::issue_from_existing(&place, self, now),
+            CertificateSource::Files(_) | CertificateSource::Acme(_) => None,
+        };
+        files.extend(self.certificate_files(&place, issued.as_ref().map(|issued| &issued.leaf), now)?);
+
+        let existing_ca = issued.as_ref().map(|issued| issued.ca_path.as_path());
+        let steps = NextSteps::new(self, &place, existing_ca, files);
         Ok((place, steps))
     }
 
+    /// The site's host, and then its aliases.
     fn hosts(&self) -> impl Iterator<Item = &SiteHost> {
         [&self.host].into_iter().chain(&self.aliases)
     }
 
+    /// Fails if the site has too many hosts, or one of them twice.
     fn check_hosts(&self) -> Result<(), FatalError> {
         if self.hosts().count() > MAX_HOSTS {
             return Err(FatalError::usage(format!("a site has at most {MAX_HOSTS} hosts")));
         }
-        match self.hosts().find(|host| self.hosts().filter(|other| other == host).count() > 1) {
-            Some(host) => Err(FatalError::usage(format!("--host names {host} twice"))),
-            None => Ok(()),
+        for host in self.hosts() {
+            if self.hosts().filter(|other| *other == host).count() > 1 {
+                return Err(FatalError::usage(format!("--host names {host} twice")));
+            }
         }
+        Ok(())
     }
 
+    /// Fails if the gateway's two ports are equal, or an application on this machine has one of them.
     fn check_ports(&self) -> Result<(), FatalError> {
         if self.http_port == self.https_port {
             return Err(FatalError::usage(format!(
@@ -171,6 +187,7 @@ impl Site {
                 self.http_port
             )));
         }
+
         match self.backend.local_ports().find(|port| [self.http_port, self.https_port].contains(port)) {
             Some(port) => {
                 Err(FatalError::usage(format!("the application and the gateway would both use port {port}"))
@@ -180,52 +197,55 @@ impl Site {
         }
     }
 
-    /// `issued` is the certificate from a CA that the folder has already.
+    /// The files that the site's certificate needs. `issued` is its certificate from a CA that the folder already has.
     fn certificate_files(
         &self,
         place: &Placement,
         issued: Option<&PemIdentity>,
         now: Timestamp,
     ) -> Result<Vec<NewFile>, FatalError> {
-        let secret = |identity| {
+        let secret_file = |identity| {
             NewFile::private(
                 SECRET_FILE,
                 "the certificate and its private key",
                 manifests::site_secret(identity, place),
             )
         };
-        let ignore = |text| NewFile::public(".gitignore", "keeps private keys out of Git", text);
+        let gitignore = |text| NewFile::public(".gitignore", "keeps private keys out of Git", text);
+
         match (&self.certificate, issued) {
             (CertificateSource::LocalCa, Some(leaf)) => {
-                Ok(vec![secret(leaf), ignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}"))])
+                Ok(vec![secret_file(leaf), gitignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}"))])
             }
             (CertificateSource::LocalCa, None) => {
                 let LocalCa { ca, leaf } = LocalCa::generate(&self.hosts().collect::<Vec<_>>(), now)?;
                 Ok(vec![
-                    secret(&leaf),
+                    secret_file(&leaf),
                     NewFile::public(CA_CERTIFICATE_FILE, "the local CA, for clients to trust", ca.chain),
                     NewFile::private(CA_KEY_FILE, "the CA's private key, only needed to sign", ca.key),
-                    ignore(format!("/{SECRET_FILE}\n/{CA_KEY_FILE}\n{OTHER_SECRETS}")),
+                    gitignore(format!("/{SECRET_FILE}\n/{CA_KEY_FILE}\n{OTHER_SECRETS}")),
                 ])
             }
             (CertificateSource::Files(files), _) => Ok(vec![
-                secret(&files.read_for(self.hosts(), now)?),
-                ignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}")),
+                secret_file(&files.read_for(self.hosts(), now)?),
+                gitignore(format!("/{SECRET_FILE}\n{OTHER_SECRETS}")),
             ]),
             (CertificateSource::Acme(acme), _) => self.acme_files(acme, place),
         }
     }
 
+    /// The files that ACME needs: the CA bundle of a private server, if there is one.
     fn acme_files(&self, acme: &AcmeSettings, place: &Placement) -> Result<Vec<NewFile>, FatalError> {
-        if let Some(host) = self.hosts().find(|host| acme.directory.is_none() && !host.is_public()) {
+        let uses_lets_encrypt = acme.directory.is_none();
+        if uses_lets_encrypt && let Some(host) = self.hosts().find(|host| !host.is_public()) {
             return Err(FatalError::usage(format!("Let's Encrypt issues no certificate for {host}"))
                 .hint("leave out --acme to use a local CA, or name a private CA with --acme-directory"));
         }
-        let bundle = acme.ca_bundle.as_deref().map(pem_files::read_ca_bundle).transpose()?;
-        let file = |pem: String| {
-            NewFile::public("acme-ca.yaml", "the CAs of the ACME server", manifests::acme_ca(&pem, place))
-        };
-        Ok(bundle.map(file).into_iter().collect())
+
+        let Some(bundle) = &acme.ca_bundle else { return Ok(Vec::new()) };
+        let pem = pem_files::read_ca_bundle(bundle)?;
+        let manifest = manifests::acme_ca(&pem, place);
+        Ok(vec![NewFile::public("acme-ca.yaml", "the CAs of the ACME server", manifest)])
     }
 }
 

@@ -1,14 +1,15 @@
 //! A site's everyday settings, written into a folder of manifests: passwords, an allow list, limits, further applications.
 //!
-//! The manifests are the only state. [`Plan::new`] changes them in memory, and keeps the text of all that it does not change. It
-//! then resolves the result, and fails if that is invalid, lacks what was asked for, or loses any other protection.
+//! A *site* is one Gateway with its routes and policies, and is known by its first hostname. The manifests are the only
+//! state. [`Plan::new`] changes them in memory, and keeps the text of all that it does not change. It then resolves the
+//! result, and fails if that is invalid, lacks what was asked for, or loses any other protection.
 //!
 //! Read in this order:
 //! - The files: `folder`, `file`, `manifest` and `fields` (objects in memory), `yaml_edit` and `yaml_text` (their text), `commit`.
 //! - The request: `settings` and `edits`, `scope` (the objects of one site), `change` (which calls the next).
 //! - Who gets in: `access` with `access_rules` and `oidc_users`, `logins`, `passwords` with `password_header` and `users`, and
 //!   `require_annotation`.
-//! - The same for paths: `path_access`, `path_settings`, and what enforces those, `path_rules` and `path_policies`.
+//! - Who gets into a path: `path_access` and `path_settings`, which `path_rules` and `path_policies` enforce.
 //! - The other settings: `applications` with `backends` and `rules`, `redirect`, `headers`, `traffic`, `maintenance`,
 //!   `certificate_change` with `listener_certificate` and `certificates`, `aliases`, `www`, `policy_file`, `trusted_proxies`, and
 //!   `removal` with `authorship`.
@@ -116,14 +117,16 @@ impl<'a> Plan<'a> {
         Plan::with_edits(root, request, &[])
     }
 
-    /// As [`Self::new`], with further changes to the same site.
+    /// Works out what a request changes in the folder `root`, together with further `edits` of the same site.
     ///
     /// # Errors
-    /// Those of [`Self::new`].
+    /// For the same reasons as [`Self::new`].
     pub fn with_edits(root: &Path, request: Request<'a>, edits: &[Edit]) -> Result<Plan<'a>, FatalError> {
         let mut folder = Folder::read(root)?;
-        let before = Served::of(&folder);
-        let usage = Usage::of(&folder, edits);
+        let before = Served::resolve(&folder);
+        let usage = Usage::new(&folder, edits);
+
+        // A running gateway may see some files before others, so a protection must be written early and removed late.
         let (host, order) = match request {
             Request::Add(site, _) => (&site.host, GatewayOrder::Last),
             Request::Unset(host, _) => (host, GatewayOrder::Last),
@@ -136,31 +139,29 @@ impl<'a> Plan<'a> {
             _ => None,
         });
         if let Request::Add(site, _) = request {
-            certificate = certificate.and_then(|edit| beyond_init(&folder, host, edit));
-            add(&mut folder, site, certificate.as_ref(), &mut output)?;
+            certificate = certificate.and_then(|edit| certificate_beyond_init(&folder, host, edit));
+            add_site(&mut folder, site, certificate.as_ref(), &mut output)?;
         } else {
             output.old_rows = listing::rows(&Scope::find(&mut folder, host)?);
         }
 
-        // `www` copies the certificate's settings, and the other edits need the applications and passwords.
-        let mut change = Change::of(Scope::find(&mut folder, host)?);
+        // The certificate comes first, because `www` copies its settings. The other edits come last, because they need the
+        // applications and passwords.
+        let mut change = Change::new(Scope::find(&mut folder, host)?);
         let old_objects: Vec<Manifest> = change.site.folder.manifests().cloned().collect();
         let old_service_paths = logins::service_paths(&change.site);
         if let Some(certificate) = certificate {
             change.edit(&Edit::Certificate(certificate))?;
         }
-        apply(
-            &mut change,
-            request,
-            if before.verifies_bcrypt { PasswordHash::Bcrypt } else { PasswordHash::Sha1 },
-        )?;
+        let default_hash = if before.verifies_bcrypt { PasswordHash::Bcrypt } else { PasswordHash::Sha1 };
+        apply(&mut change, request, default_hash)?;
         for edit in edits.iter().filter(|edit| !matches!(edit, Edit::Certificate(_))) {
             change.edit(edit)?;
         }
         change.update_routes()?;
         usage.remove_unused(change.site.folder)?;
 
-        let after = Served::of(change.site.folder);
+        let after = Served::resolve(change.site.folder);
         output.warnings = after.new_warnings(&before)?;
         let diff = Diff::between(&before.configuration, &after.configuration);
         verification::refuse_losses(&change.site, &diff, &change.intended)?;
@@ -192,28 +193,28 @@ impl<'a> Plan<'a> {
     /// If the folder has an invalid file, a network has every address, or a site would not get the setting.
     pub fn with_trusted_proxies(root: &Path, networks: &[IpNet]) -> Result<Plan<'a>, FatalError> {
         let mut folder = Folder::read(root)?;
-        let before = Served::of(&folder);
-        let rows =
-            |folder: &Folder| Vec::from_iter(trusted_proxies::of(folder).map(|it| ("trusted-proxies", it)));
-        let mut output = Output { subject: "All sites", old_rows: rows(&folder), ..Output::default() };
+        let before = Served::resolve(&folder);
+        let old_rows = trusted_proxies_rows(&folder);
+        let mut output = Output { subject: "All sites", old_rows, ..Output::default() };
 
         if !networks.is_empty() {
             add_class(&mut folder)?;
         }
         trusted_proxies::set(&mut folder, networks)?;
 
-        let after = Served::of(&folder);
+        let after = Served::resolve(&folder);
         if let Some((_, gap)) = trusted_proxies::gaps(&folder, after.configuration.model()).first() {
             return Err(FatalError::new(format!("{gap}; nothing was written"))
                 .hint("give its own ClientTrafficPolicy a clientIPDetection"));
         }
-        // That the policy selects nothing is no mistake before the first site.
-        if folder.of_kind(GATEWAY).next().is_some() {
+
+        // Before the first site, the policy selects nothing. That is no mistake, so its warning is not shown.
+        if folder.manifests_of_kind(GATEWAY).next().is_some() {
             output.warnings = after.new_warnings(&before)?;
         } else {
             output.notes.push(format!("the folder {} has no site yet", root.display()));
         }
-        output.new_rows = rows(&folder);
+        output.new_rows = trusted_proxies_rows(&folder);
         let diff = Diff::between(&before.configuration, &after.configuration);
         let files = commit::changes(&folder, GatewayOrder::First);
         Ok(Plan { root: root.to_owned(), files, diff, output, handwritten_removals: Vec::new() })
@@ -228,23 +229,32 @@ impl<'a> Plan<'a> {
     /// Writes the files. Returns what to print: the settings that change, and the files.
     ///
     /// # Errors
-    /// If a file cannot be written, or has changed since it was read. All files are as before then.
+    /// If a file cannot be written, or has changed since it was read. All files are then as they were before.
     pub fn write(&self, paint: Paint) -> Result<String, FatalError> {
         if !self.files.is_empty() {
             commit::write(&self.root, &self.files)?;
         }
-        let written = self.files.iter().filter(|file| file.new.is_some());
-        let warnings =
-            Vec::from_iter(init::ownership::unreadable(&self.root, written.map(|file| file.path.clone())));
-        Ok(self.output.summary(&self.files, &warnings, paint))
+
+        let written = self.files.iter().filter(|file| file.new.is_some()).map(|file| file.path.clone());
+        let warning = init::ownership::unreadable(&self.root, written);
+        Ok(self.output.summary(&self.files, warning.as_slice(), paint))
     }
 
-    /// What would change for requests, and in which files.
+    /// The text that says what would change for requests, and in which files.
     pub fn preview(&self, paint: Paint) -> String {
         self.diff.text(paint) + &self.output.preview(&self.files, paint)
     }
 }
 
+/// The folder's trusted proxies as a row of the listing, if it has any.
+fn trusted_proxies_rows(folder: &Folder) -> Vec<(&'static str, String)> {
+    match trusted_proxies::describe(folder) {
+        Some(networks) => vec![("trusted-proxies", networks)],
+        None => Vec::new(),
+    }
+}
+
+/// Makes the changes of `request` to an existing or just added site. `default_hash` is for passwords that name no hash.
 fn apply(
     change: &mut Change<'_>,
     request: Request<'_>,
@@ -260,30 +270,42 @@ fn apply(
     }
 }
 
+/// Names the objects of `old_objects` that are gone from the folder, although the user wrote them or added to them.
 fn removed_handwritten(site: &Scope<'_>, old_objects: &[Manifest]) -> Vec<String> {
     let removed = old_objects.iter().filter(|object| site.folder.get(&object.id).is_none());
     let handwritten = removed.filter(|object| !authorship::is_generated(object, &site.id.name));
     handwritten.map(|object| escape::line(&object.to_string()).into_owned()).collect()
 }
 
-/// The certificate of a new site, unless `init` generates it.
-fn beyond_init(folder: &Folder, host: &SiteHost, mut edit: CertificateEdit) -> Option<CertificateEdit> {
-    edit.is_wildcard |=
-        edit.source.is_none() && certificate_change::shared_for(folder, "default", host).is_some();
-    (edit.is_wildcard || edit.dns_provider.is_some() || edit.dns_resolvers.is_some()).then_some(edit)
+/// The edit that a new site's certificate needs after `init` has generated the site. `None` if `init` can generate the
+/// certificate itself, which it cannot for a wildcard or DNS-01.
+fn certificate_beyond_init(
+    folder: &Folder,
+    host: &SiteHost,
+    mut edit: CertificateEdit,
+) -> Option<CertificateEdit> {
+    // A site that names no source uses the shared wildcard that covers its host.
+    if edit.source.is_none() && certificate_change::shared_for(folder, "default", host).is_some() {
+        edit.is_wildcard = true;
+    }
+
+    let uses_dns = edit.dns_provider.is_some() || edit.dns_resolvers.is_some();
+    if edit.is_wildcard || uses_dns { Some(edit) } else { None }
 }
 
-/// Adds the class if the folder is new.
+/// Adds the GatewayClass if the folder has neither a class nor a Gateway. Such a folder must be empty.
 fn add_class(folder: &mut Folder) -> Result<(), FatalError> {
-    if folder.manifests().all(|it| it.id.kind != GATEWAY && it.id.kind != GATEWAY_CLASS) {
+    if folder.manifests().all(|object| object.id.kind != GATEWAY && object.id.kind != GATEWAY_CLASS) {
         init::folder::require_empty(&folder.root, &[], "name a new or empty directory with --dir")?;
         folder.append(&folder.root.join(CLASS_FILE), &init::manifests::class())?;
     }
     Ok(())
 }
 
-/// Adds the files that `init` generates for a further site. With `certificate`, those have none yet.
-fn add(
+/// Adds the files that `init` generates for a further site.
+///
+/// If a `certificate` edit follows, the site is generated for ACME, which needs no certificate files.
+fn add_site(
     folder: &mut Folder,
     site: &Site,
     certificate: Option<&CertificateEdit>,
@@ -298,6 +320,7 @@ fn add(
         let directory = Some(init::manifests::LETS_ENCRYPT.to_owned());
         site.certificate = CertificateSource::Acme(AcmeSettings { directory, ..AcmeSettings::default() });
     }
+
     let generated = site.generate(&destination)?;
     init::folder::require_empty(generated.directory(), generated.files(), "remove that directory first")?;
     for new in generated.files() {
@@ -306,7 +329,9 @@ fn add(
         file.replace(&new.text);
     }
 
-    if let (None, CertificateSource::Acme(acme)) = (certificate, &site.certificate) {
+    if certificate.is_none()
+        && let CertificateSource::Acme(acme) = &site.certificate
+    {
         output.next_steps.push(generated.acme_requirements(acme));
     }
     output.next_steps.extend(generated.brief());

@@ -24,12 +24,12 @@ impl SiteHost {
         &self.0
     }
 
-    /// Whether a public CA could issue a certificate for it.
+    /// Whether a public CA could issue a certificate for this name.
     pub(crate) fn is_public(&self) -> bool {
         self.0.rsplit_once('.').is_some_and(|(_, last)| !PRIVATE_DOMAINS.contains(&last))
     }
 
-    /// Whether browsers and curl resolve it to loopback by themselves (RFC 6761 §6.3).
+    /// Whether browsers and curl resolve this name to loopback by themselves (RFC 6761 §6.3).
     pub(super) fn is_localhost(&self) -> bool {
         self.0.rsplit('.').next() == Some("localhost")
     }
@@ -59,19 +59,22 @@ impl fmt::Display for SiteHost {
     }
 }
 
-/// The name in canonical form, if it is valid. A numeric last label is a mistyped address (RFC 3696 §2).
+/// The DNS name in lower case and without a trailing dot. `None` if it is invalid.
+///
+/// A numeric last label counts as invalid, since it is a mistyped address (RFC 3696 §2).
 fn dns_name(text: &str) -> Option<String> {
     let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
     let is_numeric = name.rsplit('.').next()?.bytes().all(|byte| byte.is_ascii_digit());
     let labels_fit = name.split('.').all(|label| label.len() <= 63);
-    (PreciseHostname::new(name.as_str()).is_ok() && labels_fit && !is_numeric).then_some(name)
+    let is_valid = PreciseHostname::new(name.as_str()).is_ok() && labels_fit && !is_numeric;
+    is_valid.then_some(name)
 }
 
 /// Where an application listens: `PORT`, `HOST:PORT`, `SCHEME://HOST[:PORT]` or `unix:PATH`, or several of one kind with commas
 /// between them. The scheme is `http`, `https` or `h2c`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackendAddress {
-    /// Each with its port, which is 0 for a Unix socket. Never empty.
+    /// Each host with its port, which is 0 for a Unix socket. Never empty.
     pub(super) endpoints: Vec<(BackendHost, u16)>,
     pub(super) protocol: BackendProtocol,
 }
@@ -87,11 +90,11 @@ pub(super) enum BackendProtocol {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackendTls {
-    /// The name that it must have. The default is that in the address, or else the request's host.
+    /// The name that the certificate must have. The default is the name in the address, or else the request's host.
     pub server_name: Option<SiteHost>,
     /// Whether any certificate is accepted.
     pub skips_verification: bool,
-    /// In PEM.
+    /// The CA certificates to trust instead of the system's, in PEM.
     pub(super) cas: Option<String>,
 }
 
@@ -99,7 +102,7 @@ impl BackendTls {
     /// Trusts only the certificates in a PEM file.
     ///
     /// # Errors
-    /// If the file cannot be read, or has none.
+    /// If the file cannot be read, or has no certificate.
     pub fn trusting(file: &Path) -> Result<BackendTls, FatalError> {
         Ok(BackendTls { cas: Some(read_ca_bundle(file)?), ..BackendTls::default() })
     }
@@ -114,17 +117,16 @@ pub(super) enum BackendHost {
 }
 
 impl BackendAddress {
-    /// The endpoints of all these addresses.
+    /// Joins the endpoints of several addresses into one address, without repetitions.
     ///
     /// # Errors
-    /// If there is none, or they are of different kinds.
+    /// If `addresses` is empty, they differ in protocol, or only some are Unix sockets.
     pub fn joined(addresses: &[BackendAddress]) -> Result<BackendAddress, &'static str> {
         let mut joined = addresses.first().ok_or(EXPECTED_ADDRESS)?.clone();
-        if addresses
-            .iter()
-            .any(|other| other.protocol != joined.protocol || other.is_socket() != joined.is_socket())
-        {
-            return Err("the addresses of one application must have the same scheme");
+        for other in addresses {
+            if other.protocol != joined.protocol || other.is_socket() != joined.is_socket() {
+                return Err("the addresses of one application must have the same scheme");
+            }
         }
         for endpoint in addresses.iter().flat_map(|other| &other.endpoints) {
             if !joined.endpoints.contains(endpoint) {
@@ -134,7 +136,7 @@ impl BackendAddress {
         Ok(joined)
     }
 
-    /// Its TLS settings, if it has the scheme `https`.
+    /// The TLS settings of this address. `None` unless it has the scheme `https`.
     pub fn tls_mut(&mut self) -> Option<&mut BackendTls> {
         match &mut self.protocol {
             BackendProtocol::Https(tls) => Some(tls),
@@ -146,12 +148,12 @@ impl BackendAddress {
         matches!(self.endpoints.first(), Some((BackendHost::Unix(_), _)))
     }
 
-    /// Whether routes refer to a Backend for it, and not to a Service.
+    /// Whether routes must refer to a Backend object for this address, because a Service cannot express it.
     pub(crate) fn needs_backend_object(&self) -> bool {
         self.is_socket() || matches!(self.protocol, BackendProtocol::Https(_))
     }
 
-    /// Those of its ports that are known to be on this machine.
+    /// The ports of the endpoints that are known to be on this machine.
     pub(crate) fn local_ports(&self) -> impl Iterator<Item = u16> {
         let local = self.endpoints.iter().filter(|(host, _)| match host {
             BackendHost::Ip(ip) => ip.is_loopback(),
@@ -161,13 +163,15 @@ impl BackendAddress {
         local.map(|(_, port)| *port)
     }
 
-    /// The name that all its endpoints have, if a certificate can have it.
+    /// The DNS name that all endpoints share. `None` if they differ, or if no certificate can have that name.
     pub(super) fn common_name(&self) -> Option<&str> {
         let (first @ BackendHost::Name(name), _) = self.endpoints.first()? else { return None };
-        (!name.contains('_') && self.endpoints.iter().all(|(host, _)| host == first)).then_some(name)
+        let is_shared = self.endpoints.iter().all(|(host, _)| host == first);
+        if is_shared && !name.contains('_') { Some(name) } else { None }
     }
 
-    fn of_socket(path: &str) -> Result<BackendAddress, &'static str> {
+    /// Parses what follows `unix:`. Both `/run/app.sock` and the URL form `///run/app.sock` are accepted.
+    fn parse_socket(path: &str) -> Result<BackendAddress, &'static str> {
         let path = path.strip_prefix("//").filter(|rest| rest.starts_with('/')).unwrap_or(path);
         if !path.starts_with('/') {
             return Err("expected an absolute path, as in unix:/run/app.sock");
@@ -178,7 +182,8 @@ impl BackendAddress {
         })
     }
 
-    fn of_host(text: &str) -> Result<BackendAddress, &'static str> {
+    /// Parses one `PORT`, `HOST:PORT` or `SCHEME://HOST[:PORT]`.
+    fn parse_host_and_port(text: &str) -> Result<BackendAddress, &'static str> {
         let url = text.split_once("://");
         let (protocol, default_port) = match url {
             None | Some(("http", _)) => (BackendProtocol::Http, "80"),
@@ -186,17 +191,20 @@ impl BackendAddress {
             Some(("https", _)) => (BackendProtocol::Https(BackendTls::default()), "443"),
             Some(_) => return Err("expected the scheme http, https or h2c"),
         };
-        let authority = url.map_or(text, |(_, rest)| rest.strip_suffix('/').unwrap_or(rest));
-        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-            Some(parts) => parts,
-            None if url.is_some() => (authority, default_port),
-            None => ("", authority),
+        let authority = match url {
+            Some((_, rest)) => rest.strip_suffix('/').unwrap_or(rest),
+            None => text,
+        };
+
+        let (host, port) = match authority.rsplit_once(':') {
+            // In an IPv6 address without a port, such as `[::1]`, the last colon separates nothing.
+            Some(parts) if !authority.ends_with(']') => parts,
+            _ if url.is_some() => (authority, default_port),
+            _ => ("", authority),
         };
         let port = port.parse().ok().filter(|port| *port > 0).ok_or(EXPECTED_ADDRESS)?;
-        Ok(BackendAddress {
-            endpoints: vec![(BackendHost::parse(host).ok_or(EXPECTED_ADDRESS)?, port)],
-            protocol,
-        })
+        let host = BackendHost::parse(host).ok_or(EXPECTED_ADDRESS)?;
+        Ok(BackendAddress { endpoints: vec![(host, port)], protocol })
     }
 }
 
@@ -204,30 +212,35 @@ impl FromStr for BackendAddress {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let each: Result<Vec<_>, _> =
-            match text.strip_prefix("unix:").filter(|rest| rest.parse::<u16>().is_err()) {
-                // A path may have a comma.
-                Some(paths) => paths.split(",unix:").map(BackendAddress::of_socket).collect(),
-                None => text.split(',').map(str::trim).map(BackendAddress::of_host).collect(),
-            };
-        BackendAddress::joined(&each?)
+        // `unix:3000` is a port of the host with the name `unix`.
+        let socket_paths = text.strip_prefix("unix:").filter(|rest| rest.parse::<u16>().is_err());
+        let addresses: Result<Vec<_>, _> = match socket_paths {
+            // A path may have a comma, so only `,unix:` separates two.
+            Some(paths) => paths.split(",unix:").map(BackendAddress::parse_socket).collect(),
+            None => text.split(',').map(str::trim).map(BackendAddress::parse_host_and_port).collect(),
+        };
+        BackendAddress::joined(&addresses?)
     }
 }
 
 impl BackendHost {
+    /// Parses an IPv4 address, an IPv6 address in brackets, or a name. An empty text means `localhost`.
     fn parse(text: &str) -> Option<Self> {
         let ip = match text.strip_prefix('[') {
             Some(rest) => Some(IpAddr::V6(rest.strip_suffix(']')?.parse().ok()?)),
             None => text.parse().ok().map(IpAddr::V4),
         };
-        match ip {
+        if let Some(ip) = ip {
             // Servers print `0.0.0.0:3000` as their address, which means every address of this machine.
-            Some(ip) => Some(Self::Ip(portcullis_controller_core::reachable(ip))),
-            None if text.is_empty() => Some(Self::Name("localhost".to_owned())),
-            // The name of a container may have underscores.
-            None => dns_name(&text.replace('_', "a"))
-                .map(|_| Self::Name(text.trim_end_matches('.').to_ascii_lowercase())),
+            return Some(Self::Ip(portcullis_controller_core::reachable(ip)));
         }
+        if text.is_empty() {
+            return Some(Self::Name("localhost".to_owned()));
+        }
+
+        // The name of a container may have underscores, so they are validated as if they were letters.
+        dns_name(&text.replace('_', "a"))?;
+        Some(Self::Name(text.trim_end_matches('.').to_ascii_lowercase()))
     }
 }
 

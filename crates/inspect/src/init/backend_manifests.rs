@@ -7,23 +7,31 @@ use portcullis_controller_core::acknowledgements;
 use super::addresses::{BackendAddress, BackendHost, BackendProtocol, BackendTls, SiteHost};
 use super::manifests::{ca_bundle, quoted, quoted_if_needed};
 
+/// The `appProtocol` of a Service port that speaks HTTP/2 without TLS.
 pub(crate) const H2C: &str = "kubernetes.io/h2c";
 
-/// One document for each object. Further names have a dot, which that of no other application has.
+/// The objects for the application `name` at `address`, as one YAML document each.
+///
+/// Unix sockets need only a Backend. Other addresses get a Service with an EndpointSlice for each endpoint, and a
+/// Backend too if they use TLS. Further objects of one kind are named `name.SUFFIX`, which cannot collide with another
+/// application, since the names of applications have no dot.
 pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
     let mut documents = vec![service(name, &address.protocol)];
     let mut sockets = Vec::new();
     for (index, (host, port)) in address.endpoints.iter().enumerate() {
-        // The endpoints of one slice would have to share their port.
+        let (address_type, host) = match host {
+            BackendHost::Ip(IpAddr::V4(ip)) => ("IPv4", ip.to_string()),
+            BackendHost::Ip(IpAddr::V6(ip)) => ("IPv6", ip.to_string()),
+            BackendHost::Name(host) => ("FQDN", host.clone()),
+            BackendHost::Unix(path) => {
+                sockets.push(format!("    - unix:\n        path: {}\n", quoted(path)));
+                continue;
+            }
+        };
+
+        // Each endpoint gets a slice, because the endpoints of one slice would have to share their port.
         let slice_name = if index == 0 { name.to_owned() } else { format!("{name}.{}", index + 1) };
-        let mut add_slice =
-            |address_type, host: &str| documents.push(slice(&slice_name, name, address_type, host, *port));
-        match host {
-            BackendHost::Ip(IpAddr::V4(ip)) => add_slice("IPv4", &ip.to_string()),
-            BackendHost::Ip(IpAddr::V6(ip)) => add_slice("IPv6", &ip.to_string()),
-            BackendHost::Name(host) => add_slice("FQDN", host),
-            BackendHost::Unix(path) => sockets.push(format!("    - unix:\n        path: {}\n", quoted(path))),
-        }
+        documents.push(endpoint_slice(&slice_name, name, address_type, &host, *port));
     }
 
     if address.is_socket() {
@@ -39,6 +47,9 @@ pub(crate) fn backend(name: &str, address: &BackendAddress) -> Vec<String> {
 /// The line of `portcullis.dev/acknowledge` for a Backend whose certificate the user has chosen not to verify.
 pub(crate) const INSECURE_ACKNOWLEDGEMENT: &str = "PC0519: chosen with --backend-insecure";
 
+/// The Backend that adds TLS to the Service `name`, after the ConfigMap with its CAs if it has any.
+///
+/// `common_name` is the server name to use unless `tls` has one.
 fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<String> {
     let mut documents = Vec::new();
     let verification = if tls.skips_verification {
@@ -74,6 +85,7 @@ fn tls_objects(name: &str, tls: &BackendTls, common_name: Option<&str>) -> Vec<S
     documents
 }
 
+/// A Backend with `comment` above it. The lines of `spec` must already be indented.
 fn backend_object(name: &str, comment: &str, spec: &str) -> String {
     let name = quoted_if_needed(name);
     format!(
@@ -107,7 +119,7 @@ spec:
     )
 }
 
-fn slice(name: &str, service: &str, address_type: &str, address: &str, port: u16) -> String {
+fn endpoint_slice(name: &str, service: &str, address_type: &str, address: &str, port: u16) -> String {
     let name = quoted_if_needed(name);
     let service = quoted_if_needed(service);
     let address = quoted(address);

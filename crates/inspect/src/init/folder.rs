@@ -1,6 +1,6 @@
 //! Writes a set of new files: all of them or none, and never over an existing one.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -15,14 +15,15 @@ use super::ownership::{FolderOwnership, PRIVATE_MODE};
 /// A file to write.
 pub(crate) struct NewFile {
     pub(crate) name: &'static str,
-    /// What it holds, for the list that is printed.
+    /// What the file holds, for the list that is printed.
     pub(super) purpose: &'static str,
     pub(crate) text: String,
-    /// Its permissions, before the umask.
+    /// The file's permissions, before the umask.
     mode: u32,
 }
 
 impl NewFile {
+    /// A file without secrets.
     pub(super) fn public(name: &'static str, purpose: &'static str, text: String) -> Self {
         Self { name, purpose, text, mode: 0o644 }
     }
@@ -45,13 +46,14 @@ pub(super) fn write(
 ) -> Result<(), FatalError> {
     require_empty(directory, files, "name a new or empty directory: portcullis init DIRECTORY --host ...")?;
     let mut created = CreatedPaths::default();
-    created.write(directory, files, ownership).map_err(|error| {
+    if let Err(error) = created.write(directory, files, ownership) {
         created.remove();
-        failure(directory, &error)
-    })
+        return Err(failure(directory, &error));
+    }
+    Ok(())
 }
 
-/// Fails unless these files could be written to the directory.
+/// Fails with `hint` if the directory has a visible entry, or a hidden one with the name of one of `files`.
 pub(crate) fn require_empty(directory: &Path, files: &[NewFile], hint: &str) -> Result<(), FatalError> {
     match first_obstacle(directory, files).map_err(|error| failure(directory, &error))? {
         Some(entry) => {
@@ -62,8 +64,9 @@ pub(crate) fn require_empty(directory: &Path, files: &[NewFile], hint: &str) -> 
     }
 }
 
+/// The error to report when writing to `path` has failed.
 pub(crate) fn failure(path: &Path, error: &io::Error) -> FatalError {
-    // The errors of `tempfile` name the temporary file.
+    // The errors of `tempfile` name the temporary file, which means nothing to the user. So only their kind is shown.
     let bare = io::Error::from(error.kind());
     let cause = if error.get_ref().is_some() { &bare } else { error };
     FatalError::new(format!("cannot write to {}: {}", path.display(), describe_io_error(cause)))
@@ -76,14 +79,19 @@ fn first_obstacle(directory: &Path, files: &[NewFile]) -> io::Result<Option<Path
         entries => entries?,
     };
     let names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
-    let is_hidden = |name: &OsString| name.as_encoded_bytes().starts_with(b".");
+
     let obstacles =
         names.iter().filter(|name| !is_hidden(name) || files.iter().any(|file| *name == file.name));
-    // The user can see that a visible one is there.
-    Ok(obstacles.min_by_key(|name| (is_hidden(name), *name)).map(|name| directory.join(name)))
+    // A visible entry is named first, because the user can see that it is there.
+    let first = obstacles.min_by_key(|name| (is_hidden(name), *name));
+    Ok(first.map(|name| directory.join(name)))
 }
 
-/// What has been created so far, in order.
+fn is_hidden(name: &OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(b".")
+}
+
+/// The directories and files that have been created so far, in order, so that a failure can remove them.
 #[derive(Default)]
 struct CreatedPaths {
     directories: Vec<PathBuf>,
@@ -91,7 +99,7 @@ struct CreatedPaths {
 }
 
 impl CreatedPaths {
-    /// No file gets its name before all are complete.
+    /// Creates the directory with its missing parents, and writes the files. No file gets its name before all are complete.
     fn write(&mut self, directory: &Path, files: &[NewFile], ownership: &FolderOwnership) -> io::Result<()> {
         let ancestors: Vec<&Path> =
             directory.ancestors().filter(|path| !path.as_os_str().is_empty()).collect();
@@ -99,9 +107,11 @@ impl CreatedPaths {
             ownership.create_directory(path)?;
             self.directories.push(path.to_owned());
         }
+
         let staged =
             files.iter().map(|file| stage(directory, file, ownership)).collect::<io::Result<Vec<_>>>()?;
-        // From the last, so that a running gateway finds each object's references.
+
+        // Later files hold what earlier ones refer to. They appear first, so that a running gateway finds each reference.
         for (temporary, file) in staged.into_iter().zip(files).rev() {
             let path = directory.join(file.name);
             temporary.persist_noclobber(&path)?;
@@ -110,7 +120,7 @@ impl CreatedPaths {
         Ok(())
     }
 
-    /// Errors are ignored in favour of the one that made this necessary.
+    /// Removes everything that was created. Errors are ignored in favour of the one that made this necessary.
     fn remove(&self) {
         for file in &self.files {
             let _ = fs::remove_file(file);
@@ -121,7 +131,7 @@ impl CreatedPaths {
     }
 }
 
-/// Writes a file under a hidden name, which `run` does not read. It is removed when dropped.
+/// Writes a file under a hidden name, which `run` does not read. The file is removed when the result is dropped.
 fn stage(directory: &Path, file: &NewFile, ownership: &FolderOwnership) -> io::Result<NamedTempFile> {
     let permissions = Permissions::from_mode(file.mode);
     let mut temporary = tempfile::Builder::new().permissions(permissions).tempfile_in(directory)?;

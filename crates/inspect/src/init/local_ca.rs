@@ -29,7 +29,14 @@ pub(crate) struct LocalCa {
     pub(crate) leaf: PemIdentity,
 }
 
+/// A certificate from a local CA that the folder already has.
+pub(super) struct IssuedCertificate {
+    /// The file with the CA's certificate.
+    pub(super) ca_path: PathBuf,
+    pub(super) leaf: PemIdentity,
+}
 impl LocalCa {
+    /// Generates a CA that can sign only for `hosts` and their subdomains, and a certificate for `hosts`.
     pub(crate) fn generate(hosts: &[&SiteHost], now: Timestamp) -> Result<Self, FatalError> {
         Self::sign(hosts, now)
             .map_err(|error| FatalError::new(format!("cannot generate a certificate: {error}")))
@@ -39,47 +46,74 @@ impl LocalCa {
         let ca_params = ca_params(hosts, now);
         let ca_key = KeyPair::generate()?;
         let ca = PemIdentity { chain: ca_params.self_signed(&ca_key)?.pem(), key: ca_key.serialize_pem() };
+
         let key = KeyPair::generate()?;
         let leaf = leaf_params(hosts, now)?.signed_by(&key, &Issuer::new(ca_params, ca_key))?;
         Ok(Self { ca, leaf: PemIdentity { chain: leaf.pem(), key: key.serialize_pem() } })
     }
 
-    /// A CA of another site that may sign for this one, which clients may trust already: its path, and a new certificate.
-    pub(super) fn find(place: &Placement, site: &Site, now: Timestamp) -> Option<(PathBuf, PemIdentity)> {
-        let entries = fs::read_dir(&place.root).ok().filter(|_| !place.is_first())?;
-        let mut folders: Vec<PathBuf> =
-            entries.flatten().map(|entry| entry.path()).chain([place.root.clone()]).collect();
+    /// Issues the site's certificate from the CA of another site, which clients may trust already.
+    ///
+    /// `None` if the folder has no CA that may sign for the site's hosts.
+    pub(super) fn issue_from_existing(
+        place: &Placement,
+        site: &Site,
+        now: Timestamp,
+    ) -> Option<IssuedCertificate> {
+        if place.is_first() {
+            return None;
+        }
+
+        // A CA is in the directory of its site, which is the root or a subdirectory of it.
+        let entries = fs::read_dir(&place.root).ok()?;
+        let mut folders: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+        folders.push(place.root.clone());
         folders.sort();
+
         let hosts: Vec<&SiteHost> = site.hosts().collect();
-        folders.iter().find_map(|folder| {
-            let path = folder.join(CA_CERTIFICATE_FILE);
-            let chain = fs::read_to_string(&path).ok()?;
-            let key = fs::read_to_string(folder.join(CA_KEY_FILE)).ok()?;
-            Some((path, issue(&PemIdentity { chain, key }, &hosts, now)?))
-        })
+        for folder in folders {
+            let ca_path = folder.join(CA_CERTIFICATE_FILE);
+            let Ok(chain) = fs::read_to_string(&ca_path) else { continue };
+            let Ok(key) = fs::read_to_string(folder.join(CA_KEY_FILE)) else { continue };
+            if let Some(leaf) = issue(&PemIdentity { chain, key }, &hosts, now) {
+                return Some(IssuedCertificate { ca_path, leaf });
+            }
+        }
+        None
     }
 }
 
-/// `None` unless the CA's name constraint covers the hosts, and it outlasts the certificate.
+/// Issues a certificate for `hosts` from the CA `issuer`.
+///
+/// `None` unless the CA's name constraint covers the hosts, the CA outlasts the certificate, and its key is the right one.
 pub(crate) fn issue(issuer: &PemIdentity, hosts: &[&SiteHost], now: Timestamp) -> Option<PemIdentity> {
     let ca_key = KeyPair::from_pem(&issuer.key).ok()?;
     let der = pem::parse(&issuer.chain).ok()?;
     let params = leaf_params(hosts, now).ok()?;
     let (_, ca) = x509_parser::parse_x509_certificate(der.contents()).ok()?;
+
     let permitted = ca.name_constraints().ok()??.value.permitted_subtrees.as_ref()?;
-    let is_permitted = |host: &str| {
-        permitted
-            .iter()
-            .any(|subtree| matches!(subtree.base, GeneralName::DNSName(domain) if is_within(host, domain)))
-    };
-    let is_usable = hosts.iter().all(|host| is_permitted(host.as_str()))
-        && ca.validity().not_after.timestamp() >= params.not_after.unix_timestamp()
-        && *ca.public_key().subject_public_key.data == *ca_key.public_key_raw();
-    let key = KeyPair::generate().ok().filter(|_| is_usable)?;
-    let leaf = params.signed_by(&key, &Issuer::from_ca_cert_pem(&issuer.chain, ca_key).ok()?).ok()?;
+    let covers_hosts = hosts.iter().all(|host| is_permitted(host.as_str(), permitted));
+    let outlasts_leaf = ca.validity().not_after.timestamp() >= params.not_after.unix_timestamp();
+    let matches_key = *ca.public_key().subject_public_key.data == *ca_key.public_key_raw();
+    if !(covers_hosts && outlasts_leaf && matches_key) {
+        return None;
+    }
+
+    let key = KeyPair::generate().ok()?;
+    let signer = Issuer::from_ca_cert_pem(&issuer.chain, ca_key).ok()?;
+    let leaf = params.signed_by(&key, &signer).ok()?;
     Some(PemIdentity { chain: leaf.pem(), key: key.serialize_pem() })
 }
 
+/// Whether one of the permitted subtrees of a name constraint has `host`.
+fn is_permitted(host: &str, permitted: &[x509_parser::extensions::GeneralSubtree<'_>]) -> bool {
+    permitted
+        .iter()
+        .any(|subtree| matches!(subtree.base, GeneralName::DNSName(domain) if is_within(host, domain)))
+}
+
+/// Whether `host` is `domain` or one of its subdomains.
 fn is_within(host: &str, domain: &str) -> bool {
     host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
@@ -111,11 +145,12 @@ fn leaf_params(hosts: &[&SiteHost], now: Timestamp) -> Result<CertificateParams,
     Ok(params)
 }
 
-/// Valid from a day ago, for clients whose clock is behind.
+/// The parameters that the CA and the leaf share. The validity begins a day ago, for clients whose clock is behind.
 fn params(common_name: &str, now: Timestamp, days: u32) -> CertificateParams {
     let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(now.as_second().unsigned_abs());
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, common_name);
-    (params.not_before, params.not_after) = (now - DAY, now + DAY * days);
+    params.not_before = now - DAY;
+    params.not_after = now + DAY * days;
     params
 }

@@ -1,4 +1,7 @@
-//! The text of the manifests. They are written for people to read and edit, so they are templates with comments.
+//! The text of a new site's manifests. They are written for people to read and edit, so they are templates with comments.
+//!
+//! The first site of a folder has fixed names for its objects, such as `web` and `app`. The objects of a further site
+//! have the site's name and a suffix. `Placement::name` takes both, and chooses.
 
 use std::fmt::Write;
 
@@ -31,7 +34,7 @@ pub(crate) const ACME_CA_COMMENT: &str = "The CAs that verify the ACME server's 
 /// How long an application may take to begin its response: nginx's `proxy_read_timeout`.
 const RESPONSE_TIMEOUT: &str = "60s";
 const CLASS_NAME: &str = "portcullis";
-/// What the names of a further site's objects may add to the site's name.
+/// The suffixes that the objects of a further site may add to the site's name.
 pub(super) const SUFFIXES: [&str; 4] = [REDIRECT, CERTIFICATE, ACME_CA, TRAFFIC];
 const TRAFFIC: &str = "-traffic";
 const REDIRECT: &str = "-redirect";
@@ -42,7 +45,7 @@ fn secret_name(place: &Placement) -> String {
     place.name("app-certificate", CERTIFICATE)
 }
 
-/// The GatewayClass. It has a file of its own, so that removing a site takes no other down.
+/// The text of `class.yaml`. The GatewayClass has a file of its own, so that removing a site takes no other down.
 pub(crate) fn class() -> String {
     format!(
         "\
@@ -57,7 +60,7 @@ spec:
     )
 }
 
-/// The Gateway, the redirect and the timeout.
+/// The text of `gateway.yaml`: the Gateway, the route that redirects to HTTPS, and the policy with the timeout.
 pub(super) fn gateway(site: &Site, place: &Placement) -> String {
     let gateway = quoted_if_needed(&place.name("web", ""));
     let redirect = place.name(FIRST_REDIRECT_NAME, REDIRECT);
@@ -99,7 +102,10 @@ spec:
     )
 }
 
-/// The timeout of an attempt ends with the response's head, so it cuts no stream. `retry` is otherwise that of a rule without one.
+/// The BackendTrafficPolicy that limits how long the application may take to respond.
+///
+/// It sets the timeout of an attempt, which ends with the response's head and so cuts no stream. That timeout is part of
+/// `retry`, whose other fields repeat the defaults of a rule without retry settings.
 fn traffic_policy(name: &str, gateway: &str) -> String {
     format!(
         "\
@@ -128,6 +134,7 @@ fn listener_suffix(index: usize) -> String {
     if index == 0 { String::new() } else { format!("-{}", index + 1) }
 }
 
+/// The Gateway's `listeners`: one for HTTP and one for HTTPS for each host.
 fn listeners(site: &Site, place: &Placement) -> String {
     let Site { http_port, https_port, .. } = site;
     let tls = match &site.certificate {
@@ -136,9 +143,11 @@ fn listeners(site: &Site, place: &Placement) -> String {
             format!("        certificateRefs:\n          - name: {} # in {SECRET_FILE}\n", secret_name(place))
         }
     };
+
     let mut text = String::new();
     for (index, host) in site.hosts().enumerate() {
-        let (suffix, host) = (listener_suffix(index), quoted(host.as_str()));
+        let suffix = listener_suffix(index);
+        let host = quoted(host.as_str());
         let _ = write!(
             text,
             "    - name: http{suffix}
@@ -159,22 +168,25 @@ fn listeners(site: &Site, place: &Placement) -> String {
 
 /// The `parentRefs` for the listeners of one scheme.
 fn parents(site: &Site, place: &Placement, scheme: &str) -> String {
-    let (mut text, gateway) = (String::new(), quoted_if_needed(&place.name("web", "")));
+    let gateway = quoted_if_needed(&place.name("web", ""));
+    let mut text = String::new();
     for suffix in (0..site.hosts().count()).map(listener_suffix) {
         let _ = writeln!(text, "    - name: {gateway}\n      sectionName: {scheme}{suffix}");
     }
     text
 }
 
+/// The `options` in the `tls` of a listener that obtains its certificate by ACME.
 fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
     let mut text = ACME_COMMENT.to_owned();
     text.push_str("        options:\n");
+
     let bundle = place.name("acme-ca", ACME_CA);
     for (name, value) in [
         ("acmeDirectory", Some(acme.directory.as_deref().unwrap_or(LETS_ENCRYPT))),
         ("acmeEmail", acme.email.as_deref()),
         ("acmeChallenge", acme.challenge.as_deref()),
-        ("acmeCABundle", acme.ca_bundle.as_ref().map(|_| bundle.as_str())),
+        ("acmeCABundle", acme.ca_bundle.is_some().then_some(bundle.as_str())),
     ] {
         if let Some(value) = value {
             let _ = writeln!(text, "          portcullis.dev/{name}: {}", quoted(value));
@@ -183,7 +195,7 @@ fn acme_options(acme: &AcmeSettings, place: &Placement) -> String {
     text
 }
 
-/// The application's route and its backend.
+/// The text of `app.yaml`: the application's route and its backend.
 pub(super) fn app(site: &Site, place: &Placement) -> String {
     let backend = backend(&place.name(FIRST_APP_NAME, ""), &site.backend).join("---\n");
     let name = quoted_if_needed(&place.name(FIRST_APP_NAME, ""));
@@ -222,7 +234,7 @@ pub(super) fn site_secret(identity: &PemIdentity, place: &Placement) -> String {
     certificate_secret(&secret_name(place), None, identity)
 }
 
-/// A file's text with a TLS Secret.
+/// The text of a file with a TLS Secret, under a comment that says how to renew the certificate.
 pub(crate) fn certificate_secret(name: &str, namespace: Option<&str>, identity: &PemIdentity) -> String {
     format!(
         "# The certificate and its private key. To renew it, replace this file with the output of\n\
@@ -234,10 +246,11 @@ pub(crate) fn certificate_secret(name: &str, namespace: Option<&str>, identity: 
 /// A Secret of type `kubernetes.io/tls`.
 pub(super) fn secret(name: &str, namespace: Option<&str>, identity: &PemIdentity) -> String {
     let data = [("tls.crt", identity.chain.as_str()), ("tls.key", identity.key.as_str())];
-    secret_of(name, namespace, "kubernetes.io/tls", data.into_iter())
+    typed_secret(name, namespace, "kubernetes.io/tls", data.into_iter())
 }
 
-pub(crate) fn secret_of<'d>(
+/// A Secret of the type `kind`, with these keys and values. The values are encoded here.
+pub(crate) fn typed_secret<'d>(
     name: &str,
     namespace: Option<&str>,
     kind: &str,
@@ -286,7 +299,7 @@ pub(super) fn quoted(text: &str) -> String {
     escape::json(&Value::from(text).to_string()).into_owned()
 }
 
-/// Names are left plain, unless YAML could read them as something else.
+/// A scalar that is left plain, unless YAML could read it as something other than this string.
 pub(crate) fn quoted_if_needed(text: &str) -> String {
     const KEYWORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
     let is_plain = text.starts_with(|char: char| char.is_ascii_alphabetic())

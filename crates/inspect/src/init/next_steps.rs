@@ -20,36 +20,44 @@ const PORT_OFFSETS: [u16; 2] = [8000, 9000];
 /// The command that allows ports below 1024.
 const GRANT_PORTS: &str = "sudo setcap cap_net_bind_service=+ep \"$(command -v portcullis)\"";
 
-/// A site that has been written.
+/// The files of a new site, and what is needed to tell the user how to start and try it.
 pub struct NextSteps<'a> {
     site: &'a Site,
     /// The folder to run.
     root: PathBuf,
+    /// The directory of the site's files: `root` for the first site, and a subdirectory for a further one.
     directory: PathBuf,
-    /// The CA of another site that has signed its certificate.
-    known_ca: Option<PathBuf>,
+    /// The certificate file of another site's CA, if that CA has signed this site's certificate.
+    existing_ca: Option<PathBuf>,
     files: Vec<NewFile>,
     warnings: Vec<Diagnostic>,
     /// Whether this user may bind the site's ports.
     may_bind: bool,
 }
 
+/// One paragraph of the instructions: an explanation, and the commands to run for it.
+struct Step {
+    explanation: String,
+    commands: Vec<String>,
+}
+
+impl Step {
+    fn new(explanation: impl Into<String>, commands: Vec<String>) -> Step {
+        Step { explanation: explanation.into(), commands }
+    }
+}
 impl<'a> NextSteps<'a> {
     pub(super) fn new(
         site: &'a Site,
         place: &Placement,
-        known_ca: Option<&Path>,
+        existing_ca: Option<&Path>,
         files: Vec<NewFile>,
     ) -> Self {
-        // A path that starts with a dash would be read as an option, or as standard input.
-        let has_dash = |path: &Path| path.as_os_str().as_encoded_bytes().starts_with(b"-");
-        let safe = |path: &Path| if has_dash(path) { Path::new(".").join(path) } else { path.to_owned() };
-        let (root, directory, known_ca) = (safe(&place.root), safe(&place.directory), known_ca.map(safe));
         Self {
             site,
-            root,
-            directory,
-            known_ca,
+            root: as_argument(&place.root),
+            directory: as_argument(&place.directory),
+            existing_ca: existing_ca.map(as_argument),
             files,
             warnings: Vec::new(),
             may_bind: may_bind(site.http_port.min(site.https_port)),
@@ -74,16 +82,17 @@ impl<'a> NextSteps<'a> {
         for NewFile { name, purpose, .. } in &self.files {
             let _ = writeln!(text, "  {name:<16}  {}", paint.faint(purpose));
         }
+
         for warning in &self.warnings {
             let label = paint.warning(format!("warning[{}]", warning.rule.code));
             let _ = writeln!(text, "{label}: {}", escape::line(&warning.message));
         }
-        if let Some(warning) =
-            ownership::unreadable(&self.root, self.files.iter().map(|file| self.directory.join(file.name)))
-        {
+        let paths = self.files.iter().map(|file| self.directory.join(file.name));
+        if let Some(warning) = ownership::unreadable(&self.root, paths) {
             let _ = writeln!(text, "{}: {}", paint.warning("warning"), escape::line(&warning));
         }
-        for (explanation, commands) in self.steps() {
+
+        for Step { explanation, commands } in self.steps() {
             let _ = writeln!(text, "\n{explanation}");
             for command in commands {
                 let _ = writeln!(text, "  {}", paint.strong(command));
@@ -92,41 +101,41 @@ impl<'a> NextSteps<'a> {
         text
     }
 
-    /// Each step's explanation and commands.
-    fn steps(&self) -> Vec<(String, Vec<String>)> {
+    /// The instructions to print, in order.
+    fn steps(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         if let CertificateSource::Acme(acme) = &self.site.certificate {
-            steps.push((self.acme_requirements(acme), Vec::new()));
+            steps.push(Step::new(self.acme_requirements(acme), Vec::new()));
         }
         if self.root != self.directory {
-            steps.push((
-                "A gateway that is running on this folder serves the site already. If none is, go on."
-                    .to_owned(),
-                Vec::new(),
-            ));
+            let explanation =
+                "A gateway that is running on this folder serves the site already. If none is, go on.";
+            steps.push(Step::new(explanation, Vec::new()));
         }
+
         steps.push(self.start());
-        steps.push(("Then try it:".to_owned(), vec![self.curl(self.site.https_port + self.port_offset())]));
-        if let Some(ca) = self.local_ca().filter(|_| self.known_ca.is_none()) {
+        steps.push(Step::new("Then try it:", vec![self.curl(self.site.https_port + self.port_offset())]));
+
+        if let Some(ca) = self.new_local_ca() {
             let explanation = format!(
                 "To trust the CA, which can only sign for {} and any subdomain, import {CA_CERTIFICATE_FILE} in your\n\
                  browser's certificate settings, or add it to the system:",
                 self.hosts()
             );
-            steps.push((explanation, self.trust_commands(&ca)));
+            steps.push(Step::new(explanation, self.trust_commands(&ca)));
         }
         steps.push(self.further_settings());
         steps
     }
 
-    /// The same in a line for each step.
+    /// A short form of the instructions, with one line for each step.
     pub(crate) fn brief(&self) -> Vec<String> {
-        let (_, start) = self.start();
+        let start = self.start().commands;
         let mut lines = vec![
             format!("Unless a gateway runs on this folder, start one: {}", start.join(" && ")),
             format!("Try it: {}", self.curl(self.site.https_port + self.port_offset())),
         ];
-        if let Some(ca) = self.local_ca().filter(|_| self.known_ca.is_none()) {
+        if let Some(ca) = self.new_local_ca() {
             lines.push(format!(
                 "Browsers must trust the new local CA: import {ca} in their certificate settings."
             ));
@@ -134,51 +143,59 @@ impl<'a> NextSteps<'a> {
         lines
     }
 
-    fn start(&self) -> (String, Vec<String>) {
+    /// The step that starts the gateway, in a way that this user's privileges allow.
+    fn start(&self) -> Step {
         let run = format!("portcullis run {}", path_word(&self.root));
-        match self.port_offset() {
-            0 if self.may_bind => ("Start the gateway:".to_owned(), vec![run]),
-            0 => (
-                "Allow ports below 1024, and start the gateway:".to_owned(),
-                vec![GRANT_PORTS.to_owned(), run],
-            ),
-            offset => (
-                format!(
-                    "Start the gateway. Ports below 1024 need privileges, so this adds {offset} to each port:"
-                ),
-                vec![format!("{run} --port-offset {offset}")],
-            ),
+        let offset = self.port_offset();
+        if offset != 0 {
+            let explanation = format!(
+                "Start the gateway. Ports below 1024 need privileges, so this adds {offset} to each port:"
+            );
+            Step::new(explanation, vec![format!("{run} --port-offset {offset}")])
+        } else if self.may_bind {
+            Step::new("Start the gateway:", vec![run])
+        } else {
+            Step::new("Allow ports below 1024, and start the gateway:", vec![GRANT_PORTS.to_owned(), run])
         }
     }
 
-    fn further_settings(&self) -> (String, Vec<String>) {
+    /// The last step, which shows examples of `portcullis site`.
+    fn further_settings(&self) -> Step {
         let set = format!("set {} --password /admin --user ann --www", self.site.host);
-        let commands = [set.as_str(), "add HOST --to PORT"].map(|it| site_command(&self.root, it));
+        let commands = vec![site_command(&self.root, &set), site_command(&self.root, "add HOST --to PORT")];
         let explanation = "For a password, an allow list, limits or another site, see `portcullis site --help`. For example:";
-        (explanation.to_owned(), commands.into())
+        Step::new(explanation, commands)
     }
 
-    /// The offset that avoids privileged ports, or 0. An ACME CA only connects to the standard ports.
+    /// The `--port-offset` to suggest for avoiding privileged ports. 0 if none is needed, or none would work.
+    ///
+    /// A site with ACME gets no offset, because its CA only connects to the standard ports.
     fn port_offset(&self) -> u16 {
         let Site { http_port, https_port, backend, certificate, .. } = self.site;
         if self.may_bind || matches!(certificate, CertificateSource::Acme(_)) {
             return 0;
         }
-        let is_usable =
-            |port: Option<u16>| port.is_some_and(|port| backend.local_ports().all(|own| own != port));
-        let fits =
-            |offset: &u16| [http_port, https_port].iter().all(|port| is_usable(port.checked_add(*offset)));
-        PORT_OFFSETS.into_iter().find(fits).unwrap_or(0)
+
+        let fits = |port: u16, offset: u16| {
+            let Some(shifted) = port.checked_add(offset) else { return false };
+            backend.local_ports().all(|application_port| application_port != shifted)
+        };
+        PORT_OFFSETS
+            .into_iter()
+            .find(|&offset| fits(*http_port, offset) && fits(*https_port, offset))
+            .unwrap_or(0)
     }
 
+    /// Tells the user on which port the ACME CA must reach this machine, and that its terms will be accepted.
     pub(crate) fn acme_requirements(&self, acme: &AcmeSettings) -> String {
-        let (standard, own) = match acme.challenge.as_deref() {
+        let (standard, configured) = match acme.challenge.as_deref() {
             Some("tls-alpn-01") => (443, self.site.https_port),
             _ => (80, self.site.http_port),
         };
-        let port = match own == standard {
-            true => format!("port {standard}"),
-            false => format!("port {standard}, forwarded to port {own}"),
+        let port = if configured == standard {
+            format!("port {standard}")
+        } else {
+            format!("port {standard}, forwarded to port {configured}")
         };
         format!(
             "The CA must reach this machine as {} on {port}.\nStarting the gateway accepts the CA's terms of service.",
@@ -186,19 +203,28 @@ impl<'a> NextSteps<'a> {
         )
     }
 
+    /// The site's hosts, with commas between them.
     fn hosts(&self) -> String {
         self.site.hosts().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     }
 
-    /// The certificate of the generated CA, as a shell word.
+    /// The certificate file of the site's local CA, as a shell word. `None` if the site has no local CA.
     fn local_ca(&self) -> Option<String> {
-        let is_local = matches!(self.site.certificate, CertificateSource::LocalCa);
-        is_local.then(|| {
-            path_word(&self.known_ca.clone().unwrap_or_else(|| self.directory.join(CA_CERTIFICATE_FILE)))
-        })
+        if !matches!(self.site.certificate, CertificateSource::LocalCa) {
+            return None;
+        }
+        match &self.existing_ca {
+            Some(path) => Some(path_word(path)),
+            None => Some(path_word(&self.directory.join(CA_CERTIFICATE_FILE))),
+        }
     }
 
-    /// A request that works on this machine before the host is in DNS.
+    /// The site's local CA if it was just generated, so that no client trusts it yet.
+    fn new_local_ca(&self) -> Option<String> {
+        if self.existing_ca.is_some() { None } else { self.local_ca() }
+    }
+
+    /// A curl command that reaches the site on this machine, even before the host is in DNS.
     fn curl(&self, port: u16) -> String {
         let host = &self.site.host;
         let ca = self.local_ca().map(|ca| format!(" --cacert {ca}")).unwrap_or_default();
@@ -208,6 +234,7 @@ impl<'a> NextSteps<'a> {
         format!("curl{ca}{resolve} https://{host}{port}/")
     }
 
+    /// The commands that add the CA to the system's trust store.
     fn trust_commands(&self, ca: &str) -> Vec<String> {
         if cfg!(target_os = "macos") {
             return vec![format!(
@@ -228,18 +255,33 @@ pub(crate) fn site_command(root: &Path, arguments: &str) -> String {
     if root == Path::new(DEFAULT_FOLDER) { command } else { format!("{command} --dir {}", path_word(root)) }
 }
 
+/// The path in a form that a command takes as a path. With a leading dash, it would be read as an option or as standard
+/// input.
+fn as_argument(path: &Path) -> PathBuf {
+    if path.as_os_str().as_encoded_bytes().starts_with(b"-") {
+        Path::new(".").join(path)
+    } else {
+        path.to_owned()
+    }
+}
+
+/// The path, quoted for a shell if necessary.
 fn path_word(path: &Path) -> String {
     shell_word(&path.to_string_lossy())
 }
 
-/// Asks the kernel, whose answer depends on the user, capabilities and a sysctl. UDP has the same rule as TCP, and binding it
-/// keeps no server from starting.
+/// Whether this user may bind `port`.
+///
+/// For a privileged port, that depends on the user, capabilities and a sysctl, so the kernel is asked. The test uses UDP,
+/// which has the same rule as TCP, and keeps no server from starting.
 fn may_bind(port: u16) -> bool {
-    let is_denied = || {
-        UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port))
-            .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
-    };
-    port >= 1024 || !is_denied()
+    if port >= 1024 {
+        return true;
+    }
+    match UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)) {
+        Ok(_) => true,
+        Err(error) => error.kind() != ErrorKind::PermissionDenied,
+    }
 }
 
 #[cfg(test)]

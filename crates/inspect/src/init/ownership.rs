@@ -19,6 +19,7 @@ const SERVICE_USER: &str = "portcullis";
 pub(crate) const PRIVATE_MODE: u32 = 0o600;
 const PUBLIC_MODE: u32 = 0o644;
 const GROUP_BITS: u32 = 0o070;
+/// Kinds of access, as the three permission bits of one class of users.
 const READ: u32 = 0o4;
 const READ_AND_SEARCH: u32 = 0o5;
 
@@ -31,64 +32,90 @@ pub(crate) struct Ownership {
 }
 
 impl Ownership {
-    pub(crate) fn of(path: &Path) -> Option<Ownership> {
+    /// The ownership of an existing file or directory. `None` if its metadata cannot be read.
+    pub(crate) fn read(path: &Path) -> Option<Ownership> {
         let metadata: Metadata = fs::metadata(path).ok()?;
         Some(Ownership { user: metadata.uid(), group: metadata.gid(), mode: metadata.mode() & 0o7777 })
     }
 
+    /// Gives `file` this owner, group and mode, as far as the current user may.
     pub(crate) fn apply(self, file: &File) -> io::Result<()> {
-        // Only root may give a file away, and others only to a group of their own.
-        let given =
-            fchown(file, Some(self.user), Some(self.group)).or_else(|_| fchown(file, None, Some(self.group)));
-        // Another group gets no more than everyone has.
-        let as_others = (self.mode & !GROUP_BITS) | ((self.mode << 3) & GROUP_BITS);
-        file.set_permissions(Permissions::from_mode(if given.is_ok() { self.mode } else { as_others }))
+        // Only root may give a file away. Other users may still set a group that they belong to.
+        let has_group = fchown(file, Some(self.user), Some(self.group)).is_ok()
+            || fchown(file, None, Some(self.group)).is_ok();
+
+        let mode = if has_group {
+            self.mode
+        } else {
+            // The file stays with another group, which must get no more access than everyone has.
+            (self.mode & !GROUP_BITS) | ((self.mode << 3) & GROUP_BITS)
+        };
+        file.set_permissions(Permissions::from_mode(mode))
     }
 }
 
-/// That of each kind of file in a folder. The default is for a folder that does not exist yet.
+/// The ownership that each kind of file has in a folder, and that new files copy.
+///
+/// The default is for a folder that does not exist yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FolderOwnership {
     directory: Option<Ownership>,
+    /// The ownership of the first manifest that has no Secret.
     manifest: Option<Ownership>,
-    /// Of the most private file that has only Secrets.
+    /// The ownership of the most private file that has only Secrets.
     secret: Option<Ownership>,
 }
 
 impl FolderOwnership {
-    pub(crate) fn of(root: &Path, loaded: &LoadResult) -> FolderOwnership {
-        let mut kinds: BTreeMap<_, Vec<Kind>> = BTreeMap::new();
+    /// Reads the ownership of the folder `root`, and of the files from which `loaded` came.
+    pub(crate) fn read(root: &Path, loaded: &LoadResult) -> FolderOwnership {
+        let mut kinds_by_file: BTreeMap<_, Vec<Kind>> = BTreeMap::new();
         for object in &loaded.objects {
             if let Some(position) = loaded.sources.locate(&object.key(), &FieldPath::ROOT) {
-                kinds.entry(position.file).or_default().push(object.kind());
+                kinds_by_file.entry(position.file).or_default().push(object.kind());
             }
         }
-        let of_files = |is_secret: bool| {
-            let alike = kinds
-                .iter()
-                .filter(move |(_, kinds)| kinds.iter().all(|kind| (*kind == Kind::Secret) == is_secret));
-            alike.filter_map(|(file, _)| Ownership::of(file))
-        };
+
+        let without_secrets = kinds_by_file.iter().filter(|(_, kinds)| !kinds.contains(&Kind::Secret));
+        let only_secrets =
+            kinds_by_file.iter().filter(|(_, kinds)| kinds.iter().all(|kind| *kind == Kind::Secret));
         FolderOwnership {
-            directory: Ownership::of(root),
-            manifest: of_files(false).next(),
-            secret: of_files(true).min_by_key(|file| file.mode & 0o077),
+            directory: Ownership::read(root),
+            manifest: without_secrets.map(|(file, _)| file).find_map(|file| Ownership::read(file)),
+            secret: only_secrets
+                .filter_map(|(file, _)| Ownership::read(file))
+                .min_by_key(|file| file.mode & 0o077),
         }
     }
 
+    /// The ownership for a new file: that of an existing file of its kind, or else that of the folder.
+    ///
+    /// `None` if the folder does not exist yet.
     pub(crate) fn for_new_file(&self, path: &Path, is_private: bool) -> Option<Ownership> {
-        let as_folder = |mode| self.directory.map(|folder| Ownership { mode: folder.mode & mode, ..folder });
         if !is_private {
-            return self.manifest.or(as_folder(PUBLIC_MODE));
+            return self.manifest.or(self.directory_limited_to(PUBLIC_MODE));
         }
-        let secret = self.secret.or(as_folder(PRIVATE_MODE))?;
-        // The gateway does not read a CA's key.
-        Some(if path.ends_with(CA_KEY_FILE) { Ownership { mode: PRIVATE_MODE, ..secret } } else { secret })
+
+        let secret = self.secret.or(self.directory_limited_to(PRIVATE_MODE))?;
+        if path.ends_with(CA_KEY_FILE) {
+            // The gateway does not read a CA's key, so only the owner needs access.
+            return Some(Ownership { mode: PRIVATE_MODE, ..secret });
+        }
+        Some(secret)
     }
 
+    /// The ownership of the folder itself, with no permission beyond `mode`.
+    fn directory_limited_to(&self, mode: u32) -> Option<Ownership> {
+        self.directory.map(|folder| Ownership { mode: folder.mode & mode, ..folder })
+    }
+
+    /// Creates a directory with the ownership of the folder.
     pub(crate) fn create_directory(&self, path: &Path) -> io::Result<()> {
         fs::create_dir_all(path)?;
-        self.directory.map_or(Ok(()), |ownership| ownership.apply(&File::open(path)?))
+        if let Some(ownership) = self.directory {
+            ownership.apply(&File::open(path)?)?;
+        }
+        Ok(())
     }
 }
 
@@ -101,29 +128,48 @@ struct Account {
 }
 
 impl Account {
-    /// That of the unit for its folder, or else the folder's owner. A static binary can read no other database than the files.
+    /// The account that serves the folder `root`: the user of the systemd unit for the unit's folder, or else the
+    /// folder's owner.
+    ///
+    /// `None` unless the account is in `/etc/passwd`, since a static binary can read no other user database.
     fn serving(root: &Path) -> Option<Account> {
         let root = fs::canonicalize(root).ok()?;
-        let is_of_service = fs::canonicalize(SERVICE_FOLDER).is_ok_and(|folder| root.starts_with(folder));
-        let wanted =
-            if is_of_service { SERVICE_USER.to_owned() } else { Ownership::of(&root)?.user.to_string() };
-        Account::find(
-            &fs::read_to_string("/etc/passwd").ok()?,
-            &fs::read_to_string("/etc/group").ok()?,
-            &wanted,
-        )
+        let is_service_folder = fs::canonicalize(SERVICE_FOLDER).is_ok_and(|folder| root.starts_with(folder));
+        let wanted = if is_service_folder {
+            SERVICE_USER.to_owned()
+        } else {
+            Ownership::read(&root)?.user.to_string()
+        };
+
+        let passwd = fs::read_to_string("/etc/passwd").ok()?;
+        let group = fs::read_to_string("/etc/group").ok()?;
+        Account::find(&passwd, &group, &wanted)
     }
 
-    /// `wanted` is a name or an ID.
+    /// Finds the account with the name or ID `wanted` in the texts of `/etc/passwd` and `/etc/group`.
     fn find(passwd: &str, group: &str, wanted: &str) -> Option<Account> {
-        let [name, _, user, primary] =
-            passwd.lines().filter_map(fields).find(|[name, _, id, _]| [*name, *id].contains(&wanted))?;
-        let memberships =
-            group.lines().filter_map(fields).filter(|[.., members]| members.split(',').any(|it| it == name));
-        let groups = memberships.map(|[_, _, id, _]| id).chain([primary]).filter_map(|id| id.parse().ok());
-        Some(Account { name: name.to_owned(), user: user.parse().ok()?, groups: groups.collect() })
+        let mut accounts = passwd.lines().filter_map(fields);
+        let [name, _, user_id, primary_group] =
+            accounts.find(|[name, _, id, _]| *name == wanted || *id == wanted)?;
+
+        let mut group_ids = Vec::new();
+        for [_, _, id, members] in group.lines().filter_map(fields) {
+            if members.split(',').any(|member| member == name) {
+                group_ids.push(id);
+            }
+        }
+        group_ids.push(primary_group);
+
+        let groups = group_ids.iter().filter_map(|id| id.parse().ok()).collect();
+        Some(Account { name: name.to_owned(), user: user_id.parse().ok()?, groups })
     }
 
+    /// Whether `path` exists, and its permissions deny this account the `access`.
+    fn is_denied(&self, access: u32, path: &Path) -> bool {
+        Ownership::read(path).is_some_and(|file| !self.may(access, file))
+    }
+
+    /// Whether a file with this ownership grants the account all bits of `access`. Root has every access.
     fn may(&self, access: u32, file: Ownership) -> bool {
         let granted = if self.user == file.user {
             file.mode >> 6
@@ -136,20 +182,23 @@ impl Account {
     }
 }
 
-/// The first four of a line of passwd(5) or group(5).
+/// The first four fields of a line of passwd(5) or group(5).
 fn fields(line: &str) -> Option<[&str; 4]> {
     line.split(':').take(4).collect::<Vec<_>>().try_into().ok()
 }
 
-/// The warning, if the gateway's user cannot read a manifest among these files.
+/// A warning about the first manifest among `files` that the gateway's user cannot read.
+///
+/// `None` if all are readable, or that user is unknown.
 pub(crate) fn unreadable(root: &Path, mut files: impl Iterator<Item = PathBuf>) -> Option<String> {
     let account = Account::serving(root)?;
-    let is_denied = |access, path: &Path| Ownership::of(path).is_some_and(|file| !account.may(access, file));
     let file = files.find(|file| {
         let is_manifest = file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml");
-        is_manifest
-            && (is_denied(READ, file)
-                || file.parent().is_some_and(|parent| is_denied(READ_AND_SEARCH, parent)))
+        if !is_manifest {
+            return false;
+        }
+        account.is_denied(READ, file)
+            || file.parent().is_some_and(|parent| account.is_denied(READ_AND_SEARCH, parent))
     })?;
     let Account { name, .. } = &account;
     let remedy = format!("sudo chown -R {name}: {}", shell_word(&root.to_string_lossy()));

@@ -32,6 +32,7 @@ pub(crate) struct PemIdentity {
 }
 
 impl PemIdentity {
+    /// Whether the certificate is valid for `host`. False too if the chain or the key is unusable.
     pub(crate) fn covers(&self, host: &SiteHost) -> bool {
         let certificate = Certificate::parse(unnamed(), self.chain.as_bytes(), self.key.as_bytes());
         certificate.is_ok_and(|certificate| certificate.rank_for(host.as_str()).is_some())
@@ -44,21 +45,24 @@ impl PemFiles {
         self.parse().map(|certificate| encode_identity(&certificate))
     }
 
-    /// Like [`Self::read`], if the certificate is for all `hosts` and has not expired.
+    /// Reads the chain and the key, and fails unless the certificate is for all `hosts` and has not expired.
     pub(crate) fn read_for<'h>(
         &self,
         mut hosts: impl Iterator<Item = &'h SiteHost>,
         now: Timestamp,
     ) -> Result<PemIdentity, FatalError> {
-        let (certificate, file) = (self.parse()?, self.certificate.display());
+        let certificate = self.parse()?;
+        let file = self.certificate.display();
         if let Some(host) = hosts.find(|host| certificate.rank_for(host.as_str()).is_none()) {
             let names: Vec<String> = certificate.names().iter().map(ToString::to_string).collect();
-            let hint = match names.is_empty() {
-                true => "it has no DNS subjectAltName, and clients ignore the common name".to_owned(),
-                false => format!("its names are {}", names.join(", ")),
+            let hint = if names.is_empty() {
+                "it has no DNS subjectAltName, and clients ignore the common name".to_owned()
+            } else {
+                format!("its names are {}", names.join(", "))
             };
             return Err(FatalError::new(format!("{file}: the certificate is not for {host}")).hint(hint));
         }
+
         match Timestamp::from_second(certificate.not_after()) {
             Ok(expiry) if expiry <= now => {
                 Err(FatalError::new(format!("{file}: a certificate expired at {expiry}")))
@@ -69,14 +73,15 @@ impl PemFiles {
 
     fn parse(&self) -> Result<Certificate, FatalError> {
         let chain = read(&self.certificate)?;
-        // A pipe can be read only once.
+        // If both paths are the same, it may be a pipe, which can be read only once.
         let key = if self.key == self.certificate { chain.clone() } else { read(&self.key)? };
         Certificate::parse(unnamed(), &chain, &key).map_err(|error| FatalError::new(self.describe(&error)))
     }
 
-    /// The error, with the name of the file that has it.
+    /// The message for an error, with the name of the file that has the error.
     fn describe(&self, error: &CertificateError) -> String {
-        let (chain, key) = (self.certificate.display(), self.key.display());
+        let chain = self.certificate.display();
+        let key = self.key.display();
         match error {
             CertificateError::NotCertificate(cause) => format!("{chain} holds no PEM certificate: {cause}"),
             CertificateError::NotKey(cause) => format!("{key} holds no usable PEM private key: {cause}"),
@@ -92,14 +97,15 @@ impl PemFiles {
     }
 }
 
-/// The CA certificates in a file.
+/// The CA certificates in a file, in canonical PEM.
 pub(crate) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
     let bundle = CaBundle::parse(unnamed(), &read(path)?);
     let bundle = bundle.map_err(|error| FatalError::new(format!("{}: {error}", path.display())))?;
     Ok(encode_certificates(bundle.certificates()))
 }
 
-/// A file's text in UTF-8. Anything else is returned as it is, for the PEM parser to say what it is.
+/// Reads a file, and converts its text to UTF-8. A file that is not text is returned as it is, so that the PEM parser
+/// can say what it is.
 fn read(path: &Path) -> Result<Vec<u8>, FatalError> {
     let unreadable = |cause: &str| FatalError::new(format!("cannot read {}: {cause}", path.display()));
     let mut bytes = Vec::new();
@@ -109,11 +115,12 @@ fn read(path: &Path) -> Result<Vec<u8>, FatalError> {
     if bytes.len() > MAX_PEM_BYTES {
         return Err(unreadable("it is larger than 1 MiB"));
     }
+
     let text = decode_text(&bytes).map(|text| text.as_bytes().to_vec());
     Ok(text.unwrap_or(bytes))
 }
 
-/// The parsers record the object that their input came from, and here there is none.
+/// An empty origin. The parsers record the object that their input came from, and here there is none.
 fn unnamed() -> Origin {
     Origin { kind: "".into(), namespace: "".into(), name: "".into() }
 }

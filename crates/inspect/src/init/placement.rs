@@ -1,7 +1,8 @@
 //! Where a site's files go, and what its objects are called.
 //!
-//! A further site gets a directory, a Gateway and names of its own, so no existing file is edited. From files, Gateways share
-//! ports by their hostnames.
+//! The first site of a folder has its files in the folder itself, the *root*. A further site gets a subdirectory, a
+//! Gateway and names of its own, so no existing file is edited. That works because Gateways that are served from files
+//! share their ports by hostname.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,14 +21,15 @@ use crate::offline::{Offline, ServingOptions};
 /// The longest name of a Service.
 const MAX_LABEL_BYTES: usize = 63;
 
+/// The directory of a new site, and what its objects are named after.
 pub(super) struct Placement {
     /// The folder that `run` is given.
     pub(super) root: PathBuf,
-    /// The site's own. It is the root for the first site.
+    /// The directory of the site's files. It is the root for the first site.
     pub(super) directory: PathBuf,
-    /// What the names of a further site begin with.
+    /// What the names of a further site's objects begin with. `None` for the first site.
     prefix: Option<String>,
-    /// The class of the root's sites.
+    /// The GatewayClass of the root's existing sites, if there is one.
     pub(super) class: Option<String>,
 }
 
@@ -35,7 +37,7 @@ pub(super) struct Placement {
 #[derive(Debug)]
 pub struct Destination {
     directory: PathBuf,
-    /// The folder with those sites, and their objects.
+    /// The folder with the existing sites, and their objects. `None` if the new site is the first.
     existing: Option<(PathBuf, Vec<Object>)>,
     pub(super) ownership: FolderOwnership,
 }
@@ -43,27 +45,34 @@ pub struct Destination {
 impl Destination {
     /// Loads the sites in a directory, or in its parent if `init` wrote that. The directory need not exist.
     pub fn read(directory: &Path) -> Destination {
+        let mut candidates = Vec::new();
+        if let Some(parent) = directory.parent() {
+            let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+            if is_written_by_init(parent) {
+                candidates.push(parent);
+            }
+        }
+        if directory.is_dir() {
+            candidates.push(directory);
+        }
+
         let mut ownership = FolderOwnership::default();
-        let with_sites = |folder: &Path| {
+        let mut existing = None;
+        for folder in candidates {
             let loaded = portcullis_files::load(&[folder.to_owned()]);
             let has_sites = gateways(&loaded.objects).next().is_some() || has_class_file(folder);
             if has_sites || folder == directory {
-                ownership = FolderOwnership::of(folder, &loaded);
+                ownership = FolderOwnership::read(folder, &loaded);
             }
-            has_sites.then(|| (folder.to_owned(), loaded.objects))
-        };
-        let parent = directory
-            .parent()
-            .map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
-        let is_ours = |folder: &&Path| {
-            has_class_file(folder) || starts_with(&folder.join(GATEWAY_FILE), manifests::HEADER)
-        };
-        let mut folders = parent.filter(is_ours).into_iter().chain(directory.is_dir().then_some(directory));
-        let existing = folders.find_map(with_sites);
+            if has_sites {
+                existing = Some((folder.to_owned(), loaded.objects));
+                break;
+            }
+        }
         Destination { directory: directory.to_owned(), existing, ownership }
     }
 
-    /// For a directory of its own in the folder with these objects, even if it is the first site.
+    /// The destination for a site that gets a subdirectory of `root`, even if it is the first. `root` has `objects`.
     pub(crate) fn within(root: &Path, objects: Vec<Object>) -> Destination {
         Destination {
             directory: root.to_owned(),
@@ -72,20 +81,28 @@ impl Destination {
         }
     }
 
-    /// The HTTP and HTTPS ports of its sites, for a further one to share.
+    /// The HTTP and the HTTPS port of the existing sites, for a further one to share.
     pub fn ports(&self) -> (Option<u16>, Option<u16>) {
-        let listeners = || gateways(self.objects()).flat_map(|gateway| &gateway.spec.listeners);
-        let port = |protocol: &str| {
-            listeners().find(|listener| listener.protocol.as_str() == protocol).map(|it| it.port.get())
-        };
-        (port("HTTP"), port("HTTPS"))
+        (self.first_port("HTTP"), self.first_port("HTTPS"))
     }
 
+    /// The port of the first existing listener with this protocol.
+    fn first_port(&self, protocol: &str) -> Option<u16> {
+        let mut listeners = gateways(self.objects()).flat_map(|gateway| &gateway.spec.listeners);
+        let listener = listeners.find(|listener| listener.protocol.as_str() == protocol)?;
+        Some(listener.port.get())
+    }
+
+    /// The objects of the existing sites.
     pub(super) fn objects(&self) -> &[Object] {
         self.existing.as_ref().map_or(&[], |(_, objects)| objects)
     }
 }
 
+/// Whether the folder has one of the files with a header by which `init` marks its folders.
+fn is_written_by_init(folder: &Path) -> bool {
+    has_class_file(folder) || starts_with(&folder.join(GATEWAY_FILE), manifests::HEADER)
+}
 fn has_class_file(folder: &Path) -> bool {
     starts_with(&folder.join(CLASS_FILE), manifests::CLASS_HEADER)
 }
@@ -94,11 +111,11 @@ fn starts_with(file: &Path, header: &str) -> bool {
     fs::read_to_string(file).is_ok_and(|text| text.starts_with(header))
 }
 
-/// The name by which `site` knows the site that serves this host.
+/// The name by which `portcullis site` knows the site that serves `host`: the first hostname of its Gateway.
 fn first_name<'o>(objects: &'o [Object], host: &'o str) -> &'o str {
     for gateway in gateways(objects) {
         let names: Vec<&str> =
-            gateway.spec.listeners.iter().filter_map(|it| it.hostname.as_deref()).collect();
+            gateway.spec.listeners.iter().filter_map(|listener| listener.hostname.as_deref()).collect();
         if names.contains(&host) {
             return names.first().copied().unwrap_or(host);
         }
@@ -113,6 +130,7 @@ fn gateways(objects: &[Object]) -> impl Iterator<Item = &portcullis_api::gateway
 }
 
 impl Placement {
+    /// Places `site` at `destination`. Fails if an existing site already serves one of its hosts.
     pub(super) fn find(destination: &Destination, site: &Site) -> Result<Placement, FatalError> {
         let directory = &destination.directory;
         let Some((root, objects)) = &destination.existing else {
@@ -123,6 +141,7 @@ impl Placement {
                 class: None,
             });
         };
+
         let listeners = gateways(objects).flat_map(|gateway| &gateway.spec.listeners);
         let served: BTreeSet<&str> = listeners.filter_map(|listener| listener.hostname.as_deref()).collect();
         if let Some(host) = site.hosts().find(|host| served.contains(host.as_str())) {
@@ -133,24 +152,27 @@ impl Placement {
             ))
             .hint(format!("to change that site: {command}")));
         }
+
         let keys: Vec<ObjectKey> = objects.iter().map(Object::key).collect();
-        let of_gateway = gateways(objects).next().map(|gateway| gateway.spec.gateway_class_name.as_str());
-        let classes = keys.iter().filter(|key| key.kind == Kind::GatewayClass);
-        let class = of_gateway.or(classes.map(|key| &*key.name).next()).map(str::to_owned);
+        let class = match gateways(objects).next() {
+            Some(gateway) => Some(gateway.spec.gateway_class_name.as_str().to_owned()),
+            None => keys.iter().find(|key| key.kind == Kind::GatewayClass).map(|key| key.name.to_string()),
+        };
         let directory = if root == directory { root.join(site.host.as_str()) } else { directory.clone() };
         Ok(Placement {
             root: root.clone(),
             directory,
-            prefix: Some(prefix(site.host.as_str(), &keys)),
+            prefix: Some(free_prefix(site.host.as_str(), &keys)),
             class,
         })
     }
 
+    /// Whether the site is the first of its folder.
     pub(super) fn is_first(&self) -> bool {
         self.prefix.is_none()
     }
 
-    /// The name that an object has in the first site, or else the site's own name with a suffix.
+    /// The name of an object: `first` in the first site, and the site's prefix with `suffix` in a further one.
     pub(super) fn name(&self, first: &str, suffix: &str) -> String {
         self.prefix.as_ref().map_or_else(|| first.to_owned(), |prefix| format!("{prefix}{suffix}"))
     }
@@ -165,60 +187,72 @@ impl Placement {
         let manifests =
             files.iter().filter(|file| file.name.ends_with(".yaml")).map(|file| file.text.as_str());
         let text = manifests.collect::<Vec<_>>().join("---\n");
-        let mut found = if self.is_first() {
+
+        let mut diagnostics = if self.is_first() {
             let report = Report::for_text(&text);
+            let mut diagnostics = report.diagnostics;
             // The command has written the acknowledgements itself, so the user has not seen those warnings yet.
-            report
-                .diagnostics
-                .into_iter()
-                .chain(report.acknowledged.into_iter().map(|it| it.warning))
-                .collect()
+            diagnostics.extend(report.acknowledged.into_iter().map(|acknowledged| acknowledged.warning));
+            diagnostics
         } else {
             Self::new_diagnostics(&text, existing)
         };
-        if let Some(error) = found.iter().find(|found| found.is_error()) {
+
+        if let Some(error) = diagnostics.iter().find(|diagnostic| diagnostic.is_error()) {
             return Err(FatalError::usage(error.message.clone()));
         }
-        found.retain(|found| found.severity() == Severity::Warning);
-        Ok(found)
+        diagnostics.retain(|diagnostic| diagnostic.severity() == Severity::Warning);
+        Ok(diagnostics)
     }
 
-    /// Those that the root does not have without these manifests.
+    /// The diagnostics that appear when the manifests in `text` are added to the `existing` objects.
     fn new_diagnostics(text: &str, existing: &[Object]) -> Vec<Diagnostic> {
         let diagnostics = |text: &str| {
             let mut loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
-            // The root's Namespace may have labels, which the implicit one lacks.
+            // The existing objects come last, so that they win: the root's Namespace may have labels, which the implicit
+            // one of `text` lacks.
             loaded.objects.extend_from_slice(existing);
             Offline::from_loaded(loaded, ServingOptions::default(), |_| Engine::native_from_files())
                 .diagnostics()
         };
-        let (before, mut after) = (diagnostics(""), diagnostics(text));
-        after.retain(|found| {
-            !before
+        let before = diagnostics("");
+        let mut after = diagnostics(text);
+
+        after.retain(|new| {
+            let existed = before
                 .iter()
-                .any(|old| (old.rule, &old.object, &old.path) == (found.rule, &found.object, &found.path))
+                .any(|old| old.rule == new.rule && old.object == new.object && old.path == new.path);
+            !existed
         });
         after
     }
 }
 
-/// A name that a Service may have, and that no object has with any of the suffixes.
-fn prefix(host: &str, keys: &[ObjectKey]) -> String {
+/// A prefix for the names of a further site's objects, made from its host.
+///
+/// The prefix is valid as the name of a Service, and gets a number if one of the objects `keys` has a name made from it.
+fn free_prefix(host: &str, keys: &[ObjectKey]) -> String {
     let mut base = host.replace('.', "-");
     if !base.starts_with(|char: char| char.is_ascii_lowercase()) {
         base.insert_str(0, "site-");
     }
     base.truncate(MAX_LABEL_BYTES - "-9999".len());
     let base = base.trim_end_matches('-');
-    let is_taken = |name: &String| {
-        let mut rests = keys
-            .iter()
-            .filter(|key| key.kind != Kind::Namespace)
-            .filter_map(|key| key.name.strip_prefix(name.as_str()));
-        rests.any(|rest| rest.is_empty() || manifests::SUFFIXES.contains(&rest))
-    };
-    let numbered = (2..=keys.len() + 2).map(|number| format!("{base}-{number}"));
-    [base.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+    if !is_prefix_taken(base, keys) {
+        return base.to_owned();
+    }
+
+    // There are more candidates than objects, so one of them is free.
+    let mut numbered = (2..=keys.len() + 2).map(|number| format!("{base}-{number}"));
+    numbered.find(|prefix| !is_prefix_taken(prefix, keys)).unwrap_or_default()
+}
+
+/// Whether an object other than a Namespace is named `prefix`, alone or with one of the suffixes of a site's objects.
+fn is_prefix_taken(prefix: &str, keys: &[ObjectKey]) -> bool {
+    keys.iter()
+        .filter(|key| key.kind != Kind::Namespace)
+        .filter_map(|key| key.name.strip_prefix(prefix))
+        .any(|suffix| suffix.is_empty() || manifests::SUFFIXES.contains(&suffix))
 }
 
 #[cfg(test)]

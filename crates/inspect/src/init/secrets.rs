@@ -1,4 +1,4 @@
-//! The Secrets that SecurityPolicies and ACME accounts refer to.
+//! Generates the Secrets that SecurityPolicies and ACME accounts refer to.
 
 mod htpasswd;
 
@@ -10,15 +10,15 @@ use portcullis_controller_core::FatalError;
 
 use super::manifests;
 
-/// That of `htpasswd -B -C 10`. The proxy computes it once for each login.
+/// The cost of `htpasswd -B -C 10`. The proxy computes a hash once for each login.
 const BCRYPT_COST: u32 = 10;
-/// bcrypt would ignore the rest.
+/// The longest password for bcrypt, which would silently ignore any further bytes.
 const MAX_BCRYPT_BYTES: usize = 72;
 
 /// What a Secret holds.
 #[derive(Clone, Debug)]
 pub enum Credentials {
-    /// The passwords of these users, for `basicAuth`. Without users, all those of an htpasswd file.
+    /// The passwords of these users, for `basicAuth`. An empty list stands for all users of an htpasswd file.
     Passwords(Vec<String>, PasswordHash),
     /// The keys of these clients, for `apiKeyAuth`.
     ApiKeys(Vec<String>),
@@ -31,14 +31,14 @@ pub enum Credentials {
 /// How passwords are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PasswordHash {
-    /// Only the native proxy verifies it.
+    /// bcrypt, which only the native proxy verifies.
     Bcrypt,
     /// Unsalted SHA-1, the only one that Envoy verifies.
     Sha1,
 }
 
 impl Credentials {
-    /// What each of the values that it needs is, for a prompt.
+    /// A label for each value that the Secret needs, to prompt for it.
     pub fn value_names(&self) -> Vec<String> {
         match self {
             Credentials::Passwords(users, _) => {
@@ -64,26 +64,26 @@ pub fn credential_secret(
     credentials: &Credentials,
     values: &[String],
 ) -> Result<String, FatalError> {
+    // Passwords are checked later, since they may turn out to be an htpasswd file.
     if !matches!(credentials, Credentials::Passwords(..)) {
         check_values(&credentials.value_names(), values)?;
     }
+
     let entry = |key: &str, value: String| (key.to_owned(), value);
     let data: Vec<(String, String)> = match credentials {
-        Credentials::Passwords(users, hash) => vec![entry(".htpasswd", htpasswd_of(users, values, *hash)?)],
+        Credentials::Passwords(users, hash) => vec![entry(".htpasswd", htpasswd_text(users, values, *hash)?)],
         Credentials::ApiKeys(clients) => clients.iter().cloned().zip(values.iter().cloned()).collect(),
         Credentials::OidcClientSecret => vec![entry("client-secret", values.concat())],
         Credentials::ExternalAccount(id) => {
             vec![entry("key-id", id.clone()), entry("hmac-key", values.concat())]
         }
     };
-    validated(manifests::secret_of(
-        name,
-        namespace,
-        "Opaque",
-        data.iter().map(|(key, value)| (key.as_str(), value.as_str())),
-    ))
+
+    let entries = data.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    validated(manifests::typed_secret(name, namespace, "Opaque", entries))
 }
 
+/// Fails unless there is one usable value for each name, and no name is repeated.
 fn check_values(names: &[String], values: &[String]) -> Result<(), FatalError> {
     if values.len() != names.len() {
         let plural = if values.len() == 1 { "" } else { "s" };
@@ -92,6 +92,7 @@ fn check_values(names: &[String], values: &[String]) -> Result<(), FatalError> {
             FatalError::usage(message).hint(format!("write one line for each of: {}", names.join("; ")))
         );
     }
+
     for (index, (name, value)) in names.iter().zip(values).enumerate() {
         if names.iter().take(index).any(|other| other == name) {
             return Err(FatalError::usage(format!("{name}: the name is given twice")));
@@ -102,8 +103,10 @@ fn check_values(names: &[String], values: &[String]) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// An htpasswd file, with one of `passwords` for each user. If those are the lines of such a file, it is imported.
-pub(crate) fn htpasswd_of(
+/// The text of an htpasswd file, with one of `passwords` for each user.
+///
+/// If `passwords` are themselves the lines of an htpasswd file, the entries of `users` are imported from it.
+pub(crate) fn htpasswd_text(
     users: &[String],
     passwords: &[String],
     hash: PasswordHash,
@@ -115,12 +118,12 @@ pub(crate) fn htpasswd_of(
     users.iter().zip(passwords).map(|(user, password)| htpasswd_line(user, password, hash)).collect()
 }
 
+/// One line of an htpasswd file, with the hash of `password`.
 fn htpasswd_line(user: &str, password: &str, hash: PasswordHash) -> Result<String, FatalError> {
-    if user.is_empty()
-        || user.starts_with('#')
-        || user.trim() != user
-        || user.contains(|char: char| char == ':' || char.is_control())
-    {
+    let is_comment = user.starts_with('#');
+    let has_outer_space = user.trim() != user;
+    let has_forbidden_character = user.contains(|char: char| char == ':' || char.is_control());
+    if user.is_empty() || is_comment || has_outer_space || has_forbidden_character {
         return Err(FatalError::usage(format!("{user:?} cannot be a user name")));
     }
     let hash = match hash {
@@ -139,10 +142,10 @@ fn htpasswd_line(user: &str, password: &str, hash: PasswordHash) -> Result<Strin
     Ok(format!("{user}:{hash}\n"))
 }
 
-/// The manifest, if an API server would accept it.
+/// Returns the manifest if an API server would accept it, and otherwise its first error.
 pub(super) fn validated(manifest: String) -> Result<String, FatalError> {
     let loaded = portcullis_files::read(Path::new("-"), manifest.as_bytes());
-    match loaded.diagnostics.iter().find(|found| found.is_error()) {
+    match loaded.diagnostics.iter().find(|diagnostic| diagnostic.is_error()) {
         Some(error) => Err(FatalError::usage(format!("{}: {}", error.path, error.message))),
         None => Ok(manifest),
     }

@@ -1,4 +1,7 @@
 //! The SecurityPolicy of a whole site, with its access rules and its password.
+//!
+//! *Own* rules and fields are those that `portcullis site` wrote, and may change. *Handwritten* ones are the user's, and
+//! are never changed.
 
 use ipnet::IpNet;
 use portcullis_controller_core::FatalError;
@@ -18,13 +21,13 @@ pub(super) const MERGE_TYPE: &str = "/spec/mergeType";
 /// The fields of the policy that `site` writes.
 const OWN_FIELDS: [&str; 4] = ["authorization", "basicAuth", "extAuth", "oidc"];
 
-/// Whether the site's policy has no field of the user's.
+/// Whether `policy` has only fields that `site` writes, and none of the user's.
 pub(super) fn has_only_own_fields(policy: &Manifest) -> bool {
-    let has_own_jwt = IdTokenCheck::of(policy) != IdTokenCheck::Off;
+    let has_own_jwt = IdTokenCheck::read(policy) != IdTokenCheck::Off;
     policy.settings().all(|field| OWN_FIELDS.contains(&field) || (field == "jwt" && has_own_jwt))
 }
 
-/// The site's policy, if it has access rules that `site` wrote.
+/// The site's policy that has access rules which `site` wrote, and those rules.
 fn policy_with_rules(site: &Scope<'_>) -> Option<(Manifest, AccessRules)> {
     site.gateway_policies(SECURITY_POLICY).into_iter().find_map(|policy| {
         let rules = AccessRules::read(&policy).filter(|rules| *rules != AccessRules::default())?;
@@ -32,7 +35,7 @@ fn policy_with_rules(site: &Scope<'_>) -> Option<(Manifest, AccessRules)> {
     })
 }
 
-/// The access rules that `site` wrote. Those of the user are left out.
+/// The access rules that `site` wrote for the whole site. Handwritten ones are ignored.
 pub(super) fn own_rules(site: &Scope<'_>) -> AccessRules {
     policy_with_rules(site).map(|(_, rules)| rules).unwrap_or_default()
 }
@@ -40,14 +43,18 @@ pub(super) fn own_rules(site: &Scope<'_>) -> AccessRules {
 /// The site's access rules. Fails if the user has written any.
 pub(super) fn site_rules(site: &Scope<'_>) -> Result<AccessRules, FatalError> {
     let policies = site.gateway_policies(SECURITY_POLICY);
-    // The site's own rules, which target listeners, already replace those of the whole Gateway.
-    let has_own = policies.iter().any(|it| it.value.has(AUTHORIZATION) && AccessRules::read(it).is_some());
-    let is_replaced = |policy: &Manifest| has_own && policy.targets().all(|(_, listener)| listener.is_none());
+    let has_own_rules =
+        policies.iter().any(|policy| policy.value.has(AUTHORIZATION) && AccessRules::read(policy).is_some());
 
-    match policies.iter().find(|policy| AccessRules::read(policy).is_none() && !is_replaced(policy)) {
-        Some(policy) => Err(handwritten(policy, "access rules")),
-        None => Ok(own_rules(site)),
+    for policy in &policies {
+        let is_handwritten = AccessRules::read(policy).is_none();
+        // The site's own rules, which target listeners, already replace those of the whole Gateway.
+        let is_replaced = has_own_rules && policy.targets().all(|(_, listener)| listener.is_none());
+        if is_handwritten && !is_replaced {
+            return Err(handwritten(policy, "access rules"));
+        }
     }
+    Ok(own_rules(site))
 }
 
 /// The networks that skip the site's login.
@@ -55,11 +62,11 @@ pub(super) fn no_login_networks(site: &Scope<'_>) -> Vec<IpNet> {
     site.gateway_policies(SECURITY_POLICY).iter().flat_map(access_rules::no_login_networks).collect()
 }
 
-/// How the site's provider lists groups.
+/// How the site's OpenID provider lists a user's groups.
 pub(super) fn groups_claim(site: &Scope<'_>) -> GroupsClaim {
     let policies = site.gateway_policies(SECURITY_POLICY);
-    let with_login = policies.iter().find(|policy| Login::Oidc.own(policy).is_some());
-    GroupsClaim::of_policy(with_login.unwrap_or(site.gateway()))
+    let with_login = policies.iter().find(|policy| Login::Oidc.own_settings(policy).is_some());
+    GroupsClaim::for_policy(with_login.unwrap_or(site.gateway()))
 }
 
 /// Changes the access rules of the site, and those of its paths, which follow from them.
@@ -72,7 +79,9 @@ pub(super) fn update_rules(
     keeping_rules_in_step(site, |site| write_rules(site, &rules))
 }
 
-/// Changes the site's provider. The access rules follow, since providers differ in how they list groups.
+/// Runs `change`, which changes the site's OpenID provider, and keeps the users of `--oidc-allow`.
+///
+/// Their access rules are written again, since providers differ in how they list groups.
 pub(super) fn keeping_users(
     site: &mut Scope<'_>,
     change: impl FnOnce(&mut Scope<'_>) -> Result<(), FatalError>,
@@ -87,11 +96,14 @@ pub(super) fn keeping_users(
     })
 }
 
+/// Writes `rules` to the site's SecurityPolicy. The policy is added if it is needed, and removed if it becomes empty.
 fn write_rules(site: &mut Scope<'_>, rules: &AccessRules) -> Result<(), FatalError> {
     let groups = groups_claim(site);
     let has_authorization = !rules.authorization(groups).is_null();
+    let has_several_policies = site.gateway_policies(SECURITY_POLICY).len() > 1;
     let policy = match policy_with_rules(site) {
-        Some((own, _)) if !has_authorization || site.gateway_policies(SECURITY_POLICY).len() > 1 => own.id,
+        // `site_policy` would add listeners to a policy that is losing its rules, and fails if there are several.
+        Some((policy, _)) if !has_authorization || has_several_policies => policy.id,
         _ => site_policy(site)?,
     };
 
@@ -113,23 +125,31 @@ fn handwritten_route_rules(site: &Scope<'_>) -> Vec<Manifest> {
     policies
 }
 
+/// Replaces the site's allow list. Fails if handwritten rules of a route would let in other addresses.
 pub(super) fn set_allow_list(site: &mut Scope<'_>, networks: &[IpNet]) -> Result<(), FatalError> {
+    // Handwritten rules of the whole site are reported before those of its routes.
     site_rules(site)?;
+
+    let is_allowed = |network: &IpNet| networks.iter().any(|allowed| allowed.contains(network));
     for policy in handwritten_route_rules(site) {
-        let is_allowed = |own: &IpNet| networks.iter().any(|network| network.contains(own));
-        if !plain_allow_list(&policy).is_some_and(|own| own.iter().all(is_allowed)) {
+        let is_narrower =
+            plain_allow_list(&policy).is_some_and(|route_list| route_list.iter().all(is_allowed));
+        if !is_narrower {
             return Err(policy
                 .obstacle("has access rules that would replace the allow list on its routes")
                 .hint("remove them, or make them a list of networks within the site's"));
         }
     }
+
     update_rules(site, |rules| rules.networks = networks.to_vec())
 }
 
+/// Removes the site's allow list. If there is none, but a route or path has one that the user may mean, this fails.
 pub(super) fn unset_allow_list(site: &mut Scope<'_>) -> Result<(), FatalError> {
     if !site_rules(site)?.networks.is_empty() {
         return update_rules(site, |rules| rules.networks.clear());
     }
+
     if let Some(policy) = handwritten_route_rules(site).first() {
         return Err(handwritten(policy, "access rules"));
     }
@@ -189,20 +209,28 @@ pub(super) fn unset_fields(
     Ok(())
 }
 
-/// The site's one SecurityPolicy, which is added if there is none. Unless it has the user's own settings, it gets the listeners
-/// that it lacks.
+/// The site's one SecurityPolicy, which is added if there is none. Fails if there are several.
+///
+/// A policy that targets single listeners, and has no handwritten fields, also gets the site's listeners that it lacks.
 pub(super) fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> {
-    let target = |listener: &Value| site.id.to_target(listener.text("/name"));
-    let targets: Vec<Value> = site.serving_listeners().map(target).collect();
+    let targets: Vec<Value> =
+        site.serving_listeners().map(|listener| site.id.to_target(listener.text("/name"))).collect();
     if targets.is_empty() {
         return Err(site.gateway().obstacle("has no route to an application").hint("add one first"));
     }
+
     match site.gateway_policies(SECURITY_POLICY).as_slice() {
         [] => add_site_policy(site, targets),
         [policy] => {
-            if has_only_own_fields(policy) && policy.targets().all(|(_, listener)| listener.is_some()) {
-                let missing = targets.into_iter().filter(|it| !policy.value.items(TARGETS).contains(it));
-                site.update(&policy.id, |policy| missing.for_each(|target| policy.push(TARGETS, target)))?;
+            let targets_only_listeners = policy.targets().all(|(_, listener)| listener.is_some());
+            if has_only_own_fields(policy) && targets_only_listeners {
+                let missing =
+                    targets.into_iter().filter(|target| !policy.value.items(TARGETS).contains(target));
+                site.update(&policy.id, |policy| {
+                    for target in missing {
+                        policy.push(TARGETS, target);
+                    }
+                })?;
             }
             Ok(policy.id.clone())
         }
@@ -212,11 +240,13 @@ pub(super) fn site_policy(site: &mut Scope<'_>) -> Result<ObjectId, FatalError> 
     }
 }
 
+/// Adds a SecurityPolicy that has only `targets` to the Gateway's file.
 fn add_site_policy(site: &mut Scope<'_>, targets: Vec<Value>) -> Result<ObjectId, FatalError> {
     let name = site.folder.free_name(&[SECURITY_POLICY], &format!("{}-access", site.id.name));
     let id = site.id.sibling(SECURITY_POLICY, &name);
     let mut policy = id.to_object(ENVOY_GATEWAY_API);
     policy.set(TARGETS, targets.into());
+
     let file = site.gateway().file.clone();
     site.folder.add(
         &file,
@@ -226,7 +256,10 @@ fn add_site_policy(site: &mut Scope<'_>, targets: Vec<Value>) -> Result<ObjectId
     Ok(id)
 }
 
-/// Makes a field of the site's policy apply to the routes whose own policies would replace it.
+/// Makes a field of the site's policy `parent` apply to the routes whose own policies would replace it.
+///
+/// Such a policy gets a `mergeType`. That fails if the policy would then inherit another field too, from which the user
+/// may have exempted its routes on purpose.
 pub(super) fn extend_to_routes(
     site: &mut Scope<'_>,
     parent: &ObjectId,
@@ -234,7 +267,7 @@ pub(super) fn extend_to_routes(
 ) -> Result<(), FatalError> {
     let Some(parent) = site.folder.get(parent).cloned() else { return Ok(()) };
     for policy in site.route_policies(SECURITY_POLICY) {
-        let has = |field: &str| policy.settings().any(|own| own == field);
+        let has = |field: &str| policy.settings().any(|setting| setting == field);
         if policy.value.has(MERGE_TYPE) || has(field) {
             continue;
         }

@@ -27,14 +27,14 @@ const CLIENT_NETWORKS: &str = "/principal/clientCIDRs";
 pub(super) struct AccessRules {
     /// The allow list. If it is empty, every address is allowed.
     pub(super) networks: Vec<IpNet>,
-    /// If it is empty, everyone who can log in is allowed.
+    /// The users whom single sign-on lets in. If it is empty, everyone who can log in is allowed.
     pub(super) users: Vec<OidcUsers>,
     /// The networks that skip the login.
     pub(super) no_login_from: Vec<IpNet>,
 }
 
 impl AccessRules {
-    /// Reads the site's policy. `None` if its `authorization` was written or changed by hand.
+    /// Reads the rules from the site's policy. `None` if its `authorization` was written or changed by hand.
     pub(super) fn read(policy: &Manifest) -> Option<AccessRules> {
         let mut rules = AccessRules {
             networks: Vec::new(),
@@ -55,16 +55,19 @@ impl AccessRules {
             return Some(rules);
         }
 
+        // The users come from the annotation, so the rules are ours only if they are still what it would give.
         rules.networks = networks_of_last_rule(policy)?;
         let is_unchanged =
-            rules.authorization(GroupsClaim::of_policy(policy)) == *policy.value.at(AUTHORIZATION);
+            rules.authorization(GroupsClaim::for_policy(policy)) == *policy.value.at(AUTHORIZATION);
         is_unchanged.then_some(rules)
     }
 
-    /// Writes them to the site's policy.
+    /// Writes these rules to the site's policy.
     pub(super) fn write(&self, policy: &mut Value, groups: GroupsClaim) {
         policy.assign(AUTHORIZATION, self.authorization(groups));
         policy.assign(&annotation(USERS_ANNOTATION), list_annotation(&self.users));
+
+        // An unchanged list keeps its spelling.
         if self.no_login_from != no_login_networks_in(policy) {
             policy.assign(&annotation(SKIP_AUTHENTICATION_ANNOTATION), list_annotation(&self.no_login_from));
         }
@@ -89,7 +92,7 @@ impl AccessRules {
         json!({"defaultAction": "Deny", "rules": rules})
     }
 
-    /// The addresses that skip the login, as far as the allow list has them.
+    /// The addresses that skip the login and are also in the allow list, if there is one.
     fn allowed_without_login(&self) -> Vec<IpNet> {
         if self.networks.is_empty() {
             return self.no_login_from.clone();
@@ -124,6 +127,7 @@ pub(super) fn allow_everyone() -> Value {
     json!({"defaultAction": "Deny", "rules": [rule]})
 }
 
+/// A rule that allows the requests that meet `conditions` and, unless `networks` is empty, come from one of them.
 fn allow_rule(name: &str, conditions: Value, networks: &[IpNet]) -> Value {
     let mut rule = conditions;
     rule.set("/name", name.into());
@@ -134,9 +138,9 @@ fn allow_rule(name: &str, conditions: Value, networks: &[IpNet]) -> Value {
 
 /// The networks of a policy's `authorization`, if that does nothing but allow them.
 pub(super) fn plain_allow_list(policy: &Manifest) -> Option<Vec<IpNet>> {
-    let found = policy.value.at(AUTHORIZATION);
-    let [rule] = found.items("/rules") else { return None };
-    let is_plain = found.text("/defaultAction").is_none_or(|action| action == "Deny")
+    let authorization = policy.value.at(AUTHORIZATION);
+    let [rule] = authorization.items("/rules") else { return None };
+    let is_plain = authorization.text("/defaultAction").is_none_or(|action| action == "Deny")
         && rule.text("/action") == Some("Allow")
         && rule.keys("").all(|key| ["name", "action", "principal"].contains(&key))
         && rule.keys("/principal").eq(["clientCIDRs"]);
@@ -154,12 +158,9 @@ pub(super) fn networks_of_last_rule(policy: &Manifest) -> Option<Vec<IpNet>> {
 
 /// The networks to which a policy grants anything: access, or access without the login.
 pub(super) fn privileged_networks(policy: &Manifest) -> Vec<IpNet> {
-    let is_for_users = policy
-        .value
-        .at(AUTHORIZATION)
-        .items("/rules")
-        .iter()
-        .any(|rule| rule.text("/name").is_some_and(|name| name.starts_with(USERS_RULE)));
+    let rules = policy.value.at(AUTHORIZATION).items("/rules");
+    let is_for_users =
+        rules.iter().filter_map(|rule| rule.text("/name")).any(|name| name.starts_with(USERS_RULE));
     let allowed = if is_for_users { networks_of_last_rule(policy) } else { plain_allow_list(policy) };
 
     let mut networks = allowed.unwrap_or_default();
@@ -172,23 +173,27 @@ pub(super) fn no_login_networks(policy: &Manifest) -> Vec<IpNet> {
     no_login_networks_in(&policy.value)
 }
 
+/// The networks in a policy's annotation for skipping the login. Invalid entries are left out.
 fn no_login_networks_in(policy: &Value) -> Vec<IpNet> {
-    let entries = policy
-        .text(&annotation(SKIP_AUTHENTICATION_ANNOTATION))
-        .unwrap_or_default()
-        .split(',')
-        .map(str::trim);
-    let parse =
-        |entry: &str| entry.parse().ok().or_else(|| entry.parse::<std::net::IpAddr>().ok().map(IpNet::from));
-    entries.filter_map(parse).collect()
+    let list = policy.text(&annotation(SKIP_AUTHENTICATION_ANNOTATION)).unwrap_or_default();
+    list.split(',').filter_map(|entry| parse_network(entry.trim())).collect()
 }
 
-/// The entries of an annotation, separated by commas. `None` if one is invalid.
+/// Parses a network in CIDR notation, or a single address.
+fn parse_network(text: &str) -> Option<IpNet> {
+    if let Ok(network) = text.parse() {
+        return Some(network);
+    }
+    text.parse::<std::net::IpAddr>().ok().map(IpNet::from)
+}
+
+/// Parses an annotation whose entries are separated by commas. `None` if an entry is invalid.
 fn parse_list<T: std::str::FromStr>(policy: &Manifest, name: &str) -> Option<Vec<T>> {
     let Some(text) = policy.value.text(&annotation(name)) else { return Some(Vec::new()) };
     text.split(',').map(|entry| entry.trim().parse().ok()).collect()
 }
 
+/// The value of an annotation with these entries. It is null for an empty list, which removes the annotation.
 fn list_annotation<T: ToString>(entries: &[T]) -> Value {
     if entries.is_empty() { Value::Null } else { joined(entries).into() }
 }

@@ -1,4 +1,6 @@
-//! A site's further names. Each has listeners like those of the first name, to which the same routes and policies attach.
+//! A site's aliases: its hostnames besides the first.
+//!
+//! Each alias has listeners like those of the first name, to which the same routes and policies attach.
 
 use portcullis_controller_core::FatalError;
 use serde_json::Value;
@@ -16,17 +18,18 @@ use crate::init::SiteHost;
 const HOSTNAMES: &str = "/spec/hostnames";
 const SECTION: &str = "/sectionName";
 
-/// The names besides the first that serve the site.
+/// The site's aliases. A `www.` name that only redirects is not one.
 pub(super) fn names(site: &Scope<'_>) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for name in site.serving_listeners().filter_map(|listener| listener.text("/hostname")) {
-        if name != site.host && !www::redirects(site, name) && !names.iter().any(|known| known == name) {
+        if name != site.host && !www::redirects(site, name) && !names.iter().any(|listed| listed == name) {
             names.push(name.to_owned());
         }
     }
     names
 }
 
+/// Serves the site under `alias` too. Fails if that name redirects to the site, or another Gateway serves it.
 pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
     if www::redirects(site, alias.as_str()) {
         let command = site.command("unset", "--www");
@@ -36,7 +39,9 @@ pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalErr
     if hosts(site.gateway()).contains(&alias.as_str()) {
         return Ok(());
     }
-    if let Some(other) = site.folder.of_kind(GATEWAY).find(|other| hosts(other).contains(&alias.as_str())) {
+    if let Some(other) =
+        site.folder.manifests_of_kind(GATEWAY).find(|other| hosts(other).contains(&alias.as_str()))
+    {
         let first_name = hosts(other).first().copied().unwrap_or_default();
         let command = if first_name == alias.as_str() {
             format!("remove {alias}")
@@ -58,7 +63,8 @@ pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalErr
     }
 
     for route in site.routes().cloned().collect::<Vec<_>>() {
-        if route.value.items(HOSTNAMES).iter().any(|name| *name == *site.host) {
+        let lists_first_name = route.value.items(HOSTNAMES).iter().any(|name| *name == *site.host);
+        if lists_first_name {
             site.update(&route.id, |route| route.push(HOSTNAMES, alias.as_str().into()))?;
         }
     }
@@ -69,10 +75,9 @@ pub(super) fn add(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalErr
     Ok(())
 }
 
-/// `https-2` for `https`, as `init` names the listeners of a second host.
+/// A name for a copy of the listener `original`: `https-2` for `https`, as `init` names the listeners of a second host.
 fn free_listener_name(site: &Scope<'_>, original: &str) -> String {
-    let is_taken = |name: &str| site.listeners().iter().any(|listener| listener.text("/name") == Some(name));
-    free_name(original, is_taken)
+    free_name(original, |name| site.listeners().iter().any(|listener| listener.text("/name") == Some(name)))
 }
 
 /// Adds a copy of a listener for another host, with a certificate from the same source.
@@ -86,7 +91,7 @@ pub(super) fn add_listener_like(
     added.set("/name", name.into());
     added.set("/hostname", host.as_str().into());
 
-    let certificate = ListenerCertificate::of(&added);
+    let certificate = ListenerCertificate::read(&added);
     if certificate.acme_options().contains_key(DNS_PROVIDER) {
         certificate.write(&mut added);
     } else if matches!(certificate, ListenerCertificate::Acme(_)) {
@@ -99,23 +104,24 @@ pub(super) fn add_listener_like(
     site.folder.update(&site.id, |gateway| gateway.push(LISTENERS, added))
 }
 
-/// The references of a route or policy to one listener of the site, with the list that each is in.
+/// The references of a route or policy to one listener of the site, each with the pointer of the list that holds it.
 fn references(site: &Scope<'_>, object: &Manifest, listener: &str) -> Vec<(&'static str, Value)> {
-    let mut found = Vec::new();
+    let mut references = Vec::new();
     for (list, default_kind) in [(PARENTS, GATEWAY), (TARGETS, "")] {
         for reference in object.value.items(list) {
             if object.id.resolve(reference, default_kind) == site.id
                 && reference.text(SECTION) == Some(listener)
             {
-                found.push((list, reference.clone()));
+                references.push((list, reference.clone()));
             }
         }
     }
-    found
+    references
 }
 
-/// Attaches to a new listener all routes and policies that name the original one. Those of other sites too only gain
-/// a reference to this site, so they may change.
+/// Attaches to the listener `added` all routes and policies that name the listener `original`.
+///
+/// That includes objects which other sites share. They only gain a reference to this site, so changing them is safe.
 fn attach_alike(
     site: &mut Scope<'_>,
     original: &str,
@@ -152,10 +158,11 @@ fn may_serve(site: &Scope<'_>, object: &Manifest, alias: &SiteHost) -> bool {
     hostnames.is_empty() || hostnames.iter().filter_map(Value::as_str).any(covers)
 }
 
+/// Removes an alias with its listeners. Fails if a route or policy applies only to that alias.
 pub(super) fn remove(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), FatalError> {
-    let known = names(site);
-    if !known.iter().any(|name| name == alias.as_str()) {
-        if known.is_empty() {
+    let aliases = names(site);
+    if !aliases.iter().any(|name| name == alias.as_str()) {
+        if aliases.is_empty() {
             site.note_absent(&format!("further name {alias}"));
             return Ok(());
         }
@@ -163,12 +170,11 @@ pub(super) fn remove(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), Fatal
             "{} has no further name {alias}; nothing was written",
             site.host
         ))
-        .hint(format!("it has {}", known.join(", "))));
+        .hint(format!("it has {}", aliases.join(", "))));
     }
 
-    let is_of_alias = |listener: &Value| listener.text("/hostname") == Some(alias.as_str());
     let mut listeners = site.listeners().to_vec();
-    listeners.retain(is_of_alias);
+    listeners.retain(|listener| is_listener_for(listener, alias));
     for name in listeners.iter().filter_map(|listener| listener.text("/name")) {
         detach(site, name, alias)?;
     }
@@ -182,9 +188,16 @@ pub(super) fn remove(site: &mut Scope<'_>, alias: &SiteHost) -> Result<(), Fatal
             site.update(&route.id, |route| route.remove_items(HOSTNAMES, |name| *name == *alias.as_str()))?;
         }
     }
-    site.folder.update(&site.id, |gateway| gateway.retain(LISTENERS, |listener| !is_of_alias(listener)))
+
+    site.folder
+        .update(&site.id, |gateway| gateway.retain(LISTENERS, |listener| !is_listener_for(listener, alias)))
 }
 
+fn is_listener_for(listener: &Value, host: &SiteHost) -> bool {
+    listener.text("/hostname") == Some(host.as_str())
+}
+
+/// Removes all references to a listener of `alias`. Fails if an object would be left without a parent or target.
 fn detach(site: &mut Scope<'_>, listener: &str, alias: &SiteHost) -> Result<(), FatalError> {
     for object in site.folder.manifests().cloned().collect::<Vec<_>>() {
         for (list, reference) in references(site, &object, listener) {
@@ -197,6 +210,7 @@ fn detach(site: &mut Scope<'_>, listener: &str, alias: &SiteHost) -> Result<(), 
     Ok(())
 }
 
+/// The error for an object that applies to nothing but the alias that is to be removed.
 fn only_for_alias(object: &Manifest, alias: &SiteHost) -> FatalError {
     object.obstacle(format!("applies only to {alias}")).hint("remove it from that file first")
 }

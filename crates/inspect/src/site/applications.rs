@@ -48,7 +48,7 @@ fn add_rule(site: &mut Scope<'_>, path: &SitePath, address: &BackendAddress) -> 
     let backend = backends::write(site.folder, &route, &name, address)?;
     let matched = json!({"path": {"type": "PathPrefix", "value": path.to_string()}});
     let mut rule = json!({"matches": [matched], "backendRefs": [backend]});
-    HeaderFilter::RESPONSE.update(&mut rule, |modifier| *modifier = headers::of_site(site));
+    HeaderFilter::RESPONSE.update(&mut rule, |modifier| *modifier = headers::site_modifier(site));
     site.update(&route.id, |route| route.push(RULES, rule))
 }
 

@@ -100,7 +100,7 @@ fn service_of(slice: &Manifest) -> Option<ObjectId> {
 
 /// The EndpointSlices of a Service.
 pub(super) fn slices<'f>(folder: &'f Folder, service: &ObjectId) -> impl Iterator<Item = &'f Manifest> {
-    folder.of_kind(SLICE).filter(move |slice| service_of(slice).as_ref() == Some(service))
+    folder.manifests_of_kind(SLICE).filter(move |slice| service_of(slice).as_ref() == Some(service))
 }
 
 /// How the certificate is verified, in words, if a reference names a Backend with TLS.

@@ -25,28 +25,30 @@ fn is_https(listener: &Value) -> bool {
 
 /// That of the site's first HTTPS listener.
 pub(super) fn current(site: &Scope<'_>) -> Option<ListenerCertificate> {
-    site.listeners().iter().find(|listener| is_https(listener)).map(ListenerCertificate::of)
+    site.listeners().iter().find(|listener| is_https(listener)).map(ListenerCertificate::read)
 }
 
 /// The shared wildcard that covers a host. Its ACME settings also suit the wildcard's own domain.
 pub(super) fn shared_for(folder: &Folder, namespace: &str, host: &SiteHost) -> Option<ListenerCertificate> {
     let names = [wildcard_for(host.as_str()), Some(format!("*.{host}"))];
-    folder.of_kind(GATEWAY).filter(|gateway| gateway.id.namespace == namespace).find_map(|gateway| {
-        let covers = |certificate: &ListenerCertificate| match certificate.only_secret() {
-            Some(reference) => {
-                let secret = folder.get(&gateway.id.resolve(reference, SECRET));
-                secret.and_then(certificates::identity).is_some_and(|identity| identity.covers(host))
-            }
-            None => names.contains(&certificate.acme_options().remove(WILDCARD)),
-        };
-        gateway
-            .value
-            .items(LISTENERS)
-            .iter()
-            .map(ListenerCertificate::of)
-            .filter(ListenerCertificate::is_shared)
-            .find(covers)
-    })
+    folder.manifests_of_kind(GATEWAY).filter(|gateway| gateway.id.namespace == namespace).find_map(
+        |gateway| {
+            let covers = |certificate: &ListenerCertificate| match certificate.only_secret() {
+                Some(reference) => {
+                    let secret = folder.get(&gateway.id.resolve(reference, SECRET));
+                    secret.and_then(certificates::identity).is_some_and(|identity| identity.covers(host))
+                }
+                None => names.contains(&certificate.acme_options().remove(WILDCARD)),
+            };
+            gateway
+                .value
+                .items(LISTENERS)
+                .iter()
+                .map(ListenerCertificate::read)
+                .filter(ListenerCertificate::is_shared)
+                .find(covers)
+        },
+    )
 }
 
 pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), FatalError> {
@@ -109,9 +111,11 @@ fn update_other_sites(
     old: &ListenerCertificate,
     new: &ListenerCertificate,
 ) -> Result<(), FatalError> {
-    let has_old = |listener: &Value| ListenerCertificate::of(listener) == *old;
-    let others =
-        site.folder.of_kind(GATEWAY).filter(|it| it.id != site.id && it.id.namespace == site.id.namespace);
+    let has_old = |listener: &Value| ListenerCertificate::read(listener) == *old;
+    let others = site
+        .folder
+        .manifests_of_kind(GATEWAY)
+        .filter(|it| it.id != site.id && it.id.namespace == site.id.namespace);
     let others: Vec<Manifest> =
         others.filter(|it| it.value.items(LISTENERS).iter().any(has_old)).cloned().collect();
     for gateway in &others {
@@ -286,7 +290,7 @@ fn set_dns_provider(
 fn add_ca_bundle(site: &mut Scope<'_>, pem: &str) -> Result<String, FatalError> {
     let is_equal =
         |it: &&Manifest| it.id.namespace == site.id.namespace && it.value.text("/data/ca.crt") == Some(pem);
-    if let Some(known) = site.folder.of_kind(CONFIG_MAP).find(is_equal) {
+    if let Some(known) = site.folder.manifests_of_kind(CONFIG_MAP).find(is_equal) {
         return Ok(known.id.name.clone());
     }
     let name = site.folder.free_name(&[CONFIG_MAP], "acme-ca");

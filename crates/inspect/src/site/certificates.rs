@@ -55,7 +55,7 @@ fn is_local_ca(name: &[u8]) -> bool {
 /// The directories of the local CAs that have signed any certificate of the folder.
 pub(super) fn used_cas(folder: &Folder) -> BTreeSet<PathBuf> {
     let mut cas = local_cas(folder);
-    folder.of_kind(SECRET).filter_map(|secret| cas.remove(&issuer_of(secret)?)).collect()
+    folder.manifests_of_kind(SECRET).filter_map(|secret| cas.remove(&issuer_of(secret)?)).collect()
 }
 
 /// The `certificateRefs` for a further host: the site's own if they cover it, or else a new Secret from a local CA.

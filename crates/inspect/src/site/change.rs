@@ -21,7 +21,7 @@ use super::{
     access, aliases, applications, certificate_change, headers, maintenance, password_header, passwords,
     path_access, policy_file, redirect, require_annotation, traffic, www,
 };
-use crate::init::{PasswordHash, SiteHost, htpasswd_of};
+use crate::init::{PasswordHash, SiteHost, htpasswd_text};
 
 pub(super) struct Change<'f> {
     pub(super) site: Scope<'f>,
@@ -41,7 +41,7 @@ pub(super) struct Change<'f> {
 }
 
 impl<'f> Change<'f> {
-    pub(super) fn of(site: Scope<'f>) -> Change<'f> {
+    pub(super) fn new(site: Scope<'f>) -> Change<'f> {
         Change {
             forwards_password: password_header::is_forwarded(&site),
             site,
@@ -80,7 +80,7 @@ impl<'f> Change<'f> {
     }
 
     fn set_passwords(&mut self, wanted: &Passwords, default_hash: PasswordHash) -> Result<(), FatalError> {
-        let htpasswd = htpasswd_of(&wanted.users, &wanted.passwords, wanted.hash.unwrap_or(default_hash))?;
+        let htpasswd = htpasswd_text(&wanted.users, &wanted.passwords, wanted.hash.unwrap_or(default_hash))?;
         let had_site_password = passwords::policies(&self.site).iter().any(|(path, _)| path.is_root());
         for path in &wanted.paths {
             passwords::set(&mut self.site, &path.to_lowercase(), &htpasswd)?;

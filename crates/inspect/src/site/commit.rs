@@ -140,7 +140,7 @@ impl FileChange {
         }
 
         let ownership =
-            Ownership::of(&target).or_else(|| self.folder_ownership.for_new_file(&target, self.is_private));
+            Ownership::read(&target).or_else(|| self.folder_ownership.for_new_file(&target, self.is_private));
         let mode = if self.is_private || ownership.is_some() { 0o600 } else { 0o644 };
         let mut file =
             tempfile::Builder::new().permissions(Permissions::from_mode(mode)).tempfile_in(directory)?;

@@ -14,7 +14,7 @@ use super::file::File;
 use super::manifest::{Manifest, ObjectId};
 use super::{yaml_edit, yaml_text};
 use crate::init::OTHER_SECRETS;
-use crate::init::manifests::{quoted_if_needed, secret_of};
+use crate::init::manifests::{quoted_if_needed, typed_secret};
 use crate::init::ownership::FolderOwnership;
 use crate::render::shell_word;
 
@@ -46,7 +46,7 @@ impl Folder {
                 .hint(format!("correct it first; for details: portcullis check {}", folder.root_word())));
         }
 
-        folder.ownership = FolderOwnership::of(root, &loaded);
+        folder.ownership = FolderOwnership::read(root, &loaded);
         for key in loaded.objects.iter().map(portcullis_api::Object::key) {
             let Some(position) = loaded.sources.locate(&key, &FieldPath::ROOT) else { continue };
             // A change that overlooked an object could undo what that protects.
@@ -82,7 +82,7 @@ impl Folder {
         self.files.iter().flat_map(File::manifests)
     }
 
-    pub(super) fn of_kind<'f>(&'f self, kind: &'f str) -> impl Iterator<Item = &'f Manifest> {
+    pub(super) fn manifests_of_kind<'f>(&'f self, kind: &'f str) -> impl Iterator<Item = &'f Manifest> {
         self.manifests().filter(move |manifest| manifest.id.kind == kind)
     }
 
@@ -176,7 +176,7 @@ impl Folder {
         if self.get(id).is_some() {
             return self.update_secret(id, entries);
         }
-        let manifest = secret_of(&id.name, id.explicit_namespace(), "Opaque", entries.iter().copied());
+        let manifest = typed_secret(&id.name, id.explicit_namespace(), "Opaque", entries.iter().copied());
         self.add_secret(directory, &id.name, &format!("# {comment}\n{manifest}"))
     }
 

@@ -22,7 +22,7 @@ const SECURITY_HEADERS: [(&str, &str); 4] = [
 const LISTS: [&str; 3] = ["/set", "/add", "/remove"];
 
 /// The `responseHeaderModifier` of the rule for `/`.
-pub(super) fn of_site(site: &Scope<'_>) -> Value {
+pub(super) fn site_modifier(site: &Scope<'_>) -> Value {
     let Some((route, index)) = find_rule(site, &SitePath::ROOT) else { return Value::Null };
     HeaderFilter::RESPONSE.of(route.value.at(&format!("{RULES}/{index}"))).clone()
 }
@@ -76,7 +76,7 @@ pub(super) fn set(site: &mut Scope<'_>, name: &str, value: &str) -> Result<(), F
 }
 
 pub(super) fn unset(site: &mut Scope<'_>, name: &str) -> Result<(), FatalError> {
-    if !mentions(&of_site(site), name) {
+    if !mentions(&site_modifier(site), name) {
         site.note_absent(&format!("header {name}"));
     }
     update(site, |modifier| forget(modifier, name))

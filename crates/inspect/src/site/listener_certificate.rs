@@ -39,7 +39,7 @@ fn acme_name(key: &str) -> Option<&str> {
 }
 
 impl ListenerCertificate {
-    pub(super) fn of(listener: &Value) -> ListenerCertificate {
+    pub(super) fn read(listener: &Value) -> ListenerCertificate {
         let all = listener.at(OPTIONS).as_object().into_iter().flatten();
         let options: AcmeOptions = all
             .filter_map(|(key, value)| Some((acme_name(key)?.to_owned(), value.as_str()?.to_owned())))

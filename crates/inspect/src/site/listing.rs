@@ -39,19 +39,19 @@ pub(super) type Row = (&'static str, String);
 pub fn list(root: &Path, paint: Paint) -> Result<String, FatalError> {
     let mut folder = Folder::read(root)?;
     let gateways: Vec<Manifest> =
-        folder.of_kind(GATEWAY).filter(|it| !hosts(it).is_empty()).cloned().collect();
+        folder.manifests_of_kind(GATEWAY).filter(|it| !hosts(it).is_empty()).cloned().collect();
     if gateways.is_empty() {
         let add = folder.command("add HOST --to PORT");
         return Err(FatalError::new(format!("the folder {} has no site", root.display()))
             .hint(format!("name another with --dir, or add one: {add}")));
     }
-    let served = Served::of(&folder);
+    let served = Served::resolve(&folder);
     let mut text = String::new();
-    if let Some(networks) = trusted_proxies::of(&folder) {
+    if let Some(networks) = trusted_proxies::describe(&folder) {
         let _ = writeln!(text, "{}  {}", paint.strong("trusted-proxies"), escape::line(&networks));
     }
     for gateway in gateways {
-        let site = Scope::of(&mut folder, gateway);
+        let site = Scope::new(&mut folder, gateway);
         let file = site.gateway().file.display().to_string();
         let names = hosts(site.gateway()).join(", ");
         let _ = writeln!(text, "{}  {}", paint.strong(names), paint.faint(escape::line(&file)));
@@ -84,7 +84,7 @@ fn certificate_rows(site: &Scope<'_>) -> Vec<Row> {
 }
 
 fn header_rows(site: &Scope<'_>) -> Vec<Row> {
-    let modifier = headers::of_site(site);
+    let modifier = headers::site_modifier(site);
     let set = modifier.items("/set").iter().filter_map(|header| {
         let name = header.text("/name")?;
         Some(format!("{name}: {}", crate::credentials::shown(name, header.text("/value")?)))
@@ -152,7 +152,7 @@ fn route_rows(site: &Scope<'_>) -> Vec<Row> {
 fn access_rows(site: &Scope<'_>) -> Vec<Row> {
     let mut rows = BTreeSet::new();
     for (path, policy) in passwords::policies(site) {
-        let names = users::names(site.folder, &passwords::secret_of(&policy));
+        let names = users::names(site.folder, &passwords::users_secret(&policy));
         rows.insert(("password", format!("{path} for {}", names.join(", "))));
     }
 
@@ -175,7 +175,7 @@ fn access_rows(site: &Scope<'_>) -> Vec<Row> {
 
     for policy in site.gateway_policies(SECURITY_POLICY).iter().chain(&site.route_policies(SECURITY_POLICY)) {
         for login in Login::ALL {
-            rows.extend(login.own(policy).map(|settings| login_row(site, login, settings)));
+            rows.extend(login.own_settings(policy).map(|settings| login_row(site, login, settings)));
         }
         if !is_listed_in_full(site, policy) {
             rows.insert(("see also", policy.to_string()));
@@ -193,9 +193,9 @@ fn is_listed_in_full(site: &Scope<'_>, policy: &Manifest) -> bool {
     let rules = AccessRules::read(policy).filter(|_| policy.has_target(&site.id));
     let is_listed = |field: &str| match field {
         "authorization" => rules.is_some(),
-        "jwt" => IdTokenCheck::of(policy) != IdTokenCheck::Off,
+        "jwt" => IdTokenCheck::read(policy) != IdTokenCheck::Off,
         "basicAuth" => passwords::path_of(policy).is_some(),
-        _ => Login::ALL.iter().any(|login| login.field() == field && login.own(policy).is_some()),
+        _ => Login::ALL.iter().any(|login| login.field() == field && login.own_settings(policy).is_some()),
     };
     policy.settings().next().is_some() && policy.settings().all(is_listed)
 }

@@ -68,7 +68,7 @@ impl Login {
     }
 
     /// Its settings in a policy, if `site` has written them. The user may have added to them.
-    pub(super) fn own(self, policy: &Manifest) -> Option<&Value> {
+    pub(super) fn own_settings(self, policy: &Manifest) -> Option<&Value> {
         let settings = policy.value.at(&self.pointer());
         let is_own = match self {
             Login::Oidc => settings.text("/logoutPath") == Some(LOGOUT_PATH),
@@ -86,13 +86,15 @@ impl Login {
             .into_iter()
             .find(|policy| policy.value.has(&self.pointer()))
         {
-            Some(policy) if self.own(&policy).is_none() => Err(access::handwritten(&policy, self.words())),
+            Some(policy) if self.own_settings(&policy).is_none() => {
+                Err(access::handwritten(&policy, self.words()))
+            }
             found => Ok(found),
         }
     }
 
     pub(super) fn current(self, site: &Scope<'_>) -> Result<Option<Value>, FatalError> {
-        Ok(self.policy(site)?.and_then(|policy| self.own(&policy).cloned()))
+        Ok(self.policy(site)?.and_then(|policy| self.own_settings(&policy).cloned()))
     }
 
     fn store(self, site: &mut Scope<'_>, settings: Value) -> Result<(), FatalError> {
@@ -120,7 +122,7 @@ impl Login {
 }
 
 pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalError> {
-    let check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::of);
+    let check = Login::Oidc.policy(site)?.as_ref().map_or(IdTokenCheck::Off, IdTokenCheck::read);
     let mut settings = Login::Oidc.current(site)?.unwrap_or_else(|| {
         json!({
             "clientSecret": {"name": site.folder.free_name(&[SECRET], &format!("{}-oidc", site.id.name))},
@@ -129,11 +131,11 @@ pub(super) fn set_oidc(site: &mut Scope<'_>, oidc: &Oidc) -> Result<(), FatalErr
             "forwardIDToken": {"header": "x-id-token"},
         })
     });
-    let previous = Provider::of(&settings);
+    let previous = Provider::detect(&settings);
     settings.set("/provider/issuer", oidc.issuer.as_str().into());
     settings.set("/clientID", oidc.client_id.as_str().into());
 
-    let provider = Provider::of(&settings);
+    let provider = Provider::detect(&settings);
     provider.ask_for_refresh_token(&mut settings, previous);
     if check == IdTokenCheck::ClaimsWithGroups && provider != previous {
         previous.stop_asking_for_groups(&mut settings);

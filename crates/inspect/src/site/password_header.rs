@@ -53,7 +53,7 @@ pub(super) fn update(site: &mut Scope<'_>, is_forwarded: bool) -> Result<(), Fat
 fn policies_of(site: &Scope<'_>, route: &Manifest, rule: &Value) -> Vec<Manifest> {
     let with_target = |section: Option<&str>| {
         site.folder
-            .of_kind(SECURITY_POLICY)
+            .manifests_of_kind(SECURITY_POLICY)
             .find(|policy| policy.targets().any(|it| it == (route.id.clone(), section)))
     };
     let own = with_target(rule.text("/name")).or_else(|| with_target(None));

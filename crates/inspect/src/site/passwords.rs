@@ -27,7 +27,7 @@ pub(super) fn policies(site: &Scope<'_>) -> Vec<(SitePath, Manifest)> {
     all.filter_map(|policy| Some((path_of(&policy)?, policy))).collect()
 }
 
-pub(super) fn secret_of(policy: &Manifest) -> ObjectId {
+pub(super) fn users_secret(policy: &Manifest) -> ObjectId {
     policy.id.resolve(policy.value.at(BASIC_AUTH).at("/users"), SECRET)
 }
 
@@ -42,7 +42,7 @@ pub(super) fn set(site: &mut Scope<'_>, path: &SitePath, htpasswd: &str) -> Resu
         return Err(access::handwritten(policy, "a password"));
     }
     if let Some(policy) = policy_for(site, path) {
-        users::add(site, &secret_of(&policy), htpasswd)?;
+        users::add(site, &users_secret(&policy), htpasswd)?;
         return if path.is_root() { Ok(()) } else { keeping_paths_protected(site, |_, _| Ok(())) };
     }
     let name = site.folder.free_name(&[SECRET], &format!("{}-users{path}", site.id.name));
@@ -99,7 +99,7 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
 
 pub(super) fn remove_user(site: &mut Scope<'_>, path: &SitePath, user: &str) -> Result<(), FatalError> {
     let Some(policy) = policy_for(site, path) else { return report_absent(site, path) };
-    let secret = secret_of(&policy);
+    let secret = users_secret(&policy);
     let names = users::names(site.folder, &secret);
     if !names.iter().any(|name| name == user) {
         return Err(FatalError::new(format!(

@@ -110,7 +110,7 @@ pub(super) fn refuse_open_callback(site: &Scope<'_>) -> Result<(), FatalError> {
         return Ok(());
     }
     for path in PathSettings::read(site).no_login {
-        if let Some(own) = OIDC_PATHS.iter().find(|own| SitePath::of_match(own).is_within(&path)) {
+        if let Some(own) = OIDC_PATHS.iter().find(|own| SitePath::from_match(own).is_within(&path)) {
             return Err(FatalError::new(format!(
                 "--no-login {path} covers {own}, which single sign-on needs; nothing was written"
             ))

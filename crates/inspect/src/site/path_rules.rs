@@ -83,14 +83,14 @@ pub(super) fn pattern(path: &SitePath, case: Case) -> String {
 /// The path of a rule that is a copy, and how the rule compares it.
 fn copied_path(rule: &Value) -> Option<(SitePath, Case)> {
     let [one] = rule.items("/matches") else { return None };
-    let PathMatch::Regex(found) = PathMatch::of(one) else { return None };
+    let PathMatch::Regex(found) = PathMatch::read(one) else { return None };
     if !rule.text("/name").is_some_and(is_own_name) {
         return None;
     }
 
     let case = [Case::Ignored, Case::Exact].into_iter().find(|case| found.starts_with(flag(*case)))?;
     let escaped = found.strip_prefix(flag(case))?.strip_suffix(AND_BELOW)?;
-    let path = SitePath::of_match(&escaped.replace('\\', ""));
+    let path = SitePath::from_match(&escaped.replace('\\', ""));
     (pattern(&path, case) == found).then_some((path, case))
 }
 
@@ -150,7 +150,7 @@ fn copies_for(routes: &[Manifest], paths: &[&SitePath], case: Case) -> Vec<RuleC
     for route in routes {
         for rule in originals(route) {
             for one in matches(rule) {
-                let PathMatch::Prefix(prefix) = PathMatch::of(&one) else { continue };
+                let PathMatch::Prefix(prefix) = PathMatch::read(&one) else { continue };
                 let prefix = compared(&prefix, case);
 
                 for path in paths {
@@ -342,7 +342,7 @@ fn targeted_rules(
     let mut targeted = Vec::new();
     for index in 0..rules.len() {
         let Some(mut rule) = rules.get(index).cloned() else { continue };
-        let is_exact = matches(&rule).iter().all(|one| matches!(PathMatch::of(one), PathMatch::Exact(_)));
+        let is_exact = matches(&rule).iter().all(|one| matches!(PathMatch::read(one), PathMatch::Exact(_)));
         let access = access_of_rule(route, &rule, settings)?;
 
         if !access.is_empty() {
@@ -372,7 +372,7 @@ fn refuse_other_policy(
     let covers = |policy: &&Manifest| {
         policy.targets().any(|(target, section)| target == route.id && section.is_none_or(|it| it == rule))
     };
-    match site.folder.of_kind(SECURITY_POLICY).filter(is_handwritten).find(covers) {
+    match site.folder.manifests_of_kind(SECURITY_POLICY).filter(is_handwritten).find(covers) {
         Some(policy) => Err(would_be_replaced(site, policy, path)),
         None => Ok(()),
     }
@@ -386,7 +386,7 @@ fn access_of_rule(route: &Manifest, rule: &Value, settings: &PathSettings) -> Re
 
     let mut needed = Vec::new();
     for one in matches(rule) {
-        needed.push(match PathMatch::of(&one) {
+        needed.push(match PathMatch::read(&one) {
             PathMatch::Prefix(_) => PathAccess::default(),
             PathMatch::Exact(path) => settings.access(&path, Case::Exact),
             PathMatch::Regex(own) => {

@@ -94,7 +94,7 @@ impl PathSettings {
 
     /// Whether `--no-login` covers the path of this URL.
     pub(super) fn is_open(&self, url: &str) -> bool {
-        self.access(&SitePath::of_url(url), Case::Exact).no_login.is_some()
+        self.access(&SitePath::from_url(url), Case::Exact).no_login.is_some()
     }
 
     /// The first setting that none of these rules has, in words.

@@ -115,7 +115,7 @@ pub(super) fn set(site: &mut Scope<'_>, target: &RedirectTarget) -> Result<(), F
     rule.push(FILTERS, target.filter());
 
     // A new site's placeholder for an application is not in the usage from before the command.
-    let usage = Usage::of(site.folder, &[]);
+    let usage = Usage::new(site.folder, &[]);
     keeping_paths_protected(site, |site, _| site.update(&route.id, |route| route.set(&pointer, rule)))?;
     usage.remove_unused(site.folder)?;
     site.folder.replace_comment(&route.file, APP_COMMENT, COMMENT)
@@ -149,7 +149,7 @@ pub(super) fn unset(site: &mut Scope<'_>) -> Result<(), FatalError> {
 pub(super) fn refuse_loop(site: &Scope<'_>) -> Result<(), FatalError> {
     let Some(filter) = filter(site) else { return Ok(()) };
     let host = filter.at(REDIRECT).text("/hostname").unwrap_or_default();
-    let prefix = SitePath::of_match(filter.at(REDIRECT).text(PREFIX).unwrap_or("/"));
+    let prefix = SitePath::from_match(filter.at(REDIRECT).text(PREFIX).unwrap_or("/"));
 
     let is_own_host = hosts(site.gateway()).contains(&host);
     let leads_to_application = !prefix.is_root() && find_rule(site, &prefix).is_some();

@@ -28,7 +28,7 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    pub(super) fn of(folder: &Folder, edits: &[Edit]) -> Usage {
+    pub(super) fn new(folder: &Folder, edits: &[Edit]) -> Usage {
         let mut objects = referents(folder);
         for edit in edits {
             if let Edit::NoPolicy(file, text) = edit {
@@ -155,8 +155,11 @@ fn remove_lone_ignore_files(folder: &mut Folder) -> Result<(), FatalError> {
 
 /// Moves the GatewayClass out of the first site's file, where release 0.2 wrote it.
 pub(super) fn separate_class(folder: &mut Folder) -> Result<(), FatalError> {
-    let is_beside_gateway = |class: &&Manifest| folder.of_kind(GATEWAY).any(|it| it.file == class.file);
-    let Some(class) = folder.of_kind(GATEWAY_CLASS).find(is_beside_gateway).cloned() else { return Ok(()) };
+    let is_beside_gateway =
+        |class: &&Manifest| folder.manifests_of_kind(GATEWAY).any(|it| it.file == class.file);
+    let Some(class) = folder.manifests_of_kind(GATEWAY_CLASS).find(is_beside_gateway).cloned() else {
+        return Ok(());
+    };
     let text = folder.remove(&class.id)?;
     let header =
         text.split_inclusive('\n').next().filter(|line| line.starts_with(HEADER)).unwrap_or_default();

@@ -16,12 +16,12 @@ pub(super) enum PathMatch<'m> {
 }
 
 impl PathMatch<'_> {
-    pub(super) fn of(one: &Value) -> PathMatch<'_> {
+    pub(super) fn read(one: &Value) -> PathMatch<'_> {
         let value = one.text("/path/value").unwrap_or("/");
         match one.text("/path/type") {
-            Some("Exact") => PathMatch::Exact(SitePath::of_match(value)),
+            Some("Exact") => PathMatch::Exact(SitePath::from_match(value)),
             Some("RegularExpression") => PathMatch::Regex(value),
-            _ => PathMatch::Prefix(SitePath::of_match(value)),
+            _ => PathMatch::Prefix(SitePath::from_match(value)),
         }
     }
 }
@@ -36,7 +36,7 @@ pub(super) fn matches(rule: &Value) -> Vec<Value> {
 
 /// The prefix of a match that has no other condition.
 pub(super) fn plain_prefix(one: &Value) -> Option<SitePath> {
-    match PathMatch::of(one) {
+    match PathMatch::read(one) {
         PathMatch::Prefix(prefix) if one.keys("").all(|key| key == "path") => Some(prefix),
         _ => None,
     }

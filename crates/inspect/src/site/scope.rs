@@ -34,14 +34,15 @@ pub(super) fn hosts(gateway: &Manifest) -> Vec<&str> {
 }
 
 impl<'f> Scope<'f> {
-    pub(super) fn of(folder: &'f mut Folder, gateway: Manifest) -> Scope<'f> {
+    pub(super) fn new(folder: &'f mut Folder, gateway: Manifest) -> Scope<'f> {
         let host = hosts(&gateway).first().map(|host| (*host).to_owned()).unwrap_or_default();
         Scope { folder, id: gateway.id.clone(), host, notes: Vec::new(), found: gateway }
     }
 
     /// The site whose first host this is. Under another of its hosts, a user might expect to change only that one.
     pub(super) fn find(folder: &'f mut Folder, host: &SiteHost) -> Result<Scope<'f>, FatalError> {
-        let mut gateways = folder.of_kind(GATEWAY).filter(|it| hosts(it).contains(&host.as_str())).cloned();
+        let mut gateways =
+            folder.manifests_of_kind(GATEWAY).filter(|it| hosts(it).contains(&host.as_str())).cloned();
         let Some(gateway) = gateways.next() else { return Err(unknown_site(folder, host)) };
         if let Some(other) = gateways.next() {
             return Err(other.obstacle(format!("serves {host}, and so does {gateway}")).hint("join the two"));
@@ -49,12 +50,12 @@ impl<'f> Scope<'f> {
         drop(gateways);
         // Without its class nothing is served, and so nothing could be verified.
         let class = gateway.value.text("/spec/gatewayClassName").unwrap_or_default();
-        if !folder.of_kind(GATEWAY_CLASS).any(|it| it.id.name == class) {
+        if !folder.manifests_of_kind(GATEWAY_CLASS).any(|it| it.id.name == class) {
             return Err(gateway
                 .obstacle(format!("needs the GatewayClass {class}, which the folder lacks"))
                 .hint("name the whole folder that `portcullis run` serves, with --dir"));
         }
-        let site = Scope::of(folder, gateway);
+        let site = Scope::new(folder, gateway);
         if site.host != host.as_str() {
             return Err(FatalError::new(format!("{host} is a further host of the site {}", site.host))
                 .hint(format!("name {}; its settings apply to all its hosts", site.host)));
@@ -99,13 +100,13 @@ impl<'f> Scope<'f> {
 
     /// The policies of a kind for the Gateway or its listeners.
     pub(super) fn gateway_policies(&self, kind: &str) -> Vec<Manifest> {
-        self.folder.of_kind(kind).filter(|policy| policy.has_target(&self.id)).cloned().collect()
+        self.folder.manifests_of_kind(kind).filter(|policy| policy.has_target(&self.id)).cloned().collect()
     }
 
     /// The policies of a kind for its routes or their rules.
     pub(super) fn route_policies(&self, kind: &str) -> Vec<Manifest> {
         let is_of_route = |policy: &&Manifest| self.routes().any(|route| policy.has_target(&route.id));
-        self.folder.of_kind(kind).filter(is_of_route).cloned().collect()
+        self.folder.manifests_of_kind(kind).filter(is_of_route).cloned().collect()
     }
 
     /// Changes one of its routes or policies, unless that would change another site too.
@@ -145,7 +146,8 @@ impl<'f> Scope<'f> {
 }
 
 fn unknown_site(folder: &Folder, host: &SiteHost) -> FatalError {
-    let sites: Vec<&str> = folder.of_kind(GATEWAY).filter_map(|it| hosts(it).first().copied()).collect();
+    let sites: Vec<&str> =
+        folder.manifests_of_kind(GATEWAY).filter_map(|it| hosts(it).first().copied()).collect();
     let add = folder.command(&format!("add {host} --to PORT"));
     let hint = if sites.is_empty() {
         format!("name the folder of the sites with --dir, or add one: {add}")

@@ -80,14 +80,14 @@ impl SitePath {
     pub const ROOT: SitePath = SitePath(String::new());
 
     /// The path of a match, which admission has checked.
-    pub(super) fn of_match(path: &str) -> SitePath {
+    pub(super) fn from_match(path: &str) -> SitePath {
         SitePath(path.trim_end_matches('/').to_owned())
     }
 
     /// The path of a URL, without its query.
-    pub(super) fn of_url(url: &str) -> SitePath {
+    pub(super) fn from_url(url: &str) -> SitePath {
         let uri = url.parse::<http::Uri>().ok();
-        SitePath::of_match(uri.as_ref().map_or("/", http::Uri::path))
+        SitePath::from_match(uri.as_ref().map_or("/", http::Uri::path))
     }
 
     pub(super) fn is_root(&self) -> bool {
@@ -129,7 +129,7 @@ impl FromStr for SitePath {
         if !rest.split_terminator('/').all(is_plain) {
             return Err("expected a path of letters, digits and -._~@:+, without // or dot segments");
         }
-        Ok(SitePath::of_match(text))
+        Ok(SitePath::from_match(text))
     }
 }
 

@@ -173,7 +173,8 @@ impl Gateway {
         let fields = explained.items("/policies").iter().flat_map(|policy| policy.items("/fields"));
         let secret =
             fields.filter(|field| field["path"] == "basicAuth.users.name").find_map(|it| it.text("/value"));
-        let secret = secret.map(|name| self.folder.of_kind("Secret").find(|it| it.id.name == name).unwrap());
+        let secret =
+            secret.map(|name| self.folder.manifests_of_kind("Secret").find(|it| it.id.name == name).unwrap());
         let mut users = secret.map(|secret| users::names(&self.folder, &secret.id)).unwrap_or_default();
         users.sort();
         users.insert(0, address.trim_start_matches("localhost:").to_owned());

@@ -24,7 +24,7 @@ fn id() -> ObjectId {
 }
 
 /// The networks, separated by commas.
-pub(super) fn of(folder: &Folder) -> Option<String> {
+pub(super) fn describe(folder: &Folder) -> Option<String> {
     let networks: Vec<&str> =
         folder.get(&id())?.value.items(NETWORKS).iter().filter_map(|it| it.as_str()).collect();
     (!networks.is_empty()).then(|| networks.join(", "))
@@ -66,8 +66,9 @@ pub(super) fn set(folder: &mut Folder, networks: &[IpNet]) -> Result<(), FatalEr
 fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
     for removed in current(folder).filter(|network| !kept.iter().any(|other| other.contains(network))) {
         let overlaps = |allowed: &IpNet| allowed.contains(&removed) || removed.contains(allowed);
-        if let Some(policy) =
-            folder.of_kind(SECURITY_POLICY).find(|policy| privileged_networks(policy).iter().any(overlaps))
+        if let Some(policy) = folder
+            .manifests_of_kind(SECURITY_POLICY)
+            .find(|policy| privileged_networks(policy).iter().any(overlaps))
         {
             return Err(policy.obstacle(format!("would allow everyone behind a proxy in {removed}"))
                 .hint(format!("take it out of that allow list first; if no proxy is there any more, edit or delete {FILE}")));
@@ -78,7 +79,7 @@ fn refuse_opening(folder: &Folder, kept: &[IpNet]) -> Result<(), FatalError> {
 
 /// The listeners of HTTP routes that take a trusted proxy for the client, each with a sentence that says so.
 pub(super) fn gaps<'m>(folder: &Folder, model: &'m Model) -> Vec<(&'m Listener, String)> {
-    if of(folder).is_none() {
+    if describe(folder).is_none() {
         return Vec::new();
     }
     let listeners = model.ports.values().flat_map(|port| &port.listeners);

@@ -50,7 +50,7 @@ pub(super) struct Served {
 }
 
 impl Served {
-    pub(super) fn of(folder: &Folder) -> Served {
+    pub(super) fn resolve(folder: &Folder) -> Served {
         let loaded = folder.load();
         let offline = Offline::of_files(loaded.clone());
         let mut diagnostics = offline.diagnostics();

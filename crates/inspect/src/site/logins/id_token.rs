@@ -35,7 +35,7 @@ pub(in crate::site) enum IdTokenCheck {
 
 impl IdTokenCheck {
     /// The check that `site` has written into a policy. `Off` if the policy's `jwt` is the user's.
-    pub(in crate::site) fn of(policy: &Manifest) -> IdTokenCheck {
+    pub(in crate::site) fn read(policy: &Manifest) -> IdTokenCheck {
         let jwt = policy.value.at(JWT);
         let is_own = matches!(jwt.items("/providers"), [only] if only.text("/name") == Some(ID_TOKEN_PROVIDER))
             && jwt.keys("").eq(["providers"]);
@@ -59,8 +59,8 @@ pub(in crate::site) struct GroupsClaim {
 
 impl GroupsClaim {
     /// The claim of the provider in a site's policy.
-    pub(in crate::site) fn of_policy(policy: &Manifest) -> GroupsClaim {
-        let provider = Provider::of(policy.value.at(OIDC));
+    pub(in crate::site) fn for_policy(policy: &Manifest) -> GroupsClaim {
+        let provider = Provider::detect(policy.value.at(OIDC));
         GroupsClaim { name: provider.groups_claim(), has_paths: provider == Provider::Keycloak }
     }
 }
@@ -77,7 +77,7 @@ pub(in crate::site) fn set_id_token_check(
         let message = format!("{} has no single sign-on", site.host);
         return Err(FatalError::usage(message).hint("add --oidc and --oidc-client-id"));
     };
-    let previous = IdTokenCheck::of(&policy);
+    let previous = IdTokenCheck::read(&policy);
     if check == IdTokenCheck::Off && previous == IdTokenCheck::Off {
         return Ok(());
     }
@@ -88,9 +88,9 @@ pub(in crate::site) fn set_id_token_check(
 
     let mut oidc = policy.value.at(OIDC).clone();
     if check == IdTokenCheck::ClaimsWithGroups {
-        Provider::of(&oidc).ask_for_groups(&mut oidc);
+        Provider::detect(&oidc).ask_for_groups(&mut oidc);
     } else if previous == IdTokenCheck::ClaimsWithGroups {
-        Provider::of(&oidc).stop_asking_for_groups(&mut oidc);
+        Provider::detect(&oidc).stop_asking_for_groups(&mut oidc);
     }
 
     // The default name has a hash of the policy's UID, which would change if the folder were applied to a cluster.
@@ -107,7 +107,7 @@ pub(in crate::site) fn set_id_token_check(
         jwt = json!({"providers": [provider(policy.value.at(JWT).at("/providers/0"), &oidc)]});
         site.notes.retain(|note| note != EVERYONE_NOTE);
     }
-    if check == IdTokenCheck::ClaimsWithGroups && Provider::of(&oidc) == Provider::Google {
+    if check == IdTokenCheck::ClaimsWithGroups && Provider::detect(&oidc) == Provider::Google {
         return Err(FatalError::usage("Google's ID tokens have no groups, so no member would get in")
             .hint("give --oidc-allow addresses, or a domain such as @example.com"));
     }

@@ -31,7 +31,7 @@ pub(super) enum Provider {
 
 impl Provider {
     /// The provider of a policy's `oidc`.
-    pub(super) fn of(oidc: &Value) -> Provider {
+    pub(super) fn detect(oidc: &Value) -> Provider {
         let issuer = oidc.text("/provider/issuer").unwrap_or_default().to_ascii_lowercase();
         let location = issuer.split_once("://").map_or(&*issuer, |(_, location)| location);
         let (host, path) = location.split_once('/').unwrap_or((location, ""));

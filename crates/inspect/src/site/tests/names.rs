@@ -77,7 +77,7 @@ fn a_redirect_keeps_the_path_and_the_query() {
         let gateway = sites.gateway();
         let explained = gateway.explain(&format!("https://{HOST}/a?b"), OUTSIDE);
         assert_eq!((&explained["status"], explained.text("/location")), (&301.into(), Some(expected)));
-        assert_eq!(gateway.folder.of_kind("Service").count(), 0);
+        assert_eq!(gateway.folder.manifests_of_kind("Service").count(), 0);
     }
     for target in
         ["ftp://example.org", "https://example.org/?a", "https://a@example.org", "example.org:x", "/a"]

@@ -110,7 +110,7 @@ fn the_rules_for_users_follow_every_other_setting_in_any_order() {
         assert!(!list(sites.root(), Paint::PLAIN).unwrap().contains("warning"));
 
         let mut rules = BTreeMap::new();
-        for policy in sites.gateway().folder.of_kind("SecurityPolicy") {
+        for policy in sites.gateway().folder.manifests_of_kind("SecurityPolicy") {
             let summary = policy.value.items("/spec/authorization/rules").iter().map(|rule| {
                 let values = rule.at("/principal/jwt/claims/0/values");
                 format!("{} {values} {}", rule.at("/principal/clientCIDRs"), rule.has("/cel"))

@@ -24,7 +24,7 @@ impl Sites {
 
     /// The `spec` of the site's SecurityPolicy, in a folder that has no error and no warning.
     fn access_spec(&self) -> Value {
-        self.gateway().folder.of_kind(SECURITY_POLICY).next().unwrap().value.at("/spec").clone()
+        self.gateway().folder.manifests_of_kind(SECURITY_POLICY).next().unwrap().value.at("/spec").clone()
     }
 
     fn scopes(&self) -> String {
