@@ -1,4 +1,6 @@
-//! Which application serves which path.
+//! Sets which application serves which path of a site, and whether the application gets that path's prefix.
+//!
+//! An application is a route rule that matches just one path prefix, and has one backend.
 
 use portcullis_controller_core::FatalError;
 use serde_json::{Value, json};
@@ -15,44 +17,54 @@ use crate::init::BackendAddress;
 
 pub(super) const ROUTE_FILTER: &str = "HTTPRouteFilter";
 
-/// The route with a rule for just this prefix, and that rule's index.
+/// The route with a rule that matches just the prefix `path`, and that rule's index.
 pub(super) fn find_rule(site: &Scope<'_>, path: &SitePath) -> Option<(Manifest, usize)> {
     site.serving_routes().into_iter().filter(Manifest::serves).find_map(|route| {
-        let index = route.value.items(RULES).iter().position(|it| only_prefix(it).as_ref() == Some(path))?;
+        let index =
+            route.value.items(RULES).iter().position(|rule| only_prefix(rule).as_ref() == Some(path))?;
         Some((route, index))
     })
 }
 
+/// Sends a path to an application, by adding a rule or by changing the backend of the path's rule.
 pub(super) fn set(
     site: &mut Scope<'_>,
     Application { path, address }: &Application,
 ) -> Result<(), FatalError> {
-    if let Some(port) =
-        address.local_ports().find(|port| site.listeners().iter().any(|it| *it.at("/port") == *port))
-    {
-        return Err(FatalError::usage(format!("the application and the gateway would both use port {port}"))
+    for port in address.local_ports() {
+        if site.listeners().iter().any(|listener| *listener.at("/port") == port) {
+            return Err(FatalError::usage(format!(
+                "the application and the gateway would both use port {port}"
+            ))
             .hint("name the port that the application listens on"));
+        }
     }
     keeping_paths_protected(site, |site, _| match find_rule(site, path) {
-        Some((route, index)) => move_rule(site, &route, index, path, address),
+        Some((route, index)) => change_backend(site, &route, index, path, address),
         None => add_rule(site, path, address),
     })
 }
 
+/// Adds a rule for `path` to the route that serves `/`, or else to the first route with an application.
 fn add_rule(site: &mut Scope<'_>, path: &SitePath, address: &BackendAddress) -> Result<(), FatalError> {
-    let main = find_rule(site, &SitePath::ROOT).map(|(route, _)| route);
-    let Some(route) = main.or_else(|| site.serving_routes().into_iter().find(Manifest::serves)) else {
+    let root_route = find_rule(site, &SitePath::ROOT).map(|(route, _)| route);
+    let Some(route) = root_route.or_else(|| site.serving_routes().into_iter().find(Manifest::serves)) else {
         return Err(site.gateway().obstacle("has no route to an application").hint("add one first"));
     };
+
     let name = backends::free_name(site.folder, &format!("{}{path}", route.id.name));
     let backend = backends::write(site.folder, &route, &name, address)?;
+
     let matched = json!({"path": {"type": "PathPrefix", "value": path.to_string()}});
     let mut rule = json!({"matches": [matched], "backendRefs": [backend]});
+
+    // The site's response headers are kept in each of its rules.
     HeaderFilter::RESPONSE.update(&mut rule, |modifier| *modifier = headers::site_modifier(site));
     site.update(&route.id, |route| route.push(RULES, rule))
 }
 
-fn move_rule(
+/// Makes the rule at `index` of `route`, which is that of `path`, send its requests to `address`.
+fn change_backend(
     site: &mut Scope<'_>,
     route: &Manifest,
     index: usize,
@@ -75,20 +87,24 @@ fn move_rule(
         }
     };
 
-    // The user's own routes and policies refer to the name. But a path must not take along a backend that it only borrows.
-    let usual = free_name(&format!("{}{path}", route.id.name), |_| false);
-    let kept = backends::reusable_name(site, &route.id, old)
-        .filter(|name| path.is_root() || name.starts_with(&usual));
-    let name = kept.unwrap_or_else(|| backends::free_name(site.folder, &usual));
+    // The backend keeps its name if possible, since the user's own routes and policies refer to that. But a path must not
+    // take along a backend that it only borrows, which shows in a name that is not made from the path.
+    let usual_name = free_name(&format!("{}{path}", route.id.name), |_| false);
+    let name = match backends::reusable_name(site, &route.id, old) {
+        Some(name) if path.is_root() || name.starts_with(&usual_name) => name,
+        _ => backends::free_name(site.folder, &usual_name),
+    };
     let backend = backends::write(site.folder, route, &name, address)?;
     site.update(&route.id, |route| route.set(&pointer, json!([backend])))
 }
 
+/// Removes the application of `path`. Fails for `/`, and for a route that has no other rule, which the user wrote.
 pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
     if path.is_root() {
         let hint = format!("move it with --to, or remove the site: {}", site.command("remove", ""));
         return Err(FatalError::usage("a site needs an application for /").hint(hint));
     }
+
     let Some((route, _)) = find_rule(site, path) else {
         site.note_absent(&format!("application at {path}"));
         return Ok(());
@@ -98,30 +114,35 @@ pub(super) fn unset(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalEr
             .obstacle(format!("was written by hand for {path}"))
             .hint("remove it from that file"));
     }
+
     keeping_paths_protected(site, |site, _| {
         site.update(&route.id, |route| route.retain(RULES, |rule| only_prefix(rule).as_ref() != Some(path)))
     })
 }
 
-/// The `spec` of the filter that removes a prefix. Unlike `ReplacePrefixMatch`, it works in the rules of a password too.
-fn stripping(path: &SitePath) -> Value {
+/// The `spec` of the HTTPRouteFilter that removes the prefix `path`.
+///
+/// It uses a regular expression, because `ReplacePrefixMatch` would not work in the rules of a password.
+fn strip_filter_spec(path: &SitePath) -> Value {
     let pattern = format!("(?i)^{}(/|$)", regex_syntax::escape(&path.to_string()));
     let replacement = json!({"pattern": pattern, "substitution": "/"});
     json!({"urlRewrite": {"path": {"type": "ReplaceRegexMatch", "replaceRegexMatch": replacement}}})
 }
 
-/// The filter with which a path's rule removes the prefix.
+/// The filter with which the rule of `path` removes that prefix. `None` if the rule keeps it.
 pub(super) fn strip_filter(site: &Scope<'_>, path: &SitePath) -> Option<Value> {
     let (route, index) = find_rule(site, path)?;
-    let strips = |filter: &&Value| {
+    let strips_prefix = |filter: &&Value| {
         let object = site.folder.get(&route.id.resolve(filter.at("/extensionRef"), ""));
-        object.is_some_and(|object| *object.value.at("/spec") == stripping(path))
+        object.is_some_and(|object| *object.value.at("/spec") == strip_filter_spec(path))
     };
-    route.value.items(&format!("{RULES}/{index}{FILTERS}")).iter().find(strips).cloned()
+    route.value.items(&format!("{RULES}/{index}{FILTERS}")).iter().find(strips_prefix).cloned()
 }
 
+/// Makes the application of `path` get its requests without that prefix.
 pub(super) fn strip_prefix(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
-    let Some((route, index)) = find_rule(site, path).filter(|_| !path.is_root()) else {
+    let rule = if path.is_root() { None } else { find_rule(site, path) };
+    let Some((route, index)) = rule else {
         return Err(FatalError::usage(format!("{} has no --path {path}", site.host))
             .hint("name both, as in: --path /api=4000 --strip-prefix /api"));
     };
@@ -131,7 +152,7 @@ pub(super) fn strip_prefix(site: &mut Scope<'_>, path: &SitePath) -> Result<(), 
 
     let name = site.folder.free_name(&[ROUTE_FILTER], &format!("{}-strip{path}", route.id.name));
     let mut object = route.id.sibling(ROUTE_FILTER, &name).to_object(ENVOY_GATEWAY_API);
-    object.set("/spec", stripping(path));
+    object.set("/spec", strip_filter_spec(path));
     site.folder.add(&route.file, &format!("Removes {path} from the start of the path."), &object)?;
 
     let reference = json!({"group": "gateway.envoyproxy.io", "kind": ROUTE_FILTER, "name": name});
@@ -141,13 +162,15 @@ pub(super) fn strip_prefix(site: &mut Scope<'_>, path: &SitePath) -> Result<(), 
     })
 }
 
+/// Makes the application of `path` get the whole path again.
 pub(super) fn keep_prefix(site: &mut Scope<'_>, path: &SitePath) -> Result<(), FatalError> {
-    let Some(((route, index), filter)) = find_rule(site, path).zip(strip_filter(site, path)) else {
+    let (Some((route, index)), Some(filter)) = (find_rule(site, path), strip_filter(site, path)) else {
         site.note_absent(&format!("--strip-prefix {path}"));
         return Ok(());
     };
+
     let filters = format!("{RULES}/{index}{FILTERS}");
     keeping_paths_protected(site, |site, _| {
-        site.update(&route.id, |route| route.remove_items(&filters, |it| *it == filter))
+        site.update(&route.id, |route| route.remove_items(&filters, |other| *other == filter))
     })
 }

@@ -1,4 +1,4 @@
-//! Tells the objects that `init` and `site` write from those that the user wrote.
+//! Distinguishes the objects that `init` and `site` write from those that the user wrote.
 //!
 //! No marker records that, so an object counts as generated only if its file, its name and its fields all fit.
 
@@ -29,6 +29,7 @@ fn is_in_generated_file(object: &Manifest) -> bool {
     is_own_secret_file || FILES.contains(&&*file)
 }
 
+/// Whether an object has a kind and a name that `init` or `site` would give it.
 fn has_generated_name(object: &Manifest, site_name: &str) -> bool {
     let name = object.id.name.as_str();
     if object.id.kind == HTTP_ROUTE {
@@ -44,6 +45,7 @@ fn has_generated_name(object: &Manifest, site_name: &str) -> bool {
     is_known_kind && prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
+/// Whether a route or policy has nothing that the user added. Objects of other kinds are not examined.
 fn has_only_generated_fields(object: &Manifest) -> bool {
     match object.id.kind.as_str() {
         HTTP_ROUTE => object.value.has(RULES) && originals(object).all(|rule| only_prefix(rule).is_some()),
@@ -52,7 +54,8 @@ fn has_only_generated_fields(object: &Manifest) -> bool {
             None => object.id.name.contains("-access") && has_only_own_fields(object),
         },
         TRAFFIC_POLICY => {
-            object.id.name.contains("-traffic") && object.settings().all(|it| TRAFFIC_FIELDS.contains(&it))
+            object.id.name.contains("-traffic")
+                && object.settings().all(|field| TRAFFIC_FIELDS.contains(&field))
         }
         _ => true,
     }

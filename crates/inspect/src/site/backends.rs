@@ -17,27 +17,39 @@ const SLICE: &str = "EndpointSlice";
 const BACKEND: &str = "Backend";
 const APP_PROTOCOL: &str = "/spec/ports/0/appProtocol";
 
+/// A name like `wanted` that is free for all kinds of objects that an application may need.
 pub(super) fn free_name(folder: &Folder, wanted: &str) -> String {
     folder.free_name(&[SERVICE, SLICE, BACKEND], wanted)
 }
 
-/// The name in a reference, if its objects can be changed in place: they have the usual form, and no other site uses them.
+/// The name in `owner`'s backend reference, if the objects behind it can be changed in place.
+///
+/// They can if they have the form that `site` writes, and no other site uses them.
 pub(super) fn reusable_name(site: &Scope<'_>, owner: &ObjectId, reference: &Value) -> Option<String> {
     let id = owner.resolve(reference, SERVICE);
     let service = owner.sibling(SERVICE, &id.name);
     let backend = owner.sibling(BACKEND, &id.name);
 
+    // A Backend of the same name that the reference does not use would be overwritten.
     let is_alone = id == backend || (id == service && site.folder.get(&backend).is_none());
-    let has_usual_port = site.folder.get(&service).is_none_or(|service| {
-        matches!(service.value.items("/spec/ports"), [port] if port.text("/name") == Some("http") && *port.at("/port") == 80)
-    });
-    let mut of_others =
-        site.folder.manifests().filter(|object| site.is_shared(object)).flat_map(referents_of);
-    let is_shared = of_others.any(|referent| referent == service || referent == backend);
-    (is_alone && has_usual_port && !is_shared).then_some(id.name)
+    let has_usual_port = site.folder.get(&service).is_none_or(has_only_usual_port);
+
+    let shared_objects = site.folder.manifests().filter(|object| site.is_shared(object));
+    let is_shared =
+        shared_objects.flat_map(referents_of).any(|referent| referent == service || referent == backend);
+
+    if is_alone && has_usual_port && !is_shared { Some(id.name) } else { None }
 }
 
-/// Makes the objects with this name stand for an address, and returns the reference to them. New ones join the owner's file.
+/// Whether a Service has just the one port that `site` gives it.
+fn has_only_usual_port(service: &Manifest) -> bool {
+    let [port] = service.value.items("/spec/ports") else { return false };
+    port.text("/name") == Some("http") && *port.at("/port") == 80
+}
+
+/// Makes the objects with this name stand for `address`, and returns the backend reference to them.
+///
+/// New objects go in the file of `owner`, the route or policy that will have the reference.
 pub(super) fn write(
     folder: &mut Folder,
     owner: &Manifest,
@@ -59,20 +71,23 @@ pub(super) fn write(
         written.push(new.id);
     }
 
+    // The old address may have had more endpoints, each with a slice.
     if written.contains(&service) {
         let ids = slices(folder, &service).map(|slice| slice.id.clone());
-        for outdated in ids.filter(|id| !written.contains(id)).collect::<Vec<_>>() {
-            folder.remove(&outdated)?;
+        let outdated: Vec<ObjectId> = ids.filter(|id| !written.contains(id)).collect();
+        for id in outdated {
+            folder.remove(&id)?;
         }
     }
-    Ok(if address.needs_backend_object() {
-        json!({"group": "gateway.envoyproxy.io", "kind": BACKEND, "name": name})
+
+    if address.needs_backend_object() {
+        Ok(json!({"group": "gateway.envoyproxy.io", "kind": BACKEND, "name": name}))
     } else {
-        json!({"name": name, "port": 80})
-    })
+        Ok(json!({"name": name, "port": 80}))
+    }
 }
 
-/// Copies the fields that depend on the address. The others may have the user's edits.
+/// Copies the fields that depend on the address from `new` to `old`. The other fields may have the user's edits.
 fn copy_address(new: &Manifest, old: &mut Value) {
     let fields: &[&str] = match new.id.kind.as_str() {
         SERVICE => &[APP_PROTOCOL],
@@ -91,11 +106,10 @@ fn copy_address(new: &Manifest, old: &mut Value) {
     }
 }
 
+/// The Service that an EndpointSlice belongs to.
 fn service_of(slice: &Manifest) -> Option<ObjectId> {
-    slice
-        .value
-        .text("/metadata/labels/kubernetes.io~1service-name")
-        .map(|name| slice.id.sibling(SERVICE, name))
+    let name = slice.value.text("/metadata/labels/kubernetes.io~1service-name")?;
+    Some(slice.id.sibling(SERVICE, name))
 }
 
 /// The EndpointSlices of a Service.
@@ -103,7 +117,7 @@ pub(super) fn slices<'f>(folder: &'f Folder, service: &ObjectId) -> impl Iterato
     folder.manifests_of_kind(SLICE).filter(move |slice| service_of(slice).as_ref() == Some(service))
 }
 
-/// How the certificate is verified, in words, if a reference names a Backend with TLS.
+/// Says in words how a backend's certificate is verified. `None` unless `reference` names a Backend with TLS.
 pub(super) fn verification(folder: &Folder, owner: &ObjectId, reference: &Value) -> Option<String> {
     let tls = folder.get(&owner.resolve(reference, SERVICE))?.value.pointer("/spec/tls")?;
     if *tls.at("/insecureSkipVerify") == true {
@@ -116,7 +130,7 @@ pub(super) fn verification(folder: &Folder, owner: &ObjectId, reference: &Value)
 /// The addresses behind a reference, as `--to` takes them.
 pub(super) fn addresses(folder: &Folder, owner: &ObjectId, reference: &Value) -> Vec<String> {
     let id = owner.resolve(reference, SERVICE);
-    let backend = folder.get(&id).map_or(&Value::Null, |it| &it.value);
+    let backend = folder.get(&id).map_or(&Value::Null, |object| &object.value);
     let scheme = if backend.has("/spec/tls") {
         "https://"
     } else if backend.text(APP_PROTOCOL) == Some(H2C) {
@@ -129,16 +143,27 @@ pub(super) fn addresses(folder: &Folder, owner: &ObjectId, reference: &Value) ->
     };
 
     let mut addresses = Vec::new();
-    let service =
-        backend.text("/spec/kubernetesService/name").map_or(id.clone(), |name| id.sibling(SERVICE, name));
+    // A Backend that only adds TLS has its endpoints in a Service.
+    let service = match backend.text("/spec/kubernetesService/name") {
+        Some(name) => id.sibling(SERVICE, name),
+        None => id.clone(),
+    };
     for slice in slices(folder, &service) {
-        let hosts = slice.value.items("/endpoints").iter().filter_map(|it| it.text("/addresses/0"));
+        let hosts =
+            slice.value.items("/endpoints").iter().filter_map(|endpoint| endpoint.text("/addresses/0"));
         addresses.extend(hosts.map(|host| with_port(host, slice.value.at("/ports/0/port"))));
     }
+
     for endpoint in backend.items("/spec/endpoints") {
-        addresses.extend(endpoint.text("/unix/path").map(|path| format!("unix:{path}")));
-        addresses.extend(endpoint.text("/ip/address").map(|ip| with_port(ip, endpoint.at("/ip/port"))));
-        addresses.extend(endpoint.text("/fqdn/hostname").map(|it| with_port(it, endpoint.at("/fqdn/port"))));
+        if let Some(path) = endpoint.text("/unix/path") {
+            addresses.push(format!("unix:{path}"));
+        }
+        if let Some(ip) = endpoint.text("/ip/address") {
+            addresses.push(with_port(ip, endpoint.at("/ip/port")));
+        }
+        if let Some(hostname) = endpoint.text("/fqdn/hostname") {
+            addresses.push(with_port(hostname, endpoint.at("/fqdn/port")));
+        }
     }
     addresses
 }

@@ -23,45 +23,59 @@ fn is_https(listener: &Value) -> bool {
     listener.text("/protocol") == Some("HTTPS")
 }
 
-/// That of the site's first HTTPS listener.
+/// The certificate of the site's first HTTPS listener. `None` if it has no such listener.
 pub(super) fn current(site: &Scope<'_>) -> Option<ListenerCertificate> {
     site.listeners().iter().find(|listener| is_https(listener)).map(ListenerCertificate::read)
 }
 
-/// The shared wildcard that covers a host. Its ACME settings also suit the wildcard's own domain.
+/// The wildcard certificate of another site in `namespace` that `host` can share.
+///
+/// A wildcard from ACME is returned for its own domain too, such as `*.example.com` for `example.com`, since its
+/// settings suit that name as well.
 pub(super) fn shared_for(folder: &Folder, namespace: &str, host: &SiteHost) -> Option<ListenerCertificate> {
-    let names = [wildcard_for(host.as_str()), Some(format!("*.{host}"))];
-    folder.manifests_of_kind(GATEWAY).filter(|gateway| gateway.id.namespace == namespace).find_map(
-        |gateway| {
-            let covers = |certificate: &ListenerCertificate| match certificate.only_secret() {
-                Some(reference) => {
-                    let secret = folder.get(&gateway.id.resolve(reference, SECRET));
-                    secret.and_then(certificates::identity).is_some_and(|identity| identity.covers(host))
-                }
-                None => names.contains(&certificate.acme_options().remove(WILDCARD)),
+    let suitable_wildcards = [wildcard_for(host.as_str()), Some(format!("*.{host}"))];
+
+    for gateway in folder.manifests_of_kind(GATEWAY).filter(|gateway| gateway.id.namespace == namespace) {
+        for listener in gateway.value.items(LISTENERS) {
+            let certificate = ListenerCertificate::read(listener);
+            if !certificate.is_shared() {
+                continue;
+            }
+
+            let suits_host = if let Some(reference) = certificate.only_secret() {
+                let secret = folder.get(&gateway.id.resolve(reference, SECRET));
+                secret.and_then(certificates::identity).is_some_and(|identity| identity.covers(host))
+            } else {
+                let wildcard = certificate.acme_options().remove(WILDCARD);
+                suitable_wildcards.contains(&wildcard)
             };
-            gateway
-                .value
-                .items(LISTENERS)
-                .iter()
-                .map(ListenerCertificate::read)
-                .filter(ListenerCertificate::is_shared)
-                .find(covers)
-        },
-    )
+            if suits_host {
+                return Some(certificate);
+            }
+        }
+    }
+    None
 }
 
+/// The hostnames of the listeners that `is_selected` accepts. Wildcards are left out.
+fn hostnames(listeners: &[Value], is_selected: impl Fn(&Value) -> bool) -> Vec<SiteHost> {
+    let selected = listeners.iter().filter(|listener| is_selected(listener));
+    selected.filter_map(|listener| listener.text("/hostname")?.parse().ok()).collect()
+}
+
+/// Gives all HTTPS listeners of the site the certificate that `edit` describes.
 pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), FatalError> {
     let host: SiteHost = site.host.parse().map_err(FatalError::usage)?;
-    let own = current(site)
-        .ok_or_else(|| site.gateway().obstacle("has no HTTPS listener").hint("add one to that file first"))?;
-    let old = shared_for(site.folder, &site.id.namespace, &host).filter(|_| edit.is_wildcard).unwrap_or(own);
-    let names = site
-        .listeners()
-        .iter()
-        .filter(|listener| is_https(listener))
-        .filter_map(|listener| listener.text("/hostname"));
-    let names: Vec<SiteHost> = names.filter_map(|name| name.parse().ok()).collect();
+    let Some(mut old) = current(site) else {
+        return Err(site.gateway().obstacle("has no HTTPS listener").hint("add one to that file first"));
+    };
+    // A site that joins a shared wildcard starts from that, and not from its own certificate.
+    if edit.is_wildcard
+        && let Some(shared) = shared_for(site.folder, &site.id.namespace, &host)
+    {
+        old = shared;
+    }
+    let names = hostnames(site.listeners(), is_https);
 
     let new = match &edit.source {
         None if old.is_shared() => old.clone(),
@@ -87,42 +101,44 @@ pub(super) fn set(site: &mut Scope<'_>, edit: &CertificateEdit) -> Result<(), Fa
     write(site.folder, &gateway, &new, is_https)
 }
 
-/// Every host must get a certificate that clients accept.
+/// Fails unless `new` gives each of `names` a certificate that clients accept.
 fn check(site: &Scope<'_>, new: &ListenerCertificate, names: &[SiteHost]) -> Result<(), FatalError> {
     let is_lets_encrypt = new.acme_options().get(DIRECTORY).is_some_and(|url| url == LETS_ENCRYPT);
-    if let Some(host) = names.iter().find(|host| is_lets_encrypt && !host.is_public()) {
+    if is_lets_encrypt && let Some(host) = names.iter().find(|host| !host.is_public()) {
         return Err(FatalError::usage(format!("Let's Encrypt issues no certificate for {host}"))
             .hint("name a private CA with --acme-directory"));
     }
-    let Some(secret) = new.only_secret().and_then(|it| site.folder.get(&site.id.resolve(it, SECRET))) else {
-        return Ok(());
-    };
+
+    let Some(reference) = new.only_secret() else { return Ok(()) };
+    let Some(secret) = site.folder.get(&site.id.resolve(reference, SECRET)) else { return Ok(()) };
     let identity = certificates::identity(secret);
-    match names.iter().find(|host| identity.as_ref().is_none_or(|identity| !identity.covers(host))) {
-        Some(host) => Err(secret
-            .obstacle(format!("has no certificate for {host}"))
-            .hint("give the site one for all its names, with --cert and --key, --acme or --local-ca")),
-        None => Ok(()),
+    for host in names {
+        if !identity.as_ref().is_some_and(|identity| identity.covers(host)) {
+            return Err(secret
+                .obstacle(format!("has no certificate for {host}"))
+                .hint("give the site one for all its names, with --cert and --key, --acme or --local-ca"));
+        }
     }
+    Ok(())
 }
 
+/// Replaces the shared certificate `old` with `new` in the other sites of the namespace, and notes which they are.
 fn update_other_sites(
     site: &mut Scope<'_>,
     old: &ListenerCertificate,
     new: &ListenerCertificate,
 ) -> Result<(), FatalError> {
     let has_old = |listener: &Value| ListenerCertificate::read(listener) == *old;
-    let others = site
-        .folder
-        .manifests_of_kind(GATEWAY)
-        .filter(|it| it.id != site.id && it.id.namespace == site.id.namespace);
-    let others: Vec<Manifest> =
-        others.filter(|it| it.value.items(LISTENERS).iter().any(has_old)).cloned().collect();
+    let mut others: Vec<Manifest> = Vec::new();
+    for gateway in site.folder.manifests_of_kind(GATEWAY) {
+        let is_neighbour = gateway.id != site.id && gateway.id.namespace == site.id.namespace;
+        if is_neighbour && gateway.value.items(LISTENERS).iter().any(has_old) {
+            others.push(gateway.clone());
+        }
+    }
+
     for gateway in &others {
-        let names = gateway.value.items(LISTENERS).iter().filter(|listener| has_old(listener));
-        let names: Vec<SiteHost> =
-            names.filter_map(|listener| listener.text("/hostname")?.parse().ok()).collect();
-        check(site, new, &names)?;
+        check(site, new, &hostnames(gateway.value.items(LISTENERS), has_old))?;
         write(site.folder, gateway, new, has_old)?;
     }
     if !others.is_empty() {
@@ -132,6 +148,7 @@ fn update_other_sites(
     Ok(())
 }
 
+/// Gives the certificate `new` to the listeners of `gateway` that `is_selected` accepts.
 fn write(
     folder: &mut Folder,
     gateway: &Manifest,
@@ -139,32 +156,39 @@ fn write(
     is_selected: impl Fn(&Value) -> bool,
 ) -> Result<(), FatalError> {
     folder.update(&gateway.id, |gateway| {
-        let listeners = gateway.pointer_mut(LISTENERS).and_then(Value::as_array_mut).into_iter().flatten();
-        for listener in listeners.filter(|listener| is_selected(listener)) {
+        let Some(Value::Array(listeners)) = gateway.pointer_mut(LISTENERS) else { return };
+        for listener in listeners.iter_mut().filter(|listener| is_selected(listener)) {
             new.write(listener);
         }
     })?;
 
+    // The comment about ACME goes with the file's last ACME option.
     if folder.open(&gateway.file)?.text().contains(DIRECTORY) {
         return Ok(());
     }
     folder.replace_comment(&gateway.file, ACME_COMMENT, "")
 }
 
+/// Replaces the site's shared wildcard with a certificate of its own, ordered with the same ACME settings.
+///
+/// Fails if the wildcard is in a Secret, since there is then nothing to order from.
 pub(super) fn leave_wildcard(site: &mut Scope<'_>) -> Result<(), FatalError> {
     let Some(shared) = current(site).filter(ListenerCertificate::is_shared) else {
         site.note_absent("shared wildcard certificate");
         return Ok(());
     };
+
     let mut options = shared.acme_options();
     if options.remove(WILDCARD).is_none() {
         return Err(FatalError::usage(format!("{} needs another certificate", site.host))
             .hint("give it one with `site set` and --acme, --cert or --local-ca"));
     }
+
     let gateway = site.gateway().clone();
     write(site.folder, &gateway, &ListenerCertificate::Acme(options), is_https)
 }
 
+/// The wildcard name that covers the site's host. Fails if there is none.
 fn wildcard_of(site: &Scope<'_>) -> Result<String, FatalError> {
     wildcard_for(&site.host).ok_or_else(|| {
         FatalError::usage(format!("no wildcard covers {}", site.host))
@@ -172,27 +196,28 @@ fn wildcard_of(site: &Scope<'_>) -> Result<String, FatalError> {
     })
 }
 
-/// Stores a certificate. The old Secret keeps its name, unless that would change who has it.
+/// Stores `identity` in a Secret, and returns the certificate that refers to it.
+///
+/// The old Secret is updated in place, unless that would change which sites have the certificate.
 fn with_secret(
     site: &mut Scope<'_>,
     old: &ListenerCertificate,
     identity: &PemIdentity,
     edit: &CertificateEdit,
 ) -> Result<ListenerCertificate, FatalError> {
+    // The certificate is a wildcard if it also covers an arbitrary other host of the site's domain.
     let sibling = wildcard_for(&site.host).and_then(|name| name.replace('*', "any-other-host").parse().ok());
-    let is_shared =
-        (edit.is_wildcard || old.is_shared()) && sibling.is_some_and(|host| identity.covers(&host));
+    let is_wildcard = sibling.is_some_and(|host| identity.covers(&host));
+    let is_shared = is_wildcard && (edit.is_wildcard || old.is_shared());
     if edit.is_wildcard && !is_shared {
         return Err(FatalError::usage(format!("the certificate is not for {}", wildcard_of(site)?))
             .hint("use a wildcard certificate, or leave out --wildcard"));
     }
 
-    let has_other_user =
-        |id: &ObjectId| site.folder.manifests().any(|it| it.id != site.id && referents_of(it).contains(id));
     if let Some(id) = old.only_secret().map(|reference| site.id.resolve(reference, SECRET))
         && site.folder.get(&id).is_some()
         && is_shared == old.is_shared()
-        && (is_shared || !has_other_user(&id))
+        && (is_shared || !has_other_referrer(site, &id))
     {
         site.folder.update_secret(&id, &[("tls.crt", &identity.chain), ("tls.key", &identity.key)])?;
         return Ok(old.clone());
@@ -210,22 +235,32 @@ fn with_secret(
     Ok(ListenerCertificate::Secrets(vec![json!({"name": name})]))
 }
 
+/// Whether any object but the site's Gateway refers to `id`.
+fn has_other_referrer(site: &Scope<'_>, id: &ObjectId) -> bool {
+    site.folder.manifests().any(|object| object.id != site.id && referents_of(object).contains(id))
+}
+
+/// The ACME certificate that results when `settings` and `edit` are applied to the listener's old `options`.
 fn with_acme(
     site: &mut Scope<'_>,
     mut options: AcmeOptions,
     settings: &AcmeSettings,
     edit: &CertificateEdit,
 ) -> Result<ListenerCertificate, FatalError> {
+    // To name a challenge is to leave DNS-01, without which there is no wildcard either.
     if settings.challenge.is_some() {
         options
             .retain(|name, _| ![DNS_PROVIDER, DNS_SECRET, DNS_RESOLVERS, WILDCARD].contains(&name.as_str()));
     }
-    // These belong to the old CA.
+    // The CA bundle and the external account belong to the old CA.
     if settings.directory.is_some() && settings.directory.as_ref() != options.get(DIRECTORY) {
         options.retain(|name, _| !["acmeCABundle", "acmeExternalAccount"].contains(&name.as_str()));
     }
-    let bundle =
-        settings.ca_bundle.as_deref().map(|file| add_ca_bundle(site, &read_ca_bundle(file)?)).transpose()?;
+
+    let bundle = match &settings.ca_bundle {
+        Some(file) => Some(add_ca_bundle(site, &read_ca_bundle(file)?)?),
+        None => None,
+    };
     for (name, value) in [
         (DIRECTORY, &settings.directory),
         ("acmeEmail", &settings.email),
@@ -256,6 +291,8 @@ fn with_acme(
     Ok(ListenerCertificate::Acme(options))
 }
 
+/// Turns on DNS-01 with `provider`, and stores its `credentials` if any are given.
+///
 /// New credentials for the same provider replace the old ones, for all sites that use those.
 fn set_dns_provider(
     site: &mut Scope<'_>,
@@ -264,12 +301,14 @@ fn set_dns_provider(
     credentials: &[(String, String)],
 ) -> Result<(), FatalError> {
     options.insert(CHALLENGE.to_owned(), "dns-01".to_owned());
-    if options.insert(DNS_PROVIDER.to_owned(), provider.to_owned()).as_deref() != Some(provider) {
+    let old_provider = options.insert(DNS_PROVIDER.to_owned(), provider.to_owned());
+    if old_provider.as_deref() != Some(provider) {
         options.remove(DNS_SECRET);
     }
     if provider == "program" {
         site.notes.push("start the gateway with --acme-dns-program PROGRAM".to_owned());
     }
+
     if credentials.is_empty() {
         return Ok(());
     }
@@ -286,12 +325,12 @@ fn set_dns_provider(
     )
 }
 
-/// The name of a ConfigMap with these CAs.
+/// Adds a ConfigMap with these CAs unless the site's namespace has one, and returns its name.
 fn add_ca_bundle(site: &mut Scope<'_>, pem: &str) -> Result<String, FatalError> {
-    let is_equal =
-        |it: &&Manifest| it.id.namespace == site.id.namespace && it.value.text("/data/ca.crt") == Some(pem);
-    if let Some(known) = site.folder.manifests_of_kind(CONFIG_MAP).find(is_equal) {
-        return Ok(known.id.name.clone());
+    for existing in site.folder.manifests_of_kind(CONFIG_MAP) {
+        if existing.id.namespace == site.id.namespace && existing.value.text("/data/ca.crt") == Some(pem) {
+            return Ok(existing.id.name.clone());
+        }
     }
     let name = site.folder.free_name(&[CONFIG_MAP], "acme-ca");
     let text = in_namespace_of(&site.id, &manifests::ca_bundle(&name, ACME_CA_COMMENT, pem));

@@ -16,6 +16,7 @@ use super::users::secret_text;
 use crate::init::pem_files::PemIdentity;
 use crate::init::{CA_CERTIFICATE_FILE, CA_KEY_FILE, SiteHost, local_ca, manifests};
 
+/// The certificate chain and the key in a TLS Secret. `None` if it lacks either.
 pub(super) fn identity(secret: &Manifest) -> Option<PemIdentity> {
     Some(PemIdentity {
         chain: secret_text(&secret.value, "tls.crt")?,
@@ -30,24 +31,33 @@ fn issuer(chain: &str) -> Option<Vec<u8>> {
     Some(certificate.issuer().as_raw().to_vec())
 }
 
+/// The name of the issuer of a TLS Secret's certificate, in DER.
 fn issuer_of(secret: &Manifest) -> Option<Vec<u8>> {
     issuer(&secret_text(&secret.value, "tls.crt")?)
 }
 
-/// The directory of each local CA, by its name.
+/// The directory of each local CA in the folder, by the CA's name in DER.
 fn local_cas(folder: &Folder) -> BTreeMap<Vec<u8>, PathBuf> {
-    let mut directories: BTreeSet<PathBuf> = folder.manifests().map(|it| it.directory().to_owned()).collect();
-    // A CA may be all that is left of a removed site.
-    let entries = fs::read_dir(&folder.root).into_iter().flatten().flatten();
-    directories.extend(entries.map(|entry| entry.path()));
-    let named = |directory: PathBuf| {
-        let certificate = folder.text(&directory.join(CA_CERTIFICATE_FILE))?;
-        Some((issuer(&certificate).filter(|name| is_local_ca(name))?, directory))
-    };
-    directories.into_iter().filter_map(named).collect()
+    let mut directories: BTreeSet<PathBuf> =
+        folder.manifests().map(|object| object.directory().to_owned()).collect();
+    // A CA may be all that is left of a removed site, so directories without manifests count too.
+    if let Ok(entries) = fs::read_dir(&folder.root) {
+        directories.extend(entries.flatten().map(|entry| entry.path()));
+    }
+
+    let mut cas = BTreeMap::new();
+    for directory in directories {
+        let Some(certificate) = folder.text(&directory.join(CA_CERTIFICATE_FILE)) else { continue };
+        if let Some(name) = issuer(&certificate)
+            && is_local_ca(&name)
+        {
+            cas.insert(name, directory);
+        }
+    }
+    cas
 }
 
-/// A `ca.crt` that the user has put there is not ours to use or delete.
+/// Whether a CA with this name was generated here. A `ca.crt` that the user has put there is not ours to use or delete.
 fn is_local_ca(name: &[u8]) -> bool {
     String::from_utf8_lossy(name).contains(local_ca::NAME)
 }
@@ -58,30 +68,35 @@ pub(super) fn used_cas(folder: &Folder) -> BTreeSet<PathBuf> {
     folder.manifests_of_kind(SECRET).filter_map(|secret| cas.remove(&issuer_of(secret)?)).collect()
 }
 
-/// The `certificateRefs` for a further host: the site's own if they cover it, or else a new Secret from a local CA.
+/// The `certificateRefs` for a further host of the site.
+///
+/// These are the site's `existing` ones if they cover the host. Otherwise, if the site's certificate is from a local CA,
+/// a Secret with a new certificate is added.
 pub(super) fn references_for(
     site: &mut Scope<'_>,
-    own: &[Value],
+    existing: &[Value],
     host: &SiteHost,
 ) -> Result<Value, FatalError> {
-    let ids = own.iter().map(|reference| site.id.resolve(reference, SECRET));
+    let ids = existing.iter().map(|reference| site.id.resolve(reference, SECRET));
     let secrets: Vec<Manifest> = ids.filter_map(|id| site.folder.get(&id).cloned()).collect();
     if secrets.iter().filter_map(identity).any(|identity| identity.covers(host)) {
-        return Ok(own.into());
+        return Ok(existing.into());
     }
+
     let Some(secret) = secrets.first() else {
         return Err(site
             .gateway()
             .obstacle("refers to a certificate that the folder does not have")
             .hint("give the site one, with --cert and --key, --acme or --local-ca"));
     };
-    let Some(own_ca) = issuer_of(secret).and_then(|issuer| local_cas(site.folder).remove(&issuer)) else {
+    let Some(ca_directory) = issuer_of(secret).and_then(|issuer| local_cas(site.folder).remove(&issuer))
+    else {
         return Err(lacks_host(site, secret, host));
     };
 
-    let issued = match issue_from(site.folder, &own_ca, &[host]) {
+    let issued = match issue_from(site.folder, &ca_directory, &[host]) {
         Some(issued) => issued,
-        // A local CA may sign only for its own hosts and their subdomains.
+        // A local CA may sign only for its own hosts and their subdomains, so another domain needs another CA.
         None if !host.as_str().ends_with(&format!(".{}", site.host)) => {
             let directory = site.folder.root.join(host.as_str());
             issue_locally(site, &[host], &directory)?
@@ -97,6 +112,7 @@ pub(super) fn references_for(
     Ok(json!([{"name": name}]))
 }
 
+/// The error for a site whose certificate in `secret` does not cover the further `host`.
 fn lacks_host(site: &Scope<'_>, secret: &Manifest, host: &SiteHost) -> FatalError {
     secret.obstacle(format!("has no certificate for {host}")).hint(format!(
         "add one for both {} and {host} to this command, with --cert FILE --key FILE",
@@ -104,6 +120,7 @@ fn lacks_host(site: &Scope<'_>, secret: &Manifest, host: &SiteHost) -> FatalErro
     ))
 }
 
+/// Issues a certificate for `hosts` from the local CA in `directory`. `None` if that CA may not sign for them.
 fn issue_from(folder: &Folder, directory: &Path, hosts: &[&SiteHost]) -> Option<PemIdentity> {
     let chain = folder.text(&directory.join(CA_CERTIFICATE_FILE))?;
     let key = folder.text(&directory.join(CA_KEY_FILE))?;
@@ -136,6 +153,7 @@ pub(super) fn issue_locally(
         file.is_private = name == CA_KEY_FILE;
         file.replace(text);
     }
+
     site.folder.ignore(directory, &format!("/{CA_KEY_FILE}"))?;
     site.notes.push(format!(
         "clients must trust the new local CA in {}",

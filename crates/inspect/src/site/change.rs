@@ -1,4 +1,4 @@
-//! Applies settings to a site, and records what the result must and may do.
+//! Applies settings to a site, and records what the result must enforce and which protections it may lose.
 
 use std::collections::BTreeSet;
 
@@ -23,14 +23,19 @@ use super::{
 };
 use crate::init::{PasswordHash, SiteHost, htpasswd_text};
 
+/// A change to one site that is being made. It collects what has to be updated and verified at the end.
 pub(super) struct Change<'f> {
     pub(super) site: Scope<'f>,
     /// The protections that the user has asked to replace or remove.
     pub(super) intended: Vec<ProtectionCategory>,
+    /// The protections that the result must enforce.
     requirements: Vec<Requirement>,
+    /// The paths whose application was set, which must reach that application.
     application_paths: Vec<SitePath>,
+    /// The added aliases, which must be served like the site's first name.
     new_aliases: Vec<SiteHost>,
-    /// The categories that other rules may have now.
+    /// The categories of protection that may now apply to other rules than before. What follows from them, such as
+    /// `portcullis.dev/require`, must be brought up to date.
     moved: BTreeSet<ProtectionCategory>,
     /// Whether the access rules were rewritten, so that all allow lists and `--oidc-allow` must be checked.
     requires_access_rules: bool,
@@ -55,6 +60,7 @@ impl<'f> Change<'f> {
         }
     }
 
+    /// Adds or replaces each setting that `settings` has. `default_hash` is for passwords that name no hash.
     pub(super) fn set(&mut self, settings: &Settings, default_hash: PasswordHash) -> Result<(), FatalError> {
         for application in &settings.applications {
             applications::set(&mut self.site, application)?;
@@ -63,12 +69,14 @@ impl<'f> Change<'f> {
         if settings.www {
             www::set(&mut self.site)?;
         }
+
         if !settings.allow_list.is_empty() {
             access::set_allow_list(&mut self.site, &settings.allow_list)?;
             self.intended.push(Authorization);
             self.moved.insert(Authorization);
             self.requirements.push(Requirement::allow_list(SitePath::ROOT, &settings.allow_list));
         }
+
         if let Some(passwords) = &settings.passwords {
             self.set_passwords(passwords, default_hash)?;
         }
@@ -76,6 +84,7 @@ impl<'f> Change<'f> {
             self.require_passwords(|path| !path.is_root());
             self.note_moved_rules();
         }
+
         self.set_traffic(settings)
     }
 
@@ -85,21 +94,24 @@ impl<'f> Change<'f> {
         for path in &wanted.paths {
             passwords::set(&mut self.site, &path.to_lowercase(), &htpasswd)?;
         }
-        // Since it was set, the user may have exempted a route on purpose.
+        // Only a new password must cover the whole site. Since an older one was set, the user may have exempted a route
+        // on purpose.
         if !had_site_password {
             self.require_passwords(SitePath::is_root);
         }
         Ok(())
     }
 
+    /// Requires the result to enforce the password of each path that `is_required` accepts.
     fn require_passwords(&mut self, is_required: impl Fn(&SitePath) -> bool) {
-        for (path, policy) in
-            passwords::policies(&self.site).into_iter().filter(|(path, _)| is_required(path))
-        {
-            self.requirements.push(Requirement::password(path, &policy));
+        for (path, policy) in passwords::policies(&self.site) {
+            if is_required(&path) {
+                self.requirements.push(Requirement::password(path, &policy));
+            }
         }
     }
 
+    /// Sets the compression, limits, timeout and error pages that `settings` has.
     fn set_traffic(&mut self, settings: &Settings) -> Result<(), FatalError> {
         let site = &mut self.site;
         if settings.compression {
@@ -153,6 +165,7 @@ impl<'f> Change<'f> {
         }
     }
 
+    /// Applies one edit.
     pub(super) fn edit(&mut self, edit: &Edit) -> Result<(), FatalError> {
         let site = &mut self.site;
         match edit {
@@ -220,6 +233,7 @@ impl<'f> Change<'f> {
         self.unset_login(Login::Oidc)
     }
 
+    /// Replaces the users whom single sign-on lets in.
     fn set_users(&mut self, users: &[OidcUsers]) -> Result<(), FatalError> {
         access::set_users(&mut self.site, users)?;
         // The check of the ID token counts as authentication.
@@ -229,6 +243,7 @@ impl<'f> Change<'f> {
         Ok(())
     }
 
+    /// Replaces the allow list of a path other than `/`. An empty list removes it.
     fn set_path_allow_list(&mut self, path: &SitePath, networks: &[IpNet]) -> Result<(), FatalError> {
         if path.is_root() {
             return Err(
@@ -248,6 +263,7 @@ impl<'f> Change<'f> {
         Ok(())
     }
 
+    /// Serves a path without the login that applies above it.
     fn set_no_login(&mut self, path: &SitePath) -> Result<(), FatalError> {
         path_access::set_no_login(&mut self.site, path)?;
         self.opens_path = true;
@@ -256,6 +272,7 @@ impl<'f> Change<'f> {
         Ok(())
     }
 
+    /// Replaces the networks that skip the site's login.
     fn set_no_login_from(&mut self, networks: &[IpNet]) -> Result<(), FatalError> {
         path_access::set_no_login_from(&mut self.site, networks)?;
         self.intended.extend([Authentication, Authorization]);
@@ -264,6 +281,7 @@ impl<'f> Change<'f> {
         Ok(())
     }
 
+    /// Runs `set`, which writes the settings of `login`, and requires the result to enforce that login if it is new.
     fn set_login(
         &mut self,
         login: Login,
@@ -272,7 +290,9 @@ impl<'f> Change<'f> {
         let is_new = login.current(&self.site)?.is_none();
         set(&mut self.site)?;
         self.moved.insert(Authentication);
-        // Since it was set, the user may have exempted a route on purpose.
+
+        // Only a new login must cover the whole site. Since an older one was set, the user may have exempted a route on
+        // purpose.
         if is_new && let Some(settings) = login.current(&self.site)? {
             self.requirements.push(Requirement::login(login, &settings));
         }
@@ -287,15 +307,19 @@ impl<'f> Change<'f> {
         login.unset(&mut self.site)
     }
 
-    /// Passwords and applications add and remove named rules, which an annotation may list for either of the site's protections.
+    /// Records that route rules were added, removed or renamed, as passwords and applications cause.
+    ///
+    /// `portcullis.dev/require` may list rules by name, so each category of protection that the site has counts as moved.
     fn note_moved_rules(&mut self) {
-        // Paths move between applications, as `/API` does with a password for `/api`. Their schemes are the user's choice.
+        // A path may move to another application, as `/API` does with a password for `/api`. Whether that one uses TLS
+        // is the user's choice.
         self.intended.push(BackendTls);
 
         let has_login = Login::ALL.iter().any(|login| matches!(login.current(&self.site), Ok(Some(_))));
         if has_login || !passwords::policies(&self.site).is_empty() {
             self.moved.insert(Authentication);
         }
+
         let rules = access::own_rules(&self.site);
         let has_path_lists = !PathSettings::read(&self.site).allow_lists.is_empty();
         if !rules.networks.is_empty() || !rules.users.is_empty() || has_path_lists {
@@ -303,7 +327,10 @@ impl<'f> Change<'f> {
         }
     }
 
-    /// Brings up to date what follows from the protections: the removal of passwords, and `portcullis.dev/require`.
+    /// Brings up to date what follows from the protections, and fails if they contradict each other.
+    ///
+    /// That concerns the exceptions from logins, the filters that keep passwords from applications, and the routes'
+    /// `portcullis.dev/require`.
     pub(super) fn update_routes(&mut self) -> Result<(), FatalError> {
         if self.moved.contains(&Authentication) {
             path_access::remove_needless_exceptions(&mut self.site)?;
@@ -328,9 +355,9 @@ impl<'f> Change<'f> {
             served.check(&self.site, requirement)?;
         }
         if self.requires_access_rules {
-            for requirement in
-                Requirement::allow_lists(&self.site).iter().chain(&Requirement::users(&self.site))
-            {
+            let mut requirements = Requirement::allow_lists(&self.site);
+            requirements.extend(Requirement::users(&self.site));
+            for requirement in &requirements {
                 served.check(&self.site, requirement)?;
             }
         }

@@ -17,40 +17,51 @@ use super::manifest::GATEWAY;
 use crate::init::folder::failure;
 use crate::init::ownership::{FolderOwnership, Ownership};
 
-/// When a file changes.
+/// The steps in which files are written, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     /// Secrets, the class, and policies in files of their own.
     Referents,
+    /// The Gateway's file, with `GatewayOrder::First`.
     GatewayFirst,
     Routes,
+    /// The Gateway's file, with `GatewayOrder::Last`.
     GatewayLast,
     /// The deletion of what nothing refers to any more.
     Leftovers,
 }
 
-/// When the Gateway's file changes, which has the policies of the whole site.
+/// Whether the Gateway's file is written before or after the routes. It has the policies of the whole site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GatewayOrder {
-    /// It gains protections or is removed, which must not wait for the routes.
+    /// The site gains protections or is removed, which must not wait for the routes.
     First,
-    /// It is new or loses protections, so the routes must be ready.
+    /// The site is new or loses protections, so the routes must be ready first.
     Last,
 }
 
+/// A file to create, replace or delete.
 pub(super) struct FileChange {
     pub(super) path: PathBuf,
-    /// `None` if the file does not exist on that side.
+    /// The contents that were read. `None` for a new file.
     pub(super) old: Option<Vec<u8>>,
+    /// The contents to write. `None` if the file is to be deleted.
     pub(super) new: Option<Vec<u8>>,
     is_private: bool,
     folder_ownership: FolderOwnership,
 }
 
+/// Both versions of a file, written under temporary names. `None` stands for a file that does not exist.
+struct StagedChange<'c> {
+    change: &'c FileChange,
+    new: Option<NamedTempFile>,
+    old: Option<NamedTempFile>,
+}
 /// The files that differ, in the order in which to write them.
 pub(super) fn changes(folder: &Folder, order: GatewayOrder) -> Vec<FileChange> {
     let mut files: Vec<&File> = folder.files.iter().filter(|file| file.contents() != file.original).collect();
     files.sort_by_cached_key(|file| step(file, order));
+
     let change = |file: &File| FileChange {
         path: file.path.clone(),
         old: file.original.clone(),
@@ -61,10 +72,12 @@ pub(super) fn changes(folder: &Folder, order: GatewayOrder) -> Vec<FileChange> {
     files.into_iter().map(change).collect()
 }
 
+/// The step in which to write a file, by the kinds of objects that it had or will have.
 fn step(file: &File, order: GatewayOrder) -> Step {
     let original = File::existing(&file.path, file.original.clone().unwrap_or_default());
     let kinds: Vec<&str> =
-        file.manifests().chain(original.manifests()).map(|it| it.id.kind.as_str()).collect();
+        file.manifests().chain(original.manifests()).map(|object| object.id.kind.as_str()).collect();
+
     if kinds.contains(&GATEWAY) {
         if order == GatewayOrder::First { Step::GatewayFirst } else { Step::GatewayLast }
     } else if kinds.iter().any(|kind| kind.ends_with("Route")) {
@@ -79,13 +92,15 @@ fn step(file: &File, order: GatewayOrder) -> Step {
 /// Applies all changes, or none.
 pub(super) fn write(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
     let result = write_files(root, changes);
-    // Only an empty directory can be removed: that of a removed site, or of one that could not be written.
+
+    // This removes only empty directories: that of a removed site, or of one that could not be written.
     for directory in changes.iter().filter_map(|change| change.path.parent()).filter(|path| *path != root) {
         let _ = fs::remove_dir(directory);
     }
     result
 }
 
+/// Writes the files under the folder's lock, unless one has changed since it was read. A failure restores the old files.
 fn write_files(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
     let _lock = lock(root).map_err(|error| failure(root, &error))?;
     if let Some(change) = changes.iter().find(|change| fs::read(&change.path).ok() != change.old) {
@@ -95,15 +110,16 @@ fn write_files(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
         ))
         .hint("run the command again"));
     }
+
+    // The old versions are staged too, so that restoring them needs no more than a rename.
     let mut staged = Vec::new();
     for change in changes {
-        let both = change
-            .stage(change.new.as_deref())
-            .and_then(|new| Ok((new, change.stage(change.old.as_deref())?)));
-        staged.push((change, both.map_err(|error| failure(&change.path, &error))?));
+        let new = change.stage(change.new.as_deref()).map_err(|error| failure(&change.path, &error))?;
+        let old = change.stage(change.old.as_deref()).map_err(|error| failure(&change.path, &error))?;
+        staged.push(StagedChange { change, new, old });
     }
     let mut backups: Vec<(&FileChange, Option<NamedTempFile>)> = Vec::new();
-    for (change, (new, old)) in staged {
+    for StagedChange { change, new, old } in staged {
         if let Err(error) = change.put(new) {
             for (change, old) in backups.into_iter().rev() {
                 // The first error is the one to report.
@@ -116,7 +132,9 @@ fn write_files(root: &Path, changes: &[FileChange]) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Keeps two commands from both finding the files unchanged. A file system without locks is written all the same.
+/// Locks the folder until the result is dropped, so that two commands cannot both find the files unchanged.
+///
+/// On a file system without locks, the files are written all the same.
 fn lock(root: &Path) -> io::Result<fs::File> {
     fs::create_dir_all(root)?;
     let directory = fs::File::open(root)?;
@@ -125,12 +143,12 @@ fn lock(root: &Path) -> io::Result<fs::File> {
 }
 
 impl FileChange {
-    /// A symbolic link stays one, and the file behind it changes.
+    /// The file to replace. For a symbolic link, that is the file behind it, so that the link stays.
     fn target(&self) -> PathBuf {
         fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone())
     }
 
-    /// Writes a version under a hidden name, which `run` does not read.
+    /// Writes a version of the file under a hidden name, which `run` does not read. `None` if there are no `contents`.
     fn stage(&self, contents: Option<&[u8]>) -> io::Result<Option<NamedTempFile>> {
         let Some(contents) = contents else { return Ok(None) };
         let target = self.target();
@@ -141,18 +159,21 @@ impl FileChange {
 
         let ownership =
             Ownership::read(&target).or_else(|| self.folder_ownership.for_new_file(&target, self.is_private));
+
+        // A file that will get an ownership starts private, so that nobody else can open it meanwhile.
         let mode = if self.is_private || ownership.is_some() { 0o600 } else { 0o644 };
         let mut file =
             tempfile::Builder::new().permissions(Permissions::from_mode(mode)).tempfile_in(directory)?;
         if let Some(ownership) = ownership {
             ownership.apply(file.as_file())?;
         }
+
         file.write_all(contents)?;
         file.as_file().sync_all()?;
         Ok(Some(file))
     }
 
-    /// Gives the file a staged version, or deletes it.
+    /// Renames a staged version into place. `None` deletes the file.
     fn put(&self, staged: Option<NamedTempFile>) -> io::Result<()> {
         match staged {
             Some(file) => file.persist(self.target()).map(drop).map_err(|failed| failed.error),

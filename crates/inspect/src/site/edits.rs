@@ -20,27 +20,27 @@ pub enum Edit {
     ForwardAuth(Option<ForwardAuth>),
     /// Whether applications get the `Authorization` header of the site's passwords.
     ForwardPassword(bool),
-    /// Replaces a header of responses by its name and value. An empty value removes it from them.
+    /// Sets a header of responses, by its name and value. An empty value removes the header from responses.
     Header(String, String),
-    /// Leaves a header of responses as it is.
+    /// Undoes `Header`, so that responses keep this header as the application sent it.
     NoHeader(String),
     /// Whether responses get the usual security headers.
     SecurityHeaders(bool),
-    /// The application of a path gets requests without that prefix.
+    /// Makes the application of a path get requests without that prefix.
     StripPrefix(SitePath),
-    /// It gets the whole path.
+    /// Makes the application of a path get the whole path again.
     KeepPrefix(SitePath),
-    /// Checks every endpoint with a request for this path, or else by connecting.
+    /// Checks the health of every endpoint with a request for this path, or for `None` by connecting.
     HealthCheck(Option<String>),
-    /// Removes that check.
+    /// Removes the health check.
     NoHealthCheck,
-    /// Responds to every request with 503 and this HTML, or else a built-in page.
+    /// Starts maintenance mode: every request gets 503 with this HTML, or for `None` with a built-in page.
     Maintenance(Option<String>),
-    /// Ends that.
+    /// Ends maintenance mode.
     NoMaintenance,
-    /// Adds the settings of the policies in a file, by its name and text, to the site's own.
+    /// Adds the settings of the policies in a file to the site's own policies. It holds the file's name and text.
     Policy(PathBuf, String),
-    /// Removes them.
+    /// Removes the settings of the policies in a file from the site's own policies.
     NoPolicy(PathBuf, String),
     /// Changes where the certificate comes from.
     Certificate(CertificateEdit),
@@ -52,7 +52,7 @@ pub enum Edit {
     PathAllowList(SitePath, Vec<IpNet>),
     /// Serves a path without the login above it.
     NoLogin(SitePath),
-    /// Asks for the login on that path again.
+    /// Undoes `NoLogin`, so that the path asks for the login again.
     Login(SitePath),
     /// Replaces the networks that skip the site's login.
     NoLoginFrom(Vec<IpNet>),
@@ -73,7 +73,7 @@ pub struct Oidc {
     pub issuer: String,
     /// The client's ID.
     pub client_id: String,
-    /// Its secret.
+    /// The client's secret.
     pub client_secret: String,
 }
 
@@ -81,9 +81,9 @@ pub struct Oidc {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ForwardAuth {
-    /// Where it listens.
+    /// Where the service listens.
     pub address: BackendAddress,
-    /// The headers of its response that applications get, in addition to those that are listed already.
+    /// The headers of the service's response that applications get, in addition to those that are listed already.
     pub identity_headers: Vec<String>,
     /// The path and query of a check. A final `*` stands for those of the client's request.
     pub(super) target: String,
@@ -96,8 +96,10 @@ impl FromStr for ForwardAuth {
         let authority_start = url.find("://").map_or(0, |index| index + "://".len());
         let path_start =
             url.match_indices('/').map(|(index, _)| index).find(|index| *index >= authority_start);
-        let (address, target) =
-            path_start.and_then(|index| url.split_at_checked(index)).unwrap_or((url, "/"));
+        let (address, target) = match path_start {
+            Some(index) => url.split_at(index),
+            None => (url, "/"),
+        };
         let address = address.parse().map_err(|_| "expected a URL such as http://localhost:9091/verify")?;
         Ok(ForwardAuth { address, identity_headers: Vec::new(), target: target.to_owned() })
     }
@@ -107,14 +109,15 @@ impl FromStr for ForwardAuth {
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct CertificateEdit {
-    /// ACME settings that it leaves out stay as they are.
+    /// The new source. `None` keeps a shared wildcard, and otherwise means ACME. ACME settings that are not given stay as
+    /// they are.
     pub source: Option<CertificateSource>,
     /// With ACME: the `acmeDNSProvider`, which turns on DNS-01.
     pub dns_provider: Option<String>,
     /// The entries of that provider's Secret.
     pub dns_credentials: Vec<(String, String)>,
-    /// The `acmeDNSResolvers`.
+    /// The listener's `acmeDNSResolvers` option.
     pub dns_resolvers: Option<String>,
-    /// Whether it is a wildcard, which the sites of its domain share.
+    /// Whether the certificate is a wildcard, which the sites of its domain share.
     pub is_wildcard: bool,
 }

@@ -2,7 +2,9 @@
 
 use serde_json::{Map, Value};
 
+/// Access to the fields of a JSON value by JSON pointers (RFC 6901), such as `/spec/rules/0`.
 pub(super) trait Fields {
+    /// The value of a field, which is null if the field is absent.
     fn at(&self, pointer: &str) -> &Value;
 
     /// Sets a field, and creates the mappings above it.
@@ -11,18 +13,22 @@ pub(super) trait Fields {
     /// Removes a field, and the mappings above it that become empty.
     fn unset(&mut self, pointer: &str);
 
+    /// Whether a field is present and not null.
     fn has(&self, pointer: &str) -> bool {
         !self.at(pointer).is_null()
     }
 
+    /// The value of a field, if that is a string.
     fn text(&self, pointer: &str) -> Option<&str> {
         self.at(pointer).as_str()
     }
 
+    /// The items of a list. Empty if the field is not a list.
     fn items(&self, pointer: &str) -> &[Value] {
         self.at(pointer).as_array().map_or(&[], Vec::as_slice)
     }
 
+    /// The keys of a mapping. Empty if the field is not a mapping.
     fn keys(&self, pointer: &str) -> impl Iterator<Item = &str> {
         self.at(pointer).as_object().into_iter().flat_map(Map::keys).map(String::as_str)
     }
@@ -51,6 +57,7 @@ pub(super) trait Fields {
         self.set(pointer, items.into());
     }
 
+    /// Keeps only some items of a list. Unlike `remove_items`, this leaves an empty list in place.
     fn retain(&mut self, pointer: &str, is_kept: impl Fn(&Value) -> bool) {
         if self.has(pointer) {
             let kept = self.items(pointer).iter().filter(|item| is_kept(item)).cloned().collect();
@@ -83,7 +90,7 @@ impl Fields for Value {
     }
 }
 
-/// The pointer to the parent, and the last key.
+/// Splits a pointer into the pointer to its parent, and its last key without escapes.
 fn split(pointer: &str) -> Option<(&str, String)> {
     let (parent, key) = pointer.rsplit_once('/')?;
     Some((parent, key.replace("~1", "/")))
