@@ -56,8 +56,9 @@ pub enum Obstacle {
 /// The lines of an object's annotation, without empty lines and comments.
 pub fn written_on(object: &Object) -> impl Iterator<Item = Acknowledgement<'_>> {
     let annotations = object.metadata().annotations.as_ref();
-    let text = annotations.and_then(|annotations| annotations.get(ANNOTATION));
-    let lines = text.into_iter().flat_map(|text| text.lines()).map(str::trim);
+    let annotation = annotations.and_then(|annotations| annotations.get(ANNOTATION));
+    let text = annotation.map_or("", |text| &**text);
+    let lines = text.lines().map(str::trim);
 
     lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(|line| {
         let (code, reason) = line.split_once(':').unwrap_or((line, ""));
@@ -83,6 +84,7 @@ pub fn obstacle(rule: &Rule, object: &ObjectKey, resolved: &Resolved) -> Option<
     None
 }
 
+/// Whether a policy's status lists an ancestor, such as a Gateway, outside the policy's own namespace.
 fn applies_to_foreign_gateway(policy: &ObjectKey, resolved: &Resolved) -> bool {
     let Some(Status::Policy(status)) = resolved.statuses.get(policy).map(AsRef::as_ref) else { return false };
     let mut namespaces =

@@ -20,7 +20,7 @@ pub fn with_validation(engine: Engine) -> Engine {
     }))
 }
 
-/// The default bootstrap.
+/// The bootstrap without any EnvoyProxy, against which a custom bootstrap is validated.
 fn default_bootstrap() -> Value {
     Options::new("local", "local", "").canonical_bootstrap()
 }
@@ -30,34 +30,42 @@ pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -
     let mut options = Options::new("local", "local", "");
     options.metrics = Metrics { sinks, ..Metrics::of(settings) };
     let default_bootstrap = options.canonical_bootstrap();
+
     match settings.and_then(|settings| settings.bootstrap.as_ref()) {
         Some(custom) => changed(&default_bootstrap, custom),
-        None => changed_bootstrap(&default_bootstrap, &BootstrapChange::Patch(Vec::new()))
-            .map_err(|error| error.to_string()),
+        None => {
+            // An empty patch, so that the default passes through the same conversion as a custom bootstrap.
+            let no_change = BootstrapChange::Patch(Vec::new());
+            changed_bootstrap(&default_bootstrap, &no_change).map_err(|error| error.to_string())
+        }
     }
 }
 
-/// Applies an EnvoyProxy's `spec.bootstrap` to a bootstrap.
+/// Applies an EnvoyProxy's `spec.bootstrap` to a bootstrap. The error says why `custom` is invalid.
 pub fn changed(default: &Value, custom: &Bootstrap) -> Result<Value, String> {
-    changed_bootstrap(default, &change(custom)?).map_err(|error| error.to_string())
+    let change = parse_change(custom)?;
+    changed_bootstrap(default, &change).map_err(|error| error.to_string())
 }
 
-fn change(custom: &Bootstrap) -> Result<BootstrapChange, String> {
-    let value = || {
-        let text = custom.value.as_deref().ok_or("value is missing")?;
-        serde_saphyr::from_str(text).map_err(|error| format!("value is not valid YAML: {error}"))
-    };
+/// The change that an EnvoyProxy's `spec.bootstrap` asks for. Without a type, it replaces the bootstrap.
+fn parse_change(custom: &Bootstrap) -> Result<BootstrapChange, String> {
     match &custom.bootstrap_type {
-        None | Some(BootstrapType::Replace) => value().map(BootstrapChange::Replace),
-        Some(BootstrapType::Merge) => value().map(BootstrapChange::Merge),
+        None | Some(BootstrapType::Replace) => parse_value(custom).map(BootstrapChange::Replace),
+        Some(BootstrapType::Merge) => parse_value(custom).map(BootstrapChange::Merge),
         Some(BootstrapType::JsonPatch) => {
-            Ok(BootstrapChange::Patch(custom.json_patches.iter().map(operation).collect()))
+            Ok(BootstrapChange::Patch(custom.json_patches.iter().map(patch_operation).collect()))
         }
         Some(BootstrapType::Other(other)) => Err(format!("unknown type {other:?}")),
     }
 }
 
-fn operation(patch: &JsonPatch) -> PatchOperation {
+/// Parses the YAML in `spec.bootstrap.value`.
+fn parse_value(custom: &Bootstrap) -> Result<Value, String> {
+    let text = custom.value.as_deref().ok_or("value is missing")?;
+    serde_saphyr::from_str(text).map_err(|error| format!("value is not valid YAML: {error}"))
+}
+
+fn patch_operation(patch: &JsonPatch) -> PatchOperation {
     let text = |field: &Option<std::sync::Arc<str>>| field.as_deref().map(str::to_owned);
     PatchOperation {
         op: patch.op.as_str().to_owned(),

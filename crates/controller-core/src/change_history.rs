@@ -18,12 +18,12 @@ const MAX_OBJECTS: usize = 2_000;
 /// Edits within this long of a change's start belong to it, as do the objects of one `kubectl apply`.
 const MERGE_WITHIN: Duration = Duration::from_secs(2);
 
-/// Objects that changed together. It includes Secrets, so it has no `Debug`.
+/// The edits of objects that changed together. The objects include Secrets, so this type has no `Debug`.
 #[derive(Clone)]
 pub struct ConfigurationChange {
-    /// Counts from 1.
+    /// The change's sequence number, counted from 1.
     pub number: u64,
-    /// When the process applied its first edit.
+    /// When the process applied the change's first edit.
     pub time: Timestamp,
     /// The edit of each object.
     pub edits: BTreeMap<ObjectKey, Edit>,
@@ -67,38 +67,58 @@ impl Edit {
 }
 
 impl Version {
-    fn of(key: &ObjectKey, store: &Store) -> Version {
+    fn in_store(key: &ObjectKey, store: &Store) -> Version {
         let rejection = store.report(&ReportKey::Refused(key.clone())).cloned();
         Version { object: store.get(key).cloned(), rejection }
     }
 
-    fn changes(&self, key: &ObjectKey) -> [Change; 2] {
-        let retraction = || Change::Retract(ReportKey::Refused(key.clone()));
-        [
-            self.object.clone().map_or_else(|| Change::Remove(key.clone()), Change::Put),
-            self.rejection.clone().map_or_else(retraction, Change::Report),
-        ]
+    /// The changes that give a store this version: one for the object, and one for the report of its rejection.
+    fn store_changes(&self, key: &ObjectKey) -> [Change; 2] {
+        let object_change = match &self.object {
+            Some(object) => Change::Put(object.clone()),
+            None => Change::Remove(key.clone()),
+        };
+        let report_change = match &self.rejection {
+            Some(report) => Change::Report(report.clone()),
+            None => Change::Retract(ReportKey::Refused(key.clone())),
+        };
+        [object_change, report_change]
     }
 }
 
 impl ConfigurationChange {
-    /// Gives its objects the versions that they had before it.
+    /// Sets each edited object in `store` to its version before this change.
     pub fn undo(&self, store: &mut Store) {
-        store.apply(self.edits.iter().flat_map(|(key, edit)| edit.before.changes(key)));
+        store.apply(self.edits.iter().flat_map(|(key, edit)| edit.before.store_changes(key)));
     }
 
-    /// Gives its objects the versions that they had after it.
+    /// Sets each edited object in `store` to its version after this change.
     pub fn redo(&self, store: &mut Store) {
-        store.apply(self.edits.iter().flat_map(|(key, edit)| edit.after.changes(key)));
+        store.apply(self.edits.iter().flat_map(|(key, edit)| edit.after.store_changes(key)));
+    }
+
+    /// Whether edits made at `time` are close enough to this change's start to belong to it.
+    fn includes_edits_at(&self, time: Timestamp) -> bool {
+        Duration::try_from(time.duration_since(self.time)).is_ok_and(|age| age < MERGE_WITHIN)
+    }
+
+    /// A copy of this change with later edits added. An object that both edit keeps its earliest `before`.
+    fn merged_with(&self, later_edits: BTreeMap<ObjectKey, Edit>) -> ConfigurationChange {
+        let mut merged = self.clone();
+        for (key, edit) in later_edits {
+            let before = merged.edits.remove(&key).map_or(edit.before, |earlier| earlier.before);
+            merged.edits.insert(key, Edit { before, after: edit.after });
+        }
+        merged
     }
 }
 
-/// A view's handle to the changes.
+/// A shared handle to the recent changes, through which a view such as the dashboard reads them.
 #[derive(Clone, Default)]
 pub struct ChangeHistory(Arc<Mutex<VecDeque<Arc<ConfigurationChange>>>>);
 
 impl ChangeHistory {
-    /// The newest first. A change is the same allocation until another edit joins it.
+    /// The recent changes, newest first. A change stays the same allocation until another edit joins it.
     #[must_use]
     pub fn read(&self) -> Vec<Arc<ConfigurationChange>> {
         self.changes().iter().cloned().collect()
@@ -108,36 +128,42 @@ impl ChangeHistory {
         self.0.lock().unwrap_or_else(PoisonError::into_inner) // valid after every single change
     }
 
+    /// Adds edits to the latest change if that is recent, or else as a new change. Drops changes beyond the limits.
     fn add(&self, edits: BTreeMap<ObjectKey, Edit>, time: Timestamp) {
         let mut changes = self.changes();
-        let is_recent = |latest: &ConfigurationChange| {
-            Duration::try_from(time.duration_since(latest.time)).is_ok_and(|age| age < MERGE_WITHIN)
-        };
-        if let Some(latest) = changes.front_mut().filter(|latest| is_recent(latest)) {
-            let mut merged = ConfigurationChange::clone(latest);
-            for (key, edit) in edits {
-                let before = merged.edits.remove(&key).map_or(edit.before, |earlier| earlier.before);
-                merged.edits.insert(key, Edit { before, after: edit.after });
-            }
-            *latest = Arc::new(merged);
+
+        if let Some(latest) = changes.front_mut()
+            && latest.includes_edits_at(time)
+        {
+            *latest = Arc::new(latest.merged_with(edits));
         } else {
             let number = changes.front().map_or(1, |latest| latest.number + 1);
             changes.push_front(Arc::new(ConfigurationChange { number, time, edits }));
         }
-        let mut objects = 0;
-        let fitting = changes.iter().take(MAX_CHANGES).take_while(|change| {
-            objects += change.edits.len();
-            objects <= MAX_OBJECTS
-        });
-        let kept = fitting.count().max(1);
+
+        let kept = count_within_limits(&changes).max(1);
         changes.truncate(kept);
     }
 }
 
-/// The control loop's end.
+/// How many of the newest changes fit within `MAX_CHANGES` and `MAX_OBJECTS`.
+fn count_within_limits(changes: &VecDeque<Arc<ConfigurationChange>>) -> usize {
+    let mut count = 0;
+    let mut objects = 0;
+    for change in changes.iter().take(MAX_CHANGES) {
+        objects += change.edits.len();
+        if objects > MAX_OBJECTS {
+            break;
+        }
+        count += 1;
+    }
+    count
+}
+
+/// The writer of a `ChangeHistory`, which the control loop owns.
 #[derive(Default)]
 pub struct ChangeRecorder {
-    /// Of every object, as it was last seen.
+    /// The version of every object as it was last seen.
     versions: HashMap<ObjectKey, Version>,
     history: ChangeHistory,
 }
@@ -151,28 +177,36 @@ impl ChangeRecorder {
 
     /// Records the versions that `store` has of these objects as a change.
     pub fn record<'k>(&mut self, keys: impl Iterator<Item = &'k ObjectKey>, store: &Store, time: Timestamp) {
-        let edits: BTreeMap<ObjectKey, Edit> =
-            keys.filter_map(|key| Some((key.clone(), self.update(key, store)?))).collect();
+        let mut edits = BTreeMap::new();
+        for key in keys {
+            if let Some(edit) = self.update(key, store) {
+                edits.insert(key.clone(), edit);
+            }
+        }
+
         if !edits.is_empty() {
             self.history.add(edits, time);
         }
     }
 
-    /// Notes their versions without recording a change, as for the first configuration.
+    /// Notes the versions of these objects without recording a change, as for the first configuration.
     pub fn skip<'k>(&mut self, keys: impl Iterator<Item = &'k ObjectKey>, store: &Store) {
         for key in keys {
             self.update(key, store);
         }
     }
 
+    /// Notes the version that `store` has of an object. Returns the edit since the last version, if they differ.
     fn update(&mut self, key: &ObjectKey, store: &Store) -> Option<Edit> {
-        let after = Version::of(key, store);
-        let before = if after == Version::default() {
+        let after = Version::in_store(key, store);
+        let is_gone = after == Version::default();
+        let last_seen = if is_gone {
             self.versions.remove(key)
         } else {
             self.versions.insert(key.clone(), after.clone())
         };
-        let before = before.unwrap_or_default();
+
+        let before = last_seen.unwrap_or_default();
         (before != after).then_some(Edit { before, after })
     }
 }

@@ -61,7 +61,7 @@ pub struct Transition {
     pub reason: String,
     /// The condition's message.
     pub message: String,
-    /// Its last `True` or `False`, if it has existed ever since.
+    /// The condition's last status that was `True` or `False`. `None` if it has had none since it appeared.
     pub before: Option<String>,
 }
 
@@ -74,23 +74,29 @@ impl ConditionTracker {
             self.before_unknown.retain(|(previous, ..), _| previous != object);
             return Vec::new();
         };
-        let before = &self.latest.get(object).map_or(Value::Null, PackedJson::value);
+
+        let before = self.latest.get(object).map_or(Value::Null, PackedJson::value);
         let mut transitions = Vec::new();
         let mut update_part = |part: String, before: Option<&Value>, after: &mut Value| {
             set_transition_times(before, after, now, |condition, previous| {
                 transitions.push(transition(object, &part, condition, previous));
             });
         };
-        update_part(String::new(), Some(before), &mut status);
-        for (list, name) in PARTS {
-            for entry in status.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
-                let previous = before.get(list).and_then(Value::as_array).into_iter().flatten();
-                let previous = previous.into_iter().find(|previous| previous.get(name) == entry.get(name));
-                update_part(part_name(entry.get(name)), previous, entry);
+
+        // The object's own conditions, and then those of each listener, parent and ancestor.
+        update_part(String::new(), Some(&before), &mut status);
+        for (list, id_field) in PARTS {
+            let Some(entries) = status.get_mut(list).and_then(Value::as_array_mut) else { continue };
+            for entry in entries {
+                let previous_entry = find_entry(&before, list, id_field, entry.get(id_field));
+                update_part(part_name(entry.get(id_field)), previous_entry, entry);
             }
         }
+
         self.latest.insert(object.clone(), PackedJson::new(&status));
-        transitions.iter_mut().for_each(|transition| self.skip_unknown(transition));
+        for transition in &mut transitions {
+            self.skip_unknown(transition);
+        }
         transitions
     }
 
@@ -100,9 +106,11 @@ impl ConditionTracker {
         let is_ok = |condition: &Condition| is_healthy(&condition.condition_type, condition.status.as_str());
         let is_ok_or_unknown =
             |condition: &Condition| is_ok(condition) || condition.status == ConditionStatus::Unknown;
+
         if !self.latest.contains_key(object) && is_numerous_with(status, is_ok_or_unknown) {
             return Vec::new();
         }
+
         let transitions = self.update(object, status.map(status_json), now);
         if is_numerous_with(status, is_ok) {
             self.latest.remove(object);
@@ -110,13 +118,16 @@ impl ConditionTracker {
         transitions
     }
 
-    /// Compares a condition that leaves `Unknown` with its last `True` or `False`.
+    /// Makes `transition.before` skip a period of `Unknown`, so that `True`, `Unknown`, `False` reads as a change from
+    /// `True` to `False`.
     fn skip_unknown(&mut self, transition: &mut Transition) {
         let key = (transition.object.clone(), transition.part.clone(), transition.condition.clone());
         let before_unknown = self.before_unknown.remove(&key);
         if transition.before.as_deref() == Some("Unknown") {
             transition.before = before_unknown;
         }
+
+        // Remembered for the transition that leaves `Unknown` again.
         if transition.status == "Unknown"
             && let Some(before) = &transition.before
         {
@@ -126,14 +137,15 @@ impl ConditionTracker {
 
     /// All statuses, ordered by kind, namespace and name.
     pub(crate) fn items(&self) -> Vec<ObjectStatus> {
-        let items = self.latest.iter();
-        items
+        self.latest
+            .iter()
             .map(|(object, status)| ObjectStatus { object: object.clone(), status: status.value() })
             .collect()
     }
 }
 
-/// Whether this is the status of a route, ListenerSet or policy, and all its conditions satisfy `predicate`.
+/// Whether `status` is of a kind with many objects, and all its conditions satisfy `predicate`. Those kinds are routes,
+/// ListenerSets, policies and Ingresses, which have no conditions.
 fn is_numerous_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> bool) -> bool {
     match status {
         Some(Status::Route(route)) => {
@@ -153,27 +165,37 @@ fn is_numerous_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> b
     }
 }
 
-/// Sets `lastTransitionTime` on each condition of `after`, and calls `on_change` for those that differ from
-/// `before`.
+/// The first entry of the list `holder[list]` whose field `id_field` equals `id`.
+fn find_entry<'v>(holder: &'v Value, list: &str, id_field: &str, id: Option<&Value>) -> Option<&'v Value> {
+    let entries = holder.get(list)?.as_array()?;
+    entries.iter().find(|entry| entry.get(id_field) == id)
+}
+
+/// Sets `lastTransitionTime` on each condition of `after`: to that in `before` if the status is the same, else to `now`.
+///
+/// Calls `on_change` with each condition that is new or has another status or reason, and with its previous version.
 fn set_transition_times(
     before: Option<&Value>,
     after: &mut Value,
     now: &str,
     mut on_change: impl FnMut(&Value, Option<&Value>),
 ) {
-    let previous = before.and_then(|holder| holder.get("conditions")).and_then(Value::as_array);
-    let conditions = after.get_mut("conditions").and_then(Value::as_array_mut);
-    for condition in conditions.into_iter().flatten() {
+    let Some(conditions) = after.get_mut("conditions").and_then(Value::as_array_mut) else { return };
+    for condition in conditions {
         let previous =
-            previous.into_iter().flatten().find(|previous| previous.get("type") == condition.get("type"));
-        let same_status = previous.filter(|previous| previous.get("status") == condition.get("status"));
-        let since =
-            same_status.and_then(|previous| previous.get("lastTransitionTime")).and_then(Value::as_str);
-        let since = Value::from(since.unwrap_or(now));
+            before.and_then(|before| find_entry(before, "conditions", "type", condition.get("type")));
+        let with_same_status = previous.filter(|previous| previous.get("status") == condition.get("status"));
+
+        let previous_time =
+            with_same_status.and_then(|previous| previous.get("lastTransitionTime")?.as_str());
+        let transition_time = Value::from(previous_time.unwrap_or(now));
         if let Some(fields) = condition.as_object_mut() {
-            fields.insert("lastTransitionTime".to_owned(), since);
+            fields.insert("lastTransitionTime".to_owned(), transition_time);
         }
-        if same_status.is_none_or(|previous| previous.get("reason") != condition.get("reason")) {
+
+        let is_unchanged =
+            with_same_status.is_some_and(|previous| previous.get("reason") == condition.get("reason"));
+        if !is_unchanged {
             on_change(condition, previous);
         }
     }
@@ -193,7 +215,7 @@ fn transition(object: &ObjectKey, part: &str, condition: &Value, before: Option<
     }
 }
 
-/// The name of a listener, or `namespace/name` of a parent.
+/// The name of a listener, or `namespace/name/sectionName` of a parent or ancestor, without the fields that it lacks.
 fn part_name(name: Option<&Value>) -> String {
     match name {
         Some(Value::String(name)) => name.clone(),

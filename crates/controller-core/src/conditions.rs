@@ -11,7 +11,7 @@ use crate::condition_tracker::{ConditionTracker, now, status_json};
 pub struct ObjectStatus {
     /// The object.
     pub object: ObjectKey,
-    /// Its status.
+    /// The status, in the JSON form of the API.
     pub status: Value,
 }
 
@@ -31,19 +31,23 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
             | "portcullis.dev/LoadBalancerError"
             | "portcullis.dev/Refused"
     );
-    status == if has_negative_polarity { "False" } else { "True" }
+    let healthy_status = if has_negative_polarity { "False" } else { "True" };
+    status == healthy_status
 }
 
-/// Whether a condition calls for action. `OverlappingTLSConfig` does not: it is normal for a wildcard beside exact names
-/// and for a certificate with several names, and `check` has it as a note. Nor does `RouteRulesOverlap`,
-/// which may be intended: a diagnostic says if it is not.
+/// Whether a condition calls for action. Every unhealthy condition does, with two exceptions:
+///
+/// - `OverlappingTLSConfig` is normal for a wildcard beside exact names, and for a certificate with several names.
+///   `check` reports it as a note.
+/// - `RouteRulesOverlap` may be intended. A diagnostic says if it is not.
 pub fn is_problem(kind: &str, status: &str) -> bool {
     !is_healthy(kind, status) && !matches!(kind, "OverlappingTLSConfig" | "RouteRulesOverlap")
 }
 
 /// The status of every resolved object as it would be written to a cluster now, ordered by kind, namespace and name.
 pub fn snapshot(resolved: &Resolved) -> Vec<ObjectStatus> {
-    let (mut statuses, now) = (ConditionTracker::default(), now());
+    let mut statuses = ConditionTracker::default();
+    let now = now();
     for (object, status) in &resolved.statuses {
         statuses.update(object, Some(status_json(status)), &now);
     }

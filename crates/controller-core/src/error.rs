@@ -20,7 +20,7 @@ impl FatalError {
         Self { is_usage: true, ..Self::new(message) }
     }
 
-    /// Adds a hint on how to fix it.
+    /// Adds a hint on how to fix the error.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
@@ -32,7 +32,7 @@ impl FatalError {
         self.hint.as_deref()
     }
 
-    /// Whether it was created by [`usage`](Self::usage).
+    /// Whether this error was created by [`usage`](Self::usage).
     pub fn is_usage(&self) -> bool {
         self.is_usage
     }
@@ -41,8 +41,13 @@ impl FatalError {
 /// Removes suffixes such as `(os error 98)`, which mean nothing to users.
 fn strip_os_error_codes(text: &str) -> String {
     let mut parts = text.split(" (os error ");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |text, part| text + part.split_once(')').map_or("", |(_, rest)| rest))
+    let mut stripped = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        if let Some((_code, rest)) = part.split_once(')') {
+            stripped.push_str(rest);
+        }
+    }
+    stripped
 }
 
 #[cfg(test)]

@@ -10,7 +10,8 @@ pub const CERTIFICATE_EXPIRES_SOON_CODE: &str = "PC0711";
 /// failed.
 pub const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
-/// Whether a certificate was obtained by ACME. It gets no early warning: it may be short-lived, and a failed renewal is reported.
+/// Whether a certificate was obtained by ACME rather than from a Secret. Such a certificate gets no early warning: it
+/// may be short-lived, and a failed renewal is reported.
 #[must_use]
 pub fn is_automatic(certificate: &Origin) -> bool {
     *certificate.kind != *Kind::Secret.as_str()

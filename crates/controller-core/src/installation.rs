@@ -8,8 +8,8 @@ use portcullis_cluster::NamespaceScope;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Installation {
-    /// The name in its GatewayClasses and IngressClasses, instead of the built-in ones.
+    /// The controller name in this installation's GatewayClasses and IngressClasses. `None` for the built-in names.
     pub own_controller_name: Option<Arc<str>>,
-    /// The namespaces that it watches. A controller adds those of its Lease and its xDS Secret.
+    /// The namespaces that this installation watches. A controller adds those of its Lease and its xDS Secret.
     pub namespaces: NamespaceScope,
 }

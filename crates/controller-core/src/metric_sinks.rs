@@ -7,23 +7,29 @@ use portcullis_fleet::bootstrap::MetricSink;
 use portcullis_resolve::MetricCollector;
 use portcullis_xds::{Settings, static_cluster};
 
-/// The sinks for these collectors. One that cannot be translated is logged and skipped.
+/// The sinks for these collectors. A collector that cannot be translated is logged and skipped.
 pub fn of(collectors: &[MetricCollector], settings: &Settings) -> Vec<MetricSink> {
-    let sink = |(index, collector): (usize, &MetricCollector)| {
-        let service = &collector.sink.cluster;
-        sink(index, collector, settings)
-            .inspect_err(|error| tracing::error!(%service, "skipping this metric sink: {error}"))
-            .ok()
-    };
-    collectors.iter().enumerate().filter_map(sink).collect()
+    let mut sinks = Vec::new();
+    for (index, collector) in collectors.iter().enumerate() {
+        match sink_for(index, collector, settings) {
+            Ok(sink) => sinks.push(sink),
+            Err(error) => {
+                let service = &collector.sink.cluster;
+                tracing::error!(%service, "skipping this metric sink: {error}");
+            }
+        }
+    }
+    sinks
 }
 
-fn sink(index: usize, collector: &MetricCollector, settings: &Settings) -> Result<MetricSink, JsonError> {
+/// The sink for one collector. `index` makes the name of its static cluster unique.
+fn sink_for(index: usize, collector: &MetricCollector, settings: &Settings) -> Result<MetricSink, JsonError> {
     let MetricCollector { sink, cluster, named } = collector;
     let origin = &sink.cluster.endpoints.origin;
     let header = |(name, value): &(portcullis_model::HeaderName, std::sync::Arc<str>)| {
         (name.as_str().to_owned(), value.to_string())
     };
+
     Ok(MetricSink {
         cluster: static_cluster(&format!("portcullis_metrics_{index}"), cluster, named.as_deref(), settings)?,
         authority: format!("{}.{}", origin.name, origin.namespace),

@@ -1,4 +1,4 @@
-//! What a running process shows to its views.
+//! What a running process shows to its views: the readers of its state, such as the dashboard.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ pub struct Startup {
     pub admin: Option<SocketAddr>,
 }
 
-/// A configuration and what it resolves to, at one moment. It includes Secrets, so it has no `Debug`.
+/// A configuration and what it resolves to, at one moment. The store includes Secrets, so this type has no `Debug`.
 pub struct Snapshot {
     /// The objects, and the engines' reports.
     pub store: Store,
@@ -40,7 +40,7 @@ pub struct Snapshot {
     pub resolved: Resolved,
     /// The automatic certificates that listeners ask for. Their states are in the store.
     pub acme_requests: Arc<BTreeSet<AcmeKey>>,
-    /// The engine that it is resolved for.
+    /// The engine that the configuration is resolved for.
     pub engine: Engine,
     /// Added to the port of every listener.
     pub port_offset: u16,
@@ -59,7 +59,7 @@ pub struct ProcessReader {
 }
 
 impl ProcessReader {
-    /// Each argument provides the result of the method with its name.
+    /// Creates a reader. Each argument provides the result of the method with the same name.
     pub fn new(
         snapshot: impl FnMut() -> Option<Arc<Snapshot>> + Send + Sync + 'static,
         endpoints: impl FnMut(&Snapshot) -> Option<EndpointsReport> + Send + Sync + 'static,
@@ -74,13 +74,13 @@ impl ProcessReader {
         }
     }
 
-    /// Adds the result of [`Self::reports`].
+    /// Sets the reader that [`Self::reports`] returns.
     #[must_use]
     pub fn with_reports(self, reports: TrafficReportReader) -> Self {
         Self { reports: Some(reports), ..self }
     }
 
-    /// Adds the result of [`Self::changes`].
+    /// Sets the history that [`Self::changes`] returns.
     #[must_use]
     pub fn with_changes(self, changes: ChangeHistory) -> Self {
         Self { changes, ..self }

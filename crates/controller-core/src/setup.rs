@@ -18,14 +18,19 @@ pub fn runtime() -> Result<Runtime, FatalError> {
 /// # Errors
 /// If there is no usable kubeconfig or ServiceAccount.
 pub async fn connect(access: &ConnectOptions) -> Result<Client, FatalError> {
-    portcullis_cluster::connect(access).await.map_err(|error| {
-        let failure = FatalError::new(error.to_string());
-        if matches!(error, ConnectError::Credentials(_) | ConnectError::Proxy(_)) {
-            return failure;
-        }
-        match access.kubeconfig.is_some() || access.context.is_some() {
-            true => failure.hint("`kubectl config get-contexts` lists the available contexts"),
-            false => failure.hint("outside a pod, select the cluster with --kubeconfig or --context"),
-        }
-    })
+    portcullis_cluster::connect(access).await.map_err(|error| connect_failure(&error, access))
+}
+
+/// The error for a failure to create the client, with a hint if selecting another cluster may help.
+fn connect_failure(error: &ConnectError, access: &ConnectOptions) -> FatalError {
+    let failure = FatalError::new(error.to_string());
+    if matches!(error, ConnectError::Credentials(_) | ConnectError::Proxy(_)) {
+        return failure;
+    }
+
+    if access.kubeconfig.is_some() || access.context.is_some() {
+        failure.hint("`kubectl config get-contexts` lists the available contexts")
+    } else {
+        failure.hint("outside a pod, select the cluster with --kubeconfig or --context")
+    }
 }
