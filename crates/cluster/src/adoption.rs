@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use crate::requests::{self, ApiError};
 use crate::writer::FIELD_MANAGER;
 
-/// Apply the desired body between [`begin`](Self::begin) and [`finish`](Self::finish). The owner is set last, so an
-/// interrupted adoption starts again.
+/// An adoption in progress. The caller applies the desired body between [`begin`](Self::begin) and
+/// [`finish`](Self::finish). The owner is set last, so an interrupted adoption starts again.
 pub(crate) struct Adoption {
     /// The object's own uid.
     uid: Option<String>,
@@ -19,11 +19,13 @@ pub(crate) struct Adoption {
 }
 
 impl Adoption {
-    /// Takes the owner out of a desired body, which has the uid of the live object.
+    /// Confirms that the owner in a desired body exists, and takes it out of the body. The body must have the uid of
+    /// the live object.
     pub(crate) async fn begin(client: &Client, body: &mut Value) -> Result<Adoption, ApiError> {
         let metadata = metadata(body)?;
         let owner = controller(&metadata).ok_or_else(ApiError::not_an_object)?.clone();
         confirm_owner(client, metadata.namespace.as_deref().unwrap_or_default(), &owner).await?;
+
         if let Some(fields) = body.get_mut("metadata").and_then(Value::as_object_mut) {
             fields.remove("ownerReferences");
         }
@@ -35,13 +37,16 @@ impl Adoption {
         requests::retry_on_conflict(|| self.set_owner(client, path, object)).await
     }
 
+    /// One attempt to add the owner. Does nothing if the object was replaced meanwhile, or already has a controller.
     async fn set_owner(&self, client: &Client, path: &str, object: &str) -> Result<(), ApiError> {
         let live = metadata(&requests::get(client, path).await?)?;
         if live.uid != self.uid || controller(&live).is_some() {
             return Ok(());
         }
+
         let mut owners = live.owner_references.unwrap_or_default();
         owners.push(self.owner.clone());
+
         // The backup tool manages every field that it restored, so we could never remove one, such as a port. Fields
         // that we do not set stay, without a manager.
         let mut managers = live.managed_fields.unwrap_or_default();
@@ -57,8 +62,8 @@ impl Adoption {
     }
 }
 
-/// Succeeds if the owner exists and is not being deleted. Otherwise the garbage collector would delete what it adopts,
-/// even after `kubectl delete --cascade=orphan`.
+/// Succeeds if the owner exists and is not being deleted. Otherwise the garbage collector would delete the adopted
+/// object, even after `kubectl delete --cascade=orphan`.
 pub(crate) async fn confirm_owner(
     client: &Client,
     namespace: &str,
@@ -69,8 +74,10 @@ pub(crate) async fn confirm_owner(
     } else {
         ObjectKey::new(Kind::Gateway, namespace, owner.name.as_str())
     };
-    let live = requests::find(client, &key).await?.as_ref().map(metadata).transpose()?;
-    match live {
+
+    let live_owner = requests::find(client, &key).await?;
+    let live_metadata = live_owner.as_ref().map(metadata).transpose()?;
+    match live_metadata {
         Some(live) if live.uid.as_ref() == Some(&owner.uid) && live.deletion_timestamp.is_none() => Ok(()),
         _ => Err(ApiError::Unconfirmed(format!("{key} is gone or being deleted"))),
     }

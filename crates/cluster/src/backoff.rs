@@ -10,7 +10,7 @@ pub(crate) struct Backoff {
     initial_delay: Duration,
     /// The delays while the API server responds, but with errors.
     after_response: ExponentialBackoff,
-    /// The delays while it does not respond at all.
+    /// The delays while the API server does not respond at all.
     while_unreachable: ExponentialBackoff,
 }
 
@@ -34,7 +34,9 @@ impl Backoff {
         if let Some(retry_after) = failure.throttled_for {
             tokio::time::sleep(retry_after).await;
         }
-        if failure.code.is_some() {
+
+        let has_responded = failure.code.is_some();
+        if has_responded {
             return self.wait().await;
         }
         self.after_response = exponential(self.initial_delay, MAX_BACKOFF);

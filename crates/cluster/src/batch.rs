@@ -32,27 +32,27 @@ impl Batch {
 pub struct Observation {
     /// The object.
     pub key: ObjectKey,
-    /// Its live state, or `None` if it was deleted.
+    /// The object's live state, or `None` if it was deleted.
     pub held: Option<ObservedObject>,
 }
 
 /// The parts of a live object that the status writer needs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ObservedObject {
-    /// The API version it was read in, such as `v1`. Its status is written in the same version.
+    /// The API version that the object was read in, such as `v1`. Its status is written in the same version.
     pub version: &'static str,
-    /// Distinguishes it from an earlier object with the same name.
+    /// Distinguishes the object from an earlier one with the same name.
     pub uid: Arc<str>,
     /// The precondition for a write.
     pub resource_version: Arc<str>,
-    /// Its `metadata.generation`.
+    /// The object's `metadata.generation`.
     pub generation: i64,
-    /// Its status as stored, including other controllers' parts.
+    /// The object's status as stored, including other controllers' parts.
     pub status: Option<PackedJson>,
 }
 
 impl ObservedObject {
-    /// Its status, or null if it has none.
+    /// The object's status, or null if it has none.
     pub(crate) fn status(&self) -> Value {
         self.status.as_ref().map(PackedJson::value).unwrap_or_default()
     }

@@ -3,7 +3,8 @@
 //! Watches of different kinds are not ordered, so a route may arrive before its Service. An object that refers to an
 //! unknown object is therefore *deferred* until that object has been read.
 //!
-//! Each kind has a [`KindState`]. While one is not known, the changes that depend on it wait (`waiting`).
+//! Each kind has a [`KindState`], which says whether its objects are known. While they are not, the changes that depend
+//! on them wait: see the module `waiting`.
 //!
 //! The cache does no I/O: messages go in, batches and commands come out.
 
@@ -82,7 +83,7 @@ pub(crate) struct WatchCache {
     watches: BTreeMap<WatchKey, Watch>,
     /// Whether a kind's state has changed during this call of [`Self::process`].
     has_state_changed: bool,
-    /// Whether a listed kind stays current when its watch fails.
+    /// Whether the cache is only used to read the cluster once. A listed kind then stays current when its watch fails.
     is_for_snapshot: bool,
     namespaces: Namespaces,
     pools: Pools,
@@ -96,9 +97,9 @@ pub(crate) struct WatchCache {
     tombstones: Tombstones,
     /// Objects whose delivery is deferred.
     deferred: HashMap<ObjectKey, DeferredObject>,
-    /// Those that are still deferred after their deadline.
+    /// The objects that are still deferred after their deadline.
     waiting: BTreeSet<ObjectKey>,
-    /// Whether they have changed since the last batch.
+    /// Whether `waiting` has changed since the last batch.
     has_waiting_changed: bool,
     /// Deferred objects whose dependencies are all resolved.
     ready: VecDeque<ObjectKey>,
@@ -112,8 +113,10 @@ pub(crate) struct WatchCache {
     referrers: HashMap<ObjectKey, HashSet<ObjectKey>>,
     /// The number of delivered EndpointSlices of each Service.
     endpoint_slice_counts: HashMap<ObjectKey, usize>,
+    /// The message of each read error that has not cleared yet.
     problems: BTreeMap<ProblemSubject, String>,
     log: ReadLog,
+    /// The batch that is being collected.
     batch: Batch,
     commands: Vec<Command>,
     /// The last ID given to a watch or read, to tell it from earlier ones.
@@ -156,6 +159,7 @@ impl WatchCache {
         cache
     }
 
+    /// Keeps each listed kind current even if its watch fails, for a caller that reads the cluster only once.
     pub(crate) fn ignore_failures_after_lists(&mut self) {
         self.is_for_snapshot = true;
     }
@@ -171,6 +175,7 @@ impl WatchCache {
             self.handle(message);
             self.deliver_ready();
         }
+
         self.update_namespaces();
         if self.has_state_changed {
             self.resume_waiting();
@@ -178,6 +183,7 @@ impl WatchCache {
         self.release_overdue();
         self.update_pod_watches();
         self.advance();
+
         std::mem::take(&mut self.has_state_changed)
     }
 
@@ -194,14 +200,19 @@ impl WatchCache {
     pub(crate) fn take_batch(&mut self) -> Option<Batch> {
         if !self.is_synced() {
             let problems = std::mem::take(&mut self.batch.problems);
-            return (!problems.is_empty()).then(|| Batch { problems, ..Batch::default() });
+            if problems.is_empty() {
+                return None;
+            }
+            return Some(Batch { problems, ..Batch::default() });
         }
+
         if self.batch.is_empty() && !self.is_first_batch && !self.has_waiting_changed {
             return None;
         }
         if self.has_initial_deferrals() {
             return None; // a namespace is entering the scope, and must be delivered whole
         }
+
         self.is_first_batch = false;
         self.has_waiting_changed = false;
         Some(Batch { synced: true, ..std::mem::take(&mut self.batch) })
@@ -238,6 +249,7 @@ impl WatchCache {
         }
     }
 
+    /// Handles an update from the watch with this `task_id`: tracks the kind's state, and applies the event.
     fn handle_update(&mut self, key: &WatchKey, task_id: u64, update: Update<RawObject>) {
         let Some(watch) = self.watches.get(key).filter(|watch| watch.task_id == task_id) else {
             return; // from a cancelled watch
@@ -246,12 +258,15 @@ impl WatchCache {
         if self.is_for_snapshot && state == KindState::Current && update.interrupts() {
             return;
         }
+
         match update {
             Update::Event(Event::Failed(failure)) => self.watch_failed(key, state, failure),
             Update::Event(event) => {
                 if matches!(event, Event::Listing) {
                     self.set_state(key, state.listing());
                 }
+
+                // The objects of a namespace that is entering the scope are collected apart from the others.
                 match self.namespaces.entering_mut(key) {
                     Some(entering) => entering.handle(key.kind, event),
                     None => self.apply_watch_event(key, event),
@@ -289,10 +304,10 @@ impl WatchCache {
 
     /// Starts the reads for the objects that were deferred while their lists were in progress.
     fn read_references_of_listed(&mut self) {
-        let listed =
-            self.deferred.iter().filter(|(_, deferred)| deferred.is_initial && deferred.deadline.is_none());
+        let is_unstarted = |deferred: &DeferredObject| deferred.is_initial && deferred.deadline.is_none();
+        let unstarted = self.deferred.iter().filter(|(_, deferred)| is_unstarted(deferred));
         // Sorted, so that Gateways are processed before what attaches to them.
-        let listed: BTreeSet<ObjectKey> = listed.map(|(key, _)| key.clone()).collect();
+        let listed: BTreeSet<ObjectKey> = unstarted.map(|(key, _)| key.clone()).collect();
         for key in listed {
             self.await_dependencies(&key, self.now + MAX_DEFERRAL_AT_START);
         }

@@ -3,19 +3,35 @@
 //! Nothing here interprets an object. Watched objects go through the same admission, defaulting and decoding in
 //! `portcullis-api` as files do.
 //!
-//! Reading, in this order: [`connect()`] (the client, which paces requests), [`ClusterWatcher`] and [`Batch`] (a consistent, ordered stream of
-//! changes), `cache` (when a change is delivered), `watch`, `discovery` and `reads` (the API requests),
-//! `collection` and `decoding` (their responses, object by object), [`Freshness`] (whether the watches are up to date), `outages` (which failures are logged),
-//! [`NamespaceScope`] (which namespaces are read).
+//! # Reading, in this order
 //!
-//! Writing: `statuses` (merging our status with other controllers'), [`StatusWriter`] (when to write),
-//! [`addresses`] (Gateway addresses), [`ServiceWriter`] (a Service per Gateway), [`XBackendServiceWriter`] (one per
-//! XBackend), [`FleetWriter`] (proxies that run outside this process), [`ClassFinalizer`] (keeps a class while it
-//! has Gateways), [`LeaderElection`] (which controller writes), `contention` (writes that another one keeps undoing),
-//! `deletions` (the live reads that precede every deletion), `adoption` (objects that were restored without their owner).
+//! - [`connect()`]: the client, which paces requests.
+//! - [`ClusterWatcher`] and [`Batch`]: a consistent, ordered stream of changes.
+//! - `cache`: when a change is delivered to the store.
+//! - `watch`, `discovery` and `reads`: the API requests.
+//! - `collection` and `decoding`: their responses, object by object.
+//! - [`Freshness`]: whether the watches are up to date.
+//! - `outages`: which failures are logged.
+//! - [`NamespaceScope`]: which namespaces are read.
 //!
-//! Also: [`zone_of()`] (a node's zone), [`ManagedSecret`] (a Secret shared by the controllers) and `mesh` (its pods
-//! and its XMesh).
+//! # Writing
+//!
+//! - `statuses`: merging our status with other controllers'.
+//! - [`StatusWriter`]: when a status is written.
+//! - [`addresses`]: Gateway addresses.
+//! - [`ServiceWriter`] and [`XBackendServiceWriter`]: a Service for each Gateway and each XBackend.
+//! - [`FleetWriter`]: the proxies that run outside this process.
+//! - [`ClassFinalizer`]: keeps a GatewayClass while it has Gateways.
+//! - [`LeaderElection`]: which controller writes.
+//! - `contention`: writes that another controller keeps undoing.
+//! - `deletions`: the live reads that precede every deletion.
+//! - `adoption`: objects that were restored without their owner.
+//!
+//! # Also
+//!
+//! - [`zone_of()`]: a node's zone.
+//! - [`ManagedSecret`]: a Secret shared by the controllers.
+//! - `mesh`: the mesh's pods and its XMesh.
 #![forbid(unsafe_code)]
 
 pub mod addresses;

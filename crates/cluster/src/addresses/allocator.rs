@@ -13,9 +13,10 @@ use crate::{Observation, ObservedObject};
 
 /// Assigns a stable, dedicated address to each of our Gateways that needs one.
 ///
-/// A Gateway keeps its addresses for its lifetime; after a restart they are recovered from its status. New Gateways
-/// get the lowest free address that no Gateway's spec names and no other controller's Gateway has. Only the leader allocates; followers adopt the
-/// statuses that it writes.
+/// A Gateway keeps its addresses for its lifetime; after a restart they are recovered from its status. A new Gateway
+/// gets the lowest free address that no Gateway's spec names and no other controller's Gateway has.
+///
+/// Only the leader allocates. Followers adopt the statuses that it writes.
 #[derive(Debug)]
 pub struct AddressAllocator {
     pool: AddressPool,
@@ -44,14 +45,18 @@ impl AddressAllocator {
     /// Records the addresses in Gateways' statuses. Returns whether any changed.
     pub fn observe(&mut self, observations: &[Observation]) -> bool {
         let mut changed = false;
-        for Observation { key, held: observed } in
-            observations.iter().filter(|observation| observation.key.kind == Kind::Gateway)
-        {
+        for Observation { key, held: observed } in observations {
+            if key.kind != Kind::Gateway {
+                continue;
+            }
+
             let addresses = status_addresses(observed.as_ref());
-            changed |= match addresses.is_empty() {
-                true => self.in_status.remove(key).is_some(),
-                false => self.in_status.insert(key.clone(), addresses.clone()).as_ref() != Some(&addresses),
-            };
+            if addresses.is_empty() {
+                changed |= self.in_status.remove(key).is_some();
+            } else {
+                let previous = self.in_status.insert(key.clone(), addresses.clone());
+                changed |= previous.as_ref() != Some(&addresses);
+            }
         }
         changed
     }
@@ -68,66 +73,93 @@ impl AddressAllocator {
     pub fn update(&mut self, store: &Store, is_leader: bool) -> Vec<Change> {
         let requests = AddressRequests::collect(store, &self.controllers);
         let allocated = self.allocate(&requests, is_leader);
-        let owners: BTreeMap<IpAddr, &ObjectKey> = allocated
-            .iter()
-            .flat_map(|(gateway, addresses)| addresses.iter().map(move |ip| (*ip, gateway)))
-            .collect();
-        let mut conflicts = BTreeMap::new();
-        for (gateway, spec_addresses) in &requests.spec_addresses {
-            let conflicting =
-                spec_addresses.iter().filter(|ip| owners.get(*ip).is_some_and(|owner| *owner != gateway));
-            let conflicting: Arc<[IpAddr]> = conflicting.copied().collect();
-            if !conflicting.is_empty() {
-                conflicts.insert(gateway.clone(), conflicting);
-            }
-        }
-        let mut changes = Vec::new();
+        let conflicts = find_conflicts(&requests, &allocated);
+
         // `Allotted` is what a Gateway was allocated; `Taken` is what its spec names but another Gateway has.
+        let mut changes = Vec::new();
         diff_reports(&self.allocated, &allocated, Report::Allotted, ReportKey::Allotted, &mut changes);
         diff_reports(&self.conflicts, &conflicts, Report::Taken, ReportKey::Taken, &mut changes);
-        (self.allocated, self.conflicts) = (allocated, conflicts);
+
+        self.allocated = allocated;
+        self.conflicts = conflicts;
         changes
     }
 
     /// Computes the allocation: Gateways keep their current addresses, oldest first, and the rest get free ones.
     fn allocate(&self, requests: &AddressRequests, is_leader: bool) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
-        // First, what each Gateway keeps: the leader's own allocation, else the addresses in its status.
+        // First, what each Gateway keeps. If two have the same address, it goes to the older one.
         let mut used = BTreeSet::new();
         let mut kept = Vec::new();
         for gateway in &requests.needing_address {
-            let current = self
-                .allocated
-                .get(gateway)
-                .filter(|allocated| is_leader && !allocated.is_empty())
-                .map(|allocated| &**allocated);
-            let current =
-                current.or_else(|| self.in_status.get(gateway).map(Vec::as_slice)).unwrap_or_default();
             let spec_addresses = requests.spec_addresses.get(gateway).map(Vec::as_slice).unwrap_or_default();
-            let current =
-                current.iter().copied().filter(|ip| self.pool.contains(*ip) && !spec_addresses.contains(ip));
-            let retained = current.filter(|ip| used.insert(*ip));
-            kept.push((gateway, first_of_each_family(&retained.collect::<Vec<_>>())));
+            let mut retained = Vec::new();
+            for &ip in self.current_addresses(gateway, is_leader) {
+                let is_allocatable = self.pool.contains(ip) && !spec_addresses.contains(&ip);
+                if is_allocatable && used.insert(ip) {
+                    retained.push(ip);
+                }
+            }
+            kept.push((gateway, first_of_each_family(&retained)));
         }
-        // Then the leader fills each missing IP family with an address that is neither kept nor named in a spec.
+
+        // A new address may not be named in a spec.
         used.extend(requests.spec_addresses.values().flatten());
+
         // Nor may it be in the status of another Gateway. The pool of another installation may overlap with ours, and a
         // Gateway that is rejected or lacks its class gets its address back when it is corrected.
         let requesting: BTreeSet<&ObjectKey> = requests.needing_address.iter().collect();
         let others = self.in_status.iter().filter(|(gateway, _)| !requesting.contains(gateway));
         used.extend(others.flat_map(|(_, addresses)| addresses));
+
+        // Then the leader gives each Gateway a free address of each IP family that it lacks.
         let families: Vec<Family> = Family::ALL.into_iter().filter(|family| self.pool.has(*family)).collect();
-        let mut free: Vec<_> = families.iter().map(|family| self.pool.hosts(*family)).collect();
+        let mut hosts_by_family: Vec<_> = families.iter().map(|family| self.pool.hosts(*family)).collect();
         let mut allocated = BTreeMap::new();
         for (gateway, mut addresses) in kept {
-            for (family, free) in families.iter().zip(&mut free).filter(|_| is_leader) {
-                if !addresses.iter().any(|ip| Family::of(*ip) == *family) {
-                    addresses.extend(next_free(free, &mut used));
+            if is_leader {
+                for (family, hosts) in families.iter().zip(&mut hosts_by_family) {
+                    let has_family = addresses.iter().any(|ip| Family::of(*ip) == *family);
+                    if !has_family && let Some(free) = next_free(hosts, &mut used) {
+                        addresses.push(free);
+                    }
                 }
             }
             allocated.insert(gateway.clone(), addresses.into());
         }
         allocated
     }
+
+    /// The addresses that a Gateway has now: the leader's own allocation if there is one, else those in its status.
+    fn current_addresses(&self, gateway: &ObjectKey, is_leader: bool) -> &[IpAddr] {
+        if is_leader
+            && let Some(allocated) = self.allocated.get(gateway)
+            && !allocated.is_empty()
+        {
+            return allocated;
+        }
+        self.in_status.get(gateway).map(Vec::as_slice).unwrap_or_default()
+    }
+}
+
+/// For each Gateway, the addresses that its spec names but that are allocated to another Gateway.
+fn find_conflicts(
+    requests: &AddressRequests,
+    allocated: &BTreeMap<ObjectKey, Arc<[IpAddr]>>,
+) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
+    let mut owners: BTreeMap<IpAddr, &ObjectKey> = BTreeMap::new();
+    for (gateway, addresses) in allocated {
+        owners.extend(addresses.iter().map(|ip| (*ip, gateway)));
+    }
+
+    let mut conflicts = BTreeMap::new();
+    for (gateway, spec_addresses) in &requests.spec_addresses {
+        let has_other_owner = |ip: &IpAddr| owners.get(ip).is_some_and(|owner| *owner != gateway);
+        let conflicting: Arc<[IpAddr]> = spec_addresses.iter().copied().filter(has_other_owner).collect();
+        if !conflicting.is_empty() {
+            conflicts.insert(gateway.clone(), conflicting);
+        }
+    }
+    conflicts
 }
 
 /// The first address of each family.
@@ -139,10 +171,11 @@ fn first_of_each_family(addresses: &[IpAddr]) -> Vec<IpAddr> {
 /// The IP addresses in a Gateway's status. Hostnames are skipped.
 #[must_use]
 pub fn status_addresses(gateway: Option<&ObservedObject>) -> Vec<IpAddr> {
-    let status = gateway.map(ObservedObject::status);
-    let addresses =
-        status.as_ref().and_then(|status| status.get("addresses")?.as_array()).into_iter().flatten();
-    addresses.filter_map(|address| address.get("value")?.as_str()?.parse().ok()).collect()
+    let Some(status) = gateway.map(ObservedObject::status) else { return Vec::new() };
+    let Some(addresses) = status.get("addresses").and_then(serde_json::Value::as_array) else {
+        return Vec::new();
+    };
+    addresses.iter().filter_map(|address| address.get("value")?.as_str()?.parse().ok()).collect()
 }
 
 /// The addresses that Gateways request.
@@ -158,12 +191,14 @@ impl AddressRequests {
     fn collect(store: &Store, controllers: &[Arc<str>]) -> AddressRequests {
         let mut requests = AddressRequests::default();
         let mut needing_address = Vec::new();
+
         for object in store.list(Kind::Gateway) {
             let Object::Gateway(gateway) = object else { continue };
             let key = object.key();
             if is_ours(store, gateway, controllers) && needs_address(gateway) {
                 needing_address.push((gateway.metadata.creation_timestamp.clone(), key.clone()));
             }
+
             // Cluster IPs come from the API server, not from the pool.
             let spec_addresses = gateway.spec.addresses.iter().filter(|address| !address.is_in_cluster());
             let spec_addresses: Vec<IpAddr> = spec_addresses.filter_map(GatewayAddress::ip).collect();
@@ -171,6 +206,7 @@ impl AddressRequests {
                 requests.spec_addresses.insert(key, spec_addresses);
             }
         }
+
         needing_address.sort();
         requests.needing_address = needing_address.into_iter().map(|(_, key)| key).collect();
         requests
@@ -193,29 +229,33 @@ pub(crate) fn is_ours(store: &Store, gateway: &Gateway, controllers: &[Arc<str>]
 /// Source: `GatewaySpec.addresses`: without entries, or where an entry has no value, the implementation assigns
 /// one.
 fn needs_address(gateway: &Gateway) -> bool {
+    let asks_for_assignment = |address: &GatewayAddress| {
+        // The Service behind a cluster IP needs an endpoint address too.
+        address.address_type == AddressType::IpAddress
+            && (address.is_unspecified() || address.is_in_cluster())
+    };
     let addresses = &gateway.spec.addresses;
-    addresses.is_empty()
-        || addresses.iter().any(|address| {
-            // The Service behind a cluster IP needs an endpoint address too.
-            address.address_type == AddressType::IpAddress
-                && (address.is_unspecified() || address.is_in_cluster())
-        })
+    addresses.is_empty() || addresses.iter().any(asks_for_assignment)
 }
 
 /// Appends the reports and retractions that turn `before` into `after`.
 pub(crate) fn diff_reports(
     before: &BTreeMap<ObjectKey, Arc<[IpAddr]>>,
     after: &BTreeMap<ObjectKey, Arc<[IpAddr]>>,
-    report: fn(ObjectKey, Arc<[IpAddr]>) -> Report,
-    key: fn(ObjectKey) -> ReportKey,
+    to_report: fn(ObjectKey, Arc<[IpAddr]>) -> Report,
+    to_report_key: fn(ObjectKey) -> ReportKey,
     changes: &mut Vec<Change>,
 ) {
-    let removed = before.keys().filter(|gateway| !after.contains_key(*gateway));
-    changes.extend(removed.map(|gateway| Change::Retract(key(gateway.clone()))));
-    let updated = after.iter().filter(|(gateway, addresses)| before.get(*gateway) != Some(*addresses));
-    changes.extend(
-        updated.map(|(gateway, addresses)| Change::Report(report(gateway.clone(), Arc::clone(addresses)))),
-    );
+    for gateway in before.keys() {
+        if !after.contains_key(gateway) {
+            changes.push(Change::Retract(to_report_key(gateway.clone())));
+        }
+    }
+    for (gateway, addresses) in after {
+        if before.get(gateway) != Some(addresses) {
+            changes.push(Change::Report(to_report(gateway.clone(), Arc::clone(addresses))));
+        }
+    }
 }
 
 #[cfg(test)]

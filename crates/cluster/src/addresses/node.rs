@@ -14,12 +14,15 @@ pub fn node_addresses() -> Vec<IpAddr> {
     PROBE_TARGETS.into_iter().filter_map(source_address_for).collect()
 }
 
+/// The source address that the kernel picks for traffic to `target`. `None` if there is no route off this node.
+///
 /// Connecting a UDP socket only selects a route and a source address. The port (9, discard) does not matter.
 fn source_address_for(target: IpAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0)).ok()?;
     socket.connect(SocketAddr::new(target, 9)).ok()?;
+
     let address = socket.local_addr().ok()?.ip();
     (!address.is_loopback() && !address.is_unspecified()).then_some(address)
 }

@@ -51,8 +51,8 @@ impl Family {
     }
 }
 
-/// The network address and the IPv4 broadcast address are not host addresses, except in point-to-point and
-/// single-address networks (RFC 3021, RFC 6164).
+/// Whether an address of `network` can be given to a host. The network address and the IPv4 broadcast address cannot,
+/// except in point-to-point and single-address networks (RFC 3021, RFC 6164).
 fn is_host(network: &IpNet, address: IpAddr) -> bool {
     match network {
         IpNet::V4(network) if network.prefix_len() < 31 => {

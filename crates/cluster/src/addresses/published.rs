@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{LoadBalancerIngress, Service};
 use kube::Client;
 use kube::core::ApiResource;
 use portcullis_store::{PublishedAddress, Report};
@@ -28,8 +28,10 @@ pub fn watch_published(
     watch::one(services, name, subject, move |service: Option<Service>| published(service.as_ref(), &node))
 }
 
+/// The report of a Service's external addresses, which is empty if the Service does not exist.
 fn published(service: Option<&Service>, node: &[IpAddr]) -> Report {
-    Report::Published(service.map_or_else(Vec::new, |service| external_addresses(service, node)).into())
+    let addresses = service.map_or_else(Vec::new, |service| external_addresses(service, node));
+    Report::Published(addresses.into())
 }
 
 /// A Service's external addresses: those of its load balancer, else its external IPs, else the node's for a
@@ -42,30 +44,37 @@ pub(crate) fn external_addresses(service: &Service, node: &[IpAddr]) -> Vec<Publ
         .as_ref()
         .and_then(|status| status.load_balancer.as_ref()?.ingress.as_deref())
         .unwrap_or_default();
-    let mut addresses: Vec<PublishedAddress> = Vec::new();
-    for entry in ingress {
-        let ip = entry.ip.as_ref().and_then(|ip| ip.parse().ok()).map(PublishedAddress::Ip);
-        let hostname = || {
-            let name = entry.hostname.as_deref().filter(|name| !name.is_empty());
-            name.map(|name| PublishedAddress::Hostname(name.into()))
-        };
-        addresses.extend(ip.or_else(hostname));
+    let balancer_addresses: Vec<PublishedAddress> = ingress.iter().filter_map(ingress_address).collect();
+    if !balancer_addresses.is_empty() {
+        return balancer_addresses;
     }
-    if addresses.is_empty() {
-        let spec = service.spec.as_ref();
-        let external = spec.and_then(|spec| spec.external_ips.as_deref()).unwrap_or_default();
-        addresses.extend(external.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip));
-        if addresses.is_empty() && spec.is_some_and(|spec| spec.type_.as_deref() == Some("NodePort")) {
-            // A node port is open only for the IP families of its Service.
-            let families = spec.and_then(|spec| spec.ip_families.as_ref());
-            let is_open = |ip: &IpAddr| {
-                let family = if ip.is_ipv4() { "IPv4" } else { "IPv6" };
-                families.is_none_or(|all| all.iter().any(|one| one == family))
-            };
-            addresses.extend(node.iter().copied().filter(is_open).map(PublishedAddress::Ip));
-        }
+
+    let Some(spec) = &service.spec else { return Vec::new() };
+    let external_ips = spec.external_ips.as_deref().unwrap_or_default();
+    let external: Vec<PublishedAddress> =
+        external_ips.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip).collect();
+    if !external.is_empty() {
+        return external;
     }
-    addresses
+
+    if spec.type_.as_deref() != Some("NodePort") {
+        return Vec::new();
+    }
+    // A node port is open only for the IP families of its Service.
+    let is_open = |ip: &IpAddr| {
+        let family = if ip.is_ipv4() { "IPv4" } else { "IPv6" };
+        spec.ip_families.as_ref().is_none_or(|families| families.iter().any(|listed| listed == family))
+    };
+    node.iter().copied().filter(is_open).map(PublishedAddress::Ip).collect()
+}
+
+/// The IP address of a load balancer's entry, or else its hostname.
+fn ingress_address(entry: &LoadBalancerIngress) -> Option<PublishedAddress> {
+    if let Some(ip) = entry.ip.as_ref().and_then(|ip| ip.parse().ok()) {
+        return Some(PublishedAddress::Ip(ip));
+    }
+    let hostname = entry.hostname.as_deref().filter(|name| !name.is_empty())?;
+    Some(PublishedAddress::Hostname(hostname.into()))
 }
 
 #[cfg(test)]

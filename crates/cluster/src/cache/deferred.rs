@@ -2,7 +2,10 @@
 //!
 //! Watches of different kinds are not ordered. A new route that reached the store before its Service would fail its
 //! requests, and one that came before its policy would be served unprotected. A deletion waits likewise, until the
-//! objects that refer to the deleted one have been read again. What cannot be read by the deadline is left to `waiting`.
+//! objects that refer to the deleted one (its *referrers*) have been read again. A change that is still not safe to
+//! deliver at its deadline is left to the module `waiting`.
+//!
+//! A *protecting* policy is one without which its target would be served less safely.
 
 use super::exposure::EditEffect;
 use super::received::ReceivedObject;
@@ -31,14 +34,16 @@ pub(super) enum DeferredChange {
 #[derive(Debug)]
 pub(super) struct DeferredObject {
     change: DeferredChange,
+    /// What must still be read before the change is delivered.
     dependencies: HashSet<Dependency>,
     /// The deadline. `None` while the initial lists are in progress, and once it has passed.
     pub(super) deadline: Option<Instant>,
-    /// Whether it came from the initial lists, of the cluster or of a namespace that entered the scope.
+    /// Whether the change came from the initial lists, of the cluster or of a namespace that entered the scope.
     pub(super) is_initial: bool,
-    /// What the change does. None for an initial one, which is delivered with all others.
+    /// What the change does to the object's exposure. An initial change has no effect, since it is delivered together
+    /// with all other objects.
     pub(super) effect: EditEffect,
-    /// Whether it was found to need a protecting kind that is not known.
+    /// Whether the change may lack a protecting policy, because the objects of a protecting kind are not known.
     pub(super) waits_for_protections: bool,
 }
 
@@ -66,7 +71,7 @@ impl DeferredObject {
         }
     }
 
-    /// See [`ReceivedObject::text_to_block`].
+    /// Takes the [`ReceivedObject::text_to_block`] of the new version. `None` for a deletion.
     pub(super) fn take_text_to_block(&mut self) -> Option<Value> {
         match &mut self.change {
             DeferredChange::Version(received) => received.text_to_block.take(),
@@ -82,7 +87,7 @@ impl DeferredObject {
         }
     }
 
-    /// Its resource version.
+    /// The resource version of the new version or of the deletion.
     pub(super) fn resource_version(&self) -> &ResourceVersion {
         match &self.change {
             DeferredChange::Version(received) => &received.resource_version,
@@ -90,7 +95,7 @@ impl DeferredObject {
         }
     }
 
-    /// The API version it was read in, or `None` for a deletion.
+    /// The API version that the object was read in, or `None` for a deletion.
     pub(super) fn version(&self) -> Option<&'static str> {
         self.received().map(|received| received.observed.version)
     }
@@ -106,37 +111,49 @@ impl WatchCache {
         if !is_deferrable(key.kind) {
             return self.deliver(received);
         }
-        let is_initial = self.stage == SyncStage::Listing
-            || superseded.as_ref().is_some_and(|superseded| superseded.is_initial);
+
+        let replaces_initial = superseded.as_ref().is_some_and(|superseded| superseded.is_initial);
+        let is_initial = self.stage == SyncStage::Listing || replaces_initial;
         let change = DeferredChange::Version(Box::new(received));
         self.deferred.insert(key.clone(), DeferredObject::new(change, is_initial));
+
+        // During the initial lists, the reads start only when all lists are complete.
         if self.stage != SyncStage::Listing {
-            let deadline =
-                superseded.and_then(|superseded| superseded.deadline).unwrap_or(self.now + MAX_DEFERRAL);
+            let deadline = self.deadline_after(superseded.as_ref());
             self.await_dependencies(&key, deadline);
         }
     }
 
-    /// Handles a deletion. Its referrers may have been updated first, with their watch lagging behind, so they are
-    /// read again before the deletion is delivered. That of a policy follows the deferred policies, one of which may replace it.
+    /// Delivers or defers a deletion.
+    ///
+    /// The object's referrers may have been updated first, with their watch lagging behind, so they are read again
+    /// before the deletion is delivered. A policy's deletion also waits for the deferred policies, one of which may
+    /// replace it.
     pub(super) fn remove(&mut self, key: &ObjectKey, resource_version: ResourceVersion) {
         self.tombstones.insert(key.clone(), resource_version.clone(), self.now);
-        let referrers = self.referrers.get(key).map_or(0, HashSet::len);
-        let has_dependencies =
-            (1..=MAX_REFERRERS_TO_CONFIRM).contains(&referrers) || !self.possible_successors(key).is_empty();
-        if !(self.is_synced() && self.delivered.contains_key(key) && has_dependencies) {
+
+        let referrer_count = self.referrers.get(key).map_or(0, HashSet::len);
+        let has_referrers_to_confirm = (1..=MAX_REFERRERS_TO_CONFIRM).contains(&referrer_count);
+        let has_dependencies = has_referrers_to_confirm || !self.possible_successors(key).is_empty();
+        let must_defer = self.is_synced() && self.delivered.contains_key(key) && has_dependencies;
+        if !must_defer {
             return self.forget(key);
         }
-        let deadline = self
-            .drop_deferred(key)
-            .and_then(|superseded| superseded.deadline)
-            .unwrap_or(self.now + MAX_DEFERRAL);
-        self.deferred
-            .insert(key.clone(), DeferredObject::new(DeferredChange::Deleted(resource_version), false));
+
+        let superseded = self.drop_deferred(key);
+        let deadline = self.deadline_after(superseded.as_ref());
+        let deletion = DeferredObject::new(DeferredChange::Deleted(resource_version), false);
+        self.deferred.insert(key.clone(), deletion);
         self.await_dependencies(key, deadline);
     }
 
-    /// The deferred policies that may take the place of this one.
+    /// The deadline of a newly deferred change. It inherits that of the change it replaces, so that frequent edits
+    /// cannot postpone the delivery.
+    fn deadline_after(&self, superseded: Option<&SupersededChange>) -> Instant {
+        superseded.and_then(|superseded| superseded.deadline).unwrap_or(self.now + MAX_DEFERRAL)
+    }
+
+    /// The deferred policies that may take the place of the object `key`. Empty unless that is a protecting policy.
     fn possible_successors(&self, key: &ObjectKey) -> Vec<Dependency> {
         if !key.kind.can_protect() {
             return Vec::new();
@@ -144,7 +161,7 @@ impl WatchCache {
         self.deferred_protections(|other| other != key && other.namespace == key.namespace)
     }
 
-    /// The new versions of protecting policies that are deferred, as far as they satisfy a condition.
+    /// A dependency on each protecting policy that has a deferred new version and whose key satisfies `condition`.
     pub(super) fn deferred_protections(&self, condition: impl Fn(&ObjectKey) -> bool) -> Vec<Dependency> {
         let versions = self.deferred.values().filter_map(DeferredObject::received);
         let policies =
@@ -163,12 +180,13 @@ impl WatchCache {
                 referrers.chain(self.possible_successors(key)).collect()
             }
         };
-        let may_lack_policy =
-            deferred.received().is_some_and(|received| self.may_lack_policy(received, deferred.effect));
+        let may_lack_policy = self.change_may_lack_policy(deferred);
+
         dependencies.retain(|dependency| self.namespaces.is_watched(dependency.namespace()));
         for dependency in &dependencies {
             self.wait_for(dependency, key);
         }
+
         if let Some(deferred) = self.deferred.get_mut(key) {
             deferred.deadline = Some(deadline);
             deferred.dependencies = dependencies;
@@ -179,36 +197,27 @@ impl WatchCache {
         }
     }
 
+    /// Whether a deferred change is a new version that may lack a protecting policy.
+    fn change_may_lack_policy(&self, deferred: &DeferredObject) -> bool {
+        deferred.received().is_some_and(|received| self.may_lack_policy(received, deferred.effect))
+    }
     /// What must be read before this version can be resolved: the references that the delivered version does not
     /// have.
     fn dependencies_of(&self, received: &ReceivedObject, effect: EditEffect) -> HashSet<Dependency> {
         let delivered_targets =
             self.delivered.get(&received.key).map(|delivered| &*delivered.targets).unwrap_or_default();
-        let new = received.targets.iter().filter(|target| delivered_targets.binary_search(target).is_err());
         let mut dependencies = HashSet::new();
-        for target in new.filter(|target| self.served_version(target.kind).is_some()) {
-            if !self.delivered.contains_key(target) {
-                dependencies.insert(Dependency::Object(target.clone()));
-            }
-            if target.kind == Kind::Service && !self.endpoint_slice_counts.contains_key(target) {
-                dependencies.insert(Dependency::EndpointsOf(target.clone()));
-            }
-            if matches!(target.kind, Kind::Service | Kind::InferencePool)
-                && !self.delivered.contains_key(target)
-            {
-                // Its BackendTLSPolicy may be unknown too, and without that we would connect in plaintext.
-                self.require_kind_in_namespace(Kind::BackendTlsPolicy, &target.namespace, &mut dependencies);
-            }
-            let needs_grant = target.kind.is_namespaced()
-                && target.namespace != received.key.namespace
-                && !matches!(target.kind, Kind::Gateway | Kind::ListenerSet);
-            if needs_grant {
-                self.require_kind_in_namespace(Kind::ReferenceGrant, &target.namespace, &mut dependencies);
+        for target in received.targets.iter() {
+            let is_new = delivered_targets.binary_search(target).is_err();
+            if is_new && self.served_version(target.kind).is_some() {
+                self.require_target(&received.key, target, &mut dependencies);
             }
         }
+
         if received.key.kind == Kind::InferencePool {
             dependencies.extend(self.unlisted_pods(&received.key.namespace));
         }
+
         if effect.widens {
             // A policy that was created earlier may arrive later, on another watch.
             let key = &received.key;
@@ -219,6 +228,31 @@ impl WatchCache {
         dependencies
     }
 
+    /// Adds the reads that a new reference from `referrer` to `target` needs.
+    fn require_target(
+        &self,
+        referrer: &ObjectKey,
+        target: &ObjectKey,
+        dependencies: &mut HashSet<Dependency>,
+    ) {
+        let is_delivered = self.delivered.contains_key(target);
+        if !is_delivered {
+            dependencies.insert(Dependency::Object(target.clone()));
+        }
+        if target.kind == Kind::Service && !self.endpoint_slice_counts.contains_key(target) {
+            dependencies.insert(Dependency::EndpointsOf(target.clone()));
+        }
+        if matches!(target.kind, Kind::Service | Kind::InferencePool) && !is_delivered {
+            // Its BackendTLSPolicy may be unknown too, and without that we would connect in plaintext.
+            self.require_kind_in_namespace(Kind::BackendTlsPolicy, &target.namespace, dependencies);
+        }
+
+        let crosses_namespaces = target.kind.is_namespaced() && target.namespace != referrer.namespace;
+        let is_parent = matches!(target.kind, Kind::Gateway | Kind::ListenerSet);
+        if crosses_namespaces && !is_parent {
+            self.require_kind_in_namespace(Kind::ReferenceGrant, &target.namespace, dependencies);
+        }
+    }
     /// Adds a read of all objects of a kind in a namespace, if the kind is served.
     fn require_kind_in_namespace(
         &self,
@@ -240,14 +274,12 @@ impl WatchCache {
         }
     }
 
-    /// Makes a deferred object wait for more.
+    /// Makes a deferred object also wait for these dependencies. Does nothing if the object is not deferred.
     pub(super) fn add_dependencies(&mut self, key: &ObjectKey, dependencies: &[Dependency]) {
         for dependency in dependencies {
-            if self
-                .deferred
-                .get_mut(key)
-                .is_some_and(|deferred| deferred.dependencies.insert(dependency.clone()))
-            {
+            let Some(deferred) = self.deferred.get_mut(key) else { continue };
+            let is_new = deferred.dependencies.insert(dependency.clone());
+            if is_new {
                 self.wait_for(dependency, key);
             }
         }
@@ -257,7 +289,8 @@ impl WatchCache {
     pub(super) fn release(&mut self, dependency: &Dependency, keys: Vec<ObjectKey>) {
         for key in keys {
             let Some(deferred) = self.deferred.get_mut(&key) else { continue };
-            if deferred.dependencies.remove(dependency) && deferred.dependencies.is_empty() {
+            let was_waiting = deferred.dependencies.remove(dependency);
+            if was_waiting && deferred.dependencies.is_empty() {
                 self.ready.push_back(key);
             }
         }
@@ -266,18 +299,20 @@ impl WatchCache {
     /// Delivers the objects that have no dependencies left, unless they may lack a policy.
     pub(super) fn deliver_ready(&mut self) {
         while let Some(key) = self.ready.pop_front() {
-            let Some(deferred) = self.deferred.get(&key).filter(|deferred| deferred.dependencies.is_empty())
-            else {
+            // The object may have been delivered, or may have got new dependencies, since it was queued.
+            let Some(deferred) = self.deferred.get(&key) else { continue };
+            if !deferred.dependencies.is_empty() {
                 continue;
-            };
-            let may_lack_policy =
-                deferred.received().is_some_and(|received| self.may_lack_policy(received, deferred.effect));
+            }
+
+            let may_lack_policy = self.change_may_lack_policy(deferred);
             let Some(mut deferred) = self.deferred.remove(&key) else { continue };
             if may_lack_policy || deferred.waits_for_protections {
                 deferred.waits_for_protections = true;
                 self.deferred.insert(key, deferred);
                 continue;
             }
+
             self.end_waiting(&key);
             match deferred.change {
                 DeferredChange::Version(received) => self.deliver(*received),
@@ -288,41 +323,59 @@ impl WatchCache {
 
     /// Gives up on the dependencies of the objects whose deadline has passed, as far as that is safe.
     pub(super) fn release_overdue(&mut self) {
-        let is_overdue =
-            |deferred: &DeferredObject| deferred.deadline.is_some_and(|deadline| deadline <= self.now);
-        let overdue = self.deferred.iter().filter(|(_, deferred)| is_overdue(deferred));
-        let mut overdue: Vec<ObjectKey> = overdue.map(|(key, _)| key.clone()).collect();
-        // Deletions last, so that a policy is not removed before the one that replaces it is delivered.
-        overdue.sort_by_cached_key(|key| {
-            (self.deferred.get(key).and_then(DeferredObject::received).is_none(), key.clone())
-        });
+        let overdue = self.overdue_keys();
 
-        // Proxies may be serving, and would lose what the first configuration lacks.
-        let is_extended = !self.is_synced() && self.has_unanswered_reads();
-        for key in &overdue {
-            if !is_extended {
-                self.give_up_dependencies(key);
-            } else if let Some(deferred) = self.deferred.get_mut(key) {
-                deferred.deadline = Some(self.now + MAX_DEFERRAL_AT_START);
+        // The first configuration waits longer for unanswered reads: proxies may be serving, and would lose what it lacks.
+        if !self.is_synced() && self.has_unanswered_reads() {
+            for key in &overdue {
+                if let Some(deferred) = self.deferred.get_mut(key) {
+                    deferred.deadline = Some(self.now + MAX_DEFERRAL_AT_START);
+                }
             }
+            self.deliver_ready();
+            return;
+        }
+
+        for key in &overdue {
+            self.give_up_dependencies(key);
         }
         self.deliver_ready();
-        for key in overdue.iter().filter(|_| !is_extended) {
+
+        for key in &overdue {
             if self.deferred.contains_key(key) {
                 self.begin_waiting(key);
             }
         }
     }
 
+    /// The deferred objects whose deadline has passed. Deletions come last, so that a policy is not removed before the
+    /// one that replaces it is delivered.
+    fn overdue_keys(&self) -> Vec<ObjectKey> {
+        let mut overdue = Vec::new();
+        for (key, deferred) in &self.deferred {
+            if deferred.deadline.is_some_and(|deadline| deadline <= self.now) {
+                overdue.push(key.clone());
+            }
+        }
+
+        overdue.sort_by_cached_key(|key| {
+            let is_deletion = self.deferred.get(key).and_then(DeferredObject::received).is_none();
+            (is_deletion, key.clone())
+        });
+        overdue
+    }
+
+    /// Ends an overdue object's deadline, and drops its dependencies except those that outlast the deadline. A
+    /// deletion and an initial change keep none.
     fn give_up_dependencies(&mut self, key: &ObjectKey) {
         let Some(deferred) = self.deferred.get(key) else { return };
         let can_wait = deferred.received().is_some() && !deferred.is_initial;
-        let (kept, given_up): (HashSet<Dependency>, HashSet<Dependency>) = deferred
-            .dependencies
-            .iter()
-            .cloned()
-            .partition(|dependency| can_wait && self.outlasts_deadline(dependency, deferred.effect));
+        let is_kept =
+            |dependency: &Dependency| can_wait && self.outlasts_deadline(dependency, deferred.effect);
+        let (kept, given_up): (HashSet<Dependency>, HashSet<Dependency>) =
+            deferred.dependencies.iter().cloned().partition(is_kept);
         tracing::debug!(%key, needs = ?given_up, "no longer waiting for an object's references to be read");
+
         if let Some(deferred) = self.deferred.get_mut(key) {
             deferred.deadline = None;
             deferred.dependencies = kept;
