@@ -393,7 +393,7 @@ impl WatchCache {
             self.remove_waiter(&dependency, key);
         }
         if let DeferredChange::Version(received) = change {
-            self.drop_references(Some(&received.targets));
+            self.drop_references(&received.targets);
         }
         Some(SupersededChange { deadline, is_initial })
     }

@@ -15,17 +15,18 @@ use std::sync::Arc;
 /// A delivered object.
 #[derive(Debug)]
 pub(super) struct DeliveredObject {
-    /// The API version it was read in, such as `v1`.
+    /// The API version that the object was read in, such as `v1`.
     version: &'static str,
     pub(super) resource_version: ResourceVersion,
-    /// Whether a list has replaced its resource version since the status writer last got it.
+    /// Whether a list has replaced the resource version since the status writer last got the object.
     pub(super) is_relisted: bool,
-    /// A hash of its content. A new version with the same hash is not delivered again. `None` while it is blocked.
+    /// A hash of the content. A new version with the same hash is not delivered again. `None` while the object is
+    /// blocked.
     fingerprint: Option<u64>,
     exposure: Exposure,
-    /// Whether it failed admission, so that the store has its error instead of the object.
+    /// Whether the object failed admission or is blocked, so that the store has an error instead of the object.
     is_rejected: bool,
-    /// The objects that it refers to, sorted.
+    /// The objects that this one refers to, sorted.
     pub(super) targets: Arc<[ObjectKey]>,
     /// For an EndpointSlice, its Service.
     service: Option<ObjectKey>,
@@ -39,6 +40,7 @@ impl WatchCache {
             tracing::warn!(%kind, "ignoring an object without a name");
             return;
         }
+
         let key = raw.key(kind);
         if !self.namespaces.is_watched(&key.namespace) {
             return; // read before its namespace left the scope
@@ -46,15 +48,17 @@ impl WatchCache {
         if watch_scope(kind) == WatchScope::Referenced && !self.referenced.contains_key(&key) {
             return; // no longer referenced
         }
+
         let resource_version = ResourceVersion::new(raw.resource_version());
         if self.tombstones.predates_deletion(&key, &resource_version) {
             return;
         }
+
         // The same resource version counts as an update if it was read in another API version.
         let is_update = |old_resource_version: &ResourceVersion, old_version: Option<&str>| {
+            let is_other_api_version = old_version.is_some_and(|old| old != version);
             resource_version.is_newer_than(old_resource_version)
-                || (resource_version == *old_resource_version
-                    && old_version.is_some_and(|old| old != version))
+                || (resource_version == *old_resource_version && is_other_api_version)
         };
         if let Some(deferred) = self.deferred.get(&key) {
             if !is_update(deferred.resource_version(), deferred.version()) {
@@ -64,7 +68,10 @@ impl WatchCache {
             if !is_update(&delivered.resource_version, Some(delivered.version)) {
                 return;
             }
-            if delivered.fingerprint == Some(raw.fingerprint) && delivered.version == version {
+            let has_same_content =
+                delivered.fingerprint == Some(raw.fingerprint) && delivered.version == version;
+            if has_same_content {
+                // The store needs no update, but the status writer needs the new status and resource version.
                 delivered.resource_version = resource_version;
                 self.record_read(&key);
                 self.reset_observation(&key);
@@ -72,21 +79,23 @@ impl WatchCache {
                 return;
             }
         }
+
         self.record_read(&key);
         let exposure = self.delivered.get(&key).map(|delivered| &delivered.exposure);
         self.receive(ReceivedObject::admit(key, version, raw, exposure));
     }
 
-    /// Handles a deletion reported by a watch.
+    /// Handles a deletion reported by a watch. Ignores it if the object is unknown, or a newer version has been read.
     pub(super) fn handle_deletion(&mut self, kind: Kind, raw: &RawObject) {
         let key = raw.key(kind);
         let resource_version = ResourceVersion::new(raw.resource_version());
-        if self.newest(&key).is_some_and(|newest| !newest.is_provably_newer_than(&resource_version)) {
+        let Some(newest) = self.newest(&key) else { return };
+        if !newest.is_provably_newer_than(&resource_version) {
             self.remove(&key, resource_version);
         }
     }
 
-    /// The newest version received.
+    /// The resource version of an object's deferred change, or else of its delivered version. `None` if it has neither.
     pub(super) fn newest(&self, key: &ObjectKey) -> Option<&ResourceVersion> {
         let deferred = self.deferred.get(key).map(DeferredObject::resource_version);
         deferred.or_else(|| self.delivered.get(key).map(|delivered| &delivered.resource_version))
@@ -99,30 +108,20 @@ impl WatchCache {
         } = received;
         self.reset_observation(&key);
         let old = self.delivered.remove(&key);
-        self.count_endpoint_slice(old.as_ref().and_then(|old| old.service.as_ref()), false);
-        let service = service_of(&key, &admission);
-        self.count_endpoint_slice(service.as_ref(), true);
-        let is_rejected = matches!(admission, Admission::Rejected(_));
-        match admission {
-            Admission::Admitted(object) => {
-                if old.as_ref().is_some_and(|old| old.is_rejected) {
-                    self.batch.changes.push(Change::Retract(ReportKey::Refused(key.clone())));
-                }
-                self.namespaces.record(&key, Some(object.metadata()));
-                self.batch.changes.push(Change::Put(object));
-            }
-            Admission::Rejected(error) => {
-                for diagnostic in &error.diagnostics {
-                    tracing::warn!(%diagnostic, "rejected an invalid object from the cluster");
-                }
-                if old.as_ref().is_some_and(|old| !old.is_rejected) {
-                    self.batch.changes.push(Change::Remove(key.clone()));
-                }
-                self.namespaces.record(&key, None);
-                self.batch.changes.push(Change::Report(Report::Refused(key.clone(), error)));
-            }
+
+        if let Some(old_service) = old.as_ref().and_then(|old| old.service.as_ref()) {
+            self.uncount_endpoint_slice(old_service);
         }
-        self.update_referrers(&key, old.as_ref().map(|old| &*old.targets), Some(&targets));
+        let service = service_of(&key, &admission);
+        if let Some(service) = &service {
+            self.count_endpoint_slice(service);
+        }
+
+        let is_rejected = matches!(admission, Admission::Rejected(_));
+        self.push_admission(&key, admission, old.as_ref());
+        let old_targets = old.as_ref().map(|old| &*old.targets).unwrap_or_default();
+        self.update_referrers(&key, old_targets, &targets);
+
         let version = observed.version;
         self.observe(&key, Some(observed));
         self.delivered.insert(
@@ -138,16 +137,45 @@ impl WatchCache {
                 service,
             },
         );
-        self.drop_references(old.map(|old| old.targets).as_deref());
+
+        if let Some(old) = old {
+            self.drop_references(&old.targets);
+        }
         self.on_delivered(&key);
+    }
+
+    /// Adds an admitted object or the error of a rejected one to the batch. If the store has the other of the two from
+    /// the `old` version, that is removed first.
+    fn push_admission(&mut self, key: &ObjectKey, admission: Admission, old: Option<&DeliveredObject>) {
+        match admission {
+            Admission::Admitted(object) => {
+                if old.is_some_and(|old| old.is_rejected) {
+                    self.batch.changes.push(Change::Retract(ReportKey::Refused(key.clone())));
+                }
+                self.namespaces.record(key, Some(object.metadata()));
+                self.batch.changes.push(Change::Put(object));
+            }
+            Admission::Rejected(error) => {
+                for diagnostic in &error.diagnostics {
+                    tracing::warn!(%diagnostic, "rejected an invalid object from the cluster");
+                }
+                if old.is_some_and(|old| !old.is_rejected) {
+                    self.batch.changes.push(Change::Remove(key.clone()));
+                }
+                self.namespaces.record(key, None);
+                self.batch.changes.push(Change::Report(Report::Refused(key.clone(), error)));
+            }
+        }
     }
 
     /// Replaces a delivered object with an error, so that its traffic is refused until its next version is delivered.
     pub(super) fn block(&mut self, key: &ObjectKey, error: Arc<AdmissionError>) {
         let Some(delivered) = self.delivered.get_mut(key) else { return };
         tracing::warn!(object = %key, "blocking an object until its policies can be read: an edit both protects and widens it");
+
         delivered.fingerprint = None;
-        if !std::mem::replace(&mut delivered.is_rejected, true) {
+        if !delivered.is_rejected {
+            delivered.is_rejected = true;
             self.batch.changes.push(Change::Remove(key.clone()));
         }
         self.batch.changes.push(Change::Report(Report::Refused(key.clone(), error)));
@@ -158,24 +186,28 @@ impl WatchCache {
         self.drop_deferred(key);
         self.end_waiting(key);
         self.pools.remove(key);
+
         if let Some(delivered) = self.delivered.remove(key) {
             self.batch.changes.push(if delivered.is_rejected {
                 Change::Retract(ReportKey::Refused(key.clone()))
             } else {
                 Change::Remove(key.clone())
             });
-            self.count_endpoint_slice(delivered.service.as_ref(), false);
-            self.update_referrers(key, Some(&delivered.targets), None);
+            if let Some(service) = &delivered.service {
+                self.uncount_endpoint_slice(service);
+            }
+            self.update_referrers(key, &delivered.targets, &[]);
             self.observe(key, None);
             self.namespaces.record(key, None);
-            self.drop_references(Some(&delivered.targets));
+            self.drop_references(&delivered.targets);
         }
         self.on_forgotten(key);
     }
 
-    /// Updates the referrer index: replaces the previous version's references with those of the delivered one.
-    fn update_referrers(&mut self, key: &ObjectKey, old: Option<&[ObjectKey]>, new: Option<&[ObjectKey]>) {
-        for target in old.into_iter().flatten() {
+    /// Updates the referrer index: replaces the previous version's references with those of the delivered one. Only
+    /// references to objects that traffic needs are indexed.
+    fn update_referrers(&mut self, key: &ObjectKey, old_targets: &[ObjectKey], new_targets: &[ObjectKey]) {
+        for target in old_targets {
             if let Some(referrers) = self.referrers.get_mut(target) {
                 referrers.remove(key);
                 if referrers.is_empty() {
@@ -183,16 +215,18 @@ impl WatchCache {
                 }
             }
         }
-        for target in new.into_iter().flatten().filter(|target| is_traffic_critical(target.kind)) {
+
+        for target in new_targets.iter().filter(|target| is_traffic_critical(target.kind)) {
             self.referrers.entry(target.clone()).or_default().insert(key.clone());
         }
     }
 
-    /// Makes the status writer forget a listed object, which it would take to be older than its own last write after etcd was
-    /// restored. The new state must follow in the same batch.
+    /// Makes the status writer forget an object that was listed again. After etcd is restored, the writer would take the
+    /// listed version to be older than its own last write. The new state must follow in the same batch.
     fn reset_observation(&mut self, key: &ObjectKey) {
-        let is_relisted = self.delivered.get_mut(key).is_some_and(|old| std::mem::take(&mut old.is_relisted));
-        if is_relisted && writes_status_of(key.kind) {
+        let Some(delivered) = self.delivered.get_mut(key) else { return };
+        let was_relisted = std::mem::take(&mut delivered.is_relisted);
+        if was_relisted && writes_status_of(key.kind) {
             self.batch.seen.push(Observation { key: key.clone(), held: None });
         }
     }
@@ -219,10 +253,15 @@ impl WatchCache {
         });
     }
 
-    fn count_endpoint_slice(&mut self, service: Option<&ObjectKey>, is_added: bool) {
-        let Some(service) = service else { return };
-        let count = self.endpoint_slice_counts.entry(service.clone()).or_default();
-        *count = if is_added { *count + 1 } else { count.saturating_sub(1) };
+    /// Counts one more delivered EndpointSlice of a Service.
+    fn count_endpoint_slice(&mut self, service: &ObjectKey) {
+        *self.endpoint_slice_counts.entry(service.clone()).or_default() += 1;
+    }
+
+    /// Counts one delivered EndpointSlice of a Service less. A Service without any has no entry.
+    fn uncount_endpoint_slice(&mut self, service: &ObjectKey) {
+        let Some(count) = self.endpoint_slice_counts.get_mut(service) else { return };
+        *count = count.saturating_sub(1);
         if *count == 0 {
             self.endpoint_slice_counts.remove(service);
         }

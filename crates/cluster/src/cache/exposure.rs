@@ -1,6 +1,9 @@
-//! [`Exposure`]: the traffic that an object admits and the protections that it has itself, to tell what an edit does.
+//! [`Exposure`]: the traffic that an object admits, and the protections that the object itself has.
 //!
-//! Only resolution knows the exact effect. This compares fields, and errs on the side of "widens".
+//! Comparing the exposure of two versions tells whether an edit *widens* the object (admits more traffic) or *tightens*
+//! it (protects more). The cache needs that to decide whether the edit may be delivered while some policies are not known.
+//!
+//! Only resolution knows the exact effect. This module compares fields, and errs on the side of "widens".
 
 use portcullis_api::Kind;
 use portcullis_api::gateway::{ADDRESS_NAMESPACES_ANNOTATION, REQUIRE_ANNOTATION, REQUIRE_EXCEPT_ANNOTATION};
@@ -17,37 +20,43 @@ const ANY: &Value = &Value::Null;
 /// What a new version of an object does, compared with the delivered one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EditEffect {
-    /// It may bring traffic to a backend that did not get it, so a policy that we have not seen may be meant for it.
+    /// The edit may bring traffic to a backend that did not get it, so a policy that we have not seen may be meant for
+    /// that traffic.
     pub(super) widens: bool,
-    /// It may add or change a protection of what is served.
+    /// The edit may add or change a protection of what is served.
     pub(super) tightens: bool,
 }
 
 /// An object's exposure, as hashes.
 #[derive(Debug, Default)]
 pub(super) struct Exposure {
-    /// What it admits: each host, parent, listener, match, and backend of a match.
+    /// What the object admits: each host, parent, listener, match, and backend of a match. Sorted by ID.
     parts: Vec<Part>,
     protections: Vec<Protection>,
 }
 
+/// One thing that an object admits, such as a host.
 #[derive(Clone, Copy, Debug)]
 struct Part {
+    /// A hash of what is admitted.
     id: u64,
-    /// A part that admits all that this one does, such as every host in place of one.
+    /// The ID of the part that admits all that this one does, such as every host in place of one. Equals `id` if there
+    /// is no such part.
     wider: u64,
 }
 
+/// A setting that may restrict access, such as an authentication filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Protection {
-    /// The listener that has it. `None` if it may affect all of the object's traffic.
+    /// The ID of the listener that has the protection. `None` if it may affect all of the object's traffic.
     listener: Option<u64>,
+    /// A hash of the protection's settings.
     settings: u64,
 }
 
 impl Exposure {
-    /// Reads an object as the API server stores it. Kinds that admit no traffic have none.
-    pub(super) fn of(kind: Kind, object: &Value) -> Self {
+    /// Reads the exposure of an object as the API server stores it. It has no parts if the kind admits no traffic.
+    pub(super) fn from_object(kind: Kind, object: &Value) -> Self {
         let mut exposure = Self::default();
         let spec = field(object, "spec");
         match kind {
@@ -59,6 +68,7 @@ impl Exposure {
             _ => {}
         }
         exposure.add_restrictions(field(field(object, "metadata"), "annotations"));
+
         exposure.parts.sort_unstable_by_key(|part| part.id);
         exposure.parts.shrink_to_fit();
         exposure
@@ -70,26 +80,31 @@ impl Exposure {
         let Some(old) = old else {
             return EditEffect { widens: !self.parts.is_empty(), tightens: is_protection };
         };
+
+        // The protection of a new listener tightens nothing, since that listener served no traffic before.
         let is_tighter = |protection: &Protection| {
-            !old.protections.contains(protection)
-                && protection.listener.is_none_or(|listener| old.has(listener))
+            let is_new = !old.protections.contains(protection);
+            is_new && protection.listener.is_none_or(|listener| old.has(listener))
         };
+        let is_newly_admitted = |part: &Part| !old.has(part.id) && !old.has(part.wider);
         EditEffect {
-            widens: self.parts.iter().any(|part| !old.has(part.id) && !old.has(part.wider)),
+            widens: self.parts.iter().any(is_newly_admitted),
             tightens: is_protection || self.protections.iter().any(is_tighter),
         }
     }
 
+    /// Whether the exposure has the part with this ID.
     fn has(&self, id: u64) -> bool {
         self.parts.binary_search_by_key(&id, |part| part.id).is_ok()
     }
 
+    /// Adds a part that no other part includes. `what` keeps equal values of different fields apart.
     fn add(&mut self, what: &str, value: impl Hash) {
         let id = hash((what, value));
         self.parts.push(Part { id, wider: id });
     }
 
-    /// Adds a part of a kind of which [`ANY`] is the widest.
+    /// Adds a part that is included in the part with the same `what` and the value [`ANY`].
     fn add_within_any(&mut self, what: impl Hash, value: &Value) {
         self.parts.push(Part { id: hash((&what, value)), wider: hash((&what, ANY)) });
     }
@@ -98,7 +113,7 @@ impl Exposure {
         self.protections.push(Protection { listener, settings: hash(settings) });
     }
 
-    /// Any edit of one may tighten it.
+    /// Adds the annotations that restrict what may use the object, as one protection: any edit of them may tighten it.
     fn add_restrictions(&mut self, annotations: &Value) {
         let values = fields(
             annotations,
@@ -120,28 +135,33 @@ impl Exposure {
             self.add_within_any("host", host);
         }
         for rule in items(spec, "rules") {
-            let backends = items(rule, "backendRefs");
-            let filters = [rule].into_iter().chain(backends).flat_map(|owner| items(owner, "filters"));
-            let is_protection =
-                |filter: &&Value| PROTECTING_FILTERS.iter().any(|name| field(filter, "type") == name);
-            let filters: Vec<&Value> = filters.filter(is_protection).collect();
-            for conditions in items_or_any(rule, "matches") {
-                // A policy may target the rule by its name.
-                let traffic = hash((field(rule, "name"), conditions));
-                self.add("match", traffic);
-                for backend in backends {
-                    self.add(
-                        "backend",
-                        (traffic, fields(backend, ["group", "kind", "namespace", "name", "port"])),
-                    );
-                }
-                for filter in &filters {
-                    self.protect(None, (traffic, filter));
-                }
+            self.add_rule(rule);
+        }
+    }
+
+    /// Adds each match of a route's rule, and for each match the rule's backends and protecting filters.
+    fn add_rule(&mut self, rule: &Value) {
+        let backends = items(rule, "backendRefs");
+        let backend_filters = backends.iter().flat_map(|backend| items(backend, "filters"));
+        let filters = items(rule, "filters").iter().chain(backend_filters);
+        let protecting_filters: Vec<&Value> = filters.filter(|filter| is_protecting_filter(filter)).collect();
+
+        for conditions in items_or_any(rule, "matches") {
+            // A policy may target the rule by its name.
+            let traffic = hash((field(rule, "name"), conditions));
+            self.add("match", traffic);
+
+            for backend in backends {
+                let backend_identity = fields(backend, ["group", "kind", "namespace", "name", "port"]);
+                self.add("backend", (traffic, backend_identity));
+            }
+            for filter in &protecting_filters {
+                self.protect(None, (traffic, filter));
             }
         }
     }
 
+    /// Adds what the spec of a Gateway or a ListenerSet admits and protects.
     fn add_listeners(&mut self, spec: &Value) {
         self.add("parent", fields(spec, ["gatewayClassName", "parentRef"]));
         if field(spec, "defaultScope") == "All" {
@@ -151,13 +171,16 @@ impl Exposure {
         if let Some(tls) = spec.get("tls") {
             self.protect(None, tls);
         }
+
         for listener in items(spec, "listeners") {
             let id = hash(fields(listener, ["name", "port", "protocol", "hostname"]));
             self.parts.push(Part { id, wider: id });
             self.add_namespaces(id, field(listener, "allowedRoutes"));
-            for settings in [listener.get("filters"), listener.pointer("/tls/options")].into_iter().flatten()
-            {
-                self.protect(Some(id), settings);
+            if let Some(filters) = listener.get("filters") {
+                self.protect(Some(id), filters);
+            }
+            if let Some(tls_options) = listener.pointer("/tls/options") {
+                self.protect(Some(id), tls_options);
             }
         }
     }
@@ -179,6 +202,7 @@ impl Exposure {
             "class",
             (field(spec, "ingressClassName"), field(annotations, "kubernetes.io/ingress.class")),
         );
+
         if let Some(backend) = spec.get("defaultBackend") {
             self.add("default backend", backend);
         }
@@ -187,18 +211,33 @@ impl Exposure {
                 self.add("path", (field(rule, "host"), path));
             }
         }
-        for (name, value) in annotations.as_object().into_iter().flat_map(Map::iter) {
+
+        if let Some(annotations) = annotations.as_object() {
+            self.add_ingress_annotations(annotations);
+        }
+    }
+
+    /// Adds an Ingress's further hosts, and each known annotation that may bear on access as a protection.
+    fn add_ingress_annotations(&mut self, annotations: &Map<String, Value>) {
+        for (name, value) in annotations {
             let Some(annotation) = name.strip_prefix(ANNOTATION_PREFIX).and_then(Annotation::from_name)
             else {
                 continue;
             };
+            if annotation == Annotation::ServerAlias {
+                self.add("aliases", value);
+                continue;
+            }
             match annotation.definition().role {
-                _ if annotation == Annotation::ServerAlias => self.add("aliases", value),
                 Role::Protection | Role::Relevant => self.protect(None, (name, value)),
                 Role::Neutral => {}
             }
         }
     }
+}
+
+fn is_protecting_filter(filter: &Value) -> bool {
+    PROTECTING_FILTERS.iter().any(|name| field(filter, "type") == name)
 }
 
 fn field<'v>(object: &'v Value, name: &str) -> &'v Value {
@@ -221,7 +260,7 @@ fn items_or_any<'v>(object: &'v Value, name: &str) -> &'v [Value] {
     }
 }
 
-/// Randomly keyed, so that nobody can craft a collision.
+/// Hashes a value with keys that are random for each process, so that nobody can craft a collision.
 fn hash(value: impl Hash) -> u64 {
     static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     KEYS.hash_one(value)
@@ -239,11 +278,11 @@ mod tests {
 
     /// Asserts the effect of setting each pointer's value.
     fn assert_effects(kind: Kind, old: &Value, cases: &[(&str, Value, EditEffect)]) {
-        assert_eq!(Exposure::of(kind, old).effect(kind, None), WIDENS, "a new {kind}");
+        assert_eq!(Exposure::from_object(kind, old).effect(kind, None), WIDENS, "a new {kind}");
         for (pointer, value, expected) in cases {
             let mut new = old.clone();
             *new.pointer_mut(pointer).expect("the field exists") = value.clone();
-            let effect = Exposure::of(kind, &new).effect(kind, Some(&Exposure::of(kind, old)));
+            let effect = Exposure::from_object(kind, &new).effect(kind, Some(&Exposure::of(kind, old)));
             assert_eq!(effect, *expected, "{pointer}: {value}");
         }
     }

@@ -11,7 +11,7 @@ use portcullis_store::{Change, Report};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Pods are not discovered: they are built in, and only watched for pools.
+/// The API version of Pods. They are not discovered: they are built in, and only watched for InferencePools.
 const POD_VERSION: &str = "v1";
 
 /// A running watch.
@@ -39,9 +39,13 @@ impl WatchCache {
 
     /// Records the state of a watch, and continues with what waited for it.
     pub(super) fn set_state(&mut self, key: &WatchKey, state: KindState) {
-        let Some(watch) = self.watches.get_mut(key).filter(|watch| watch.state != state) else { return };
+        let Some(watch) = self.watches.get_mut(key) else { return };
+        if watch.state == state {
+            return;
+        }
         watch.state = state;
         self.has_state_changed = true;
+
         if state == KindState::Current {
             self.set_problem(key.subject(), None);
         }
@@ -51,11 +55,13 @@ impl WatchCache {
         }
     }
 
+    /// Handles the failure of a watch that was in the state `previous`.
     pub(super) fn watch_failed(&mut self, key: &WatchKey, previous: KindState, failure: ReadError) {
         let state = previous.failed(key.kind, &failure, self.now);
         self.set_state(key, state);
         // The view also depends on whether the kind is used, which may have changed since the last failure.
         self.has_state_changed = true;
+
         if failure.is_not_found() {
             self.commands.push(Command::RefreshDiscovery);
         }
@@ -69,6 +75,7 @@ impl WatchCache {
         let previous = std::mem::replace(&mut self.discovered, kinds);
         self.report_unserved();
         self.update_watches();
+
         for (kind, old) in served(&previous) {
             match self.served_version(kind) {
                 Some(new) if new == old => {}
@@ -94,21 +101,17 @@ impl WatchCache {
             needed.extend(self.namespaces.watches_of(kind).into_iter().map(|key| (key, version)));
         }
         needed.extend(self.pools.pod_watches().map(|key| (key, POD_VERSION)));
+
         let mut previous = std::mem::take(&mut self.watches);
         for (key, version) in needed {
             let watch = match previous.remove(&key) {
-                Some(same) if same.version == version => same,
-                _ => {
-                    let task_id = self.next_task_id();
-                    self.commands.push(Command::Watch { key: key.clone(), version, task_id });
-                    if let Some(entering) = self.namespaces.entering_mut(&key) {
-                        entering.discard(key.kind);
-                    }
-                    Watch { version, task_id, state: KindState::Unlisted, list: None }
-                }
+                Some(running) if running.version == version => running,
+                _ => self.start_watch(&key, version),
             };
             self.watches.insert(key, watch);
         }
+
+        // The watches that remain are no longer needed.
         for key in previous.into_keys() {
             self.set_problem(key.subject(), None);
             self.forget_pods(&key);
@@ -116,6 +119,15 @@ impl WatchCache {
         }
     }
 
+    /// Asks for a new watch, which replaces any earlier one with this key and lists its objects afresh.
+    fn start_watch(&mut self, key: &WatchKey, version: &'static str) -> Watch {
+        let task_id = self.next_task_id();
+        self.commands.push(Command::Watch { key: key.clone(), version, task_id });
+        if let Some(entering) = self.namespaces.entering_mut(key) {
+            entering.discard(key.kind);
+        }
+        Watch { version, task_id, state: KindState::Unlisted, list: None }
+    }
     /// Reports the kinds that are not served, if they changed.
     fn report_unserved(&mut self) {
         let is_unserved = |kind: &Kind| {

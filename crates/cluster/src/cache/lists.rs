@@ -1,7 +1,7 @@
-//! Applies a list, which is the truth about its kind.
+//! Applies a list of all objects of a kind, which overrules what the cache has of that kind.
 //!
-//! After etcd is restored from a backup, resource versions go down. So a list replaces whatever we had before it began, even
-//! if that looks newer. Only what was read directly since then can be newer than the list.
+//! After etcd is restored from a backup, resource versions go down. So a list replaces whatever we had before it began,
+//! even if that looks newer. Only an object that was read directly since the list began can be newer than the list.
 
 use super::WatchCache;
 use crate::kinds::{WatchScope, watch_scope};
@@ -14,6 +14,7 @@ use std::collections::HashSet;
 /// A list in progress.
 #[derive(Debug, Default)]
 pub(super) struct ListInProgress {
+    /// The objects that the list has brought so far, except Secrets and ConfigMaps that nothing refers to.
     listed: HashSet<ObjectKey>,
     /// The objects of which a read has brought a new version since the list began.
     read: HashSet<ObjectKey>,
@@ -26,9 +27,11 @@ impl WatchCache {
         }
     }
 
-    /// Records a new version of an object, in case its kind is being listed.
+    /// Records that a new version of an object has arrived ahead of the list in progress, if there is one.
     pub(super) fn record_read(&mut self, key: &ObjectKey) {
-        if let Some(list) = self.list_of(key).filter(|list| !list.listed.contains(key)) {
+        if let Some(list) = self.list_of(key)
+            && !list.listed.contains(key)
+        {
             list.read.insert(key.clone());
         }
     }
@@ -37,7 +40,7 @@ impl WatchCache {
     pub(super) fn handle_listed(&mut self, watch: &WatchKey, raw: RawObject) {
         let key = raw.key(watch.kind);
         let is_kept = watch_scope(key.kind) == WatchScope::Whole || self.referenced.contains_key(&key);
-        if let Some(list) = self.list_of(&key).filter(|_| is_kept) {
+        if is_kept && let Some(list) = self.list_of(&key) {
             list.listed.insert(key.clone());
             if !list.read.contains(&key) {
                 self.forget_version(&key, &ResourceVersion::new(raw.resource_version()));
@@ -46,7 +49,8 @@ impl WatchCache {
         self.handle_change(watch.kind, raw);
     }
 
-    /// Makes the listed version of an object count as the newest. The object is delivered again only if its content differs.
+    /// Makes the listed version of an object count as the newest. The object is delivered again only if its content
+    /// differs.
     fn forget_version(&mut self, key: &ObjectKey, listed: &ResourceVersion) {
         self.tombstones.remove(key);
         if let Some(referenced) = self.referenced.get_mut(key) {
@@ -55,6 +59,7 @@ impl WatchCache {
         if let Some(deferred) = self.deferred.get_mut(key) {
             deferred.forget_version();
         }
+
         let Some(delivered) = self.delivered.get_mut(key) else { return };
         // Only the metadata of a Secret is listed, and comparing its content takes a read.
         let is_same_secret =
@@ -68,13 +73,20 @@ impl WatchCache {
     /// Completes a list, which shows the cluster at `revision`. Objects that were not in it are deleted.
     pub(super) fn finish_list(&mut self, watch: &WatchKey, revision: &ResourceVersion) {
         let Some(list) = self.watches.get_mut(watch).and_then(|watch| watch.list.take()) else { return };
-        self.tombstones
-            .retain(|key, deleted| !watch.covers(key) || !deleted.is_provably_newer_than(revision));
+
+        // A deletion that looks later than the list may predate a restore of etcd, and would hide newer versions.
+        self.tombstones.retain(|key, deleted| {
+            let is_later_than_list = watch.covers(key) && deleted.is_provably_newer_than(revision);
+            !is_later_than_list
+        });
+
         for key in self.keys_where(|key| watch.covers(key) && !list.listed.contains(key)) {
-            // The list passed over a Secret that was not yet referenced.
-            let was_skipped = watch_scope(key.kind) == WatchScope::Referenced;
+            // An object that was read during the list may exist all the same: if it is newer than the list, or if it
+            // is a Secret that the list passed over before it was referenced.
             let is_later = self.newest(&key).is_some_and(|newest| newest.is_newer_than(revision));
-            if !(list.read.contains(&key) && (is_later || was_skipped)) {
+            let was_skipped = watch_scope(key.kind) == WatchScope::Referenced;
+            let still_exists = list.read.contains(&key) && (is_later || was_skipped);
+            if !still_exists {
                 self.remove(&key, revision.clone());
             }
         }
@@ -85,7 +97,9 @@ impl WatchCache {
         }
     }
 
+    /// The list in progress of the watch that covers an object, if there is one.
     fn list_of(&mut self, key: &ObjectKey) -> Option<&mut ListInProgress> {
-        self.watches.get_mut(&self.namespaces.watch_of(key.kind, &key.namespace))?.list.as_mut()
+        let watch_key = self.namespaces.watch_of(key.kind, &key.namespace);
+        self.watches.get_mut(&watch_key)?.list.as_mut()
     }
 }

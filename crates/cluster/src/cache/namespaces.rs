@@ -1,8 +1,8 @@
 //! The namespaces of a limited scope, which enter and leave it as their Namespace objects change.
 //!
-//! Each has its own watches. A route must never be served without its policies, so the objects of a namespace that is
-//! *entering* are kept aside until all its kinds are listed, and are then delivered in one batch. Those of a namespace that
-//! leaves are removed in one batch too.
+//! Each namespace has its own watches. A route must never be served without its policies, so the objects of a namespace
+//! that is *entering* are kept aside until all its kinds are listed, and are then delivered in one batch. The objects
+//! of a namespace that leaves are removed in one batch too.
 
 use super::{SyncStage, WatchCache};
 use crate::batch::ProblemSubject;
@@ -23,7 +23,7 @@ pub(super) struct Namespaces {
     /// Whether each Namespace that changed since the last update is in scope.
     selections: BTreeMap<Arc<str>, bool>,
     entering: BTreeMap<Arc<str>, EnteringNamespace>,
-    /// Those whose objects are delivered.
+    /// The namespaces whose objects are delivered.
     watched: BTreeSet<Arc<str>>,
 }
 
@@ -41,7 +41,9 @@ impl EnteringNamespace {
             Event::Listed(object) | Event::Applied(object) if watch_scope(kind) == WatchScope::Whole => {
                 self.objects.insert(object.key(kind), object);
             }
-            Event::Deleted(object) => drop(self.objects.remove(&object.key(kind))),
+            Event::Deleted(object) => {
+                self.objects.remove(&object.key(kind));
+            }
             Event::Listed(_) | Event::Applied(_) | Event::Complete | Event::Failed(_) => {}
         }
     }
@@ -87,6 +89,7 @@ impl Namespaces {
         self.watched.iter().chain(self.entering.keys()).map(|name| self.watch_of(kind, name)).collect()
     }
 
+    /// Whether a kind has a watch for each namespace, rather than one for the whole cluster.
     fn is_watched_by_namespace(&self, kind: Kind) -> bool {
         kind == Kind::Pod || (self.scope.is_limited() && kind.is_namespaced())
     }
@@ -107,6 +110,7 @@ impl WatchCache {
         }
     }
 
+    /// Tells the store which namespaces are watched, if the scope is limited.
     pub(super) fn report_namespaces(&mut self) {
         if self.namespaces.scope.is_limited() {
             let watched = Arc::new(self.namespaces.watched.clone());
@@ -114,11 +118,12 @@ impl WatchCache {
         }
     }
 
-    /// Returns whether a watched namespace has left.
+    /// Lets newly selected namespaces enter and the others leave. Returns whether a watched namespace has left.
     fn apply_selections(&mut self) -> bool {
         if self.namespaces.selections.is_empty() {
             return false;
         }
+
         let mut has_left = false;
         for (name, is_selected) in std::mem::take(&mut self.namespaces.selections) {
             if !is_selected {
@@ -131,11 +136,13 @@ impl WatchCache {
                 self.namespaces.entering.entry(name).or_default();
             }
         }
+
         self.update_watches();
         self.deliver_ready();
         has_left
     }
 
+    /// Drops the objects, reads and read errors of a namespace that has left the scope.
     fn forget_namespace(&mut self, name: &Arc<str>) {
         tracing::info!(namespace = &**name, "no longer watching a namespace");
         for key in self.keys_where(|key| key.namespace == *name) {
@@ -147,15 +154,18 @@ impl WatchCache {
         }
     }
 
-    /// Returns whether there was one.
+    /// Delivers the objects of each entering namespace whose kinds are all listed. Returns whether there was any such
+    /// namespace.
     fn deliver_listed_namespaces(&mut self) -> bool {
-        let known = self.namespaces.entering.keys().filter(|name| self.is_namespace_known(name));
-        let known: BTreeSet<Arc<str>> = known.cloned().collect();
+        let entering_names = self.namespaces.entering.keys();
+        let listed_names: BTreeSet<Arc<str>> =
+            entering_names.filter(|name| self.is_namespace_known(name)).cloned().collect();
         let listed: Vec<_> =
-            self.namespaces.entering.extract_if(.., |name, _| known.contains(name)).collect();
+            self.namespaces.entering.extract_if(.., |name, _| listed_names.contains(name)).collect();
         if listed.is_empty() {
             return false;
         }
+
         // As in the initial sync, references are only looked up once all objects are known.
         let stage = std::mem::replace(&mut self.stage, SyncStage::Listing);
         for (name, entering) in listed {
@@ -168,6 +178,7 @@ impl WatchCache {
                 self.accept(key.kind, object);
             }
         }
+
         self.stage = stage;
         if stage != SyncStage::Listing {
             self.read_references_of_listed();

@@ -20,6 +20,7 @@ pub(super) struct PendingRead {
     /// When the read begins or began. Later waiters need the next read, because this one's result may be too old for them.
     starts_at: Instant,
     /// The ID of the read in flight.
+    /// The ID of the read in flight. `None` if the dependency is awaited without a read.
     task_id: Option<u64>,
     /// Whether the object changed since the read began, in which case a "not found" may be stale.
     is_outdated: bool,
@@ -27,7 +28,7 @@ pub(super) struct PendingRead {
     has_failed: bool,
     /// The deferred objects that this read releases.
     waiters: Vec<ObjectKey>,
-    /// Those that arrived after it began, and wait for the next read.
+    /// The deferred objects that arrived after this read began, and wait for the next one.
     next_waiters: Vec<ObjectKey>,
 }
 
@@ -51,7 +52,9 @@ impl WatchCache {
         if !self.namespaces.is_watched(dependency.namespace()) {
             return;
         }
+
         let task_id = self.next_task_id();
+        // A list that several objects have just shared is not read again before its next check is due.
         let starts_at = self.shared_checks.get(&dependency).map_or(self.now, |next| self.now.max(*next));
         let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(starts_at));
         if pending.task_id.is_none() {
@@ -63,15 +66,19 @@ impl WatchCache {
 
     /// Makes an object wait for a read that begins no earlier than now.
     pub(super) fn wait_for(&mut self, dependency: &Dependency, key: &ObjectKey) {
-        let is_initial_sync = self.stage == SyncStage::Reading; // any read since the lists began is recent enough
         if let Some(pending) = self.pending.get_mut(dependency) {
-            if is_initial_sync || pending.task_id.is_none() || pending.starts_at >= self.now {
+            // In the initial sync, any read since the lists began is recent enough.
+            let is_initial_sync = self.stage == SyncStage::Reading;
+            let has_begun_earlier = pending.task_id.is_some() && pending.starts_at < self.now;
+            if is_initial_sync || !has_begun_earlier {
                 pending.waiters.push(key.clone());
             } else {
                 pending.next_waiters.push(key.clone());
             }
             return;
         }
+
+        // A dependency that will be delivered anyway needs no read.
         let is_on_its_way = match dependency {
             Dependency::Object(target) => self.deferred.contains_key(target),
             Dependency::InNamespace(kind, _) => *kind == Kind::Pod, // their watch lists them
@@ -123,8 +130,9 @@ impl WatchCache {
 
     /// Cancels the reads of a kind that is no longer served, or of a namespace that is no longer watched.
     pub(super) fn cancel_reads(&mut self, is_obsolete: impl Fn(&Dependency) -> bool) {
-        let obsolete = self.pending.keys().filter(|dependency| is_obsolete(dependency));
-        for dependency in obsolete.cloned().collect::<Vec<_>>() {
+        let obsolete: Vec<Dependency> =
+            self.pending.keys().filter(|dependency| is_obsolete(dependency)).cloned().collect();
+        for dependency in obsolete {
             self.cancel_read(&dependency);
         }
     }
@@ -135,27 +143,33 @@ impl WatchCache {
         if let Dependency::Object(key) = dependency {
             self.read_if_stale(key);
         }
-        let Some(pending) =
-            self.pending.get_mut(dependency).filter(|pending| pending.task_id == Some(task_id))
-        else {
-            return;
-        };
+
+        let Some(pending) = self.pending.get_mut(dependency) else { return };
+        if pending.task_id != Some(task_id) {
+            return; // the read was cancelled or replaced
+        }
         pending.task_id = None;
         pending.has_failed = false;
         let is_outdated = std::mem::take(&mut pending.is_outdated);
-        let next = std::mem::take(&mut pending.next_waiters);
+        let next_waiters = std::mem::take(&mut pending.next_waiters);
+
         let is_deferred = matches!(dependency, Dependency::Object(key) if self.deferred.contains_key(key));
-        // The waiters stay: until the object that was read is delivered, or until it has been read again.
-        if is_deferred || is_outdated {
-            pending.waiters.extend(next);
-            if !is_deferred {
-                self.read(dependency.clone());
-            }
+        if is_deferred {
+            // All waiters stay until the object that was read is delivered.
+            pending.waiters.extend(next_waiters);
             return;
         }
-        let done = std::mem::replace(&mut pending.waiters, next);
+        if is_outdated {
+            // All waiters stay until the object has been read again.
+            pending.waiters.extend(next_waiters);
+            self.read(dependency.clone());
+            return;
+        }
+
+        // This read releases its waiters. Those that arrived after it began need another.
+        let released = std::mem::replace(&mut pending.waiters, next_waiters);
         let remaining = pending.waiters.len();
-        if done.len() + remaining > 1 {
+        if released.len() + remaining > 1 {
             self.share_next_check(dependency);
         }
         if remaining == 0 {
@@ -164,8 +178,9 @@ impl WatchCache {
         } else {
             self.read(dependency.clone());
         }
-        self.await_deferred_policies(dependency, &done);
-        self.release(dependency, done);
+
+        self.await_deferred_policies(dependency, &released);
+        self.release(dependency, released);
     }
 
     /// Delays the next read of a list that several objects have waited for, so that those which follow share it too.
@@ -179,21 +194,27 @@ impl WatchCache {
 
     /// Marks the read in flight as outdated. Returns whether there is one.
     pub(super) fn mark_outdated(&mut self, dependency: &Dependency) -> bool {
-        let pending = self.pending.get_mut(dependency).filter(|pending| pending.task_id.is_some());
-        pending.map(|pending| pending.is_outdated = true).is_some()
+        let Some(pending) = self.pending.get_mut(dependency) else { return false };
+        let is_in_flight = pending.task_id.is_some();
+        if is_in_flight {
+            pending.is_outdated = true;
+        }
+        is_in_flight
     }
 
-    /// Handles a failed read, which will be retried.
+    /// Handles a failed attempt of a read. The read is retried and its waiters keep waiting, unless the failure is a
+    /// final denial.
     pub(super) fn read_failed(&mut self, dependency: &Dependency, task_id: u64, failure: ReadError) {
         // A starting API server denies everything. Beside a working watch, a denial means that the roles lack this verb.
         let is_kind_known = self.state(dependency.kind(), dependency.namespace()).is_known();
         let is_final = failure.is_forbidden() && is_kind_known && !is_list_of_protections(dependency);
         let is_referenced = self.is_referenced(dependency);
-        let Some(pending) =
-            self.pending.get_mut(dependency).filter(|pending| pending.task_id == Some(task_id))
-        else {
-            return;
-        };
+
+        let Some(pending) = self.pending.get_mut(dependency) else { return };
+        if pending.task_id != Some(task_id) {
+            return; // the read was cancelled or replaced
+        }
+
         if is_final && !is_referenced {
             self.log_failure(&subject(dependency), &failure);
             return self.cancel_read(dependency);
@@ -201,10 +222,13 @@ impl WatchCache {
 
         pending.has_failed = !is_final;
         if is_final {
-            let waiters = [std::mem::take(&mut pending.waiters), std::mem::take(&mut pending.next_waiters)];
-            self.release(dependency, waiters.concat());
+            // The read of a referenced Secret or ConfigMap goes on, but nothing waits for it any longer.
+            let mut waiters = std::mem::take(&mut pending.waiters);
+            waiters.append(&mut pending.next_waiters);
+            self.release(dependency, waiters);
         }
-        // Otherwise the watch has reported it.
+
+        // If the kind is not known, its watch has reported the failure.
         if is_kind_known {
             self.set_problem(subject(dependency), Some(failure));
         }
@@ -224,7 +248,7 @@ impl WatchCache {
         })
     }
 
-    /// Retries without further backoff, because the kind can be read again.
+    /// Retries the failed reads of a kind without further backoff, because the kind can be read again.
     pub(super) fn retry_failed_reads(&mut self, kind: Kind) {
         let mut failed = Vec::new();
         for (dependency, pending) in &mut self.pending {
@@ -234,17 +258,19 @@ impl WatchCache {
                 failed.push(dependency.clone());
             }
         }
+
         for dependency in failed {
             self.read(dependency);
         }
     }
 
+    /// Clears the error of a read. A watch that is not current may have an error under the same subject, which stays.
     fn clear_read_problem(&mut self, dependency: &Dependency) {
         let subject = subject(dependency);
         let watch = self.namespaces.watch_of(dependency.kind(), dependency.namespace());
-        let is_of_watch = subject == watch.subject()
+        let belongs_to_watch = subject == watch.subject()
             && self.state(watch.kind, dependency.namespace()) != KindState::Current;
-        if !is_of_watch {
+        if !belongs_to_watch {
             self.set_problem(subject, None);
         }
     }
@@ -266,7 +292,8 @@ fn subject(dependency: &Dependency) -> ProblemSubject {
     }
 }
 
-/// Every release's roles allow these reads, so a denial means that the right is being revoked.
+/// Whether a dependency is the list of a namespace's protecting policies. The roles of every release allow these reads,
+/// so a denial means that the permission is being revoked, and is never taken as final.
 fn is_list_of_protections(dependency: &Dependency) -> bool {
     matches!(dependency, Dependency::InNamespace(kind, _) if kind.can_protect())
 }

@@ -18,9 +18,11 @@ pub(super) struct Pools {
 }
 
 impl Pools {
-    /// Records that an object exists. Only a pool matters.
+    /// Records that an object exists. Objects other than InferencePools are ignored.
     pub(super) fn insert(&mut self, key: &ObjectKey) {
-        self.has_changed |= key.kind == Kind::InferencePool && self.keys.insert(key.clone());
+        if key.kind == Kind::InferencePool {
+            self.has_changed |= self.keys.insert(key.clone());
+        }
     }
 
     /// Records that an object is gone.
@@ -28,7 +30,7 @@ impl Pools {
         self.has_changed |= self.keys.remove(key);
     }
 
-    /// The watches that they need, possibly with duplicates.
+    /// The watches of Pods that the pools need, possibly with duplicates.
     pub(super) fn pod_watches(&self) -> impl Iterator<Item = WatchKey> {
         self.keys.iter().map(|pool| pod_watch(&pool.namespace))
     }
@@ -46,13 +48,13 @@ impl WatchCache {
         }
     }
 
-    /// What a pool waits for, unless the Pods of its namespace are known.
+    /// The dependency of a pool on the list of its namespace's Pods. `None` if those Pods are already known.
     pub(super) fn unlisted_pods(&self, namespace: &Arc<str>) -> Option<Dependency> {
         let is_known = self.state(Kind::Pod, namespace).is_known();
         (!is_known).then(|| Dependency::InNamespace(Kind::Pod, Arc::clone(namespace)))
     }
 
-    /// Releases the pools that wait for a watch, if it is one of Pods and its list has ended.
+    /// Releases the pools that wait for a watch, if that watches Pods and its list has ended.
     pub(super) fn release_pools(&mut self, watch: &WatchKey) {
         if let (Kind::Pod, Some(namespace)) = (watch.kind, &watch.namespace)
             && self.unlisted_pods(namespace).is_none()

@@ -3,7 +3,6 @@
 use super::WatchCache;
 use crate::batch::{ProblemSubject, ReadProblem};
 use crate::message::ReadError;
-use crate::outages::LogLine;
 
 impl WatchCache {
     /// Sets or clears a subject's error, and reports it if it changed.
@@ -12,7 +11,10 @@ impl WatchCache {
             Some(failure) => self.log.failed(self.now, &subject, failure),
             None => self.log.succeeded(self.now, &subject),
         };
-        lines.into_iter().for_each(LogLine::write);
+        for line in lines {
+            line.write();
+        }
+
         let message = failure.map(|failure| failure.message);
         let previous = match &message {
             Some(message) => self.problems.insert(subject.clone(), message.clone()),
@@ -24,8 +26,10 @@ impl WatchCache {
         self.batch.problems.push(ReadProblem { subject, message });
     }
 
-    /// Logs a failure that is not retried, so that nothing would clear its problem.
+    /// Logs a failure that is not retried. It is not reported as a problem, because nothing would ever clear that.
     pub(super) fn log_failure(&mut self, subject: &ProblemSubject, failure: &ReadError) {
-        self.log.failed(self.now, subject, failure).into_iter().for_each(LogLine::write);
+        for line in self.log.failed(self.now, subject, failure) {
+            line.write();
+        }
     }
 }

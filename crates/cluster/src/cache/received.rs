@@ -28,21 +28,26 @@ pub(super) enum Admission {
 pub(super) struct ReceivedObject {
     pub(super) key: ObjectKey,
     pub(super) resource_version: ResourceVersion,
+    /// A hash of the object's content.
     pub(super) fingerprint: u64,
-    /// Its live state, for kinds whose status we write.
+    /// The object's live state, for kinds whose status we write.
     pub(super) observed: ObservedObject,
     pub(super) admission: Admission,
-    /// The objects that it is deferred for, sorted and deduplicated. Empty for kinds that are never deferred.
+    /// The objects that must be known before this one is delivered, sorted and deduplicated. Empty for kinds that are
+    /// never deferred.
     pub(super) targets: Arc<[ObjectKey]>,
-    /// None if it is rejected, since it then serves nothing.
+    /// The traffic that the object admits. Empty if the object is rejected, since it then serves nothing.
     pub(super) exposure: Exposure,
+    /// How the exposure differs from that of the delivered version.
     pub(super) effect: EditEffect,
-    /// The object as written, if it has to be blocked should it wait.
+    /// The object as written, if the edit both widens and tightens it. Should such an edit have to wait, neither
+    /// version is safe to serve, so the object is blocked with an error that holds this text.
     pub(super) text_to_block: Option<Value>,
 }
 
 impl ReceivedObject {
-    /// Runs admission with the same defaults and rules as for files. `delivered` is of the version that it replaces.
+    /// Runs admission with the same defaults and rules as for files. `delivered` is the exposure of the version that
+    /// this one replaces.
     pub(super) fn admit(
         key: ObjectKey,
         version: &'static str,
@@ -52,7 +57,7 @@ impl ReceivedObject {
         let resource_version = ResourceVersion::new(raw.resource_version());
         let observed = observed(version, &raw);
         let fingerprint = raw.fingerprint;
-        let mut exposure = Exposure::of(key.kind, &raw.content);
+        let mut exposure = Exposure::from_object(key.kind, &raw.content);
         let mut effect = exposure.effect(key.kind, delivered);
         let text_to_block = (effect.widens && effect.tightens).then(|| raw.content.clone());
 
@@ -61,6 +66,7 @@ impl ReceivedObject {
             exposure = Exposure::default();
             effect = EditEffect::default();
         }
+
         let targets = match &admission {
             Admission::Admitted(object) if is_deferrable(key.kind) => targets(&key, object),
             _ => Arc::default(),
@@ -90,34 +96,36 @@ pub(super) fn observed(version: &'static str, raw: &RawObject) -> ObservedObject
     }
 }
 
+/// Validates and decodes an object. A Pod is only read, without validation.
 fn admission(key: &ObjectKey, version: &str, raw: RawObject) -> Admission {
     let mut content = raw.content;
     if key.kind == Kind::Pod && raw.decode_error.is_none() {
         return Admission::Admitted(Pod::read(&content).into());
     }
+
     if let Some(fields) = content.as_object_mut() {
         // List items may omit these fields.
         let names = resource(key.kind, version);
         fields.insert("apiVersion".to_owned(), names.api_version.into());
         fields.insert("kind".to_owned(), names.kind.into());
     }
+
     // Deferrable kinds have a status and may fail closed, and both need the text of a rejected object.
-    let copy = if is_deferrable(key.kind) { content.clone() } else { Value::Null };
+    let written = if is_deferrable(key.kind) { content.clone() } else { Value::Null };
     if let Some(error) = raw.decode_error {
         let diagnostics = vec![error.diagnostic(key)];
-        return Admission::Rejected(Arc::new(AdmissionError { diagnostics, written: copy }));
+        return Admission::Rejected(Arc::new(AdmissionError { diagnostics, written }));
     }
 
     let admitted = admit(content);
     match admitted.object {
         Some(object) if object.key() == *key => Admission::Admitted(object),
-        _ => {
-            Admission::Rejected(Arc::new(AdmissionError { diagnostics: admitted.diagnostics, written: copy }))
-        }
+        _ => Admission::Rejected(Arc::new(AdmissionError { diagnostics: admitted.diagnostics, written })),
     }
 }
 
-/// The objects that must be known before this one is delivered: its parents, what it refers to, and its class or namespace.
+/// The objects that must be known before this one is delivered: its parents, what it refers to, and its class or
+/// namespace.
 fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
     let mut targets = Vec::new();
     if key.kind.is_envoy_gateway_policy() {
@@ -126,6 +134,7 @@ fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
     } else {
         each_target(object, &mut |target| targets.push(target));
     }
+
     if let Object::Gateway(gateway) = object {
         targets.push(ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()));
     }
@@ -133,6 +142,7 @@ fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
         // Listeners also select what may attach by the labels of its namespace.
         targets.push(ObjectKey::new(Kind::Namespace, "", Arc::clone(&key.namespace)));
     }
+
     targets.sort();
     targets.dedup();
     targets.into()

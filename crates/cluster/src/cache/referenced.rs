@@ -19,6 +19,7 @@ pub(super) struct ReferencedObject {
     pub(super) newest: Option<ResourceVersion>,
 }
 
+/// The Secrets and ConfigMaps among `targets`.
 fn referenced(targets: &[ObjectKey]) -> impl Iterator<Item = &ObjectKey> {
     targets.iter().filter(|target| watch_scope(target.kind) == WatchScope::Referenced)
 }
@@ -36,8 +37,8 @@ impl WatchCache {
     }
 
     /// Drops a reference to each target, and forgets those that are no longer referenced.
-    pub(super) fn drop_references(&mut self, targets: Option<&[ObjectKey]>) {
-        for target in referenced(targets.unwrap_or_default()) {
+    pub(super) fn drop_references(&mut self, targets: &[ObjectKey]) {
+        for target in referenced(targets) {
             let Some(entry) = self.referenced.get_mut(target) else { continue };
             entry.referrers -= 1;
             if entry.referrers == 0 {
@@ -56,7 +57,10 @@ impl WatchCache {
         if entry.newest.as_ref().is_none_or(|newest| resource_version.is_newer_than(newest)) {
             entry.newest = Some(resource_version);
         }
-        if !self.mark_outdated(&Dependency::Object(key.clone())) && self.is_stale(key) {
+
+        // A read in flight may return an older version. Marking it makes it repeat.
+        let is_being_read = self.mark_outdated(&Dependency::Object(key.clone()));
+        if !is_being_read && self.is_stale(key) {
             self.read(Dependency::Object(key.clone()));
         }
     }
@@ -69,9 +73,11 @@ impl WatchCache {
         }
     }
 
+    /// Whether the metadata watch has seen a version of the object that was not delivered yet.
     fn is_stale(&self, key: &ObjectKey) -> bool {
-        let newest = self.referenced.get(key).and_then(|entry| entry.newest.as_ref());
-        let delivered = self.delivered.get(key).map(|delivered| &delivered.resource_version);
-        newest.is_some_and(|newest| delivered.is_none_or(|delivered| newest.is_newer_than(delivered)))
+        let Some(newest) = self.referenced.get(key).and_then(|entry| entry.newest.as_ref()) else {
+            return false;
+        };
+        self.delivered.get(key).is_none_or(|delivered| newest.is_newer_than(&delivered.resource_version))
     }
 }
