@@ -15,7 +15,8 @@ use crate::raw::RawObject;
 use crate::requests::response_body;
 use crate::watch::EventStream;
 
-/// Some objects of a resource. It stands in for kube's `Api`, which fails a whole list for one object that it cannot decode.
+/// A selection of the objects of one API resource. It stands in for kube's `Api`, which fails a whole list for one
+/// object that it cannot decode.
 #[derive(Clone)]
 pub(crate) struct Collection {
     client: Client,
@@ -31,7 +32,7 @@ pub(crate) struct Page {
     pub(crate) items: Vec<DecodedObject>,
     /// The cluster's revision at which the list was made.
     pub(crate) resource_version: Option<String>,
-    /// Asks for the next page, if there is one.
+    /// The token that asks for the next page. `None` on the last page.
     pub(crate) continue_token: Option<String>,
 }
 
@@ -53,17 +54,17 @@ impl Collection {
         Self { is_metadata_only: true, ..self }
     }
 
-    /// Only the objects that match a label selector.
+    /// Selects only the objects that match a label selector.
     pub(crate) fn with_labels(self, selector: &str) -> Self {
         Self { labels: Some(selector.to_owned()), ..self }
     }
 
-    /// Only the objects that match a field selector.
+    /// Selects only the objects that match a field selector.
     pub(crate) fn with_fields(self, selector: &str) -> Self {
         Self { fields: Some(selector.to_owned()), ..self }
     }
 
-    /// Only the object with this name.
+    /// Selects only the object with this name.
     pub(crate) fn named(self, name: &str) -> Self {
         self.with_fields(&format!("metadata.name={name}"))
     }
@@ -77,8 +78,9 @@ impl Collection {
         &self.requests.url_path
     }
 
-    /// Reads one object. `None` only if the API server says that this very object does not exist: a starting one also responds
-    /// with 404 for a resource that it does not serve yet, but then names no object.
+    /// Reads one object. Returns `None` only if the API server says that this very object does not exist.
+    ///
+    /// A starting API server also responds with 404 for a resource that it does not serve yet, but then names no object.
     pub(crate) async fn get(&self, name: &str) -> Result<Option<DecodedObject>, ReadError> {
         let request = self.prepare(self.requests.get(name, &GetParams::default()))?;
         match response_body(&self.client, request).await {
@@ -118,8 +120,9 @@ impl Collection {
         } else {
             self.requests.list(&params)
         };
-        let body = response_body(&self.client, self.prepare(request)?).await;
-        let body = body.map_err(|error| ReadError::from(&error))?;
+
+        let request = self.prepare(request)?;
+        let body = response_body(&self.client, request).await.map_err(|error| ReadError::from(&error))?;
 
         let DecodedList { metadata, items } = decode_list(&body).map_err(ReadError::without_response)?;
         Ok(Page {
@@ -131,12 +134,13 @@ impl Collection {
 
     /// The cluster's current revision, from a list that matches next to nothing.
     pub(crate) async fn revision(&self) -> Result<Option<String>, ReadError> {
-        let mut nothing = Self { labels: None, ..self.clone() };
-        // A role may allow only the named object.
-        if !self.fields.as_ref().is_some_and(|fields| fields.starts_with("metadata.name=")) {
-            nothing = nothing.named("portcullis-no-such-object");
+        let mut tiny_list = Self { labels: None, ..self.clone() };
+        // A selected name stays, because a role may allow only the named object.
+        let selects_name = self.fields.as_ref().is_some_and(|fields| fields.starts_with("metadata.name="));
+        if !selects_name {
+            tiny_list = tiny_list.named("portcullis-no-such-object");
         }
-        Ok(nothing.page(None, None).await?.resource_version)
+        Ok(tiny_list.page(None, None).await?.resource_version)
     }
 
     /// Watches the changes after a resource version. Without one, the watch begins with a streaming list.
@@ -154,12 +158,14 @@ impl Collection {
         } else {
             self.requests.watch(&params, since)
         };
+
         match self.client.request_stream(self.prepare(request)?).await {
             Ok(body) => Ok(EventStream::new(body)),
             Err(error) => Err(ReadError::from(&error)),
         }
     }
 
+    /// Unwraps a request that kube has built, and attaches the response timeout.
     fn prepare(
         &self,
         request: Result<Request<Vec<u8>>, core::request::Error>,
@@ -172,6 +178,7 @@ impl Collection {
     }
 }
 
+/// Whether an error is about a particular object, rather than about the whole resource.
 fn names_object(status: &core::Status) -> bool {
     status.details.as_ref().is_some_and(|details| !details.name.is_empty())
 }

@@ -27,16 +27,19 @@ pub struct ConnectOptions {
 }
 
 impl ConnectOptions {
-    /// With neither field set: the current context of the default kubeconfig, if there is one.
+    /// If neither field is set, selects the current context of the default kubeconfig, if there is one.
     #[must_use]
     pub fn or_current_context(self) -> ConnectOptions {
-        let current = || default_kubeconfig().ok()?.current_context;
-        if self == ConnectOptions::default() { ConnectOptions { context: current(), ..self } } else { self }
+        if self != ConnectOptions::default() {
+            return self;
+        }
+        let context = default_kubeconfig().ok().and_then(|kubeconfig| kubeconfig.current_context);
+        ConnectOptions { context, ..self }
     }
 }
 
-/// `$KUBECONFIG`, or else `$HOME/.kube/config`, as for kubectl. Without `HOME`, [`Kubeconfig::read`] would look the user up
-/// through NSS, which can crash a statically linked binary.
+/// Reads `$KUBECONFIG`, or else `$HOME/.kube/config`, as kubectl does. Without `HOME`, [`Kubeconfig::read`] would look
+/// the user up through NSS, which can crash a statically linked binary.
 fn default_kubeconfig() -> Result<Kubeconfig, KubeconfigError> {
     if std::env::var_os("HOME").is_some_and(|home| !home.is_empty()) {
         return Kubeconfig::read();
@@ -78,6 +81,7 @@ pub async fn connect(connect_options: &ConnectOptions) -> Result<Client, Connect
         (Some(path), _) => kubeconfig::load(Kubeconfig::read_from(path)?, context)?,
         (None, Some(_)) => kubeconfig::load(default_kubeconfig()?, context)?,
     };
+
     config.proxy_url =
         proxy::select(&config.cluster_url, proxy_url.as_deref(), |name| std::env::var(name).ok())?;
     transport::client(config).await

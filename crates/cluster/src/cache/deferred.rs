@@ -198,7 +198,7 @@ impl WatchCache {
     }
 
     /// Whether a deferred change is a new version that may lack a protecting policy.
-    fn change_may_lack_policy(&self, deferred: &DeferredObject) -> bool {
+    pub(super) fn change_may_lack_policy(&self, deferred: &DeferredObject) -> bool {
         deferred.received().is_some_and(|received| self.may_lack_policy(received, deferred.effect))
     }
     /// What must be read before this version can be resolved: the references that the delivered version does not

@@ -19,7 +19,6 @@ use tokio::time::Instant;
 pub(super) struct PendingRead {
     /// When the read begins or began. Later waiters need the next read, because this one's result may be too old for them.
     starts_at: Instant,
-    /// The ID of the read in flight.
     /// The ID of the read in flight. `None` if the dependency is awaited without a read.
     task_id: Option<u64>,
     /// Whether the object changed since the read began, in which case a "not found" may be stale.

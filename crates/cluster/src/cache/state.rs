@@ -22,15 +22,15 @@ use tokio::time::Instant;
 /// What we know about the objects of a kind, in the cluster or in one namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KindState {
-    /// They have not been listed yet.
+    /// The objects have not been listed yet.
     Unlisted,
-    /// They were listed, and a watch follows them.
+    /// The objects were listed, and a watch follows them.
     Current,
-    /// The connection was lost, or they are being listed again.
+    /// The connection was lost, or the objects are being listed again.
     Stale,
-    /// The API server has responded with this status since then.
+    /// The API server has responded with the HTTP status `code` ever since the time `since`.
     Unreadable { code: u16, since: Instant },
-    /// We may not read them, and serve the rest because that leaves nothing unprotected.
+    /// We may not read the objects. The other kinds are served without them, because that leaves nothing unprotected.
     NotPermitted,
     /// A ready API server has confirmed that it does not serve the kind.
     Absent,
@@ -50,21 +50,22 @@ impl KindState {
     /// The state after a failed request for this kind.
     pub(super) fn failed(self, kind: Kind, failure: &ReadError, now: Instant) -> Self {
         let Some(code) = failure.code else { return Self::Stale };
-        // Neither says anything about this kind.
+        // Neither an expired resource version nor throttling says anything about this kind.
         if failure.is_expired() || failure.throttled_for.is_some() {
             return Self::Stale;
         }
         if failure.is_forbidden() && is_dispensable(kind) {
             return Self::NotPermitted;
         }
+
         match self {
             Self::Unreadable { code: previous, .. } if previous == code => self,
             _ => Self::Unreadable { code, since: now },
         }
     }
 
-    /// Whether a failure in this state is a problem. An expired version is routine, and so is a 404 until discovery has had
-    /// the time to confirm that the CRD was deleted.
+    /// Whether a failure in this state is reported as a problem. An expired resource version is routine. So is a 404,
+    /// until discovery has had the time to confirm that the CRD was deleted.
     pub(super) fn is_problem(self, failure: &ReadError, now: Instant) -> bool {
         match self {
             Self::Unreadable { code: 404, since } => since + UNSERVED_GRACE <= now,
@@ -72,6 +73,7 @@ impl KindState {
         }
     }
 
+    /// Whether access has been denied for so long that the initial sync stops waiting for it.
     fn is_denied_for_long(self, now: Instant) -> bool {
         matches!(self, Self::Unreadable { code: 401 | 403, since } if since + MAX_DENIAL_AT_START <= now)
     }
@@ -83,7 +85,7 @@ pub(super) fn protecting_kinds() -> impl Iterator<Item = Kind> {
 }
 
 impl WatchCache {
-    /// The state of a kind in a namespace. One outside the scope has no objects, as far as we are concerned.
+    /// The state of a kind in a namespace. A kind without a watch there, as outside the scope, is `Unlisted`.
     pub(super) fn state(&self, kind: Kind, namespace: &Arc<str>) -> KindState {
         match self.discovered.get(&kind) {
             Some(Availability::Absent) => KindState::Absent,
@@ -98,10 +100,12 @@ impl WatchCache {
 
     /// Whether every kind is either served or known not to be.
     fn is_discovered(&self) -> bool {
-        !self.discovered.is_empty() && !self.discovered.values().any(|found| *found == Availability::Unknown)
+        let has_unknown_kind =
+            self.discovered.values().any(|availability| *availability == Availability::Unknown);
+        !self.discovered.is_empty() && !has_unknown_kind
     }
 
-    /// Whether the others are served without a kind that the API server keeps failing to serve.
+    /// Whether the initial sync goes on without a kind, because the API server keeps failing to serve it.
     ///
     /// A broken conversion webhook fails lists with 500, and watches with the 429 of a watch cache that is not ready.
     pub(super) fn is_left_out(&self, kind: Kind, state: KindState) -> bool {
@@ -119,50 +123,67 @@ impl WatchCache {
         is_used_by_reference(kind) && !self.referrers.keys().any(|target| target.kind == kind)
     }
 
-    /// Whether every kind is known, except in the namespaces that we may not read.
+    /// Whether every kind is known or left out, except in the namespaces that we may not read.
     pub(super) fn is_cluster_known(&self) -> bool {
-        let denied = self.watches.iter().filter(|(_, watch)| watch.state.is_denied_for_long(self.now));
-        let denied: BTreeSet<&Arc<str>> = denied.filter_map(|(key, _)| key.namespace.as_ref()).collect();
-        let is_denied = |key: &WatchKey| key.namespace.as_ref().is_some_and(|name| denied.contains(name));
-        let mut watches = self.watches.iter();
-        self.is_discovered()
-            && watches.all(|(key, watch)| self.is_known_or_left_out(key.kind, watch.state) || is_denied(key))
+        if !self.is_discovered() {
+            return false;
+        }
+
+        let denied_namespaces: BTreeSet<&Arc<str>> = self
+            .watches
+            .iter()
+            .filter(|(_, watch)| watch.state.is_denied_for_long(self.now))
+            .filter_map(|(key, _)| key.namespace.as_ref())
+            .collect();
+        self.watches.iter().all(|(key, watch)| {
+            let is_in_denied_namespace =
+                key.namespace.as_ref().is_some_and(|name| denied_namespaces.contains(name));
+            self.is_known_or_left_out(key.kind, watch.state) || is_in_denied_namespace
+        })
     }
 
-    /// Whether every kind is known in a namespace.
+    /// Whether every namespaced kind is known or left out in a namespace.
     pub(super) fn is_namespace_known(&self, namespace: &Arc<str>) -> bool {
         let mut namespaced = served(&self.discovered).filter(|(kind, _)| kind.is_namespaced());
         self.is_discovered()
             && namespaced.all(|(kind, _)| self.is_known_or_left_out(kind, self.state(kind, namespace)))
     }
 
-    /// Whether the policies that may protect the objects of a namespace are known.
+    /// Whether the policies that may protect the objects of a namespace are known. True outside a limited scope, where
+    /// no policy would be read.
     pub(super) fn are_protections_known(&self, namespace: &Arc<str>) -> bool {
-        let is_ignored =
+        let is_outside_scope =
             self.namespaces.is_limited() && (namespace.is_empty() || !self.namespaces.is_watched(namespace));
-        is_ignored || protecting_kinds().all(|kind| self.state(kind, namespace).is_known())
+        is_outside_scope || protecting_kinds().all(|kind| self.state(kind, namespace).is_known())
     }
 
-    /// How far the delivered objects can be trusted.
+    /// How far the delivered objects can be trusted. The worst consequence of any kind that is not known decides.
     pub(crate) fn view(&self) -> ClusterView {
         if !self.is_synced() {
             return ClusterView::Starting;
         }
-        let undiscovered = self.discovered.iter().filter(|(_, found)| **found == Availability::Unknown);
-        let undiscovered = undiscovered.map(|(kind, _)| view_without(kind.can_protect()));
-        let unknown = self.watches.iter().filter(|(key, watch)| {
-            let is_delivered = key.namespace.as_ref().is_none_or(|name| self.namespaces.is_watched(name));
-            is_delivered && !watch.state.is_known() && !self.is_unused(key.kind)
-        });
-        let unknown = unknown.map(|(key, watch)| {
-            // The owner of a namespace can revoke our Role there, which must not cut off the other namespaces' proxies.
-            let is_local = key.namespace.is_some() && matches!(watch.state, KindState::Unreadable { .. });
-            view_without(key.kind.can_protect() && !is_local)
-        });
-        undiscovered.chain(unknown).max().unwrap_or(ClusterView::Current)
+
+        let undiscovered =
+            self.discovered.iter().filter(|(_, availability)| **availability == Availability::Unknown);
+        let discovery_views = undiscovered.map(|(kind, _)| view_without_kind(kind.can_protect()));
+        let watch_views = self.watches.iter().filter_map(|(key, watch)| self.degraded_view(key, watch.state));
+        discovery_views.chain(watch_views).max().unwrap_or(ClusterView::Current)
+    }
+
+    /// The view that a watch in this state degrades the cache to. `None` if the delivered objects lack nothing from it.
+    fn degraded_view(&self, key: &WatchKey, state: KindState) -> Option<ClusterView> {
+        let is_delivered = key.namespace.as_ref().is_none_or(|name| self.namespaces.is_watched(name));
+        if !is_delivered || state.is_known() || self.is_unused(key.kind) {
+            return None;
+        }
+
+        // The owner of a namespace can revoke our Role there, which must not cut off the other namespaces' proxies.
+        let is_local_failure = key.namespace.is_some() && matches!(state, KindState::Unreadable { .. });
+        Some(view_without_kind(key.kind.can_protect() && !is_local_failure))
     }
 }
 
-const fn view_without(is_protection: bool) -> ClusterView {
-    if is_protection { ClusterView::Outdated } else { ClusterView::Partial }
+/// The view when the objects of a kind are not known, by whether protecting policies may be missing.
+const fn view_without_kind(may_lack_protections: bool) -> ClusterView {
+    if may_lack_protections { ClusterView::Outdated } else { ClusterView::Partial }
 }

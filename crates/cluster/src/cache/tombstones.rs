@@ -14,7 +14,7 @@ use tokio::time::Instant;
 pub(super) struct Tombstones {
     /// Each object's version at deletion, and when its tombstone expires.
     entries: HashMap<ObjectKey, (ResourceVersion, Instant)>,
-    /// In order of deletion.
+    /// The expiry and the object of each deletion, oldest first.
     order: VecDeque<(Instant, ObjectKey)>,
 }
 
@@ -27,6 +27,7 @@ impl Tombstones {
                 self.entries.remove(&old);
             }
         }
+
         let expires_at = now + TOMBSTONE_TTL;
         self.order.push_back((expires_at, key.clone()));
         self.entries.insert(key, (resource_version, expires_at));

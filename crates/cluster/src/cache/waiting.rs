@@ -1,7 +1,9 @@
 //! Changes that *wait* beyond their deadline, because we cannot see what they depend on.
 //!
-//! The delivered version is served meanwhile. A deletion never waits, nor does an edit that only tightens a protection. One that
-//! widens too can be neither served nor put off, so its object is blocked until then.
+//! The delivered version is served meanwhile. A deletion never waits, nor does an edit that only tightens a protection.
+//!
+//! An edit that both tightens a protection and admits more traffic can be neither served nor put off. Its object is
+//! blocked until the edit can be delivered.
 
 use super::WatchCache;
 use super::deferred::DeferredObject;
@@ -29,10 +31,14 @@ impl WatchCache {
         &self.waiting
     }
 
-    /// Whether a policy that we have not seen may be meant for this version: in its namespace, or one that it refers to.
+    /// Whether a policy that we have not seen may be meant for this version. Such a policy may be in the object's own
+    /// namespace, or in that of an object that it refers to.
     pub(super) fn may_lack_policy(&self, received: &ReceivedObject, effect: EditEffect) -> bool {
-        let mut keys = [&received.key].into_iter().chain(received.targets.iter());
-        effect.widens && !keys.all(|key| self.are_protections_known(&key.namespace))
+        if !effect.widens {
+            return false;
+        }
+        let mut keys = std::iter::once(&received.key).chain(received.targets.iter());
+        keys.any(|key| !self.are_protections_known(&key.namespace))
     }
 
     /// Whether a change still needs a dependency after its deadline.
@@ -40,19 +46,26 @@ impl WatchCache {
         if effect.widens && dependency.kind().can_protect() {
             return true;
         }
-        // Without what it refers to, a protection blocks its traffic, which is the right result.
+
+        // A protection does not wait. Without what it refers to, it blocks its traffic, which is the right result.
+        if effect.tightens {
+            return false;
+        }
+
         let is_unknown = !self.state(dependency.kind(), dependency.namespace()).is_known();
-        // A slow read is no loss if a watch brings the object too. That of Secrets and ConfigMaps brings only metadata.
+        // A slow read is no loss if a watch brings the object too. The watches of Secrets and ConfigMaps bring only
+        // metadata.
         let is_only_source = watch_scope(dependency.kind()) == WatchScope::Referenced;
-        !effect.tightens && (is_unknown || is_only_source || self.has_failed(dependency))
+        is_unknown || is_only_source || self.has_failed(dependency)
     }
 
-    /// Records that a change is still deferred after its deadline.
+    /// Records that a change is still deferred after its deadline. Blocks the object if the change cannot be put off.
     pub(super) fn begin_waiting(&mut self, key: &ObjectKey) {
         if self.waiting.insert(key.clone()) {
             tracing::info!(object = %key, "a change waits until the policies and references that it depends on are read");
             self.has_waiting_changed = true;
         }
+
         let written = self.deferred.get_mut(key).and_then(DeferredObject::take_text_to_block);
         let Some(written) = written else { return };
         let message = "the edit changes a protection and admits more traffic, whose policies cannot be read";
@@ -66,12 +79,14 @@ impl WatchCache {
 
     /// Reconsiders the changes that waited for policies, after a kind has become known.
     pub(super) fn resume_waiting(&mut self) {
-        let resumed = self.deferred.iter().filter(|(_, deferred)| {
-            let may_lack_policy = |received| self.may_lack_policy(received, deferred.effect);
-            deferred.waits_for_protections && !deferred.received().is_some_and(may_lack_policy)
-        });
-        let resumed: BTreeSet<ObjectKey> = resumed.map(|(key, _)| key.clone()).collect();
-        // They may be what a resumed change has waited for.
+        let mut resumed = BTreeSet::new();
+        for (key, deferred) in &self.deferred {
+            if deferred.waits_for_protections && !self.change_may_lack_policy(deferred) {
+                resumed.insert(key.clone());
+            }
+        }
+
+        // A policy that is itself deferred may be the one that a resumed change has waited for.
         let policies = self.deferred_protections(|_| true);
         for key in resumed {
             self.await_dependencies(&key, self.now + MAX_DEFERRAL);

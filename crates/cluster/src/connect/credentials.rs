@@ -34,6 +34,7 @@ pub(super) struct Credentials {
     cached: Mutex<CachedCredential>,
 }
 
+/// Where a credential is fetched from.
 enum Source {
     /// The configuration has only static credentials.
     Static,
@@ -41,24 +42,27 @@ enum Source {
     Exec(Box<ExecConfig>),
 }
 
+/// The result of the last fetch.
 struct CachedCredential {
     result: Result<Arc<Credential>, String>,
     fetched: Instant,
-    /// Whether the API server responded 401 to it.
+    /// Whether the API server responded 401 to this credential.
     is_rejected: bool,
-    /// Only reports: the next refresh of a token file is the retry.
+    /// Reports failures to read the token file. It schedules nothing: the next refresh is the retry.
     reading: Retry,
 }
 
 impl Credentials {
     /// Takes the changing credentials out of `user`, and fetches them for the first time.
     pub(super) async fn take_from(user: &mut AuthInfo) -> Result<Credentials, String> {
+        // Static credentials take precedence, and a token file takes precedence over a plugin.
         let is_static = user.token.is_some() || user.username.is_some() || user.auth_provider.is_some();
         let source = match (user.token_file.take(), user.exec.take()) {
             (Some(path), _) if !is_static => Source::TokenFile(path),
             (None, Some(config)) if !is_static => Source::Exec(Box::new(config)),
             _ => Source::Static,
         };
+
         let result = Ok(Arc::new(source.fetch().await?));
         let reading = Retry::new(Operation::ReadToken, "");
         Ok(Credentials {
@@ -76,7 +80,8 @@ impl Credentials {
     pub(super) async fn get(&self) -> Result<Arc<Credential>, String> {
         let mut cached = self.cached.lock().await;
         let is_file = matches!(self.source, Source::TokenFile(_));
-        if cached.is_due() || (is_file && cached.fetched.elapsed() >= TOKEN_FILE_INTERVAL) {
+        let is_file_due = is_file && cached.fetched.elapsed() >= TOKEN_FILE_INTERVAL;
+        if cached.is_due() || is_file_due {
             match self.source.fetch().await {
                 // As in client-go, a token file may be removed once it has been read.
                 Err(cause) if is_file => {
@@ -87,25 +92,34 @@ impl Credentials {
                     cached.result = result.map(Arc::new);
                 }
             }
-            (cached.fetched, cached.is_rejected) = (Instant::now(), false);
+            cached.fetched = Instant::now();
+            cached.is_rejected = false;
         }
         cached.result.clone()
     }
 
-    /// Records a 401 for a request that had this credential.
+    /// Records a 401 for a request that had this credential. Does nothing if the credential was replaced meanwhile.
     pub(super) async fn reject(&self, credential: &Arc<Credential>) {
         let mut cached = self.cached.lock().await;
-        cached.is_rejected |= cached.result.as_ref().is_ok_and(|current| Arc::ptr_eq(current, credential));
+        let is_current = cached.result.as_ref().is_ok_and(|current| Arc::ptr_eq(current, credential));
+        if is_current {
+            cached.is_rejected = true;
+        }
     }
 }
 
 impl CachedCredential {
-    /// Whether to fetch it again: it is rejected, missing or expiring, and was not fetched just now.
+    /// Whether to fetch the credential again: it is rejected, missing or expiring, and was not fetched just now.
     fn is_due(&self) -> bool {
-        let is_expiring = |expiry: Timestamp| Timestamp::now() + CREDENTIAL_EXPIRY_MARGIN >= expiry;
-        let is_good =
-            self.result.as_ref().is_ok_and(|credential| !credential.expiry.is_some_and(is_expiring));
-        (self.is_rejected || !is_good) && self.fetched.elapsed() >= MIN_CREDENTIAL_REFRESH_INTERVAL
+        let is_usable = self.result.as_ref().is_ok_and(|credential| !credential.expires_soon());
+        let needs_refresh = self.is_rejected || !is_usable;
+        needs_refresh && self.fetched.elapsed() >= MIN_CREDENTIAL_REFRESH_INTERVAL
+    }
+}
+
+impl Credential {
+    fn expires_soon(&self) -> bool {
+        self.expiry.is_some_and(|expiry| Timestamp::now() + CREDENTIAL_EXPIRY_MARGIN >= expiry)
     }
 }
 
@@ -114,9 +128,10 @@ impl Source {
         match self {
             Source::Static => Ok(Credential::default()),
             Source::TokenFile(path) => {
-                let token = std::fs::read_to_string(path).map_err(|error| error.to_string());
-                let authorization = token.and_then(|token| bearer(&token));
-                let authorization = authorization.map_err(|cause| format!("token file {path}: {cause}"))?;
+                let authorization = std::fs::read_to_string(path)
+                    .map_err(|error| error.to_string())
+                    .and_then(|token| bearer(&token))
+                    .map_err(|cause| format!("token file {path}: {cause}"))?;
                 Ok(Credential { authorization: Some(authorization), ..Credential::default() })
             }
             Source::Exec(config) => exec::run(config).await,
@@ -126,7 +141,10 @@ impl Source {
 
 /// The `Authorization` header for a token.
 pub(super) fn bearer(token: &str) -> Result<HeaderValue, String> {
-    let token = Some(token.trim()).filter(|token| !token.is_empty()).ok_or("the token is empty")?;
+    let token = token.trim();
+    if token.is_empty() {
+        return Err("the token is empty".to_owned());
+    }
     let mut value =
         HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| "the token has invalid characters")?;
     value.set_sensitive(true);

@@ -1,4 +1,6 @@
-//! The connections to the API server, direct or through a proxy. kube's own client would resolve names with `getaddrinfo`.
+//! The connections to the API server, direct or through a proxy.
+//!
+//! kube's own client is not used, because it would resolve names with `getaddrinfo`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,7 +20,7 @@ use crate::limits::{TCP_KEEPALIVE_IDLE, TCP_KEEPALIVE_INTERVAL, TCP_KEEPALIVE_RE
 
 /// A client with a connection pool of its own. The transport adds credentials, retries, and times the responses.
 pub(super) fn new(config: &Config) -> Result<Client, kube::Error> {
-    // kube takes the process's default. This fails if there is one already.
+    // kube uses the process's default crypto provider. Installing one fails only if there is one already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 
     let resolver = tower::service_fn(|name: Name| {
@@ -32,20 +34,22 @@ pub(super) fn new(config: &Config) -> Result<Client, kube::Error> {
     tcp.set_keepalive_interval(Some(TCP_KEEPALIVE_INTERVAL));
     tcp.set_keepalive_retries(Some(TCP_KEEPALIVE_RETRIES));
 
-    let Some(proxy) = &config.proxy_url else { return over(tcp, config) };
+    let Some(proxy) = &config.proxy_url else { return client_over(tcp, config) };
     if proxy.scheme_str() == Some("socks5") {
-        return over(SocksV5::new(proxy.clone(), tcp), config);
+        return client_over(SocksV5::new(proxy.clone(), tcp), config);
     }
-    // It uses TLS only if the proxy's URL is an https one.
+
+    // The connection to the proxy uses TLS only if the proxy's URL is an https one.
     let to_proxy = config.rustls_https_connector_with_connector(tcp)?;
     let mut tunnel = Tunnel::new(proxy.clone(), to_proxy);
     if let Some(credentials) = proxy_authorization(proxy) {
         tunnel = tunnel.with_auth(credentials);
     }
-    over(tunnel, config)
+    client_over(tunnel, config)
 }
 
-fn over<C>(connector: C, config: &Config) -> Result<Client, kube::Error>
+/// A client whose connections are made by `connector`, with TLS and the configuration's static credentials on top.
+fn client_over<C>(connector: C, config: &Config) -> Result<Client, kube::Error>
 where
     C: Service<Uri, Future: Send, Error: Into<BoxError>> + Clone + Send + Sync + 'static,
     C::Response: Connection + hyper::rt::Read + hyper::rt::Write + Send + Unpin,

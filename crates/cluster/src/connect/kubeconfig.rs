@@ -17,18 +17,24 @@ pub(super) fn load(
 ) -> Result<(Config, Option<String>), ConnectError> {
     let Kubeconfig { current_context, contexts, clusters, auth_infos, .. } = kubeconfig;
     let name = context.or(current_context.as_deref()).ok_or(KubeconfigError::CurrentContextNotSet)?;
-    let context = contexts.into_iter().find(|named| named.name == name).and_then(|named| named.context);
-    let context = context.ok_or_else(|| KubeconfigError::LoadContext(name.to_owned()))?;
-    let cluster =
-        clusters.into_iter().find(|named| named.name == context.cluster).and_then(|named| named.cluster);
-    let cluster = cluster.ok_or(KubeconfigError::LoadClusterOfContext(context.cluster))?;
+    let named_context = contexts.into_iter().find(|named| named.name == name);
+    let context = named_context
+        .and_then(|named| named.context)
+        .ok_or_else(|| KubeconfigError::LoadContext(name.to_owned()))?;
+
+    let named_cluster = clusters.into_iter().find(|named| named.name == context.cluster);
+    let cluster = named_cluster
+        .and_then(|named| named.cluster)
+        .ok_or(KubeconfigError::LoadClusterOfContext(context.cluster))?;
     let user = auth_infos.into_iter().find(|named| Some(&named.name) == context.user.as_ref());
 
     let server = cluster.server.as_deref().ok_or(KubeconfigError::MissingClusterUrl)?;
     let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
     config.root_cert = certificate_authority(&cluster).map_err(ConnectError::CertificateAuthority)?;
     config.auth_info = user.and_then(|named| named.auth_info).unwrap_or_default();
-    if let Some(exec) = config.auth_info.exec.as_mut().filter(|exec| exec.provide_cluster_info) {
+    if let Some(exec) = &mut config.auth_info.exec
+        && exec.provide_cluster_info
+    {
         exec.cluster = Some((&cluster).try_into()?);
     }
     if let Some(namespace) = context.namespace {
@@ -42,13 +48,20 @@ pub(super) fn load(
 /// The cluster's CA certificates in DER, or `None` to use the system's.
 fn certificate_authority(cluster: &Cluster) -> Result<Option<Vec<Vec<u8>>>, String> {
     let data = cluster.certificate_authority_data.as_ref().filter(|data| !data.is_empty());
-    let pem = match (data, cluster.certificate_authority.as_ref().filter(|path| !path.is_empty())) {
+    let path = cluster.certificate_authority.as_ref().filter(|path| !path.is_empty());
+    let pem = match (data, path) {
         (Some(data), _) => {
-            STANDARD.decode(data.split_whitespace().collect::<String>()).map_err(|error| error.to_string())?
+            let base64: String = data.split_whitespace().collect();
+            STANDARD.decode(base64).map_err(|error| error.to_string())?
         }
         (None, Some(path)) => std::fs::read(path).map_err(|error| format!("{path}: {error}"))?,
         (None, None) => return Ok(None),
     };
-    let certificates = CertificateDer::pem_slice_iter(&pem).map(|der| der.map(|der| der.to_vec()));
-    certificates.collect::<Result<_, _>>().map(Some).map_err(|error| error.to_string())
+
+    let mut certificates = Vec::new();
+    for parsed in CertificateDer::pem_slice_iter(&pem) {
+        let der = parsed.map_err(|error| error.to_string())?;
+        certificates.push(der.to_vec());
+    }
+    Ok(Some(certificates))
 }

@@ -1,9 +1,11 @@
 //! [`Pacer`]: decides when a request may be sent to the API server.
 //!
-//! API Priority and Fairness gives us a number of seats that we cannot read, and rejects a request that finds none. Each rejection
-//! makes its `Retry-After` longer. So we begin with few concurrent requests, add one at a time while others wait, and halve the
-//! number after a rejection. A rejection takes no time, so even one request at a time could collect hundreds of them in a second:
-//! all requests pause after one. An open watch holds no seat, and no slot here.
+//! API Priority and Fairness gives us a number of seats that we cannot read, and rejects a request that finds none.
+//! Each rejection makes its `Retry-After` longer. So we begin with few concurrent requests, add one at a time while
+//! others wait, and halve the number after a rejection.
+//!
+//! A rejection takes no time, so even one request at a time could collect hundreds of them in a second. Therefore all
+//! requests pause after one. An open watch holds no seat in the API server, and no `Slot` here.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,22 +21,22 @@ use crate::limits::{
     THROTTLING_MEMORY,
 };
 
-/// The cause of the problem, and of a request's failure.
+/// The message of the problem that throttling is reported as, and of a request that fails by it.
 pub(super) const THROTTLED: &str = "the API server throttles this client (429 Too Many Requests)";
 
 /// The order in which waiting requests are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Priority {
-    /// Never waits, because a leader that cannot renew for 10 seconds steps down.
+    /// A request for a Lease. It never waits, because a leader that cannot renew for 10 seconds steps down.
     Lease,
-    /// Requests are lost while endpoints are outdated.
+    /// A read of EndpointSlices. Clients' requests are lost while endpoints are outdated.
     Endpoints,
     Read,
     Write,
 }
 
 impl Priority {
-    pub(super) fn of_request(method: &Method, uri: &Uri) -> Priority {
+    pub(super) fn for_request(method: &Method, uri: &Uri) -> Priority {
         if uri.path().starts_with("/apis/coordination.k8s.io/") {
             Priority::Lease
         } else if method != Method::GET {
@@ -69,7 +71,7 @@ struct State {
     /// The rejections since `throttled_at` was last `None`.
     rejections: u32,
     writes_paused_until: Instant,
-    /// When the requests so far will have been paid for, at [`MAX_REQUESTS_PER_SECOND`].
+    /// When all requests so far would have been sent, if they were spaced evenly at [`MAX_REQUESTS_PER_SECOND`].
     paid_until: Instant,
     /// Puts throttling into the log, the metrics and the problems.
     report: Retry,
@@ -109,12 +111,13 @@ impl Pacer {
 
         let (grant, granted) = oneshot::channel();
         let slot = Slot { pacer: self, ticket: self.lock().enqueue(priority, grant) };
-        // It cannot fail: only dropping the slot removes a waiter without a grant.
+        // Receiving cannot fail: only dropping the slot removes a waiter without a grant.
         let _ = granted.await;
 
         if priority != Priority::Lease {
             let allowed_at = self.lock().reserve_rate();
             wait_until(allowed_at).await;
+
             let throttled_at = self.lock().throttled_at;
             if let Some(throttled_at) = throttled_at {
                 wait_until(throttled_at + THROTTLED_PAUSE).await;
@@ -123,10 +126,12 @@ impl Pacer {
         slot
     }
 
-    /// Records a request that was not throttled.
+    /// Records a request that was not throttled, and raises the limit by one if that is due.
     pub(super) fn accepted(&self) {
         let mut state = self.lock();
-        if state.throttled_at.take_if(|at| at.elapsed() >= THROTTLING_MEMORY).is_some() {
+        let has_throttling_ended = state.throttled_at.is_some_and(|at| at.elapsed() >= THROTTLING_MEMORY);
+        if has_throttling_ended {
+            state.throttled_at = None;
             state.rejections = 0;
             state.report.succeeded();
         }
@@ -136,6 +141,7 @@ impl Pacer {
             return;
         }
         state.successes += 1;
+
         // One rejection may be chance, but several show where the limit is.
         let growth_interval = THROTTLED_PAUSE.saturating_mul(state.rejections).min(MAX_GROWTH_INTERVAL);
         let is_too_soon = state.limit_changed_at.elapsed() < growth_interval;
@@ -145,7 +151,7 @@ impl Pacer {
         }
     }
 
-    /// Records that a request was throttled.
+    /// Records that a request was throttled, and halves the limit.
     pub(super) fn throttled(&self, sent_at: Instant) {
         let mut state = self.lock();
         state.throttled_at = Some(Instant::now());
@@ -181,6 +187,7 @@ impl State {
         ticket
     }
 
+    /// Lets the first waiters go, as far as the limit allows. A request for a Lease may exceed the limit.
     fn grant_slots(&mut self) {
         while let Some(first) = self.waiters.first_entry() {
             let (priority, _) = *first.key();
@@ -220,7 +227,7 @@ impl Drop for Slot<'_> {
     }
 }
 
-/// Even a timer in the past takes up to a millisecond.
+/// Sleeps until `time`. Returns at once if that has passed, since even a timer in the past takes up to a millisecond.
 async fn wait_until(time: Instant) {
     if time > Instant::now() {
         sleep_until(time).await;

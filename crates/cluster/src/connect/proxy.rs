@@ -17,19 +17,26 @@ pub(super) fn select(
     if let Some(url) = configured.filter(|url| !url.is_empty()) {
         return parse(url, "proxy-url").map(Some);
     }
-    let either_case = |name: &str| {
-        [name, &name.to_lowercase()].into_iter().filter_map(&variable).find(|value| !value.is_empty())
-    };
-    let (name, default_port) =
+
+    let (setting, default_port) =
         if server.scheme_str() == Some("http") { ("HTTP_PROXY", 80) } else { ("HTTPS_PROXY", 443) };
     let host = unbracketed(server.host().unwrap_or_default()).to_lowercase();
     let port = server.port_u16().unwrap_or(default_port);
-    let is_local = host == "localhost" || ip(&host).is_some_and(|ip| ip.is_loopback());
-    let no_proxy = either_case("NO_PROXY").unwrap_or_default().to_lowercase();
+
+    let is_local = host == "localhost" || parse_ip(&host).is_some_and(|ip| ip.is_loopback());
+    let no_proxy = read_in_either_case("NO_PROXY", &variable).unwrap_or_default().to_lowercase();
     if is_local || no_proxy.split(',').any(|entry| excludes(entry.trim(), &host, port)) {
         return Ok(None);
     }
-    either_case(name).map(|url| parse(&url, name)).transpose()
+
+    let Some(url) = read_in_either_case(setting, &variable) else { return Ok(None) };
+    parse(&url, setting).map(Some)
+}
+
+/// The value of the environment variable `name`, or else of its lower-case twin. An empty value counts as unset.
+fn read_in_either_case(name: &str, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+    let non_empty = |name: &str| variable(name).filter(|value| !value.is_empty());
+    non_empty(name).or_else(|| non_empty(&name.to_lowercase()))
 }
 
 /// Parses a proxy's URL, whose scheme defaults to `http`. The error omits the URL, which may hold a password.
@@ -42,13 +49,12 @@ fn parse(url: &str, setting: &'static str) -> Result<Uri, ConnectError> {
         "socks5" | "socks5h" => ("socks5", 1080),
         _ => return Err(ConnectError::Proxy(setting)),
     };
-    let uri = |authority: &str| {
+
+    let to_uri = |authority: &str| {
         format!("{scheme}://{authority}").parse::<Uri>().map_err(|_| ConnectError::Proxy(setting))
     };
-    match uri(authority)? {
-        parsed if parsed.port().is_some() => Ok(parsed),
-        _ => uri(&format!("{authority}:{default_port}")),
-    }
+    let uri = to_uri(authority)?;
+    if uri.port().is_some() { Ok(uri) } else { to_uri(&format!("{authority}:{default_port}")) }
 }
 
 /// Whether an entry of `NO_PROXY` covers a host. Names are never resolved, and invalid entries cover nothing.
@@ -57,26 +63,37 @@ fn excludes(entry: &str, host: &str, port: u16) -> bool {
         return true;
     }
     if let Ok(network) = entry.parse::<IpNet>() {
-        return ip(host).is_some_and(|ip| network.contains(&ip));
+        return parse_ip(host).is_some_and(|ip| network.contains(&ip));
     }
-    let name = match entry.rsplit_once(':').filter(|_| ip(entry).is_none()) {
-        Some((name, entry_port)) if entry_port.parse() == Ok(port) => unbracketed(name),
-        Some(_) => return false,
-        None => entry,
+
+    // The colons of a bare IPv6 address separate no port.
+    let name = if parse_ip(entry).is_none()
+        && let Some((name, entry_port)) = entry.rsplit_once(':')
+    {
+        if entry_port.parse() != Ok(port) {
+            return false;
+        }
+        unbracketed(name)
+    } else {
+        entry
     };
-    if let Some(address) = ip(host) {
-        return ip(name) == Some(address);
+    if let Some(address) = parse_ip(host) {
+        return parse_ip(name) == Some(address);
     }
-    let is_subdomain = |domain: &str| {
-        !domain.is_empty() && host.strip_suffix(domain).is_some_and(|rest| rest.ends_with('.'))
-    };
+
+    // `*.example.com` and `.example.com` cover only subdomains, and `example.com` also covers itself.
     match name.strip_prefix("*.").or_else(|| name.strip_prefix('.')) {
-        Some(domain) => is_subdomain(domain),
-        None => host == name || is_subdomain(name),
+        Some(domain) => is_subdomain(host, domain),
+        None => host == name || is_subdomain(host, name),
     }
 }
 
-fn ip(text: &str) -> Option<IpAddr> {
+fn is_subdomain(host: &str, domain: &str) -> bool {
+    !domain.is_empty() && host.strip_suffix(domain).is_some_and(|rest| rest.ends_with('.'))
+}
+
+/// Parses an IP address. An IPv4-mapped IPv6 address becomes an IPv4 one.
+fn parse_ip(text: &str) -> Option<IpAddr> {
     text.parse::<IpAddr>().ok().map(|ip| ip.to_canonical())
 }
 

@@ -23,11 +23,12 @@ pub(crate) const THROTTLED_REASON: &str = "Throttled";
 /// How a request ended.
 pub(super) enum Outcome<B> {
     Response(Response<B>),
-    /// It was throttled for too long. This is its Status, in JSON.
+    /// The request was throttled for too long. Holds the Kubernetes Status to fail it with, in JSON.
     Throttled(String),
 }
 
-/// Sends a request with `attempt`, as often as needed and allowed.
+/// Sends a request by calling `attempt`. Repeats it while the API server throttles it or is briefly unavailable, up to a
+/// total delay that depends on which of the two it is.
 pub(super) async fn send<B, F>(
     pacer: &Pacer,
     priority: Priority,
@@ -52,8 +53,11 @@ where
                 }
                 return Ok(Outcome::Throttled(throttled_status(delay)));
             }
-        } else if !is_briefly_unavailable(&response) || waited + delay > UNAVAILABLE_RETRY_TIME {
-            return Ok(Outcome::Response(response));
+        } else {
+            let may_retry = is_briefly_unavailable(&response) && waited + delay <= UNAVAILABLE_RETRY_TIME;
+            if !may_retry {
+                return Ok(Outcome::Response(response));
+            }
         }
 
         drop(response);
@@ -63,6 +67,7 @@ where
     }
 }
 
+/// Makes one attempt once the pacer grants a slot, and tells the pacer whether it was throttled.
 async fn send_in_turn<B, F>(
     pacer: &Pacer,
     priority: Priority,
@@ -74,6 +79,7 @@ where
     let slot = pacer.acquire(priority).await;
     let sent_at = Instant::now();
     let mut pending = pin!(attempt());
+
     let response = match timeout(MAX_SLOT_TIME, &mut pending).await {
         Ok(response) => response?,
         // A kind whose requests hang, as on a webhook, must not hold up the other kinds.
@@ -92,8 +98,8 @@ where
     Ok(response)
 }
 
-/// API Priority and Fairness rejects in plain text. A 429 with a Status in JSON is about one resource, such as one whose watch
-/// cache is not ready.
+/// Whether API Priority and Fairness has rejected the request, which it does in plain text. A 429 with a Status in JSON
+/// is about one resource instead, such as one whose watch cache is not ready.
 fn is_throttled<B>(response: &Response<B>) -> bool {
     let content_type = response.headers().get(CONTENT_TYPE);
     let is_json = content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/json"));
@@ -104,11 +110,13 @@ fn is_briefly_unavailable<B>(response: &Response<B>) -> bool {
     matches!(response.status().as_u16(), 429 | 503 | 504) && retry_after(response).is_some()
 }
 
+/// The response's `Retry-After` in seconds, clamped to the delays that we accept.
 fn retry_after<B>(response: &Response<B>) -> Option<Duration> {
     let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
     Some(Duration::from_secs(seconds).clamp(DEFAULT_RETRY_AFTER, MAX_RETRY_AFTER))
 }
 
+/// The Kubernetes Status, in JSON, with which a throttled request fails.
 fn throttled_status(retry_after: Duration) -> String {
     let status = json!({
         "kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 429,

@@ -96,7 +96,7 @@ impl Transport {
         }
 
         let body = body.collect_bytes().await?;
-        let priority = Priority::of_request(&head.method, &head.uri);
+        let priority = Priority::for_request(&head.method, &head.uri);
         let attempt = || self.attempt(&self.pool, head.clone(), body.clone());
         match retries::send(&self.pacer, priority, attempt).await? {
             Outcome::Response(response) => Ok(response),
