@@ -1,10 +1,10 @@
 //! [`Contention`]: notices writes that something else keeps undoing, slows them down, and reports them.
 //!
-//! Two controllers that serve one class each correct what the other wrote, as fast as the API server responds. Neither can tell
-//! which of them is right, so both keep writing, but with growing delays.
+//! Two controllers that serve one class each correct what the other wrote, as fast as the API server responds. Neither
+//! can tell which of them is right, so both keep writing, but with growing delays.
 //!
-//! The evidence is a *repeat*: having to write what we last wrote to that object. A change of leader, a write conflict or another
-//! implementation's entry in the same status causes none.
+//! The evidence is a *repeat*: having to write what we last wrote to that object. A change of leader, a write conflict
+//! or another implementation's entry in the same status causes no repeat.
 
 #[cfg(test)]
 mod tests;
@@ -25,7 +25,7 @@ const FIRST_DELAY: Duration = Duration::from_secs(1);
 const MAX_DELAY: Duration = Duration::from_secs(30);
 /// How long writes and repeats are remembered. It exceeds [`MAX_DELAY`], which the other controller waits too.
 const MEMORY: Duration = Duration::from_secs(60);
-/// How often what is older than that is forgotten.
+/// How often writes older than `MEMORY` are forgotten.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// One writer's recent writes. Clones share them.
@@ -37,7 +37,7 @@ pub(crate) struct Contention(Arc<Mutex<State>>);
 pub(crate) struct WriteIntent {
     /// The object, as it is reported.
     object: String,
-    /// A hash of what it should become.
+    /// A hash of what the object should become.
     content: u64,
     /// The version that is replaced, for writers that may send one write twice.
     replaces: Option<String>,
@@ -45,15 +45,19 @@ pub(crate) struct WriteIntent {
 
 struct State {
     writes: BTreeMap<String, LastWrite>,
-    /// Fails while an object is contended.
+    /// Reports a problem while any object is contended.
     report: Retry,
 }
 
+/// Our last write to one object, and how often it had to be repeated.
 struct LastWrite {
+    /// The hash of what was written.
     content: u64,
+    /// The version that the write replaced, if the writer names it.
     replaced: Option<String>,
     written_at: Instant,
     repeats: u32,
+    /// When the last repeat was written, or else the first write.
     repeated_at: Instant,
 }
 
@@ -64,26 +68,33 @@ impl WriteIntent {
         Self { object, content: hasher.finish(), replaces: None }
     }
 
-    /// Names the version that is replaced. Replacing the same one again is no repeat: our first write is not observed yet.
+    /// Names the version that is replaced. Replacing the same version again is no repeat: it only means that our first
+    /// write is not observed yet.
     pub(crate) fn replacing(self, version: Option<&str>) -> Self {
         Self { replaces: version.map(str::to_owned), ..self }
     }
 }
 
 impl Contention {
-    /// `subject` says in reports what the writer writes.
+    /// Creates the record of one writer. `subject` says in reports what that writer writes.
     pub(crate) fn new(subject: &str) -> Self {
         let report = Retry::new(Operation::KeepWrites, subject);
         Self(Arc::new(Mutex::new(State { writes: BTreeMap::new(), report })))
     }
 
-    /// Until when a write must wait. Only repeats do, so a change takes effect at once.
+    /// Until when a write must wait. `None` if it may be sent now. Only the repeats of a contended object wait, so a
+    /// change takes effect at once.
     pub(crate) fn delayed_until(&self, write: &WriteIntent) -> Option<Instant> {
         let state = self.lock();
-        let last = state.writes.get(&write.object).filter(|last| last.content == write.content)?;
-        let doublings = last.repeats.checked_sub(MAX_REPEATS)?;
+        let last = state.writes.get(&write.object)?;
+        if last.content != write.content || !last.is_contended() {
+            return None;
+        }
+
+        let doublings = last.repeats - MAX_REPEATS;
         let delay = FIRST_DELAY.saturating_mul(2_u32.saturating_pow(doublings)).min(MAX_DELAY);
-        Some(last.written_at + delay).filter(|until| *until > Instant::now())
+        let until = last.written_at + delay;
+        (until > Instant::now()).then_some(until)
     }
 
     /// Waits until a write may be sent. Cancel safe.
@@ -117,29 +128,35 @@ impl State {
             self.writes.insert(object, first);
             return;
         };
+
         let was_contended = last.is_contended();
+        let replaces_same_version = replaces.is_some() && replaces == last.replaced;
         if last.content != content {
             // The delays start again, so that a change is not hidden for long if its first write is undone.
             last.repeats = last.repeats.min(MAX_REPEATS);
-        } else if replaces.is_none() || replaces != last.replaced {
+        } else if !replaces_same_version {
             last.repeats = last.repeats.saturating_add(1);
             last.repeated_at = now;
         }
+
         last.content = content;
         last.replaced = replaces;
         last.written_at = now;
+
         if last.is_contended() && !was_contended {
-            self.report.failed(cause(&object));
+            self.report.failed(contention_message(&object));
         }
     }
 
+    /// Forgets old writes and old repeats, and updates the report to whether some object is still contended.
     fn forget_old_writes(&mut self) {
         self.writes.retain(|_, last| last.written_at.elapsed() < MEMORY);
         for last in self.writes.values_mut().filter(|last| last.repeated_at.elapsed() >= MEMORY) {
             last.repeats = 0;
         }
+
         match self.writes.iter().find(|(_, last)| last.is_contended()) {
-            Some((object, _)) => self.report.failed(cause(object)),
+            Some((object, _)) => self.report.failed(contention_message(object)),
             None => self.report.succeeded(),
         }
     }
@@ -151,13 +168,14 @@ impl LastWrite {
     }
 }
 
-fn cause(object: &str) -> String {
+fn contention_message(object: &str) -> String {
     format!(
         "something keeps overwriting {object}, so writes are slowed down; if two installations serve one \
          class, give one of them an --own-controller-name"
     )
 }
 
+/// Periodically forgets old writes, until none is left or the writer is gone.
 async fn sweep(state: Weak<Mutex<State>>) {
     loop {
         sleep(SWEEP_INTERVAL).await;

@@ -1,8 +1,8 @@
 //! Decodes the API server's JSON, each object by itself.
 //!
-//! The API server stores JSON that `serde_json` rejects, such as a value that is nested 130 levels deep, and any tenant can write
-//! it. Such an object must not fail the list or the watch that carries it. So the readable parts are kept, among them its
-//! identity and what it would protect, and the object carries its [`DecodeError`].
+//! The API server stores JSON that `serde_json` rejects, such as a value that is nested 130 levels deep, and any tenant
+//! can write it. Such an object must not fail the list or the watch that carries it. So the readable parts are kept,
+//! among them its identity and what it would protect, and the object carries its [`DecodeError`].
 
 mod split;
 #[cfg(test)]
@@ -26,7 +26,8 @@ pub static UNDECODABLE_OBJECT: Rule = Rule {
 pub struct DecodedObject {
     /// The object, with null in place of each value that cannot be decoded.
     pub value: Value,
-    /// The first such value. `metadata.managedFields` does not count: it configures nothing, so it is left out instead.
+    /// The first value that cannot be decoded. `metadata.managedFields` does not count: it configures nothing, so it is
+    /// left out instead.
     pub error: Option<DecodeError>,
 }
 
@@ -85,13 +86,13 @@ impl DecodeError {
 /// Decodes one object. Invalid UTF-8 is replaced, as in Kubernetes.
 #[must_use]
 pub fn decode_object(json: &[u8]) -> DecodedObject {
-    object(&String::from_utf8_lossy(json))
+    decode_text(&String::from_utf8_lossy(json))
 }
 
 /// Decodes a page of a list.
 ///
 /// # Errors
-/// If it is no list. An item is never the cause.
+/// If the body is not a list. An item is never the cause.
 pub fn decode_list(json: &[u8]) -> Result<DecodedList, MalformedResponse> {
     let text = String::from_utf8_lossy(json);
     let members = split::members(&text).ok_or(MalformedResponse::List)?;
@@ -100,17 +101,18 @@ pub fn decode_list(json: &[u8]) -> Result<DecodedList, MalformedResponse> {
         "null" => Vec::new(),
         items => split::elements(items).ok_or(MalformedResponse::List)?,
     };
-    let metadata = member(&members, "metadata").map(object);
+
+    let metadata = member(&members, "metadata").map(|text| decode_text(text).value);
     Ok(DecodedList {
-        metadata: metadata.map(|metadata| metadata.value).unwrap_or_default(),
-        items: items.into_iter().map(object).collect(),
+        metadata: metadata.unwrap_or_default(),
+        items: items.into_iter().map(decode_text).collect(),
     })
 }
 
 /// Decodes a line of a watch.
 ///
 /// # Errors
-/// If it is no event. The object's content is never the cause.
+/// If the line is not an event. The object's content is never the cause.
 pub fn decode_event(line: &[u8]) -> Result<DecodedEvent, MalformedResponse> {
     let text = String::from_utf8_lossy(line);
     let members = split::members(&text).ok_or(MalformedResponse::Event)?;
@@ -118,7 +120,7 @@ pub fn decode_event(line: &[u8]) -> Result<DecodedEvent, MalformedResponse> {
     let event_object = member(&members, "object").ok_or(MalformedResponse::Event)?;
     Ok(DecodedEvent {
         event_type: serde_json::from_str(event_type).map_err(|_| MalformedResponse::Event)?,
-        object: object(event_object),
+        object: decode_text(event_object),
     })
 }
 
@@ -127,7 +129,8 @@ fn member<'t>(members: &[(String, &'t str)], name: &str) -> Option<&'t str> {
     members.iter().rfind(|(other, _)| other == name).map(|(_, text)| *text)
 }
 
-fn object(text: &str) -> DecodedObject {
+/// Decodes an object in one pass. If that fails, keeps the parts that can be decoded.
+fn decode_text(text: &str) -> DecodedObject {
     if let Ok(value) = serde_json::from_str(text) {
         return DecodedObject { value, error: None };
     }
@@ -136,7 +139,7 @@ fn object(text: &str) -> DecodedObject {
     DecodedObject { value, error }
 }
 
-/// Decodes the value at `path` part by part, and records the first part that fails.
+/// Decodes the value at `path` part by part, with null in place of each part that fails. Records the first such part.
 fn salvage(text: &str, path: &FieldPath, first_error: &mut Option<DecodeError>) -> Value {
     let cause = match parse_at(text, path) {
         Ok(value) => return value,
@@ -148,8 +151,11 @@ fn salvage(text: &str, path: &FieldPath, first_error: &mut Option<DecodeError>) 
             return salvage_members(members, path, first_error);
         }
         if let Some(elements) = split::elements(text) {
-            let elements = elements.into_iter().enumerate();
-            return elements.map(|(index, text)| salvage(text, &path.index(index), first_error)).collect();
+            let mut values = Vec::new();
+            for (index, element) in elements.into_iter().enumerate() {
+                values.push(salvage(element, &path.index(index), first_error));
+            }
+            return Value::Array(values);
         }
     }
 
@@ -157,6 +163,7 @@ fn salvage(text: &str, path: &FieldPath, first_error: &mut Option<DecodeError>) 
     Value::Null
 }
 
+/// Salvages each member of the JSON object at `path`.
 fn salvage_members(
     members: Vec<(String, &str)>,
     path: &FieldPath,
@@ -165,17 +172,19 @@ fn salvage_members(
     let is_metadata = *path == FieldPath::of("metadata");
     let mut fields = Map::new();
     for (name, text) in members {
-        let path = path.field(&name);
-        // All or nothing: an update without `managedFields` keeps the stored ones, and one with a part would replace them.
-        if is_metadata && name == "managedFields" && parse_at(text, &path).is_err() {
+        let member_path = path.field(&name);
+        // All or nothing: an update without `managedFields` keeps the stored ones, and one with a part would replace
+        // them.
+        if is_metadata && name == "managedFields" && parse_at(text, &member_path).is_err() {
             continue;
         }
-        fields.insert(name, salvage(text, &path, first_error));
+        fields.insert(name, salvage(text, &member_path, first_error));
     }
     Value::Object(fields)
 }
 
-/// Parses the value at `path` within the depth that is left there. The error quotes nothing of it, since it may be secret.
+/// Parses the value at `path` within the depth that is left there. The error quotes nothing of the value, since it may
+/// be secret.
 fn parse_at(text: &str, path: &FieldPath) -> Result<Value, String> {
     let too_deep = || format!("the object is nested more than {MAX_OBJECT_DEPTH} levels deep");
     match serde_json::from_str(text) {

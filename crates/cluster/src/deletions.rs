@@ -4,8 +4,8 @@
 //! balancer and address with it. So a writer only proposes a [`Deletion`], and live reads must confirm its [`Ground`].
 //! An unconfirmed one fails with [`ApiError::Unconfirmed`], and is retried like any other write while it is proposed.
 //!
-//! Read in this order: [`Deletion`], [`Basis`] (what a living owner's objects were computed from), `owners` (whose a
-//! Gateway or GatewayClass is).
+//! Read in this order: [`Deletion`], [`Basis`] (what a living owner's objects were computed from), `owners` (which
+//! controller a Gateway or GatewayClass belongs to).
 
 mod basis;
 mod owners;
@@ -55,6 +55,7 @@ pub(crate) enum Ground {
 /// What a write did.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
+    /// The API server has carried out the write.
     Written,
     /// The object was no longer as it had been observed, or is left to the garbage collector.
     Skipped,
@@ -62,6 +63,8 @@ pub(crate) enum Effect {
 
 impl Deletion {
     /// Deletes the object at `path` if live reads confirm the ground. `object` names it in the log.
+    ///
+    /// Skips the deletion if the owner is gone, or was replaced by one with another uid.
     pub(crate) async fn execute(
         &self,
         client: &Client,
@@ -88,7 +91,8 @@ impl Deletion {
 }
 
 impl Ground {
-    /// The confirmed reason, for the log. `owner` was just read.
+    /// Confirms this ground with live reads, and returns the reason for the log. `owner` is the object `key`, which was
+    /// just read.
     async fn confirm(&self, client: &Client, key: &ObjectKey, owner: &Value) -> Result<String, ApiError> {
         match self {
             Self::Unneeded(basis) => {

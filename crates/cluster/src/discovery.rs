@@ -42,21 +42,22 @@ pub(crate) async fn run(
         has_failed: false,
         unknown_since: None,
     };
-    // It ends only when the watcher is dropped.
+    // The polling fails only when the watcher is dropped, so there is nobody to tell.
     let _ = tokio::join!(crd_watch, discovery.poll(&messages, &refresh));
 }
 
+/// The task that polls the discovery API and reports changes to the cache.
 struct Discovery {
     client: Client,
     scope: NamespaceScope,
     crds: watch::Receiver<InstalledCrds>,
     /// The CRDs when the last request began.
     known_crds: InstalledCrds,
-    /// Empty before the first report.
+    /// The availability of each kind, as last reported. Empty before the first report.
     reported: DiscoveredKinds,
     /// Whether the last message was a failure.
     has_failed: bool,
-    /// Since when some kind is unknown.
+    /// Since when some kind has been unknown. `None` while all are known.
     unknown_since: Option<Instant>,
 }
 
@@ -67,6 +68,7 @@ struct Round {
     doubt: Option<ReadError>,
 }
 
+/// The result of sending a message, which fails once the watcher is dropped.
 type Sent = Result<(), SendError<WatcherMessage>>;
 
 impl Discovery {
@@ -85,7 +87,9 @@ impl Discovery {
                     continue;
                 }
             };
-            if self.report(round, messages).await? {
+
+            let has_unknown_kind = self.report(round, messages).await?;
+            if has_unknown_kind {
                 tokio::select! {
                     () = backoff.wait() => {}
                     Ok(()) = self.crds.changed() => {}
@@ -95,14 +99,17 @@ impl Discovery {
 
             backoff.reset();
             let wait = delays_after_change.next().copied().unwrap_or(DISCOVERY_INTERVAL);
-            if timeout(wait, refresh.notified()).await.is_ok() {
+            let is_refresh_requested = timeout(wait, refresh.notified()).await.is_ok();
+            if is_refresh_requested {
                 delays_after_change = DISCOVERY_AFTER_CHANGE.iter();
-                tokio::time::sleep(delays_after_change.next().copied().unwrap_or(Duration::ZERO)).await;
+                let first_delay = delays_after_change.next().copied().unwrap_or(Duration::ZERO);
+                tokio::time::sleep(first_delay).await;
             }
         }
     }
 
-    /// An absent kind is unknown as soon as its CRD is created: its first objects may be, too, before discovery responds.
+    /// Reports an absent kind as unknown as soon as its CRD is created. Its first objects may be created too before
+    /// discovery shows the kind.
     async fn report_new_crds(&mut self, messages: &Sender<WatcherMessage>) -> Sent {
         let installed = self.crds.borrow_and_update().clone();
         let mut kinds = self.reported.clone();
@@ -112,6 +119,7 @@ impl Discovery {
                 *availability = Availability::Unknown;
             }
         }
+
         self.known_crds = installed;
         if kinds == self.reported {
             return Ok(());
@@ -125,12 +133,19 @@ impl Discovery {
         Round { kinds, doubt }: Round,
         messages: &Sender<WatcherMessage>,
     ) -> Result<bool, SendError<WatcherMessage>> {
-        self.unknown_since = doubt.is_some().then(|| self.unknown_since.unwrap_or_else(Instant::now));
+        if doubt.is_some() {
+            self.unknown_since.get_or_insert_with(Instant::now);
+        } else {
+            self.unknown_since = None;
+        }
         let is_lasting = self.unknown_since.is_some_and(|since| since.elapsed() >= UNSERVED_GRACE);
-        if kinds != self.reported || (self.has_failed && doubt.is_none()) {
+
+        let has_recovered = self.has_failed && doubt.is_none();
+        if kinds != self.reported || has_recovered {
             self.report_kinds(kinds, messages).await?;
         }
-        if let Some(doubt) = doubt.filter(|_| is_lasting) {
+        // A brief doubt is normal while a CRD is created or deleted.
+        if is_lasting && let Some(doubt) = doubt {
             self.report_failure(doubt, messages).await?;
         }
         Ok(self.unknown_since.is_some())
@@ -147,7 +162,7 @@ impl Discovery {
         messages.send(WatcherMessage::DiscoveryFailed(failure)).await
     }
 
-    /// The availability of every kind. One that was served stays so unless its removal is confirmed.
+    /// Finds the availability of every kind. A kind that was served stays so unless its removal is confirmed.
     async fn discover(&self) -> Result<Round, ReadError> {
         let mut document = self.document().await?;
         let mut readiness = Ok(());
@@ -174,6 +189,7 @@ impl Discovery {
         Ok(round)
     }
 
+    /// Fetches the aggregated discovery document, which lists all groups, versions and resources.
     async fn document(&self) -> Result<APIGroupDiscoveryList, ReadError> {
         let document = self.client.list_api_groups_aggregated().await;
         let document = document.map_err(|error| ReadError::from(&error))?;
@@ -184,6 +200,7 @@ impl Discovery {
         Ok(document)
     }
 
+    /// Whether a kind is missing in the document, and was not already reported as absent.
     fn is_newly_missing(&self, document: &APIGroupDiscoveryList, kind: Kind) -> bool {
         preferred_version(document, kind).is_none() && !self.was_absent(kind)
     }
@@ -196,14 +213,17 @@ impl Discovery {
         self.reported.get(&kind).and_then(|availability| availability.version())
     }
 
-    /// Leaves out a kind that the roles of earlier releases do not allow to list. The controller must still start with them.
+    /// The availability of a served kind, which is `NotPermitted` if the kind is optional and we may not list it.
+    ///
+    /// The roles of earlier releases lack the optional kinds, and the controller must still start with those roles.
     async fn check_permission(&self, kind: Kind, version: &'static str) -> Result<Availability, ReadError> {
         let is_former = kind.former().is_some_and(|former| former.version == version);
         let is_optional =
             is_former || matches!(kind, Kind::IngressClass | Kind::Ingress | Kind::InferencePool);
-        // The releases that lack the other kinds had no limited scope.
+        // Every release that has a limited scope grants the namespaced kinds, except InferencePools.
         let is_granted = self.scope.is_limited() && kind.is_namespaced() && kind != Kind::InferencePool;
-        if !is_optional || is_granted || self.reported_version(kind) == Some(version) {
+        let was_checked = self.reported_version(kind) == Some(version);
+        if !is_optional || is_granted || was_checked {
             return Ok(Availability::Served(version));
         }
         match probe::list_one(&self.client, &self.scope, kind, version).await {
@@ -233,14 +253,15 @@ fn known_versions(kind: Kind) -> impl Iterator<Item = &'static str> {
     kind.versions().iter().copied().chain(kind.former().map(|former| former.version))
 }
 
+/// Whether the discovery document lists a kind's resource in this version.
 fn is_served(document: &APIGroupDiscoveryList, kind: Kind, version: &str) -> bool {
     let names = resource(kind, version);
     let groups = document.items.iter().filter(|group| {
-        group.metadata.as_ref().and_then(|metadata| metadata.name.as_deref()) == Some(&names.group)
+        let group_name = group.metadata.as_ref().and_then(|metadata| metadata.name.as_deref());
+        group_name == Some(&names.group)
     });
-    let mut versions = groups.flat_map(|group| &group.versions);
-    versions.any(|served| {
-        served.version.as_deref() == Some(version)
-            && served.resources.iter().any(|resource| resource.resource.as_deref() == Some(&names.plural))
-    })
+    let versions =
+        groups.flat_map(|group| &group.versions).filter(|served| served.version.as_deref() == Some(version));
+    let mut resources = versions.flat_map(|served| &served.resources);
+    resources.any(|resource| resource.resource.as_deref() == Some(&names.plural))
 }

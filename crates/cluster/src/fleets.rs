@@ -111,7 +111,7 @@ impl FleetPlan {
         let mut state = self.0;
         if let Some(fleets) = &state.fleets {
             state.bases =
-                fleets.keys().map(|owner| (owner.clone(), Basis::of(inputs.store, owner))).collect();
+                fleets.keys().map(|owner| (owner.clone(), Basis::for_owner(inputs.store, owner))).collect();
         }
         state.namespaces = inputs.store.watched_namespaces().cloned();
         state.controllers = inputs.controllers.to_vec();

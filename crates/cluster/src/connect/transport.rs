@@ -1,7 +1,9 @@
-//! The HTTP transport to the API server: it adds the current credentials, paces requests, and detects silent connections.
+//! The HTTP transport to the API server: it adds the current credentials, paces requests, and detects silent
+//! connections.
 //!
-//! A quiet watch looks like a dead connection, and TCP keepalive proves nothing behind a proxy or load balancer. So a [`Probe`]
-//! keeps one connection of its own for as long as the watches keep theirs. When it gets no response, every watch and request is broken off.
+//! A quiet watch looks like a dead connection, and TCP keepalive proves nothing behind a proxy or load balancer. So a
+//! [`Probe`] keeps one connection of its own for as long as the watches keep theirs. When a probe gets no response,
+//! every watch and request is broken off.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,16 +36,18 @@ type ResponseBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, BoxError>
 #[derive(Clone, Copy)]
 pub(crate) struct ResponseTimeout(pub(crate) Duration);
 
-/// A request's extension: it tests whether the open connections still work.
+/// A request's extension that marks it as a probe, which tests whether the open connections still work.
 #[derive(Clone, Copy)]
 pub(crate) struct Probe;
 
+/// The state that all clones of one client share.
 struct Transport {
     config: Config,
     credentials: Credentials,
     pacer: Pacer,
     pool: Mutex<Arc<Pool>>,
-    /// A new connection would say nothing about the old ones, as after a NAT gateway has lost its table.
+    /// The connection of the probes. It stays open, because a new connection would say nothing about the old ones, as
+    /// after a NAT gateway has lost its table.
     probe_pool: Mutex<Arc<Pool>>,
     /// Notified when a probe has failed.
     probe_failures: watch::Sender<()>,
@@ -53,7 +57,7 @@ struct Transport {
 struct Pool {
     client: Client,
     certificate: Option<ClientCertificate>,
-    /// One of its connections was silent, so the idle ones probably are too.
+    /// Whether one of the pool's connections was silent, so that the idle ones probably are too.
     is_suspect: AtomicBool,
 }
 
@@ -68,11 +72,12 @@ enum Silence {
     ProbeFailed,
 }
 
-/// Creates the client.
+/// Creates a kube client that sends all requests through a new `Transport`.
 pub(super) async fn client(mut config: Config) -> Result<Client, ConnectError> {
     let credentials =
         Credentials::take_from(&mut config.auth_info).await.map_err(ConnectError::Credentials)?;
     let credential = credentials.get().await.map_err(ConnectError::Credentials)?;
+
     let namespace = config.default_namespace.clone();
     let transport = Arc::new(Transport {
         pool: Mutex::new(Pool::new(&config, &credential)?),
@@ -86,6 +91,7 @@ pub(super) async fn client(mut config: Config) -> Result<Client, ConnectError> {
 }
 
 impl Transport {
+    /// Sends a request in its turn, with retries. A request that stays throttled gets a 429 with a Status in JSON.
     async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<ResponseBody>, BoxError> {
         let (mut head, body) = request.into_parts();
         if head.extensions.get::<Probe>().is_some() {
@@ -95,6 +101,7 @@ impl Transport {
             head.uri = with_watch_timeout(&head.uri)?;
         }
 
+        // The body is buffered so that the request can be sent again.
         let body = body.collect_bytes().await?;
         let priority = Priority::for_request(&head.method, &head.uri);
         let attempt = || self.attempt(&self.pool, head.clone(), body.clone());
@@ -108,7 +115,8 @@ impl Transport {
         }
     }
 
-    /// Sends a probe at once: the API server exempts its path from throttling.
+    /// Sends a probe without pacing, since the API server exempts its path from throttling. If the probe fails, the open
+    /// requests and watches are broken off.
     async fn probe(&self, mut head: Parts) -> Result<Response<ResponseBody>, BoxError> {
         head.extensions.insert(ResponseTimeout(PROBE_TIMEOUT));
         let response = self.attempt(&self.probe_pool, head, Bytes::new()).await;
@@ -123,6 +131,7 @@ impl Transport {
         response
     }
 
+    /// Sends a request once on a connection of `pool`, with the current credential.
     async fn attempt(
         &self,
         pool: &Mutex<Arc<Pool>>,
@@ -138,10 +147,10 @@ impl Transport {
 
         let pool = self.current(pool, &credential)?;
         let mut pending = PendingRequest { pool: &pool, since: Some(Instant::now()) };
-        let response = pool.client.send(Request::from_parts(head, Body::from(body)));
+        let sending = pool.client.send(Request::from_parts(head, Body::from(body)));
         let mut probe_failures = self.probe_failures.subscribe();
         let response = tokio::select! {
-            response = timeout(max_wait, response) => response.map_err(|_| Silence::NoResponse(max_wait))??,
+            response = timeout(max_wait, sending) => response.map_err(|_| Silence::NoResponse(max_wait))??,
             Ok(()) = probe_failures.changed() => return Err(Silence::ProbeFailed.into()),
         };
         pending.since = None;
@@ -149,6 +158,8 @@ impl Transport {
         if response.status() == StatusCode::UNAUTHORIZED {
             self.credentials.reject(&credential).await;
         }
+
+        // A watch may be quiet for long, so only a failed probe shows that its connection is dead.
         if is_watch && response.status().is_success() {
             return Ok(response.map(|body| until_probe_fails(body, probe_failures)));
         }
@@ -167,11 +178,13 @@ impl Transport {
 
 impl Pool {
     fn new(config: &Config, credential: &Credential) -> Result<Arc<Pool>, kube::Error> {
-        let (mut config, certificate) = (config.clone(), credential.certificate.clone());
+        let mut config = config.clone();
+        let certificate = credential.certificate.clone();
         if let Some(ClientCertificate { chain, key }) = &certificate {
             config.auth_info.client_certificate_data = Some(STANDARD.encode(format!("{chain}\n")));
             config.auth_info.client_key_data = Some(STANDARD.encode(format!("{key}\n")).into());
         }
+
         Ok(Arc::new(Pool {
             client: http_client::new(&config)?,
             certificate,
@@ -195,6 +208,7 @@ impl Drop for PendingRequest<'_> {
     }
 }
 
+/// The body of an ordinary response. It fails, and marks the pool as suspect, if no frame arrives for too long.
 fn with_silence_timeout(body: Body, pool: Arc<Pool>) -> ResponseBody {
     let frames = stream::try_unfold((body, pool), |(mut body, pool)| async move {
         let Ok(frame) = timeout(SILENCE_TIMEOUT, body.frame()).await else {
@@ -228,7 +242,8 @@ fn is_watch(uri: &Uri) -> bool {
 
 /// The URI of a watch with our `timeoutSeconds`, which is longer than kube allows.
 fn with_watch_timeout(uri: &Uri) -> Result<Uri, http::uri::InvalidUri> {
-    let others =
-        Vec::from_iter(parameters(uri).filter(|parameter| !parameter.starts_with("timeoutSeconds=")));
-    format!("{}?{}&timeoutSeconds={}", uri.path(), others.join("&"), fastrand::u32(WATCH_SECONDS)).parse()
+    let others: Vec<&str> =
+        parameters(uri).filter(|parameter| !parameter.starts_with("timeoutSeconds=")).collect();
+    let seconds = fastrand::u32(WATCH_SECONDS);
+    format!("{}?{}&timeoutSeconds={seconds}", uri.path(), others.join("&")).parse()
 }

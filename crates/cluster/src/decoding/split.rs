@@ -1,12 +1,12 @@
 //! Splits a JSON object or list into the texts of its values, without decoding them.
 //!
-//! `serde_json` skips a value of any depth. Its `RawValue` would do the rest, but that feature gives one field name a special
-//! meaning in all JSON that the process parses.
+//! `serde_json` can skip a value of any depth, which this module uses to find where each value ends. Its `RawValue`
+//! would do that too, but that feature gives one field name a special meaning in all JSON that the process parses.
 
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 
-/// Source: RFC 8259 §2.
+/// JSON's whitespace. Source: RFC 8259 §2.
 const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
 
 /// The name and the text of each member. `None` if the text is no JSON object.
@@ -48,7 +48,7 @@ fn split<'t, T>(
     if cursor.rest.is_empty() { Some(entries) } else { None }
 }
 
-/// The text that is left. It never begins with whitespace.
+/// The text that is still to be read. It never begins with whitespace.
 struct Cursor<'t> {
     rest: &'t str,
 }

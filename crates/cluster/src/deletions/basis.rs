@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::requests::{self, ApiError};
 
-/// An owner, its class and their EnvoyProxies, as the store has them. `None` for one that it lacks.
+/// The revisions of an owner, its class and their EnvoyProxies, as the store has them. The value is `None` for an object
+/// that the store lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Basis(BTreeMap<ObjectKey, Option<Revision>>);
 
@@ -21,17 +22,15 @@ struct Revision {
 }
 
 impl Basis {
-    pub(crate) fn of(store: &Store, owner: &ObjectKey) -> Basis {
+    /// Collects the revisions, following an owner's references to its class and to EnvoyProxies.
+    pub(crate) fn for_owner(store: &Store, owner: &ObjectKey) -> Basis {
         let mut revisions = BTreeMap::new();
         let mut pending = vec![owner.clone()];
         while let Some(key) = pending.pop() {
             let object = store.get(&key);
             if let Some(Object::Gateway(gateway)) = object {
-                pending.push(ObjectKey::new(
-                    Kind::GatewayClass,
-                    "",
-                    gateway.spec.gateway_class_name.as_str(),
-                ));
+                let class_name = gateway.spec.gateway_class_name.as_str();
+                pending.push(ObjectKey::new(Kind::GatewayClass, "", class_name));
             }
             if let Some(object @ (Object::Gateway(_) | Object::GatewayClass(_))) = object {
                 each_reference(object, &mut |target| {

@@ -1,4 +1,4 @@
-//! Live reads that tell whose a Gateway or GatewayClass is, and whether it has a fleet.
+//! Live reads that tell which controller a Gateway or GatewayClass belongs to, and whether it has a fleet of proxies.
 //!
 //! They read only the few fields that decide this, so they also work for objects that admission rejects.
 
@@ -15,14 +15,16 @@ use crate::requests::{self, ApiError};
 /// The class that a Gateway names, as the API server has it.
 #[derive(Debug)]
 pub(crate) enum LiveClass {
+    /// The class names one of our controllers.
     Ours(Value),
+    /// The class names another controller.
     Foreign(Value),
-    /// It has this name. That may be a typing error, or the class may be about to be created again, so the Gateway keeps
-    /// its objects and addresses.
+    /// No class has this name. That may be a typing error, or the class may be about to be created again, so the Gateway
+    /// keeps its objects and addresses.
     Missing(String),
 }
 
-/// Reads the class of a Gateway. `controllers` are the `controllerName`s of ours.
+/// Reads the class of a Gateway. `controllers` are the `controllerName`s of our classes.
 pub(crate) async fn class_of(
     client: &Client,
     gateway: &Value,
@@ -73,17 +75,25 @@ pub(super) async fn confirm_no_fleet(
     let LiveClass::Ours(class) = class else { return class.confirm_foreign() };
 
     let name = name(&class);
-    match (is_gateway, merges_gateways(client, &class).await?) {
-        (true, Some(true)) => Ok(format!("GatewayClass {name} merges its Gateways into one fleet")),
-        (true, _) => Err(ApiError::Unconfirmed(format!("GatewayClass {name} is ours"))),
-        (false, Some(false)) => Ok(format!("GatewayClass {name} no longer merges its Gateways")),
-        (false, _) => {
-            let gateways = list_gateways(client, namespaces).await?;
-            confirm_none_has_class(&gateways, name)?;
-            confirm_none_lost_its_class(client, &gateways).await?;
-            Ok(format!("GatewayClass {name} has no Gateway"))
-        }
+    let merges = merges_gateways(client, &class).await?;
+
+    // A Gateway of ours has a fleet of its own, unless its class merges its Gateways.
+    if is_gateway {
+        return if merges == Some(true) {
+            Ok(format!("GatewayClass {name} merges its Gateways into one fleet"))
+        } else {
+            Err(ApiError::Unconfirmed(format!("GatewayClass {name} is ours")))
+        };
     }
+
+    // A class of ours has a fleet while it may merge its Gateways and may have one.
+    if merges == Some(false) {
+        return Ok(format!("GatewayClass {name} no longer merges its Gateways"));
+    }
+    let gateways = list_gateways(client, namespaces).await?;
+    confirm_none_has_class(&gateways, name)?;
+    confirm_none_lost_its_class(client, &gateways).await?;
+    Ok(format!("GatewayClass {name} has no Gateway"))
 }
 
 /// Succeeds if no Gateway in these namespaces names the class.
@@ -97,30 +107,32 @@ pub(crate) async fn confirm_class_is_unused(
 
 fn confirm_none_has_class(gateways: &[Value], class: &str) -> Result<(), ApiError> {
     match gateways.iter().find(|gateway| class_name(gateway) == class) {
-        Some(gateway) => Err(ApiError::Unconfirmed(format!("{} has this class", describe(gateway)))),
+        Some(gateway) => Err(ApiError::Unconfirmed(format!("{} has this class", gateway_key(gateway)))),
         None => Ok(()),
     }
 }
 
-/// A Gateway that has an address but names a missing class may be a merged fleet's last one, with a typing error.
+/// Succeeds unless a Gateway has an address but names a missing class. Such a Gateway may be a merged fleet's last one,
+/// with a typing error in its class.
 async fn confirm_none_lost_its_class(client: &Client, gateways: &[Value]) -> Result<(), ApiError> {
     let classes = requests::list(client, Kind::GatewayClass, None).await?;
     let has_class = |gateway: &Value| classes.iter().any(|class| name(class) == class_name(gateway));
     let mut with_address = gateways.iter().filter(|gateway| gateway.pointer("/status/addresses/0").is_some());
     match with_address.find(|gateway| !has_class(gateway)) {
         Some(gateway) => {
-            Err(ApiError::Unconfirmed(format!("the class of {} does not exist", describe(gateway))))
+            Err(ApiError::Unconfirmed(format!("the class of {} does not exist", gateway_key(gateway))))
         }
         None => Ok(()),
     }
 }
 
-/// Whether a class merges its Gateways. `None` if its parameters are no EnvoyProxy that exists.
+/// Whether a class merges its Gateways. `None` if its `parametersRef` names something other than an existing EnvoyProxy.
 async fn merges_gateways(client: &Client, class: &Value) -> Result<Option<bool>, ApiError> {
     let Some(parameters) = class.pointer("/spec/parametersRef") else { return Ok(Some(false)) };
     if Kind::of(text(parameters, "/group"), text(parameters, "/kind")) != Some(Kind::EnvoyProxy) {
         return Ok(None);
     }
+
     let namespace = parameters.get("namespace").and_then(Value::as_str).unwrap_or(PARAMETERS_NAMESPACE);
     let key = ObjectKey::new(Kind::EnvoyProxy, namespace, text(parameters, "/name"));
     let proxy = requests::find(client, &key).await?;
@@ -144,6 +156,6 @@ fn class_name(gateway: &Value) -> &str {
     text(gateway, "/spec/gatewayClassName")
 }
 
-fn describe(gateway: &Value) -> ObjectKey {
+fn gateway_key(gateway: &Value) -> ObjectKey {
     ObjectKey::new(Kind::Gateway, text(gateway, "/metadata/namespace"), name(gateway))
 }

@@ -138,7 +138,7 @@ async fn a_404_for_a_whole_kind_confirms_nothing() {
 async fn an_unneeded_object_is_deleted_only_if_the_cached_settings_are_current() {
     let mut store = Store::new();
     store.apply(objects("plain").map(|object| Change::Put(admit(object).object.unwrap())));
-    let ground = Ground::Unneeded(Basis::of(&store, &web()));
+    let ground = Ground::Unneeded(Basis::for_owner(&store, &web()));
     assert_eq!(outcome(&cluster("plain"), web(), &ground).await, "deleted");
 
     let edited = cluster("plain");

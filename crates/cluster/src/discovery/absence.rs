@@ -1,7 +1,7 @@
 //! Confirms that a kind which discovery lacks is really absent.
 //!
-//! The API server must be ready. Behind a load balancer, another instance may have responded to discovery, so there is a
-//! second check: the kind's CRD, which every instance reads from etcd, or else the kind's own endpoint.
+//! The API server must be ready. Behind a load balancer, another instance may have responded to discovery, so there is
+//! a second check: the kind's CRD, which every instance reads from etcd, or else the kind's own endpoint.
 
 use super::crds::{self, InstalledCrds};
 use super::{Discovery, known_versions, probe};
@@ -17,16 +17,17 @@ use tokio::time::timeout;
 
 /// Fails if the API server says that it is not ready, or does not respond.
 ///
-/// Call it only after it has responded to discovery. It has loaded its RBAC roles by then, so a denial means that a role or a
-/// proxy hides the endpoint, and the other checks must do.
+/// Call this only after the API server has responded to discovery. It has loaded its RBAC roles by then, so a denial
+/// means that a role or a proxy hides the endpoint, and the other checks must do.
 pub(super) async fn check_readiness(client: &Client) -> Result<(), ReadError> {
     let mut request = Request::new(Vec::new());
     *request.uri_mut() = http::Uri::from_static("/readyz");
     let Err(error) = client.request_text(request).await else { return Ok(()) };
+
     let failure = ReadError::from(&error);
     match failure.code {
         Some(403 | 404) => Ok(()),
-        // The body lists all of its checks.
+        // The message is replaced because the body lists all of the API server's checks.
         Some(_) => Err(ReadError { message: "the API server is not ready".to_owned(), ..failure }),
         None => Err(failure),
     }
@@ -51,9 +52,12 @@ impl Discovery {
             }
         }
 
+        // A kind that was served until now must also be gone from its own endpoint.
         if let Some(version) = self.reported_version(kind) {
             return self.confirm_not_found(kind, version).await;
         }
+
+        // If we may not list the CRDs, the endpoints of all versions are the only second check.
         if installed == InstalledCrds::Forbidden && !was_absent {
             for version in known_versions(kind) {
                 // Roles are checked before the path, so a denial says nothing against the ready API server.
@@ -80,10 +84,11 @@ impl Discovery {
     async fn crd_serves(&self, kind: Kind, version: &str) -> Result<bool, ReadError> {
         // A list, because the roles do not allow `get`.
         let crds = Collection::new(self.client.clone(), None, &crds::resource());
-        let found = crds.named(&crds::name(kind, version)).list().await?;
-        Ok(found.iter().any(|crd| serves(crd, version)))
+        let matching = crds.named(&crds::name(kind, version)).list().await?;
+        Ok(matching.iter().any(|crd| serves(crd, version)))
     }
 
+    /// Succeeds if listing the kind in this version fails with 404.
     async fn confirm_not_found(&self, kind: Kind, version: &str) -> Result<(), ReadError> {
         match probe::list_one(&self.client, &self.scope, kind, version).await {
             Err(failure) if failure.is_not_found() => Ok(()),
@@ -97,16 +102,26 @@ fn missing_in_discovery(kind: Kind) -> ReadError {
     ReadError::with_status(404, format!("{kind} is installed, but missing in API discovery"))
 }
 
-/// A CRD whose names conflict with another's is never served.
+/// Whether a CRD is going to be served in this version. One whose names conflict with another CRD's never is.
 fn serves(crd: &RawObject, version: &str) -> bool {
-    let has = |item: &Value, field: &str, value: Value| item.get(field) == Some(&value);
-    let versions = crd.content.pointer("/spec/versions").and_then(Value::as_array);
-    let is_served = |item: &Value| has(item, "name", version.into()) && has(item, "served", true.into());
-    let conditions = crd.status.as_ref().and_then(|status| status.get("conditions")?.as_array());
-    let has_status = |name: &str, status: &str| {
-        let mut all = conditions.into_iter().flatten();
-        all.any(|item| has(item, "type", name.into()) && has(item, "status", status.into()))
+    let Some(versions) = crd.content.pointer("/spec/versions").and_then(Value::as_array) else {
+        return false;
     };
-    let is_rejected = has_status("NamesAccepted", "False") && !has_status("Established", "True");
-    versions.into_iter().flatten().any(is_served) && !is_rejected
+    let has_served_version =
+        versions.iter().any(|item| has_field(item, "name", version) && has_field(item, "served", true));
+    let is_rejected =
+        has_condition(crd, "NamesAccepted", "False") && !has_condition(crd, "Established", "True");
+    has_served_version && !is_rejected
+}
+
+fn has_condition(crd: &RawObject, condition_type: &str, status: &str) -> bool {
+    let conditions = crd.status.as_ref().and_then(|crd_status| crd_status.get("conditions")?.as_array());
+    let Some(conditions) = conditions else { return false };
+    conditions.iter().any(|condition| {
+        has_field(condition, "type", condition_type) && has_field(condition, "status", status)
+    })
+}
+
+fn has_field(object: &Value, field: &str, expected: impl Into<Value>) -> bool {
+    object.get(field) == Some(&expected.into())
 }

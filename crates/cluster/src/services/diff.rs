@@ -139,7 +139,7 @@ pub(super) fn plan(
     let ground = |owner: &ObjectKey| match store.get(owner) {
         _ if without_ports.contains(owner) => None,
         Some(Object::Gateway(gateway)) if is_ours(store, gateway, controllers) => {
-            Some(Ground::Unneeded(Basis::of(store, owner)))
+            Some(Ground::Unneeded(Basis::for_owner(store, owner)))
         }
         _ => Some(Ground::NotOurs(controllers.to_vec())),
     };

@@ -57,7 +57,7 @@ impl XBackendServiceWriter {
                 }
             }
             plan.prune(store, Kind::Service, is_ours, |owner| {
-                Some(Ground::Unneeded(Basis::of(store, owner)))
+                Some(Ground::Unneeded(Basis::for_owner(store, owner)))
             });
             plan
         });
