@@ -208,7 +208,7 @@ impl Diff {
             for (hosts, difference) in host_owners::differences(&entry, configurations) {
                 collector.add_for_hosts(&entry, &matches, &hosts, difference);
             }
-            for (hosts, difference) in restrictions::of_listeners(&entry, configurations) {
+            for (hosts, difference) in restrictions::listener_differences(&entry, configurations) {
                 collector.add_for_hosts(&entry, &matches, &hosts, difference);
             }
             if matches.has_changes() {

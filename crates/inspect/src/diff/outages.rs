@@ -1,4 +1,4 @@
-//! Requests that worked and now fail, although nobody has removed their route.
+//! Detects outages: requests that worked and now fail, although nobody has removed their route.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,18 +16,18 @@ use crate::origin::origin;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Outage {
-    /// No listener takes them any more.
+    /// No listener takes the requests any more.
     NoListener,
-    /// Their route still exists, but no listener serves it.
+    /// The requests' route still exists, but no listener serves it.
     RouteNotServed,
-    /// Their rule or a backend of it is invalid.
+    /// The requests' rule, or one of its backends, is invalid.
     ErrorResponse,
     NoEndpoints,
-    /// A cluster's manifests no longer have their backend.
+    /// A cluster's manifests no longer have the requests' backend.
     BackendRemoved,
-    /// The certificate no longer has their host's name.
+    /// The certificate is no longer valid for the requests' host.
     WrongCertificate,
-    /// Fault injection aborts all of them.
+    /// Fault injection aborts every request.
     Aborted,
 }
 
@@ -45,11 +45,12 @@ impl Outage {
     }
 }
 
+/// Decides whether the change of a sample is an outage.
 pub(super) struct Outages<'c> {
     configurations: Both<&'c Configuration>,
     /// The routes that any listener of the new configuration has, found at first use.
     served_routes: OnceCell<BTreeSet<&'c Origin>>,
-    /// Those that only the new configuration has, and no listener of it, by their hostnames.
+    /// The routes that only the new configuration has, and that none of its listeners serves, by their hostnames.
     new_unserved_routes: OnceCell<BTreeMap<BTreeSet<String>, Origin>>,
 }
 
@@ -66,54 +67,73 @@ impl<'c> Outages<'c> {
         Outages { configurations, served_routes: OnceCell::new(), new_unserved_routes: OnceCell::new() }
     }
 
-    pub(super) fn of(&self, treatments: &Both<Treatment<'_>>) -> Option<Outage> {
+    /// How a sample fails on the new side. `None` if it does not, or if it did not work on the old side either.
+    pub(super) fn find(&self, treatments: &Both<Treatment<'_>>) -> Option<Outage> {
         let Both { old, new } = treatments;
-        let failures = treatments.map_with_side(|side, it| Failures::of(it, self.configurations.get(side)));
-        let route = &old.winner.as_ref()?.route;
-        let is_error = matches!(old.result?, RequestResult::Response { status: 400.., .. });
-        if is_error {
+        let old_route = &old.winner.as_ref()?.route;
+        let was_error = matches!(old.result?, RequestResult::Response { status: 400.., .. });
+        if was_error {
             return None;
         }
-        if new.result.is_none() {
-            // A route that is deleted, or that now matches other requests, is taken as meant.
-            let route = &self.successor(route)?;
+
+        let is_no_longer_served = new.result.is_none();
+        if is_no_longer_served {
+            // A route that is deleted, or that now matches other requests, is taken as intended.
+            let route = self.successor(old_route)?;
             if new.is_refused {
-                Some(Outage::NoListener)
-            } else {
-                self.is_unserved(route).then_some(Outage::RouteNotServed)
+                return Some(Outage::NoListener);
             }
-        } else if is_aborted(new) && !is_aborted(old) {
+            if self.is_unserved(&route) {
+                return Some(Outage::RouteNotServed);
+            }
+            return None;
+        }
+
+        let failures = treatments
+            .map_with_side(|side, treatment| Failures::new(treatment, self.configurations.get(side)));
+        if is_aborted(new) && !is_aborted(old) {
             Some(Outage::Aborted)
         } else if failures.new.invalid > failures.old.invalid {
             Some(Outage::ErrorResponse)
         } else if failures.new.unavailable > failures.old.unavailable {
             Some(Outage::NoEndpoints)
         } else if self.has_other_backends(treatments)
-            && self.successor(route).is_some_and(|route| self.is_unserved(&route))
+            && self.successor(old_route).is_some_and(|route| self.is_unserved(&route))
         {
+            // Another route, such as a catch-all, has taken over the requests of one that is no longer served.
             Some(Outage::RouteNotServed)
         } else if new.backends().iter().any(|backend| self.is_removed(backend)) {
             Some(Outage::BackendRemoved)
+        } else if self.loses_certificate(treatments) {
+            Some(Outage::WrongCertificate)
         } else {
-            self.loses_certificate(treatments).then_some(Outage::WrongCertificate)
+            None
         }
     }
 
-    /// The route itself, or else a new one with its hostnames that no listener has.
+    /// What an old route has become in the new configuration: the route itself if it still exists, or else a new route of
+    /// its kind, with its hostnames, that no listener serves. The latter is taken as a rename that went wrong.
     fn successor(&self, route: &Origin) -> Option<Origin> {
         let Both { old, new } = self.configurations;
         if new.defined(route).is_some() {
             return Some(route.clone());
         }
-        let unserved = self.new_unserved_routes.get_or_init(|| {
-            let routes = new.offline().store.objects().filter(|object| object.kind().is_route());
-            let routes = routes.map(|object| (hostnames(object), origin(&object.key())));
-            routes.filter(|(_, route)| old.defined(route).is_none() && self.is_unserved(route)).collect()
-        });
-        unserved
-            .get(&hostnames(old.defined(route)?))
-            .filter(|successor| successor.kind == route.kind)
-            .cloned()
+
+        let unserved = self.new_unserved_routes.get_or_init(|| self.find_new_unserved_routes());
+        let successor = unserved.get(&hostnames(old.defined(route)?))?;
+        if successor.kind == route.kind { Some(successor.clone()) } else { None }
+    }
+
+    fn find_new_unserved_routes(&self) -> BTreeMap<BTreeSet<String>, Origin> {
+        let Both { old, new } = self.configurations;
+        let mut by_hostnames = BTreeMap::new();
+        for object in new.offline().store.objects().filter(|object| object.kind().is_route()) {
+            let route = origin(&object.key());
+            if old.defined(&route).is_none() && self.is_unserved(&route) {
+                by_hostnames.insert(hostnames(object), route);
+            }
+        }
+        by_hostnames
     }
 
     /// Whether a route exists in the new configuration, but no listener has it.
@@ -122,55 +142,74 @@ impl<'c> Outages<'c> {
         self.configurations.new.defined(route).is_some() && !served.contains(route)
     }
 
-    /// As when a catch-all takes the requests.
+    /// Whether a sample had backends, and now reaches none of them, under any name.
     fn has_other_backends(&self, Both { old, new }: &Both<Treatment<'_>>) -> bool {
-        let is_kept = |old: &WeightedBackend| {
-            let mut pairs =
-                new.backends().iter().map(|new| Both { old: Reference::of(old), new: Reference::of(new) });
-            pairs.any(|pair| is_equivalent(pair, self.configurations))
-        };
-        !old.backends().is_empty() && !old.backends().iter().any(is_kept)
+        for old_backend in old.backends() {
+            for new_backend in new.backends() {
+                let pair = Both { old: Reference::to(old_backend), new: Reference::to(new_backend) };
+                if is_equivalent(pair, self.configurations) {
+                    return false;
+                }
+            }
+        }
+        !old.backends().is_empty()
     }
 
+    /// Whether a backend gets requests, although the new manifests no longer define it.
     fn is_removed(&self, backend: &WeightedBackend) -> bool {
-        let change = Reference::of(backend).service_change(self.configurations);
+        let change = Reference::to(backend).service_change(self.configurations);
         backend.weight > 0 && matches!(change, Some(ServiceChange::Removed))
     }
 
+    /// Whether the sample's host had a certificate with its name, and now gets one without.
     fn loses_certificate(&self, treatments: &Both<Treatment<'_>>) -> bool {
-        let Some(Both { old, new }) = treatments.map(|it| it.tls?.certificate.as_ref()).both() else {
+        let Some(Both { old, new }) = treatments.map(|treatment| treatment.tls?.certificate.as_ref()).both()
+        else {
             return false;
         };
+        let loses_name = old.names_server && !new.names_server;
+        if !loses_name {
+            return false;
+        }
+
+        // The names in a placeholder are not known, so it counts only if the old listener already had it, and chose another
+        // certificate for this host.
         let secret = new.object.origin();
-        // The names of a placeholder are not known. But the host had its own certificate while the listener had that one.
         let old_server = treatments.old.listener.and_then(|listener| listener.protocol.tls());
-        let was_default = old.object != new.object
-            && old_server.is_some_and(|server| server.certificates.iter().any(|it| *it.origin() == secret));
-        old.names_server && !new.names_server && (was_default || !self.configurations.new.is_assumed(&secret))
+        let was_passed_over = old.object != new.object
+            && old_server.is_some_and(|server| {
+                server.certificates.iter().any(|certificate| *certificate.origin() == secret)
+            });
+        was_passed_over || !self.configurations.new.is_assumed(&secret)
     }
 }
 
 impl Failures {
-    fn of(treatment: &Treatment<'_>, configuration: &Configuration) -> Failures {
+    fn new(treatment: &Treatment<'_>, configuration: &Configuration) -> Failures {
         if let Some(Action::Fail(failure)) = treatment.rule.map(|rule| &rule.action) {
+            // The 404 that stands for the absence of a rule is no failure.
             let share = if failure.reason == FailureReason::NoRule { 0.0 } else { 1.0 };
             return Failures { invalid: share, unavailable: share };
         }
-        let backends = || treatment.backends().iter().filter(|backend| !backend.is_fallback);
-        let total: f64 = backends().map(|backend| f64::from(backend.weight)).sum();
-        let share = |fails: &dyn Fn(&WeightedBackend) -> bool| {
-            backends().filter(|backend| fails(backend)).map(|backend| f64::from(backend.weight)).sum::<f64>()
-                / total.max(1.0)
-        };
-        let is_invalid = |backend: &WeightedBackend| matches!(backend.target, Target::Fail(_));
-        let is_unavailable = |backend: &WeightedBackend| {
-            let own = backend.cluster().map(|key| (&backend.origin, key));
-            let picker = backend.required_picker().map(|picker| (&picker.origin, &picker.cluster));
-            let mut needed = own.into_iter().chain(picker);
-            is_invalid(backend)
-                || needed.any(|cluster| lacks_endpoints(cluster, treatment.model, configuration))
-        };
-        Failures { invalid: share(&is_invalid), unavailable: share(&is_unavailable) }
+
+        let mut total_weight = 0.0_f64;
+        let mut invalid_weight = 0.0;
+        let mut unavailable_weight = 0.0;
+        for backend in treatment.backends().iter().filter(|backend| !backend.is_fallback) {
+            let weight = f64::from(backend.weight);
+            let is_invalid = matches!(backend.target, Target::Fail(_));
+            total_weight += weight;
+            if is_invalid {
+                invalid_weight += weight;
+            }
+            if is_invalid || is_without_endpoints(backend, treatment.model, configuration) {
+                unavailable_weight += weight;
+            }
+        }
+
+        // The total is zero if there is no backend with a weight.
+        let divisor = total_weight.max(1.0);
+        Failures { invalid: invalid_weight / divisor, unavailable: unavailable_weight / divisor }
     }
 }
 
@@ -178,24 +217,34 @@ fn hostnames(route: &Object) -> BTreeSet<String> {
     route.route_hostnames().iter().map(ToString::to_string).collect()
 }
 
+/// Whether fault injection aborts every request of the treatment's rule.
 fn is_aborted(treatment: &Treatment<'_>) -> bool {
-    let mut filters = treatment.rule.into_iter().flat_map(|rule| &rule.filters);
-    filters.any(|filter| {
+    let Some(rule) = treatment.rule else { return false };
+    rule.filters.iter().any(|filter| {
         let Filter::Fault(fault) = filter else { return false };
         fault.abort.is_some_and(|abort| abort.share.percent() >= 100.0)
     })
 }
 
-fn lacks_endpoints(
-    (owner, key): (&Origin, &ClusterKey),
-    model: &Model,
-    configuration: &Configuration,
-) -> bool {
+/// Whether the backend, or the endpoint picker that it cannot do without, has no endpoints.
+fn is_without_endpoints(backend: &WeightedBackend, model: &Model, configuration: &Configuration) -> bool {
+    if let Some(key) = backend.cluster()
+        && lacks_endpoints(&backend.origin, key, model, configuration)
+    {
+        return true;
+    }
+    backend
+        .required_picker()
+        .is_some_and(|picker| lacks_endpoints(&picker.origin, &picker.cluster, model, configuration))
+}
+
+/// Whether a cluster is known to have no endpoints. `owner` is the object that the cluster stands for.
+fn lacks_endpoints(owner: &Origin, key: &ClusterKey, model: &Model, configuration: &Configuration) -> bool {
     let Some(cluster) = model.clusters.get(key) else { return false };
-    let endpoints = model.endpoints.get(&cluster.key.endpoints);
-    configuration.compares_endpoints(owner)
-        && !cluster.is_dynamic_resolver
-        && endpoints.is_none_or(|it| it.endpoints.is_empty())
+    if !configuration.compares_endpoints(owner) || cluster.is_dynamic_resolver {
+        return false;
+    }
+    model.endpoints.get(&cluster.key.endpoints).is_none_or(|endpoint_set| endpoint_set.endpoints.is_empty())
 }
 
 fn served_routes(model: &Model) -> BTreeSet<&Origin> {

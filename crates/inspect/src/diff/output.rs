@@ -8,6 +8,7 @@ use portcullis_telemetry::escape;
 
 use super::{
     Accepted, Change, Diff, Difference, Group, NotCompared, Requests, Sample, Side, Source, Statement,
+    UndecidedRule,
 };
 use crate::render::{Paint, shell_word};
 
@@ -15,24 +16,25 @@ use crate::render::{Paint, shell_word};
 const MAX_CHANGES: usize = 25;
 /// How many rules a change names.
 const MAX_REQUESTS: usize = 10;
-/// How many fields are named of what is not compared.
+/// How many fields are named for each object that is not compared.
 const MAX_FIELDS: usize = 5;
-/// The size of the Markdown, below the 65,536 characters of a comment on GitHub.
+/// The largest size of the Markdown, which stays below the 65,536 characters of a comment on GitHub.
 const MAX_MARKDOWN_BYTES: usize = 60_000;
 
 const UNDECIDED: &str = "May change: not every request that these match could be examined";
 const UNDECIDED_PROTECTED: &str =
     "May change a protection: not every request that these match could be examined";
 
+/// A heading with its lines, from which both the text and the Markdown are made.
 struct Section {
     heading: String,
     is_serious: bool,
-    /// Each begins with `-`, `+` or a space.
+    /// Each line begins with `-`, `+` or a space, as in a unified diff.
     lines: Vec<String>,
 }
 
 impl Diff {
-    /// For a terminal. Empty if nothing changes.
+    /// The comparison as text for a terminal. Empty if nothing changes.
     pub fn text(&self, paint: Paint) -> String {
         let mut text = String::new();
         for Section { heading, is_serious, lines } in self.sections() {
@@ -46,10 +48,13 @@ impl Diff {
             }
             text.push('\n');
         }
+
         if self.is_empty() && text.is_empty() { text } else { text + &self.summary() + "\n" }
     }
 
-    /// For a comment on a pull request. Users' text is only in code blocks, where no line of it can begin with a fence.
+    /// The comparison as Markdown, for a comment on a pull request.
+    ///
+    /// Users' text is only in code blocks. No line there can begin with a fence, so that text cannot escape its block.
     pub fn markdown(&self) -> String {
         let mut text = format!("**{}**\n", self.summary());
         for Section { heading, is_serious, lines } in self.sections() {
@@ -68,12 +73,18 @@ impl Diff {
         text
     }
 
+    /// The sentences that count the changes, or say that there are none.
     fn summary(&self) -> String {
-        let matches = |group| self.listed_under(group).map(|change| change.requests.len()).sum::<usize>();
-        let mut counts: Vec<(usize, &str)> = Group::ALL.map(|group| (matches(group), group.summary())).into();
-        counts.push((self.may_change.len(), "may change"));
-        counts.retain(|(count, _)| *count > 0);
-        let parts: Vec<String> = counts.iter().map(|(count, what)| format!("{count} {what}")).collect();
+        let mut parts = Vec::new();
+        for group in Group::ALL {
+            let count: usize = self.listed_under(group).map(|change| change.requests.len()).sum();
+            if count > 0 {
+                parts.push(format!("{count} {}", group.summary()));
+            }
+        }
+        if !self.may_change.is_empty() {
+            parts.push(format!("{} may change", self.may_change.len()));
+        }
 
         let mut sentences = Vec::new();
         if !parts.is_empty() {
@@ -85,12 +96,17 @@ impl Diff {
                 self.not_compared.len()
             ));
         }
+
         if sentences.is_empty() {
-            let is_whole = self.accepted.is_empty() && self.existing_errors.is_empty();
-            let verdict =
-                if is_whole { "No request changes." } else { "No request changes in what is compared." };
+            let is_all_compared = self.accepted.is_empty() && self.existing_errors.is_empty();
+            let verdict = if is_all_compared {
+                "No request changes."
+            } else {
+                "No request changes in what is compared."
+            };
             sentences.push(verdict.to_owned());
         }
+
         if !self.accepted.is_empty() {
             sentences
                 .push(format!("Accepted: {} of the files and objects that differ.", self.accepted.len()));
@@ -105,21 +121,25 @@ impl Diff {
         self.changes.iter().filter(move |change| change.group == group)
     }
 
+    /// All sections, the most serious first.
     fn sections(&self) -> Vec<Section> {
+        let (protected, unprotected): (Vec<_>, Vec<_>) =
+            self.may_change.iter().partition(|rule| rule.is_protected);
+
         let mut sections = Vec::new();
         for group in Group::ALL {
-            sections.extend(self.sections_of(group));
+            sections.extend(self.group_sections(group));
+
+            // What may be a lost protection follows what is one, and what is not compared follows the last serious group.
             if group == Group::LostProtection {
-                sections.extend(self.undecided_section(true));
+                sections.extend(undecided_section(&protected));
             } else if group == Group::ExposedBackend {
-                sections.extend(
-                    self.not_compared
-                        .chunk_by(|one, next| one.reason == next.reason)
-                        .filter_map(not_compared_section),
-                );
+                let by_reason = self.not_compared.chunk_by(|one, next| one.reason == next.reason);
+                sections.extend(by_reason.filter_map(not_compared_section));
             }
         }
-        sections.extend(self.undecided_section(false));
+
+        sections.extend(undecided_section(&unprotected));
         sections.extend(self.acknowledgements_section());
         let accepted = self.accepted.chunk_by(|one, next| one.ground.words() == next.ground.words());
         sections.extend(accepted.filter_map(accepted_section));
@@ -128,7 +148,9 @@ impl Diff {
     }
 
     fn existing_errors_section(&self) -> Option<Section> {
-        self.existing_errors.first()?;
+        if self.existing_errors.is_empty() {
+            return None;
+        }
         let errors = self.existing_errors.iter().map(|error| {
             let position = error.position.as_deref().unwrap_or_default();
             vec![format!("  {position}: {}: {}", error.code, error.message)]
@@ -142,42 +164,51 @@ impl Diff {
             return None;
         }
         let entries = self.new_acknowledgements.iter().map(|entry| {
-            let subject: Vec<&str> =
-                [&entry.object].into_iter().chain(&entry.position).map(String::as_str).collect();
-            vec![format!("+ {}: {}", entry.code, entry.reason), format!("    {}", subject.join(", "))]
+            let subject = match &entry.position {
+                Some(position) => format!("    {}, {position}", entry.object),
+                None => format!("    {}", entry.object),
+            };
+            vec![format!("+ {}: {}", entry.code, entry.reason), subject]
         });
         let heading = "Newly acknowledged: check no longer fails for these warnings".to_owned();
         Some(Section { heading, is_serious: true, lines: limited(entries, MAX_CHANGES) })
     }
 
-    fn sections_of(&self, group: Group) -> Vec<Section> {
+    /// One section for each change that is listed under a group. Those that concern the most rules come first.
+    fn group_sections(&self, group: Group) -> Vec<Section> {
         let is_serious = group.is_serious();
         let limit = if is_serious { usize::MAX } else { MAX_CHANGES };
         let mut changes: Vec<&Change> = self.listed_under(group).collect();
         changes.sort_by_key(|change| Reverse(change.requests.len()));
-        let first = changes.first().filter(|_| group == Group::Changed).map(|change| &change.difference);
+
+        // In the group "Changed", later sections refer to the first instead of repeating its statements.
+        let mut first_changed = None;
         let mut sections = Vec::new();
-        for (index, change) in changes.iter().take(limit).enumerate() {
-            let lines = lines(change, first.filter(|_| index > 0));
+        for change in changes.iter().take(limit) {
+            let lines = change_lines(change, first_changed);
             sections.push(Section { heading: change.difference.heading(), is_serious, lines });
+            if group == Group::Changed && first_changed.is_none() {
+                first_changed = Some(&change.difference);
+            }
         }
+
         if changes.len() > limit {
             let heading = format!("{}: {} more, which -o json has", group.heading(), changes.len() - limit);
             sections.push(Section { heading, is_serious, lines: Vec::new() });
         }
         sections
     }
-
-    fn undecided_section(&self, is_protected: bool) -> Option<Section> {
-        let rules = self.may_change.iter().filter(|rule| rule.is_protected == is_protected);
-        let rules: Vec<Vec<String>> = rules.map(|rule| vec![format!("  {}", rule.source)]).collect();
-        let heading = if is_protected { UNDECIDED_PROTECTED } else { UNDECIDED };
-        let lines = limited(rules.into_iter(), MAX_CHANGES);
-        (!lines.is_empty()).then(|| Section { heading: heading.to_owned(), is_serious: is_protected, lines })
-    }
 }
 
-/// For items with the same reason.
+/// The section for undecided rules that are all protected, or all unprotected. `None` if there are none.
+fn undecided_section(rules: &[&UndecidedRule]) -> Option<Section> {
+    let is_protected = rules.first()?.is_protected;
+    let heading = if is_protected { UNDECIDED_PROTECTED } else { UNDECIDED };
+    let lines = limited(rules.iter().map(|rule| vec![format!("  {}", rule.source)]), MAX_CHANGES);
+    Some(Section { heading: heading.to_owned(), is_serious: is_protected, lines })
+}
+
+/// The section for items that are not compared for the same reason. `None` if there are none.
 fn not_compared_section(items: &[NotCompared]) -> Option<Section> {
     let heading = format!("Not compared: {}", items.first()?.reason.words());
     Some(Section {
@@ -187,48 +218,75 @@ fn not_compared_section(items: &[NotCompared]) -> Option<Section> {
     })
 }
 
-/// For items that are accepted in the same way.
+/// The section for items that are accepted on the same kind of ground. `None` if there are none.
 fn accepted_section(items: &[Accepted]) -> Option<Section> {
     let heading = format!("Accepted without a comparison: {}", items.first()?.ground.words());
-    let lines_of = |accepted: &Accepted| {
-        let mut lines = not_compared_lines(&accepted.item);
-        lines.extend(accepted.ground.entry().map(|entry| format!("    by the entry {entry}")));
-        lines
-    };
-    Some(Section { heading, is_serious: false, lines: limited(items.iter().map(lines_of), MAX_CHANGES) })
+    Some(Section {
+        heading,
+        is_serious: false,
+        lines: limited(items.iter().map(accepted_lines), MAX_CHANGES),
+    })
+}
+
+fn accepted_lines(accepted: &Accepted) -> Vec<String> {
+    let mut lines = not_compared_lines(&accepted.item);
+    if let Some(entry) = accepted.ground.entry() {
+        lines.push(format!("    by the entry {entry}"));
+    }
+    lines
 }
 
 fn not_compared_lines(item: &NotCompared) -> Vec<String> {
-    let subject: Vec<&str> = item.object.iter().chain(&item.position).map(String::as_str).collect();
+    let subject: Vec<&str> =
+        [item.object.as_deref(), item.position.as_deref()].into_iter().flatten().collect();
     let mut lines = vec![format!("  {} {}", item.change.word(), subject.join(", "))];
+
     let fields = limited(item.fields.iter().map(|field| vec![format!("  in {field}")]), MAX_FIELDS);
     lines.extend(fields.iter().map(|line| format!("  {line}")));
-    lines.extend(item.message.iter().map(|message| format!("    {message}")));
+    if let Some(message) = &item.message {
+        lines.push(format!("    {message}"));
+    }
     lines
 }
 
-/// The lines of the statements about some aspects.
+/// The lines of the statements whose aspect `is_shown`: the old ones with `-`, and then the new ones with `+`.
 fn statements(difference: &Difference, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
-    let all = difference.old.iter().map(|it| ('-', it)).chain(difference.new.iter().map(|it| ('+', it)));
-    all.filter(|(_, it)| is_shown(it.aspect))
-        .map(|(sign, Statement { aspect, value })| format!("{sign} {aspect}: {value}"))
-        .collect()
+    let mut lines = Vec::new();
+    for (sign, side_statements) in [('-', &difference.old), ('+', &difference.new)] {
+        for Statement { aspect, value } in side_statements {
+            if is_shown(aspect) {
+                lines.push(format!("{sign} {aspect}: {value}"));
+            }
+        }
+    }
+    lines
 }
 
-/// Only names the aspects that change as in `first`, if that saves lines. Converted Ingresses all lose the same defaults.
+/// The lines of a difference's statements. Aspects that change exactly as in `first` are only named, if that saves lines.
+///
+/// Converted Ingresses, for example, all lose the same defaults.
 fn abridged_statements(difference: &Difference, first: Option<&Difference>) -> Vec<String> {
-    let lines = |difference: &Difference, aspect: &str| statements(difference, |other| other == aspect);
-    let mut same: BTreeSet<&str> = difference.old.iter().chain(&difference.new).map(|it| it.aspect).collect();
-    same.retain(|aspect| first.is_some_and(|first| lines(first, aspect) == lines(difference, aspect)));
-    if statements(difference, |aspect| same.contains(aspect)).len() < 2 {
+    let Some(first) = first else { return statements(difference, |_| true) };
+
+    let aspect_lines =
+        |difference: &Difference, aspect: &str| statements(difference, |other| other == aspect);
+    let mut repeated: BTreeSet<&str> =
+        difference.old.iter().chain(&difference.new).map(|statement| statement.aspect).collect();
+    repeated.retain(|aspect| aspect_lines(first, aspect) == aspect_lines(difference, aspect));
+
+    // The reference takes a line itself, so it must replace at least two.
+    let replaced_lines = statements(difference, |aspect| repeated.contains(aspect)).len();
+    if replaced_lines < 2 {
         return statements(difference, |_| true);
     }
-    let mut lines = statements(difference, |aspect| !same.contains(aspect));
-    lines.push(format!("  (as in the first Changed block: {})", Vec::from_iter(same).join(", ")));
+
+    let mut lines = statements(difference, |aspect| !repeated.contains(aspect));
+    lines.push(format!("  (as in the first Changed block: {})", Vec::from_iter(repeated).join(", ")));
     lines
 }
 
-fn lines(Change { difference, requests, .. }: &Change, first: Option<&Difference>) -> Vec<String> {
+/// The lines of a change: its exposed backends, its statements, and its requests. See `abridged_statements` for `first`.
+fn change_lines(Change { difference, requests, .. }: &Change, first: Option<&Difference>) -> Vec<String> {
     let exposed = difference.exposed_backends.iter();
     let mut lines: Vec<String> =
         exposed.map(|name| format!("  {name} had stricter access control")).collect();
@@ -243,26 +301,45 @@ fn request_lines(Requests { scope, sample, sources, .. }: &Requests) -> Vec<Stri
     lines
 }
 
-fn limited(groups: impl ExactSizeIterator<Item = Vec<String>>, limit: usize) -> Vec<String> {
-    let omitted = groups.len().saturating_sub(limit);
-    groups.take(limit).flatten().chain((omitted > 0).then(|| format!("  and {omitted} more"))).collect()
+/// The lines of the first `limit` items, and a line that counts the rest.
+fn limited(items: impl ExactSizeIterator<Item = Vec<String>>, limit: usize) -> Vec<String> {
+    let omitted = items.len().saturating_sub(limit);
+    let mut lines: Vec<String> = items.take(limit).flatten().collect();
+    if omitted > 0 {
+        lines.push(format!("  and {omitted} more"));
+    }
+    lines
 }
 
-/// The arguments of `explain`.
+/// Writes the sample as the arguments of `explain`.
 impl Display for Sample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.method.iter().try_for_each(|method| write!(f, "{method} "))?;
+        if let Some(method) = &self.method {
+            write!(f, "{method} ")?;
+        }
         write!(f, "{}", shell_word(&self.url))?;
-        self.headers.iter().try_for_each(|header| write!(f, " -H {}", shell_word(header)))?;
-        self.client.iter().try_for_each(|client| write!(f, " --client {client}"))?;
-        self.gateway.iter().try_for_each(|gateway| write!(f, " (through Gateway {gateway})"))
+        for header in &self.headers {
+            write!(f, " -H {}", shell_word(header))?;
+        }
+        if let Some(client) = &self.client {
+            write!(f, " --client {client}")?;
+        }
+        if let Some(gateway) = &self.gateway {
+            write!(f, " (through Gateway {gateway})")?;
+        }
+        Ok(())
     }
 }
 
 impl Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", if self.side == Side::Old { "was" } else { "now" }, self.object)?;
-        self.rule.iter().try_for_each(|rule| write!(f, " rule {rule}"))?;
-        self.position.iter().try_for_each(|position| write!(f, ", {position}"))
+        if let Some(rule) = self.rule {
+            write!(f, " rule {rule}")?;
+        }
+        if let Some(position) = &self.position {
+            write!(f, ", {position}")?;
+        }
+        Ok(())
     }
 }

@@ -18,7 +18,7 @@ enum PortSetting {
 }
 
 impl PortSetting {
-    fn of_order(order: &AcmeRequest) -> PortSetting {
+    fn for_order(order: &AcmeRequest) -> PortSetting {
         PortSetting::Certificate {
             hostname: Arc::clone(&order.hostname),
             directory: Arc::clone(&order.directory),
@@ -35,26 +35,30 @@ impl PortSetting {
     }
 }
 
-/// `None` if nothing differs, or if only one side has the port, which the samples show.
+/// How the settings of an entry's port differ. `None` if they do not, or if only one side has the port, which the samples
+/// show.
 pub(super) fn difference(
     entry: &Entry,
     configurations: Both<&Configuration>,
     dns: &Both<DnsChallenges>,
 ) -> Option<Difference> {
-    let is_compared =
-        |configuration: &Configuration| !configuration.is_for_cluster() && !configuration.is_cluster();
     // In a cluster, a Service has the addresses and something else issues certificates.
-    if !is_compared(configurations.old) || !is_compared(configurations.new) {
+    let is_in_cluster =
+        |configuration: &Configuration| configuration.is_for_cluster() || configuration.is_cluster();
+    if is_in_cluster(configurations.old) || is_in_cluster(configurations.new) {
         return None;
     }
     if entry.addresses.old.is_empty() || entry.addresses.new.is_empty() {
         return None;
     }
-    let orders = configurations.map_with_side(|side, it| acme_requests(it, entry.models.get(side)));
+
+    let orders = configurations
+        .map_with_side(|side, configuration| acme_requests(configuration, entry.models.get(side)));
     let settings: Both<BTreeSet<PortSetting>> = orders.map_with_side(|side, orders| {
         let addresses = entry.addresses.get(side).iter().copied().map(PortSetting::Address);
-        addresses.chain(orders.iter().map(PortSetting::of_order)).collect()
+        addresses.chain(orders.iter().map(PortSetting::for_order)).collect()
     });
+
     let old: Vec<Statement> = settings.old.difference(&settings.new).map(PortSetting::statement).collect();
     let mut new: Vec<Statement> =
         settings.new.difference(&settings.old).map(PortSetting::statement).collect();
@@ -62,6 +66,7 @@ pub(super) fn difference(
         let value = "the account, the challenge or the trusted CAs of an ACME order".to_owned();
         new.push(Statement { aspect: "changed", value });
     }
+
     if old.is_empty() && new.is_empty() {
         return None;
     }
@@ -77,21 +82,27 @@ pub(super) fn difference(
     })
 }
 
-/// Those for the TLS listeners of a model.
+/// The orders of automatic certificates that are for the TLS listeners of a model.
 fn acme_requests(configuration: &Configuration, model: &Model) -> Vec<AcmeRequest> {
-    let is_for_port = |request: &AcmeRequest| {
-        model.ports.values().flat_map(|port| &port.listeners).any(|listener| {
-            listener.protocol != ListenerProtocol::Http
-                && listener.id.gateway == origin(&request.gateway)
-                && HostPattern::parse(&request.hostname).meet(&listener.hostname).is_some()
-        })
-    };
     let all = configuration.acme_requests();
-    all.iter().filter(|request| is_for_port(request)).map(|request| AcmeRequest::clone(request)).collect()
+    all.iter()
+        .filter(|request| is_for_model(request, model))
+        .map(|request| AcmeRequest::clone(request))
+        .collect()
+}
+
+/// Whether the model has a listener that would use the ordered certificate.
+fn is_for_model(request: &AcmeRequest, model: &Model) -> bool {
+    model.ports.values().flat_map(|port| &port.listeners).any(|listener| {
+        listener.protocol != ListenerProtocol::Http
+            && listener.id.gateway == origin(&request.gateway)
+            && HostPattern::parse(&request.hostname).meet(&listener.hostname).is_some()
+    })
 }
 
 /// Whether the same certificate is ordered from the same CA, but in another way.
 fn is_ordered_otherwise(old: &AcmeRequest, new: &AcmeRequest, dns: &Both<DnsChallenges>) -> bool {
+    // A renamed Gateway alone is no difference.
     let with_new_gateway = AcmeRequest { gateway: new.gateway.clone(), ..old.clone() };
     let differs = with_new_gateway != *new || dns.old.get(old) != dns.new.get(new);
     old.hostname == new.hostname && old.directory == new.directory && differs

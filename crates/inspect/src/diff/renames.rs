@@ -10,7 +10,7 @@ use portcullis_model::{Endpoint, EndpointAddress, EndpointsKey, Hostname, Origin
 
 use super::{Both, Configuration};
 
-/// A port of a Service, or a Backend.
+/// A reference to a backend: a port of a Service, or a Backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Reference<'m> {
     pub(super) object: &'m Origin,
@@ -21,7 +21,7 @@ pub(super) struct Reference<'m> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Destination<'c> {
     Endpoints(Vec<(&'c EndpointAddress, Option<&'c Hostname>)>),
-    /// Of a Service or pool whose endpoints are not compared.
+    /// The pods that a Service or pool selects. Used if its endpoints are not compared, or if it has none.
     Pods {
         namespace: &'c str,
         selector: Vec<(&'c str, &'c str)>,
@@ -33,11 +33,11 @@ pub(super) enum Destination<'c> {
 pub(super) enum TargetPort<'c> {
     Number(i32),
     Name(&'c str),
-    /// Those of a pool.
+    /// The target ports of an InferencePool.
     Numbers(BTreeSet<u16>),
 }
 
-/// Whether they have the same name, or are known to lead to the same place.
+/// Whether an old and a new reference have the same name, or are known to lead to the same place.
 pub(super) fn is_equivalent(
     Both { old, new }: Both<Reference<'_>>,
     configurations: Both<&Configuration>,
@@ -60,16 +60,20 @@ pub(super) enum ServiceChange<'c> {
 /// The backends of the new configuration that have a [`ServiceChange`].
 pub(super) fn changed_services(configurations: Both<&Configuration>) -> BTreeSet<EndpointsKey> {
     let keys = configurations.new.model().clusters.keys().map(|key| &key.endpoints);
-    keys.filter(|key| Reference::of_key(key).service_change(configurations).is_some()).cloned().collect()
+    keys.filter(|key| Reference::from_key(key).service_change(configurations).is_some()).cloned().collect()
 }
 
 impl Destination<'_> {
-    /// Whether one selects all pods of the other, on a port that may be the same.
+    /// Whether either destination selects all pods of the other, on a port that may be the same.
     pub(super) fn shares_pods(&self, other: &Destination<'_>) -> bool {
-        let Destination::Pods { selector: own, port: own_port, .. } = self else { return false };
-        let Destination::Pods { selector, port, .. } = other else { return false };
-        let shared = own.iter().filter(|label| selector.contains(label)).count();
-        shared == own.len().min(selector.len()) && own_port.may_equal(port)
+        let Destination::Pods { selector, port, .. } = self else { return false };
+        let Destination::Pods { selector: other_selector, port: other_port, .. } = other else {
+            return false;
+        };
+
+        let shared_labels = selector.iter().filter(|label| other_selector.contains(label)).count();
+        let is_either_a_subset = shared_labels == selector.len().min(other_selector.len());
+        is_either_a_subset && port.may_equal(other_port)
     }
 }
 
@@ -77,9 +81,9 @@ impl TargetPort<'_> {
     fn may_equal(&self, other: &TargetPort<'_>) -> bool {
         use TargetPort::{Name, Number, Numbers};
         match (self, other) {
-            (Numbers(own), Numbers(other)) => !own.is_disjoint(other),
-            (Number(one), Numbers(all)) | (Numbers(all), Number(one)) => {
-                all.iter().any(|port| i32::from(*port) == *one)
+            (Numbers(numbers), Numbers(other_numbers)) => !numbers.is_disjoint(other_numbers),
+            (Number(number), Numbers(numbers)) | (Numbers(numbers), Number(number)) => {
+                numbers.iter().any(|port| i32::from(*port) == *number)
             }
             (Number(_), Number(_)) | (Name(_), Name(_)) => self == other,
             // Only the pods know the number of a name.
@@ -104,31 +108,35 @@ impl fmt::Display for Destination<'_> {
 }
 
 impl<'m> Reference<'m> {
-    pub(super) fn of(backend: &'m WeightedBackend) -> Reference<'m> {
+    pub(super) fn to(backend: &'m WeightedBackend) -> Reference<'m> {
         Reference { object: &backend.origin, port: backend.port }
     }
 
-    pub(super) fn of_key(key: &'m EndpointsKey) -> Reference<'m> {
+    /// A key has port 0 where a reference has no port.
+    pub(super) fn from_key(key: &'m EndpointsKey) -> Reference<'m> {
         Reference { object: &key.origin, port: Some(key.port).filter(|port| *port != 0) }
     }
 
+    /// How the referenced object has changed in a way that the model does not show. `None` if it has not, or is new.
     pub(super) fn service_change(self, configurations: Both<&'m Configuration>) -> Option<ServiceChange<'m>> {
         let Both { old, new } = configurations;
         old.defined(self.object)?;
-        if new.is_for_cluster()
-            && !old.is_cluster()
-            && !new.is_cluster()
-            && new.defined(self.object).is_none()
-        {
+
+        let compares_manifests_for_cluster = new.is_for_cluster() && !old.is_cluster() && !new.is_cluster();
+        if compares_manifests_for_cluster && new.defined(self.object).is_none() {
             return Some(ServiceChange::Removed);
         }
+
         let destinations = Both { old: self.destination(old)?, new: self.destination(new)? };
         let are_pods =
             matches!(destinations, Both { old: Destination::Pods { .. }, new: Destination::Pods { .. } });
-        (are_pods && destinations.old != destinations.new).then_some(ServiceChange::Edited(destinations))
+        if are_pods && destinations.old != destinations.new {
+            return Some(ServiceChange::Edited(destinations));
+        }
+        None
     }
 
-    /// `None` if it is not known, as for an object that is only assumed to exist.
+    /// Where the reference's requests arrive. `None` if that is unknown, as for an object that is only assumed to exist.
     pub(super) fn destination(self, configuration: &'m Configuration) -> Option<Destination<'m>> {
         let address = |endpoint: &'m Endpoint| (&endpoint.address, endpoint.hostname.as_ref());
         match configuration.compared_endpoints(self.object, self.port) {
@@ -153,6 +161,7 @@ impl<'m> Reference<'m> {
         }
     }
 
+    /// The pods and the target port behind this port of a Service. `None` if it has no such port, or no selector.
     fn pods_of_service(self, service: &'m Service) -> Option<Destination<'m>> {
         let spec = service.spec.as_ref()?;
         let number = i32::from(self.port?);
@@ -162,6 +171,7 @@ impl<'m> Reference<'m> {
             Some(IntOrString::String(name)) => TargetPort::Name(name),
             None => TargetPort::Number(number),
         };
+
         let selector = spec.selector.as_ref().filter(|selector| !selector.is_empty())?;
         let selector = selector.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         Some(Destination::Pods { namespace: &self.object.namespace, selector, port })
@@ -171,6 +181,9 @@ impl<'m> Reference<'m> {
 impl fmt::Display for Reference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", crate::trace::Object::of(self.object))?;
-        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
+        if let Some(port) = self.port {
+            write!(f, ":{port}")?;
+        }
+        Ok(())
     }
 }

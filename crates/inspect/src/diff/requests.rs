@@ -1,4 +1,4 @@
-//! The result of a comparison for a command that acts on it.
+//! The changed requests of a comparison, for commands that use `diff` to check their own output.
 
 use std::fmt;
 
@@ -12,14 +12,14 @@ const HARMFUL: [Group; 4] = [Group::LostProtection, Group::Outage, Group::Expose
 /// A sample that is served differently.
 pub(crate) struct ChangedRequest<'d> {
     sample: &'d Sample,
-    /// In words, if it is less protected or no longer works.
+    /// Describes the harm, if the request is less protected or no longer works.
     pub(crate) harm: Option<String>,
     pub(crate) old_route: Option<&'d Origin>,
     pub(crate) new_route: Option<&'d Origin>,
 }
 
 impl Diff {
-    /// The most serious first.
+    /// One sample of each set of requests that changes, the most serious first.
     pub(crate) fn changed_requests(&self) -> impl Iterator<Item = ChangedRequest<'_>> {
         self.changes.iter().flat_map(|change| {
             let is_harmful = HARMFUL.into_iter().any(|group| change.difference.is_in(group));
@@ -39,7 +39,7 @@ impl Diff {
 }
 
 impl ChangedRequest<'_> {
-    /// That of its URL, without the port.
+    /// The host of the sample's URL, without the port.
     pub(crate) fn host(&self) -> &str {
         let url = self.sample.url.as_str();
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);

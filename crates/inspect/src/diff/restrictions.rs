@@ -1,4 +1,7 @@
-//! Changes to the annotations that require protections and restrict addresses. The model shows them only once they block something.
+//! Changes to the annotations that require protections of routes, and that restrict which namespaces may set addresses.
+//!
+//! The model shows such an annotation only once it blocks something, so they are compared here. A route can require
+//! protections of itself, and a Gateway or ListenerSet can impose them on all its routes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +25,7 @@ fn listeners(model: &Model) -> impl Iterator<Item = &Arc<Listener>> {
     model.ports.values().flat_map(|port| &port.listeners)
 }
 
+/// The text of the annotation by which a route requires protections.
 fn annotation(route: &Object) -> Option<&String> {
     route.metadata().annotations.as_ref()?.get(REQUIRE_ANNOTATION)
 }
@@ -35,6 +39,7 @@ pub(super) fn backends_of_changed_routes(
         let texts = configurations.map(|configuration| configuration.object(route).and_then(annotation));
         texts.old != texts.new
     };
+
     let mut clusters = Vec::new();
     for listener in listeners(&entry.models.new) {
         let routes =
@@ -46,53 +51,70 @@ pub(super) fn backends_of_changed_routes(
     clusters.into_iter().map(|cluster| cluster.endpoints.clone()).collect()
 }
 
-/// What the route of a sample requires on each side. Nothing, unless it has backends on the new side.
-pub(super) fn of_routes(
+/// What the route of a sample requires on each side. Both are empty if the sample reaches no backend on the new side.
+pub(super) fn route_requirements(
     treatments: &Both<Treatment<'_>>,
     configurations: Both<&Configuration>,
 ) -> Both<BTreeSet<Requirement>> {
     if treatments.new.backends().iter().all(|backend| backend.cluster().is_none()) {
         return Both::default();
     }
-    let mut required = treatments
-        .map_with_side(|side, treatment| of_route(treatment, configurations.get(side)).unwrap_or_default());
+
+    let mut required = treatments.map_with_side(|side, treatment| {
+        required_by_route(treatment, configurations.get(side)).unwrap_or_default()
+    });
     // The protections of an Ingress could not go missing, so it is no change that its successor requires them.
     if treatments.old.is_of_ingress() && !treatments.new.is_of_ingress() {
         let categories = treatments.old.protections.categories();
-        required.old.extend(required.new.iter().filter(|one| one.is_met_by(&categories)).cloned());
+        required
+            .old
+            .extend(required.new.iter().filter(|requirement| requirement.is_met_by(&categories)).cloned());
     }
     required
 }
 
-fn of_route(treatment: &Treatment<'_>, configuration: &Configuration) -> Option<BTreeSet<Requirement>> {
+/// What the annotation of a treatment's route requires of the winning rule. `None` without a valid annotation.
+fn required_by_route(
+    treatment: &Treatment<'_>,
+    configuration: &Configuration,
+) -> Option<BTreeSet<Requirement>> {
     let route = configuration.object(&treatment.winner.as_ref()?.route)?;
     let required: Requirements = annotation(route)?.parse().ok()?;
-    // An L4 route serves only one rule.
-    let section = treatment.rule.map_or_else(|| required.sections().next(), |rule| rule.id.name.as_ref());
+    let section = match treatment.rule {
+        Some(rule) => rule.id.name.as_ref(),
+        // An L4 route serves only one rule.
+        None => required.sections().next(),
+    };
     Some(required.of_section(section.map(AsRef::as_ref)).cloned().collect())
 }
 
-/// Whether one of the old requirements no longer holds. It may have moved to the Gateway.
+/// Whether one of a route's old requirements no longer holds. One that has moved to the listener still holds.
 pub(super) fn is_any_lost(
     required: &Both<BTreeSet<Requirement>>,
     new: &Treatment<'_>,
     configuration: &Configuration,
 ) -> bool {
-    let mut dropped =
-        required.old.iter().filter(|earlier| !required.new.iter().any(|later| later.implies(earlier)));
-    dropped.any(|earlier| !is_imposed(earlier, new, configuration))
+    required.old.iter().any(|earlier| {
+        let is_kept_by_route = required.new.iter().any(|later| later.implies(earlier));
+        !is_kept_by_route && !is_imposed(earlier, new, configuration)
+    })
 }
 
-/// Whether a sample's listener requires this of its route, for all its hosts.
+/// Whether a sample's listener imposes a requirement on the sample's route, without exempting the route or any of its hosts.
 fn is_imposed(requirement: &Requirement, treatment: &Treatment<'_>, configuration: &Configuration) -> bool {
-    let Some((listener, winner)) = treatment.listener.zip(treatment.winner.as_ref()) else { return false };
+    let Some(listener) = treatment.listener else { return false };
+    let Some(winner) = &treatment.winner else { return false };
+
     let routes =
         listener.routes.iter().chain(&listener.grpc_routes).filter(|route| route.origin == winner.route);
-    let of_l4_route = treatment.l4_route.into_iter().flat_map(|route| &route.hostnames);
-    let hostnames = routes.flat_map(|route| &route.hostnames).chain(of_l4_route);
-    let served: Vec<&HostPattern> = hostnames.filter_map(|own| own.meet(&listener.hostname)).collect();
+    let mut hostnames: Vec<&HostPattern> = routes.flat_map(|route| &route.hostnames).collect();
+    if let Some(route) = treatment.l4_route {
+        hostnames.extend(&route.hostnames);
+    }
+    let served: Vec<&HostPattern> =
+        hostnames.into_iter().filter_map(|hostname| hostname.meet(&listener.hostname)).collect();
 
-    Imposed::of(listener, configuration).requirements.iter().any(|(imposed, exemptions)| {
+    Imposed::by_listener(listener, configuration).requirements.iter().any(|(imposed, exemptions)| {
         let is_exempt =
             exemptions.has_route(&winner.route) || served.iter().any(|hosts| exemptions.has_hosts(hosts));
         imposed.implies(requirement) && !is_exempt
@@ -103,28 +125,34 @@ fn is_imposed(requirement: &Requirement, treatment: &Treatment<'_>, configuratio
 #[derive(Default)]
 struct Imposed {
     requirements: Vec<(Requirement, Exemptions)>,
-    /// An invalid annotation opens nothing, and the samples show the outage.
+    /// Whether an annotation is invalid. That blocks all routes, so it opens nothing, and the samples show the outage.
     is_invalid: bool,
+    /// The namespaces to which addresses are restricted. `None` if they are not restricted.
     address_namespaces: Option<BTreeSet<Arc<str>>>,
 }
 
 impl Imposed {
-    fn of(listener: &Listener, configuration: &Configuration) -> Imposed {
+    /// The listener of a Service in the mesh imposes nothing.
+    fn by_listener(listener: &Listener, configuration: &Configuration) -> Imposed {
         let id = listener.id.declared();
         let Some(owner) = object_key(&id.owner).filter(|key| key.kind != Kind::Service) else {
             return Imposed::default();
         };
+
         let restrictions = configuration.restrictions(&owner);
         let mut imposed =
             Imposed { address_namespaces: restrictions.address_namespaces.clone(), ..Imposed::default() };
         for parent in &restrictions.requirements {
             imposed.is_invalid |= parent.required.is_none();
             let required = parent.on_listener(owner.kind, &id.name);
-            imposed.requirements.extend(required.map(|one| (one.clone(), parent.exemptions.clone())));
+            imposed
+                .requirements
+                .extend(required.map(|requirement| (requirement.clone(), parent.exemptions.clone())));
         }
         imposed
     }
 
+    /// Puts each restriction into words.
     fn statements(&self) -> BTreeSet<Statement> {
         let mut statements = BTreeSet::new();
         for (requirement, exemptions) in &self.requirements {
@@ -145,25 +173,35 @@ impl Imposed {
         statements
     }
 
+    /// How this differs from what the old listener imposed. `None` if it does not.
     fn difference_from(&self, old: &Imposed) -> Option<Difference> {
         let statements = Both { old: old.statements(), new: self.statements() };
         if statements.old == statements.new {
             return None;
         }
+
+        // A requirement is lost if no new one implies it, and weakened if all that do have further exemptions.
         let mut lost = BTreeSet::new();
         let mut weakened = BTreeSet::new();
-        for (earlier, exempt) in old.requirements.iter().filter(|_| !self.is_invalid) {
-            let mut successors =
-                self.requirements.iter().filter(|(later, _)| later.implies(earlier)).peekable();
-            if successors.peek().is_none() {
-                lost.insert(REQUIREMENT);
-            } else if successors.all(|(_, exemptions)| exemptions.beyond(exempt).is_some()) {
-                weakened.insert(REQUIREMENT);
+        if !self.is_invalid {
+            for (earlier, old_exemptions) in &old.requirements {
+                let mut successors =
+                    self.requirements.iter().filter(|(later, _)| later.implies(earlier)).peekable();
+                if successors.peek().is_none() {
+                    lost.insert(REQUIREMENT);
+                } else if successors.all(|(_, exemptions)| exemptions.beyond(old_exemptions).is_some()) {
+                    weakened.insert(REQUIREMENT);
+                }
             }
         }
+
         match (&old.address_namespaces, &self.address_namespaces) {
-            (Some(_), None) => lost.extend([ADDRESS_NAMESPACES]),
-            (Some(old), Some(new)) if !new.is_subset(old) => weakened.extend([ADDRESS_NAMESPACES]),
+            (Some(_), None) => {
+                lost.insert(ADDRESS_NAMESPACES);
+            }
+            (Some(old), Some(new)) if !new.is_subset(old) => {
+                weakened.insert(ADDRESS_NAMESPACES);
+            }
             _ => {}
         }
 
@@ -184,21 +222,31 @@ impl Imposed {
     }
 }
 
-/// One difference for each hostname of a port whose listener imposes something else. It need have no route in these files.
-pub(super) fn of_listeners(
+/// One difference for each hostname of a port whose listener imposes something else than before. The hostname need not
+/// have a route in these files.
+pub(super) fn listener_differences(
     entry: &Entry,
     configurations: Both<&Configuration>,
 ) -> Vec<(HostPattern, Difference)> {
     let imposed: Both<BTreeMap<HostPattern, Imposed>> = entry.models.map_with_side(|side, model| {
         let declared = listeners(model).filter(|listener| listener.id.listed_host().is_none());
         declared
-            .map(|listener| (listener.hostname.clone(), Imposed::of(listener, configurations.get(side))))
+            .map(|listener| {
+                (listener.hostname.clone(), Imposed::by_listener(listener, configurations.get(side)))
+            })
             .collect()
     });
     let hostnames: BTreeSet<&HostPattern> = imposed.old.keys().chain(imposed.new.keys()).collect();
-    let difference = |hosts: &HostPattern| {
+
+    let mut differences = Vec::new();
+    for hosts in hostnames {
+        // On each side, the most specific listener that covers these hosts serves them.
         let serving = imposed.map(|by_host| hosts.covering().find_map(|pattern| by_host.get(&pattern)));
-        Some((hosts.clone(), serving.new?.difference_from(serving.old?)?))
-    };
-    hostnames.into_iter().filter_map(difference).collect()
+        if let Both { old: Some(old), new: Some(new) } = serving
+            && let Some(difference) = new.difference_from(old)
+        {
+            differences.push((hosts.clone(), difference));
+        }
+    }
+    differences
 }

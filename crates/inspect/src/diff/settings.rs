@@ -2,7 +2,9 @@
 //!
 //! Whether there is a change never depends on the words. A value is either compared whole, by [`Comparison::fields`], or
 //! taken apart by a pattern that names each of its fields, so that a new one does not compile until it is compared.
-
+//!
+//! Each difference becomes a statement about an *aspect*, such as "authorization" or "backend". A *hidden* value, such as
+//! a credential, is compared but never shown.
 mod authorization;
 mod backends;
 mod filters;
@@ -36,6 +38,7 @@ pub(super) struct SettingChanges {
     pub(super) authors: Both<BTreeSet<Origin>>,
 }
 
+/// The comparison of one sample's two treatments, while it is in progress. The submodules add its parts.
 struct Comparison<'c, 'e> {
     configurations: Both<&'c Configuration>,
     treatments: &'c Both<Treatment<'e>>,
@@ -58,7 +61,8 @@ impl SettingChanges {
             count: 0,
             policy_field: None,
         };
-        comparison.worded("result", &treatments.map(|it| it.result), |_, result| result.to_string());
+        comparison
+            .worded("result", &treatments.map(|treatment| treatment.result), |_, result| result.to_string());
         comparison.listener();
         comparison.rule();
         comparison.authorization();
@@ -75,6 +79,7 @@ impl SettingChanges {
 }
 
 impl Comparison<'_, '_> {
+    /// Records a statement that holds on only one side.
     fn state(&mut self, side: Side, aspect: &'static str, value: String) {
         self.count += 1;
         self.changes.statements.get_mut(side).insert(Statement { aspect, value });
@@ -88,26 +93,28 @@ impl Comparison<'_, '_> {
         );
     }
 
+    /// Records a change whose values are not shown.
     fn state_hidden(&mut self, aspect: &'static str, value: String) {
         self.count += 1;
         self.changes.hidden.insert(Statement { aspect, value });
     }
 
-    /// Whether any value differs that `compare` compares.
+    /// Runs `compare`, and returns whether it found a difference.
     fn differs(&mut self, compare: impl FnOnce(&mut Self)) -> bool {
         let before = self.count;
         compare(self);
         self.count > before
     }
 
-    /// Compares settings that are those of a protection, if there is a category.
-    fn of_protection(&mut self, category: Option<ProtectionCategory>, compare: impl FnOnce(&mut Self)) {
-        if self.differs(compare) {
-            self.changes.protections.extend(category);
+    /// Runs `compare`. If it finds a difference, the protection of this category, if any, counts as changed.
+    fn compare_protection(&mut self, category: Option<ProtectionCategory>, compare: impl FnOnce(&mut Self)) {
+        let differs = self.differs(compare);
+        if differs && let Some(category) = category {
+            self.changes.protections.insert(category);
         }
     }
 
-    /// Compares a value that has words of its own.
+    /// Compares a value that `words` can describe. If the values differ but their words do not, only the aspect is named.
     fn worded<T: PartialEq>(
         &mut self,
         aspect: &'static str,
@@ -117,12 +124,16 @@ impl Comparison<'_, '_> {
         if values.old == values.new {
             return;
         }
+
         let texts = values.map_with_side(|side, value| value.as_ref().map(|value| words(side, value)));
         if texts.old == texts.new {
-            return self.state_hidden("changed", format!("the {aspect}"));
+            self.state_hidden("changed", format!("the {aspect}"));
+            return;
         }
         for (side, text) in texts.sides() {
-            text.iter().for_each(|text| self.state(side, aspect, text.clone()));
+            if let Some(text) = text {
+                self.state(side, aspect, text.clone());
+            }
         }
     }
 
@@ -137,7 +148,7 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// The fields that differ and may be shown. It states the others itself.
+    /// Returns a line for each field that differs and may be shown. Differences in hidden values are recorded directly.
     fn field_lines<T: PartialEq + Serialize>(
         &mut self,
         aspect: &str,
@@ -147,57 +158,81 @@ impl Comparison<'_, '_> {
         if values.old == values.new {
             return Both::default();
         }
-        let trees =
+
+        let trees_in_form =
             |form| Some(Both { old: tree(&values.old, form).ok()?, new: tree(&values.new, form).ok()? });
-        let unnamed = || format!("a value that is not shown, of the {aspect} {path}").trim_end().to_owned();
-        let Some(readable) = trees(Form::Readable) else {
-            self.state_hidden("changed", unnamed());
+        let Some(readable) = trees_in_form(Form::Readable) else {
+            self.state_unnamed_change(aspect, path);
             return Both::default();
         };
+
         let differences = Differences::between(path, &readable);
-        differences.hidden.iter().for_each(|values| self.hidden(*values));
-        // A credential without a mark is redacted in the readable form.
-        let differs_exactly =
-            || trees(Form::Exact).is_none_or(|exact| Differences::between(path, &exact).has_shown());
-        if !differences.has_shown() && differs_exactly() {
-            self.state_hidden("changed", unnamed());
+        for hidden_values in &differences.hidden {
+            self.hidden(*hidden_values);
+        }
+
+        // The readable form redacts a credential that is not marked as hidden, so only the exact form shows its change.
+        if !differences.has_shown() {
+            let exact = trees_in_form(Form::Exact);
+            let differs_exactly = exact.is_none_or(|exact| Differences::between(path, &exact).has_shown());
+            if differs_exactly {
+                self.state_unnamed_change(aspect, path);
+            }
         }
         differences.shown
     }
 
-    /// States that a hidden value has changed, or that this is not known.
+    /// Records a change of a value that can be neither shown nor named.
+    fn state_unnamed_change(&mut self, aspect: &str, path: &str) {
+        let description = format!("a value that is not shown, of the {aspect} {path}");
+        self.state_hidden("changed", description.trim_end().to_owned());
+    }
+
+    /// Records that a hidden value has changed, or that it may have, because it comes from a placeholder.
     fn hidden(&mut self, values: Both<Option<&Hidden>>) {
         let Both { old: Some(old), new: Some(new) } = values else {
-            let only = values.old.or(values.new);
-            return only.iter().for_each(|only| self.state_hidden("changed", only.name.to_owned()));
+            if let Some(only) = values.old.or(values.new) {
+                self.state_hidden("changed", only.name.to_owned());
+            }
+            return;
         };
+
         let objects = Both { old, new }.map_with_side(|side, value| self.providers(side, value));
-        let unknown: Both<BTreeSet<&Origin>> = objects.map_with_side(|side, objects| {
+        let placeholders: Both<BTreeSet<&Origin>> = objects.map_with_side(|side, objects| {
             objects.iter().filter(|object| self.configurations.get(side).defined(object).is_none()).collect()
         });
-        let has_same_objects = objects.old == objects.new;
-        // The placeholders of one name are equal, but say nothing about a real object or one with another name.
-        if unknown.old == unknown.new {
+
+        // Placeholders of one name have equal content, so the contents can be compared if both sides have the same ones.
+        if placeholders.old == placeholders.new {
             if old.content != new.content {
                 self.state_hidden("changed", new.name.to_owned());
             }
-        } else if !(self.has_one_cluster() && has_same_objects && new.provider == Provider::Object) {
-            let names = unknown.old.symmetric_difference(&unknown.new).map(ToString::to_string);
-            let names = names.collect::<Vec<_>>().join(", ");
-            self.state_hidden("may change", format!("{}, since the content of {names} is unknown", new.name));
+            return;
         }
+
+        // It is normal that files lack a Secret which the cluster has.
+        let is_same_reference = objects.old == objects.new && new.provider == Provider::Object;
+        if self.has_one_cluster() && is_same_reference {
+            return;
+        }
+
+        let unknown: Vec<String> =
+            placeholders.old.symmetric_difference(&placeholders.new).map(ToString::to_string).collect();
+        let names = unknown.join(", ");
+        self.state_hidden("may change", format!("{}, since the content of {names} is unknown", new.name));
     }
 
-    /// The Secrets and ConfigMaps that a hidden value may be read from. Where the model does not say, they are those
-    /// that its policies refer to.
+    /// The Secrets and ConfigMaps that a hidden value may be read from. If the model does not name them, they are those that
+    /// the value's policies refer to.
     fn providers(&self, side: Side, value: &Hidden) -> BTreeSet<Origin> {
         if value.provider == Provider::Inline || !value.objects.is_empty() {
             return value.objects.clone();
         }
+
         let prefix = self.policy_field.unwrap_or_default();
         let fields = self.treatments.get(side).policies().flat_map(|policy| &policy.fields);
-        let own_fields = fields.filter(|field| field.path.starts_with(prefix));
-        let policies: BTreeSet<&Origin> = own_fields.map(|field| &field.origin).collect();
+        let configuring_fields = fields.filter(|field| field.path.starts_with(prefix));
+        let policies: BTreeSet<&Origin> = configuring_fields.map(|field| &field.origin).collect();
         policies.into_iter().flat_map(|policy| self.configurations.get(side).data_objects(policy)).collect()
     }
 
@@ -206,17 +241,22 @@ impl Comparison<'_, '_> {
         self.configurations.old.is_cluster() != self.configurations.new.is_cluster()
     }
 
-    /// Adds the policies with a field that the other side lacks, or has with another value.
+    /// Names as authors of the change the policies with a field that the other side lacks, or has with another value.
     fn add_edited_policies(&mut self) {
         let fields: Both<Vec<&EffectiveField>> =
-            self.treatments.map(|it| it.policies().flat_map(|policy| &policy.fields).collect());
-        let is_same = |one: &EffectiveField, other: &EffectiveField| {
-            one.path == other.path && one.value == other.value && one.origin.kind == other.origin.kind
-        };
-        for (side, own) in fields.sides() {
-            let others = fields.get(side.other());
-            let edited = own.iter().filter(|field| !others.iter().any(|other| is_same(field, other)));
-            self.changes.authors.get_mut(side).extend(edited.map(|field| field.origin.clone()));
+            self.treatments.map(|treatment| treatment.policies().flat_map(|policy| &policy.fields).collect());
+        for (side, side_fields) in fields.sides() {
+            let other_fields = fields.get(side.other());
+            for field in side_fields {
+                if !other_fields.iter().any(|other| is_same_field(field, other)) {
+                    self.changes.authors.get_mut(side).insert(field.origin.clone());
+                }
+            }
         }
     }
+}
+
+/// Whether two fields of policies are the same. The names of their policies do not count.
+fn is_same_field(one: &EffectiveField, other: &EffectiveField) -> bool {
+    one.path == other.path && one.value == other.value && one.origin.kind == other.origin.kind
 }

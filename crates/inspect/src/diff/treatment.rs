@@ -169,7 +169,7 @@ impl<'e> Treatment<'e> {
         let path = |index: usize| views.get(index)?.path.split('?').next();
         let with_weight = self.backends().iter().enumerate().filter(|(_, backend)| backend.weight > 0);
         let mut arrivals: Vec<_> =
-            with_weight.map(|(index, backend)| (Reference::of(backend), path(index))).collect();
+            with_weight.map(|(index, backend)| (Reference::to(backend), path(index))).collect();
 
         let Some(&(_, path)) = arrivals.first() else { return arrivals };
         let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);

@@ -56,7 +56,7 @@ impl<'c> Judge<'c> {
             changed_protections: changed_protections(&settings, &loss, treatments),
             lost_protections: loss.lost.iter().map(|category| category.as_str()).collect(),
             weakened_protections: loss.weakened.iter().map(|category| category.as_str()).collect(),
-            outage: self.outages.of(treatments),
+            outage: self.outages.find(treatments),
             exposed_backends,
             old: statements.old.into_iter().collect(),
             new: statements.new.into_iter().chain(std::mem::take(&mut settings.hidden)).collect(),
@@ -70,7 +70,7 @@ impl<'c> Judge<'c> {
         settings: &mut SettingChanges,
         loss: &mut ProtectionLoss,
     ) {
-        let required = restrictions::of_routes(treatments, self.configurations);
+        let required = restrictions::route_requirements(treatments, self.configurations);
         for (side, own) in required.sides() {
             for requirement in own.difference(required.get(side.other())) {
                 settings

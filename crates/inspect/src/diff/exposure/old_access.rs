@@ -166,7 +166,7 @@ impl<'c> OldAccess<'c> {
 
     /// Finds or creates the backend's record, widens its access, and lets `add` store the way in it.
     fn add_way(&mut self, backend: &'c WeightedBackend, access: Access, add: impl FnOnce(&mut Backend<'c>)) {
-        let reference = Reference::of(backend);
+        let reference = Reference::to(backend);
         let index = *self.by_name.entry(reference).or_insert(self.backends.len());
         let is_first_way = index == self.backends.len();
         if is_first_way {

@@ -1,4 +1,4 @@
-//! Authorization rules, whether they come from a policy or from annotations.
+//! Compares authorization rules, whether they come from a policy or from annotations.
 
 use std::collections::BTreeSet;
 
@@ -14,31 +14,36 @@ use crate::diff::treatment::Treatment;
 const ASPECT: &str = "authorization";
 
 impl Comparison<'_, '_> {
+    /// Compares the sample's rule sets by their position. A set that allows everyone is left out.
     pub(super) fn authorization(&mut self) {
         let written = self.treatments.map(rule_sets);
         if written.old == written.new {
             return;
         }
+
         let sets = written.map(|sets| {
             let normalized = sets.iter().map(|set| set.normalized());
             normalized.filter(|set| !allows_all(set)).collect::<Vec<_>>()
         });
+
         for index in 0..sets.old.len().max(sets.new.len()) {
             let pair = sets.map(|sets| sets.get(index));
-            self.of_protection(Some(ProtectionCategory::Authorization), |this| match pair.both() {
+            self.compare_protection(Some(ProtectionCategory::Authorization), |this| match pair.both() {
                 Some(sets) => this.edited_rules(sets),
                 None => this.worded(ASPECT, &pair, |_, set| describe(set, None)),
             });
         }
     }
 
+    /// States how a rule set that both sides have differs.
     fn edited_rules(&mut self, sets: Both<&AuthorizationRules>) {
         if is_reordered(sets) {
             return;
         }
+
         let fields = self.field_lines(ASPECT, "", &sets);
         let words = sets.map_with_side(|side, set| describe(set, Some(sets.get(side.other()))));
-        // Words leave out the order of rules and the GeoIP databases.
+        // The words leave out the order of rules and the GeoIP databases. If only those differ, the raw fields are shown.
         let lines = if words.old == words.new { fields } else { words.map(|words| vec![words.clone()]) };
         for (side, lines) in lines.sides() {
             for line in lines.iter().filter(|line| !line.is_empty()) {
@@ -55,27 +60,43 @@ impl Comparison<'_, '_> {
     }
 }
 
-/// All of them must allow a request.
+/// The rule sets that apply to a sample. All of them must allow it.
 fn rule_sets<'m>(treatment: &Treatment<'m>) -> Vec<&'m AuthorizationRules> {
-    let served_by = treatment.listener.zip(treatment.rule);
-    let chain = served_by.map(|(listener, rule)| listener.filter_chain(rule, None).rule).unwrap_or_default();
-    let of_filters = chain.into_iter().filter_map(|filter| match filter {
-        Filter::Authorization(set) | Filter::AddressFilter(set) => Some(&**set),
-        _ => None,
-    });
-    of_filters.chain(treatment.l4_route.and_then(|route| route.authorization.as_deref())).collect()
+    let mut sets = Vec::new();
+    if let Some(listener) = treatment.listener
+        && let Some(rule) = treatment.rule
+    {
+        for filter in listener.filter_chain(rule, None).rule {
+            if let Filter::Authorization(set) | Filter::AddressFilter(set) = filter {
+                sets.push(&**set);
+            }
+        }
+    }
+    if let Some(route) = treatment.l4_route
+        && let Some(set) = route.authorization.as_deref()
+    {
+        sets.push(set);
+    }
+    sets
 }
 
-/// Whether only neighbours with the same action have changed places, which changes no decision.
+/// Whether only neighbouring rules with the same action have changed places, which changes no decision.
 fn is_reordered(sets: Both<&AuthorizationRules>) -> bool {
+    // The pattern names every field, so that a new one does not compile until it is compared.
+    let AuthorizationRules { rules: _, default_action, geo_ip } = sets.old;
+    if *default_action != sets.new.default_action || *geo_ip != sets.new.geo_ip {
+        return false;
+    }
+
     let runs: Both<Vec<_>> =
         sets.map(|set| set.rules.chunk_by(|one, next| one.action == next.action).collect());
-    let includes =
-        |run: &[AuthorizationRule], other: &[AuthorizationRule]| other.iter().all(|rule| run.contains(rule));
-    let AuthorizationRules { rules: _, default_action, geo_ip } = sets.old;
-    (default_action, geo_ip) == (&sets.new.default_action, &sets.new.geo_ip)
-        && runs.old.len() == runs.new.len()
-        && runs.old.iter().zip(&runs.new).all(|(old, new)| includes(old, new) && includes(new, old))
+    runs.old.len() == runs.new.len()
+        && runs.old.iter().zip(&runs.new).all(|(old, new)| has_same_rules(old, new))
+}
+
+/// Whether two lists have the same rules, in any order.
+fn has_same_rules(one: &[AuthorizationRule], other: &[AuthorizationRule]) -> bool {
+    other.iter().all(|rule| one.contains(rule)) && one.iter().all(|rule| other.contains(rule))
 }
 
 fn allows_all(set: &AuthorizationRules) -> bool {
@@ -93,34 +114,36 @@ fn describe(set: &AuthorizationRules, other: Option<&AuthorizationRules>) -> Str
     parts.join("; ")
 }
 
-/// `None` if the other rules have all of it.
+/// A rule in words, without the networks that a like rule among `others` has too. `None` if nothing is left.
 fn describe_rule(rule: &AuthorizationRule, others: &[AuthorizationRule]) -> Option<String> {
     if others.contains(rule) {
         return None;
     }
+
     let conditions = rule.other_conditions();
     let alike = others.iter().filter(|other| {
         other.action == rule.action && other.methods == rule.methods && other.other_conditions() == conditions
     });
     let kept: BTreeSet<_> =
-        alike.flat_map(|other| &other.client_networks).flat_map(ClientNetworks::as_slice).collect();
-    let all = rule.client_networks.iter().flat_map(ClientNetworks::as_slice);
+        alike.filter_map(|other| other.client_networks.as_ref()).flat_map(ClientNetworks::as_slice).collect();
+    let rule_networks = rule.client_networks.as_ref().map(ClientNetworks::as_slice).unwrap_or_default();
     let networks: Vec<String> =
-        all.filter(|network| !kept.contains(network)).map(ToString::to_string).collect();
+        rule_networks.iter().filter(|network| !kept.contains(network)).map(ToString::to_string).collect();
     if networks.is_empty() && rule.client_networks.is_some() {
         return None;
     }
+
     let mut parts = vec![networks.join(", "), rule.methods.join(", ")];
     parts.extend(conditions.as_ref().and_then(conditions_json));
     parts.retain(|part| !part.is_empty());
     Some(format!("{} {}", verb(rule.action), parts.join(" with ")))
 }
 
+/// A rule's conditions as JSON, without its name and action, and with those that may hold secrets redacted.
 fn conditions_json(conditions: &AuthorizationRule) -> Option<String> {
     let Value::Object(mut fields) = serde_json::to_value(conditions).ok()? else { return None };
     fields.remove("name");
     fields.remove("action");
-    // These may hold secrets.
     for name in ["cel", "headers"] {
         fields.entry(name).and_modify(|value| *value = REDACTED.into());
     }

@@ -86,7 +86,7 @@ impl Comparison<'_, '_> {
         }
         self.protocol(upstreams);
         let category = upstreams.both().map(|_| ProtectionCategory::BackendTls);
-        self.of_protection(category, |this| this.tls(upstreams));
+        self.compare_protection(category, |this| this.tls(upstreams));
         let filters = pair.map(|backend| backend.map(|it| &it.filters[..]).unwrap_or_default());
         let suffix = upstreams.map(|it| it.map(|it| format!(", for {}", it.object())).unwrap_or_default());
         self.filters(&filters, &suffix);
@@ -213,7 +213,7 @@ impl<'m> Upstream<'m> {
     }
 
     fn of_service(key: &'m ClusterKey, treatment: &Treatment<'m>) -> Upstream<'m> {
-        let Reference { object, port } = Reference::of_key(&key.endpoints);
+        let Reference { object, port } = Reference::from_key(&key.endpoints);
         Upstream::new(object, port, Some(key), treatment)
     }
 

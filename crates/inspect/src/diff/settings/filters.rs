@@ -39,7 +39,7 @@ impl Comparison<'_, '_> {
             for index in 0..of_kind.old.len().max(of_kind.new.len()) {
                 let pair = of_kind.map(|filters| filters.get(index).copied());
                 let category = pair.new.into_iter().chain(pair.old).find_map(Filter::protection_category);
-                self.of_protection(category, |this| this.filter(kind, pair, suffix));
+                self.compare_protection(category, |this| this.filter(kind, pair, suffix));
             }
         }
     }

@@ -39,7 +39,7 @@ impl Comparison<'_, '_> {
         let handshakes = self.treatments.map(Handshake::of);
         self.certificates(&handshakes.map(|handshake| &handshake.certificates[..]));
         let clients = handshakes.map(|handshake| handshake.clients);
-        self.of_protection(Some(ProtectionCategory::ClientCertificate), |this| match clients.both() {
+        self.compare_protection(Some(ProtectionCategory::ClientCertificate), |this| match clients.both() {
             Some(clients) => this.fields("clients", "", &clients),
             None => this.worded("clients", &clients, |_, clients| client_words(clients.mode).to_owned()),
         });

@@ -127,7 +127,7 @@ impl Comparison<'_, '_> {
             };
             rule.filters.iter().filter_map(key_of).collect::<Vec<_>>()
         });
-        self.of_protection(Some(ProtectionCategory::RateLimit), |this| {
+        self.compare_protection(Some(ProtectionCategory::RateLimit), |this| {
             for (old, new) in keys.old.iter().zip(&keys.new) {
                 let pair = Both { old: Some(old), new: Some(new) };
                 this.worded("key of a rate limit", &pair, |_, (value, _)| value.to_string());
@@ -138,7 +138,7 @@ impl Comparison<'_, '_> {
     fn client_header(&mut self) {
         let headers = self.treatments.map(|it| it.rule?.parse_extras().ok()?.client_header);
         let category = self.has_address_conditions().then_some(ProtectionCategory::Authorization);
-        self.of_protection(category, |this| {
+        self.compare_protection(category, |this| {
             this.worded("client address", &headers, |_, header| {
                 let networks: Vec<String> = header.networks.iter().map(ToString::to_string).collect();
                 format!("in {}, from peers in {}", header.name.as_str(), networks.join(", "))
@@ -148,7 +148,7 @@ impl Comparison<'_, '_> {
 
     fn authentication_skip(&mut self) {
         let skips = self.treatments.map(|it| it.rule?.parse_extras().ok()?.authentication_skip);
-        self.of_protection(Some(ProtectionCategory::Authentication), |this| {
+        self.compare_protection(Some(ProtectionCategory::Authentication), |this| {
             this.worded("authentication", &skips, |_, skip| describe_skip(skip));
         });
     }
