@@ -18,8 +18,9 @@ use crate::writer::FIELD_MANAGER;
 /// The most Events for one version of an object, errors first.
 const MAX_EVENTS: usize = 10;
 const MAX_MESSAGE_CHARS: usize = 1000;
-/// The pause after each request, and after one that failed.
+/// The pause after each request.
 const INTERVAL: Duration = Duration::from_millis(50);
+/// The further pause after a request that failed and will be retried.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -35,7 +36,8 @@ impl EventWriter {
     /// Starts a task on the current runtime, which ends when this is dropped.
     #[must_use]
     pub fn start(client: Client, leading: watch::Receiver<bool>) -> EventWriter {
-        let ((updates, received), mut task) = (mpsc::unbounded_channel(), JoinSet::new());
+        let (updates, received) = mpsc::unbounded_channel();
+        let mut task = JoinSet::new();
         task.spawn(write_all(client, leading, received));
         EventWriter { updates, _task: task }
     }
@@ -46,74 +48,118 @@ impl EventWriter {
         matches!(kind, Kind::Ingress | Kind::IngressClass)
     }
 
-    /// The namespace of an object's Events. The API server takes those of an object without one only in `default`.
+    /// The namespace of an object's Events. For a cluster-scoped object, the API server accepts only `default`.
     #[must_use]
     pub fn namespace(about: &ObjectKey) -> &str {
         if about.namespace.is_empty() { "default" } else { &about.namespace }
     }
 
-    /// Replaces what has yet to be written about an object.
+    /// Replaces the Events that have yet to be written about an object with those for its errors and warnings.
     pub fn update(&self, object: &Object, diagnostics: &[Diagnostic]) {
-        let with = |severity| diagnostics.iter().filter(move |found| found.severity() == severity);
-        let events = with(Severity::Error).chain(with(Severity::Warning)).take(MAX_EVENTS);
-        let _ = self.updates.send((object.key(), events.map(|found| event(object, found)).collect()));
+        let errors = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == Severity::Error);
+        let warnings = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == Severity::Warning);
+        let events =
+            errors.chain(warnings).take(MAX_EVENTS).map(|diagnostic| event(object, diagnostic)).collect();
+        // Sending fails only if the task has ended with its runtime.
+        let _ = self.updates.send((object.key(), events));
     }
 }
 
-fn event(object: &Object, found: &Diagnostic) -> Value {
-    let (key, uid, now) = (object.key(), &object.metadata().uid, Timestamp::now().to_string());
-    let text = format!("{}: {}", found.rule.summary, found.message);
+/// The body of the Event for one diagnostic.
+fn event(object: &Object, diagnostic: &Diagnostic) -> Value {
+    let key = object.key();
+    let uid = &object.metadata().uid;
+    let now = Timestamp::now().to_string();
+    let text = format!("{}: {}", diagnostic.rule.summary, diagnostic.message);
+
     let mut hasher = DefaultHasher::new();
-    (uid, found.rule.code, &text).hash(&mut hasher);
+    (uid, diagnostic.rule.code, &text).hash(&mut hasher);
+
     json!({
         "metadata": {"name": format!("portcullis.{:016x}", hasher.finish())},
         "involvedObject": {
-            "apiVersion": key.kind.api_version(), "kind": key.kind.as_str(), "namespace": &*key.namespace, "name": &*key.name, "uid": uid,
+            "apiVersion": key.kind.api_version(), "kind": key.kind.as_str(),
+            "namespace": &*key.namespace, "name": &*key.name, "uid": uid,
         },
         "type": "Warning",
-        "reason": found.rule.code,
+        "reason": diagnostic.rule.code,
         "message": text.chars().take(MAX_MESSAGE_CHARS).collect::<String>(),
         "source": {"component": FIELD_MANAGER},
         "count": 1, "firstTimestamp": now, "lastTimestamp": now,
     })
 }
 
-/// Objects take turns, with one Event each.
+/// The Events that have yet to be written. Objects take turns, so that one with many Events does not delay the others.
+#[derive(Default)]
+struct EventQueue {
+    pending: BTreeMap<ObjectKey, Vec<Value>>,
+    /// The keys of `pending`, in the order of their turns.
+    turns: VecDeque<ObjectKey>,
+}
+
+impl EventQueue {
+    /// Replaces an object's Events. An object that is not queued yet gets the last turn.
+    fn set(&mut self, key: ObjectKey, events: Vec<Value>) {
+        let is_new = self.pending.insert(key.clone(), events).is_none();
+        if is_new {
+            self.turns.push_back(key);
+        }
+    }
+
+    /// Takes the object whose turn it is out of the queue, with its Events.
+    fn pop(&mut self) -> Option<(ObjectKey, Vec<Value>)> {
+        let key = self.turns.pop_front()?;
+        self.pending.remove_entry(&key)
+    }
+}
+
+/// Writes one Event at a time, until the `EventWriter` is dropped.
 async fn write_all(
     client: Client,
     leading: watch::Receiver<bool>,
     mut updates: mpsc::UnboundedReceiver<(ObjectKey, Vec<Value>)>,
 ) {
-    let (mut pending, mut turns, mut has_warned) = (BTreeMap::new(), VecDeque::new(), false);
+    let mut queue = EventQueue::default();
+    let mut has_warned = false;
     loop {
-        while let Some((key, events)) =
-            if turns.is_empty() { updates.recv().await } else { updates.try_recv().ok() }
+        if queue.turns.is_empty()
+            && let Some((key, events)) = updates.recv().await
         {
-            turns.extend(pending.insert(key.clone(), events).is_none().then_some(key));
+            queue.set(key, events);
         }
-        let Some((key, mut events)) = turns.pop_front().and_then(|key| pending.remove_entry(&key)) else {
-            return;
-        };
-        let Some(event) = events.pop().filter(|_| *leading.borrow()) else { continue };
+        while let Ok((key, events)) = updates.try_recv() {
+            queue.set(key, events);
+        }
+
+        // The object leaves the queue if it has no Event left, or if this controller is not the leader.
+        let Some((key, mut events)) = queue.pop() else { return };
+        let Some(event) = events.pop() else { continue };
+        if !*leading.borrow() {
+            continue;
+        }
+
         match create(&client, &key, &event).await {
+            // A conflict means that the Event exists already.
             Ok(()) | Err(ApiError::Conflict | ApiError::NotFound) => {}
             Err(ApiError::NoResponse(_) | ApiError::Status { code: 429 | 500.., .. }) => {
                 events.push(event);
                 sleep(RETRY_INTERVAL).await;
             }
-            Err(error) if !std::mem::replace(&mut has_warned, true) => {
+            Err(error) if !has_warned => {
+                has_warned = true;
                 tracing::warn!(object = %key, "cannot write an Event: {error}");
             }
             Err(_) => {}
         }
         sleep(INTERVAL).await;
-        turns.push_back(key.clone());
-        pending.insert(key, events);
+        queue.set(key, events);
     }
 }
 
 async fn create(client: &Client, about: &ObjectKey, event: &Value) -> Result<(), ApiError> {
     let path = format!("/api/v1/namespaces/{}/events", EventWriter::namespace(about));
-    let created = timeout(REQUEST_TIMEOUT, requests::post::<Value>(client, &path, event)).await;
-    created.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))).map(drop)
+    match timeout(REQUEST_TIMEOUT, requests::post::<Value>(client, &path, event)).await {
+        Ok(created) => created.map(drop),
+        Err(_) => Err(ApiError::timeout(REQUEST_TIMEOUT)),
+    }
 }

@@ -37,15 +37,16 @@ pub struct ClassFinalizer {
 /// Adds or removes the finalizer of one class.
 #[derive(Clone, PartialEq)]
 struct Write {
+    /// Whether Gateways use the class, so that the finalizer is added. Otherwise it is removed.
     is_in_use: bool,
-    /// The class that it was decided for. If that changes, the write is started again.
+    /// The class that the write was decided for. If that changes, the write is started again.
     observed: Object,
-    /// Where its Gateways are looked for before the finalizer is removed.
+    /// The namespaces in which the class's Gateways are looked for before the finalizer is removed.
     namespaces: Namespaces,
 }
 
 impl ClassFinalizer {
-    /// Writes nothing yet. `controllers` are the `controllerName`s of our classes.
+    /// Creates the writer, which writes nothing yet. `controllers` are the `controllerName`s of our classes.
     #[must_use]
     pub fn new(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> Self {
         Self { client, controllers, leading, started: BTreeMap::new(), tasks: WriteTasks::new() }
@@ -55,11 +56,9 @@ impl ClassFinalizer {
     #[must_use]
     pub fn is_affected_by(changes: &ChangeSet) -> bool {
         let is_relevant = |key: &ObjectKey| matches!(key.kind, Kind::Gateway | Kind::GatewayClass);
-        changes.objects.iter().any(is_relevant)
-            || changes
-                .reports
-                .iter()
-                .any(|report| matches!(report, ReportKey::Refused(key) if is_relevant(key)))
+        let is_relevant_rejection =
+            |report: &ReportKey| matches!(report, ReportKey::Refused(key) if is_relevant(key));
+        changes.objects.iter().any(is_relevant) || changes.reports.iter().any(is_relevant_rejection)
     }
 
     /// Starts the needed writes on the current runtime.
@@ -70,6 +69,7 @@ impl ClassFinalizer {
         if !*self.leading.borrow() {
             return self.tasks.abort();
         }
+
         let used = used_classes(store);
         for object in store.list(Kind::GatewayClass) {
             let Object::GatewayClass(class) = object else { continue };
@@ -79,15 +79,19 @@ impl ClassFinalizer {
                 observed: object.clone(),
                 namespaces: store.watched_namespaces().cloned(),
             };
-            // It may have Gateways that we cannot see, so the finalizer stays until it keeps the class from being deleted.
+
+            // In a limited scope, the class may have Gateways that we cannot see. So the finalizer stays until it keeps
+            // the class from being deleted.
             let is_limited = store.watched_namespaces().is_some();
             if is_limited && !write.is_in_use && class.metadata.deletion_timestamp.is_none() {
                 continue;
             }
+
             let is_ours = self.controllers.iter().any(|ours| **ours == *class.spec.controller_name.as_str());
             if !is_ours || changed_finalizers(&class.metadata, write.is_in_use).is_none() {
                 continue;
             }
+
             if previous.get(&key) != Some(&write) {
                 self.tasks
                     .spawn(key.clone(), |cancellation| write.clone().run(self.client.clone(), cancellation));
@@ -104,26 +108,37 @@ fn used_classes(store: &Store) -> HashSet<&str> {
         Object::Gateway(gateway) => Some(gateway.spec.gateway_class_name.as_str()),
         _ => None,
     });
-    let rejected = store.rejected_keys().filter(|key| key.kind == Kind::Gateway);
-    let rejected = rejected
-        .filter_map(|key| store.admission_error(key)?.written.pointer("/spec/gatewayClassName")?.as_str());
+    let rejected_keys = store.rejected_keys().filter(|key| key.kind == Kind::Gateway);
+    let rejected = rejected_keys.filter_map(|key| {
+        let written = &store.admission_error(key)?.written;
+        written.pointer("/spec/gatewayClassName")?.as_str()
+    });
     admitted.chain(rejected).collect()
 }
 
-/// The finalizers that a class should have, unless it has them. None can be added once its deletion has begun.
+/// The list of finalizers that a class should get, or `None` if its list needs no change.
 fn changed_finalizers(class: &ObjectMeta, is_in_use: bool) -> Option<Vec<&str>> {
     let finalizers = class.finalizers.iter().flatten().map(String::as_str);
-    match (finalizers.clone().any(|finalizer| finalizer == FINALIZER), is_in_use) {
-        (false, true) if class.deletion_timestamp.is_none() => Some(finalizers.chain([FINALIZER]).collect()),
-        (true, false) => Some(finalizers.filter(|finalizer| *finalizer != FINALIZER).collect()),
-        _ => None,
+    let has_finalizer = finalizers.clone().any(|finalizer| finalizer == FINALIZER);
+    // No finalizer can be added once the deletion has begun.
+    let is_being_deleted = class.deletion_timestamp.is_some();
+
+    if is_in_use && !has_finalizer && !is_being_deleted {
+        Some(finalizers.chain([FINALIZER]).collect())
+    } else if !is_in_use && has_finalizer {
+        Some(finalizers.filter(|finalizer| *finalizer != FINALIZER).collect())
+    } else {
+        None
     }
 }
 
 impl Write {
-    /// Retries until it succeeds or is cancelled, so a permission that is granted later takes effect.
+    /// Retries the write until it succeeds or is cancelled, so a permission that is granted later takes effect. Logs a
+    /// failure only if its status code differs from the last one logged.
     async fn run(self, client: Client, mut cancellation: CancellationToken) {
-        let (mut delays, mut logged_code, mut delay) = (retry::delays(), None, Duration::ZERO);
+        let mut delays = retry::delays();
+        let mut delay = Duration::ZERO;
+        let mut logged_code = None;
         while cancellation.wait(sleep(delay)).await.is_some() {
             let result = timeout(REQUEST_TIMEOUT, self.attempt(&client)).await;
             match result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))) {
@@ -132,9 +147,10 @@ impl Write {
                 Err(ApiError::Conflict | ApiError::NotFound) => {}
                 Err(error) if logged_code != Some(error.code()) => {
                     logged_code = Some(error.code());
-                    let consequence = match self.is_in_use {
-                        true => "add the finalizer, so deleting the class would stop its Gateways",
-                        false => "remove the finalizer, so the class cannot be deleted",
+                    let consequence = if self.is_in_use {
+                        "add the finalizer, so deleting the class would stop its Gateways"
+                    } else {
+                        "remove the finalizer, so the class cannot be deleted"
                     };
                     tracing::warn!(object = %self.observed.key(), "cannot {consequence}: {error}");
                 }
@@ -144,16 +160,19 @@ impl Write {
         }
     }
 
-    /// The list is replaced whole, so the patch holds only for the version that was read.
+    /// Reads the class and patches its finalizers, if it still needs that. The list is replaced whole, so the patch holds
+    /// only for the version that was read.
     async fn attempt(&self, client: &Client) -> Result<(), ApiError> {
         let key = self.observed.key();
         let Some(class) = requests::find(client, &key).await? else { return Ok(()) };
         let metadata = class.get("metadata").and_then(|metadata| ObjectMeta::deserialize(metadata).ok());
         let metadata = metadata.ok_or_else(ApiError::not_an_object)?;
-        let is_same = metadata.uid == self.observed.metadata().uid;
-        let Some(finalizers) = changed_finalizers(&metadata, self.is_in_use).filter(|_| is_same) else {
+
+        let was_replaced = metadata.uid != self.observed.metadata().uid;
+        if was_replaced {
             return Ok(());
-        };
+        }
+        let Some(finalizers) = changed_finalizers(&metadata, self.is_in_use) else { return Ok(()) };
         if !self.is_in_use {
             confirm_class_is_unused(client, &key.name, &self.namespaces).await?;
         }

@@ -5,10 +5,15 @@
 //! for the fleet is never modified, even if its name matches. Objects that are no longer desired are deleted once
 //! live reads confirm it (`deletions`); those of a deleted owner are garbage-collected through their owner reference.
 //!
-//! Read in this order: [`FleetInputs`] (which fleets exist), [`FleetWriter`], `observed` (the live objects), `diff`
-//! (the actions needed), `executor` (running them), `status` (a fleet's addresses and readiness) with
-//! `nodes` and `load_balancer`, `rollouts` (whether its pods follow its workload), [`FleetServiceTracker`] (a fleet's IP
-//! families and where its pods run), and [`FleetPods`] (where their metrics are).
+//! Read in this order:
+//!
+//! - [`FleetInputs`]: which fleets exist.
+//! - [`FleetWriter`]: the handle of the reconciler.
+//! - `observed`, `diff` and `executor`: the live objects, the actions that they need, and running those.
+//! - `status`, with `nodes` and `load_balancer`: a fleet's addresses and readiness.
+//! - `rollouts`: whether a fleet's pods follow its workload.
+//! - [`FleetServiceTracker`]: a fleet's IP families, and where its pods run.
+//! - [`FleetPods`]: where the pods' metrics are.
 
 mod desired;
 mod diff;
@@ -45,18 +50,18 @@ pub use services::{FleetServiceTracker, PodLocation, PodLocations};
 /// The desired state of a fleet.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DesiredFleet {
-    /// Exactly these objects.
+    /// The fleet should have exactly these objects.
     Objects {
         /// The uid of the fleet's owner.
         uid: Arc<str>,
-        /// In creation order.
+        /// The objects, in creation order.
         manifests: Arc<[Manifest]>,
     },
     /// Leave the live objects as they are, because the desired ones cannot be determined.
     Stay {
         /// The uid of the fleet's owner.
         uid: Arc<str>,
-        /// The reason.
+        /// Why the desired objects cannot be determined.
         why: Arc<str>,
     },
 }
@@ -124,13 +129,13 @@ impl FleetPlan {
 pub struct FleetStatus {
     /// The fleet's owner.
     pub fleet: ObjectKey,
-    /// Its addresses. `None` while it has no Service.
+    /// The fleet's addresses. `None` while it has no Service.
     pub addresses: Option<Arc<[PublishedAddress]>>,
-    /// Why it cannot serve yet, if so. Quotes the API server when a write was rejected.
+    /// Why the fleet cannot serve yet, if so. Quotes the API server when a write was rejected.
     pub awaits: Option<Arc<str>>,
-    /// The errors that the load balancer reports for its Service, if any.
+    /// The errors that the load balancer reports for the fleet's Service, if any.
     pub load_balancer_error: Option<Arc<str>>,
-    /// Why its objects are not the desired ones, if so: its settings are invalid, or a write failed.
+    /// Why the fleet's objects are not the desired ones, if so: its settings are invalid, or a write failed.
     pub update_error: Option<Arc<str>>,
 }
 
@@ -151,9 +156,9 @@ impl FleetStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SecretEvent {
-    /// This one was deleted.
+    /// This Secret was deleted.
     Deleted(ObjectKey),
-    /// They were listed anew, so any may have changed unnoticed.
+    /// The Secrets were listed anew, so any may have changed unnoticed.
     Listed,
 }
 
@@ -165,7 +170,7 @@ pub struct FleetWriter {
     pods: watch::Receiver<Option<Arc<FleetPods>>>,
     stalled_rollouts: watch::Receiver<StalledRollouts>,
     secret_events: broadcast::Sender<SecretEvent>,
-    /// Aborted on drop.
+    /// The reconciler's task, which is aborted on drop.
     _tasks: JoinSet<()>,
 }
 
@@ -176,12 +181,13 @@ impl FleetWriter {
     pub fn start(client: Client, controller: Arc<str>, leading: watch::Receiver<bool>) -> FleetWriter {
         let (desired, desired_receiver) = watch::channel(None);
         let (status_sender, statuses) = mpsc::unbounded_channel();
-        let mut tasks = JoinSet::new();
         let reconciler =
             reconciler::Reconciler::new(client, controller, leading, desired_receiver, status_sender);
         let pods = reconciler.pods();
         let stalled_rollouts = reconciler.stalled_rollouts();
         let secret_events = reconciler.secret_events();
+
+        let mut tasks = JoinSet::new();
         tasks.spawn(reconciler.run());
         FleetWriter { desired, statuses, pods, stalled_rollouts, secret_events, _tasks: tasks }
     }
@@ -206,8 +212,8 @@ impl FleetWriter {
         self.secret_events.subscribe()
     }
 
-    /// Starts reading the objects of all namespaces before the desired state is first set, so that the fleets' statuses
-    /// are known at once then.
+    /// Starts reading the objects of all namespaces, so that the fleets' statuses are known as soon as the desired state
+    /// is first set. Does nothing once that is set.
     pub fn prefetch(&self) {
         if self.desired.borrow().is_none() {
             self.desired.send_replace(Some(Arc::default()));

@@ -26,11 +26,11 @@ const BUNDLE_VERSION: &str = "gateway.networking.k8s.io/bundle-version";
 /// The CRDs of our kinds that exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum InstalledCrds {
-    /// They have not been listed yet.
+    /// The CRDs have not been listed yet.
     Unknown,
-    /// We may not list them.
+    /// We may not list the CRDs.
     Forbidden,
-    /// Their names.
+    /// The names of the CRDs.
     Listed(BTreeSet<String>),
 }
 
@@ -66,25 +66,29 @@ pub(super) async fn run(
 ) {
     let (sender, mut events) = channel(1);
     let crds = Collection::new(client, None, &resource()).metadata_only();
-    let handle = async {
-        let mut definitions = CrdWatch::default();
+    let handle_events = async {
+        let mut crd_watch = CrdWatch::default();
         while let Some(event) = events.recv().await {
-            let mut has_changed = definitions.handle(event);
-            if let Some(current) = definitions.installed().filter(|current| *current != *installed.borrow()) {
+            let mut has_changed = crd_watch.handle(event);
+            if let Some(current) = crd_watch.installed()
+                && current != *installed.borrow()
+            {
                 installed.send_replace(current);
                 has_changed = true;
             }
             if has_changed {
                 refresh.notify_one();
             }
-            if let Some(versions) = definitions.take_update()
-                && messages.send(WatcherMessage::CrdVersions(versions)).await.is_err()
-            {
-                return;
+
+            if let Some(versions) = crd_watch.take_update() {
+                let sent = messages.send(WatcherMessage::CrdVersions(versions)).await;
+                if sent.is_err() {
+                    return; // the watcher was dropped
+                }
             }
         }
     };
-    tokio::join!(watch::run(crds, sender, |event: Event| event), handle);
+    tokio::join!(watch::run(crds, sender, |event: Event| event), handle_events);
 }
 
 /// The state of the CRD watch.
@@ -95,6 +99,7 @@ struct CrdWatch {
     names: Option<BTreeSet<String>>,
     /// Whether `versions` is final: the list completed, or listing is forbidden.
     is_complete: bool,
+    /// The bundle versions as last reported. `None` before the first report.
     reported: Option<BundleVersions>,
     is_denial_logged: bool,
 }
@@ -114,8 +119,9 @@ impl CrdWatch {
                 if let Some(names) = &mut self.names {
                     names.remove(crd.name());
                 }
-                let kind = kind_of(&crd);
-                kind.inspect(|kind| drop(self.versions.remove(kind))).is_some()
+                let Some(kind) = kind_of(&crd) else { return false };
+                self.versions.remove(&kind);
+                true
             }
             Event::Complete => {
                 self.is_complete = true;
@@ -123,7 +129,8 @@ impl CrdWatch {
                 false
             }
             Event::Failed(failure) => {
-                if failure.is_denied() && !std::mem::replace(&mut self.is_denial_logged, true) {
+                if failure.is_denied() && !self.is_denial_logged {
+                    self.is_denial_logged = true;
                     tracing::warn!(cause = %failure.message, "cannot watch CRDs; changes to them will be detected late");
                     self.handle_denial();
                 }
@@ -132,8 +139,8 @@ impl CrdWatch {
         }
     }
 
-    /// Versions already reported stay valid: a starting API server denies every request until it has loaded its
-    /// RBAC roles.
+    /// Records that listing CRDs is forbidden, unless versions were already reported. Those stay valid, because a
+    /// starting API server denies every request until it has loaded its RBAC roles.
     fn handle_denial(&mut self) {
         if self.reported.is_none() {
             self.versions.clear();
@@ -148,8 +155,11 @@ impl CrdWatch {
         if kind.is_none() && !is_former_kind(crd) {
             return false;
         }
+
         self.names.get_or_insert_default().insert(crd.name().to_owned());
-        if let Some(kind) = kind.filter(|kind| kind.group() == GROUP) {
+        if let Some(kind) = kind
+            && kind.group() == GROUP
+        {
             let annotations = crd.content.pointer("/metadata/annotations");
             let version = annotations.and_then(|annotations| annotations.get(BUNDLE_VERSION)?.as_str());
             self.versions.insert(kind, version.map(Arc::from));
@@ -157,9 +167,15 @@ impl CrdWatch {
         true
     }
 
-    /// `None` during a list.
+    /// The installed CRDs. `None` during a list.
     fn installed(&self) -> Option<InstalledCrds> {
-        self.is_complete.then(|| self.names.clone().map_or(InstalledCrds::Forbidden, InstalledCrds::Listed))
+        if !self.is_complete {
+            return None;
+        }
+        match &self.names {
+            Some(names) => Some(InstalledCrds::Listed(names.clone())),
+            None => Some(InstalledCrds::Forbidden),
+        }
     }
 
     /// The bundle versions, if they changed since they were last reported.
@@ -172,6 +188,7 @@ impl CrdWatch {
     }
 }
 
+/// Whether a CRD defines one of our kinds under its former name, judging by the CRD's name.
 fn is_former_kind(crd: &RawObject) -> bool {
     let name = crd.name().split_once('.');
     Kind::ALL

@@ -7,7 +7,9 @@ use crate::scope::NamespaceScope;
 use kube::Client;
 use portcullis_api::Kind;
 
-/// Lists one object: of the cluster, or in a limited scope of the first named namespace that allows it.
+/// Tests whether a kind can be listed, by listing at most one object.
+///
+/// In a limited scope, tries the named namespaces in turn until one does not deny it. Succeeds if there is none to try.
 pub(super) async fn list_one(
     client: &Client,
     scope: &NamespaceScope,
@@ -17,6 +19,7 @@ pub(super) async fn list_one(
     if !scope.is_limited() || !kind.is_namespaced() {
         return list_one_in(client, None, kind, version).await;
     }
+
     let mut result = Ok(());
     for namespace in scope.names() {
         result = list_one_in(client, Some(namespace), kind, version).await;

@@ -75,11 +75,13 @@ impl FleetInputs<'_> {
 
         let mut unchanged: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
         let mut fleets: BTreeMap<ObjectKey, Fleet> = BTreeMap::new();
+
         for object in self.store.list(Kind::Gateway) {
             let Object::Gateway(gateway) = object else { continue };
             if !is_ours(self.store, gateway, self.controllers) {
                 continue;
             }
+
             // `governed` returns the owner of the Gateway's fleet and the EnvoyProxy settings that apply to it.
             let Some((owner, envoy_proxy)) = (self.governed)(&object.key()) else { continue };
             let Some(uid) = self.uid(&owner) else { continue };
@@ -88,10 +90,10 @@ impl FleetInputs<'_> {
                     // It is also unknown whether the class merges its Gateways, so its fleet is kept too.
                     let class =
                         ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
-                    let class = self.uid(&class).map(|uid| (class, uid));
-                    for (owner, uid) in class.into_iter().chain([(owner, uid)]) {
-                        unchanged.insert(owner, DesiredFleet::Stay { uid, why: Arc::clone(&why) });
+                    if let Some(class_uid) = self.uid(&class) {
+                        unchanged.insert(class, DesiredFleet::Stay { uid: class_uid, why: Arc::clone(&why) });
                     }
+                    unchanged.insert(owner, DesiredFleet::Stay { uid, why });
                 }
                 EffectiveEnvoyProxy::By(settings) => {
                     let fleet = fleets
@@ -103,17 +105,19 @@ impl FleetInputs<'_> {
                 }
             }
         }
-        let computed = fleets.into_iter().map(|(owner, fleet)| {
-            let desired_fleet = desired_fleet(&fleet, &pod_inputs(&fleet), defaults);
-            (owner, desired_fleet)
-        });
-        let mut desired: BTreeMap<ObjectKey, DesiredFleet> = computed.collect();
+
+        // A fleet that could be computed takes precedence over one that is left unchanged.
+        let mut desired: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
+        for (owner, fleet) in fleets {
+            desired.insert(owner, desired_fleet(&fleet, &pod_inputs(&fleet), defaults));
+        }
         for (owner, unchanged_fleet) in unchanged {
             desired.entry(owner).or_insert(unchanged_fleet);
         }
         desired
     }
 
+    /// The fleet of `owner`, without ports. `gateway` is the owner itself, or the first Gateway of a merged fleet.
     fn fleet(
         &self,
         owner: ObjectKey,
@@ -122,9 +126,11 @@ impl FleetInputs<'_> {
         settings: Option<Arc<EnvoyProxySpec>>,
     ) -> Fleet {
         let is_merged = owner.kind == Kind::GatewayClass;
-        // One Gateway's `infrastructure` must not apply to a fleet that several share.
-        let infrastructure = gateway.spec.infrastructure.as_ref().filter(|_| !is_merged);
-        let addresses = gateway.spec.addresses.iter().filter(|_| !is_merged).filter_map(GatewayAddress::ip);
+
+        // One Gateway's `infrastructure` and addresses must not apply to a fleet that several share.
+        let infrastructure = if is_merged { None } else { gateway.spec.infrastructure.as_ref() };
+        let addresses: &[GatewayAddress] = if is_merged { &[] } else { &gateway.spec.addresses };
+
         Fleet {
             uid,
             class: gateway.spec.gateway_class_name.shared(),
@@ -135,7 +141,7 @@ impl FleetInputs<'_> {
             annotations: infrastructure
                 .map(|infrastructure| to_strings(&infrastructure.annotations))
                 .unwrap_or_default(),
-            addresses: addresses.collect(),
+            addresses: addresses.iter().filter_map(GatewayAddress::ip).collect(),
             ports: BTreeSet::new(),
             settings,
             owner,
@@ -158,6 +164,7 @@ pub(crate) fn declared_ports(
     let udp = |number: u16| Port { number, transport: Transport::Udp };
     let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
     ports.extend(http3_ports(key).into_iter().map(udp));
+
     for set in store.bucket(&Bucket::attached(Kind::ListenerSet, key.clone())) {
         if let Object::ListenerSet(listeners) = set
             && accepted(&set.key())
@@ -169,6 +176,7 @@ pub(crate) fn declared_ports(
     ports
 }
 
+/// The objects of a fleet, or the reason to leave it as it is if its settings are invalid.
 fn desired_fleet(fleet: &Fleet, pod_inputs: &PodInputs, defaults: &FleetDefaults) -> DesiredFleet {
     let uid = Arc::clone(&fleet.uid);
     match generate(fleet, pod_inputs, defaults).manifests {

@@ -24,11 +24,12 @@ const DEFAULT_REPLICAS: i64 = 1;
 /// A write to one object.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Action {
-    /// We own no object with this name. With `may_be_foreign`, an existing object of another owner is used as it
-    /// is.
+    /// Creates an object, because we own none with this name. With `may_be_foreign`, an existing object of another owner
+    /// is used as it is.
     Create { id: ObjectId, body: Value, may_be_foreign: bool },
-    /// The object belongs to the fleet but differs. The body includes its uid.
-    /// With `min_replicas`, it is a Deployment that others scale, which keeps its replicas but has at least these.
+    /// Updates an object that belongs to the fleet but differs. The body includes its uid.
+    ///
+    /// With `min_replicas`, the object is a Deployment that others scale. It keeps its replicas, but gets at least these.
     Update { id: ObjectId, body: Value, min_replicas: Option<i64> },
     /// Like `Update`, for an object of the fleet that was restored without its owner.
     Adopt { id: ObjectId, body: Value, min_replicas: Option<i64> },
@@ -46,15 +47,15 @@ impl Action {
         }
     }
 
-    /// What the object should become, whichever object has its name now.
+    /// What the object should become, whichever object has its name now. It is used to notice writes that are undone.
     pub(super) fn intent(&self, observed: &ObservedState) -> WriteIntent {
         let ObjectId { resource, namespace, name } = self.id();
         let object = format!("{}/{namespace}/{name}", resource.kind());
-        let applied = |body: &Value| body.pointer("/metadata/annotations")?.get(APPLIED).cloned();
+        let applied_hash = |body: &Value| body.pointer("/metadata/annotations")?.get(APPLIED).cloned();
         match self {
-            Self::Create { body, .. } => WriteIntent::new(object, &applied(body)),
+            Self::Create { body, .. } => WriteIntent::new(object, &applied_hash(body)),
             Self::Update { id, body, .. } | Self::Adopt { id, body, .. } => {
-                WriteIntent::new(object, &applied(body))
+                WriteIntent::new(object, &applied_hash(body))
                     .replacing(observed.get(id).map(RawObject::resource_version))
             }
             Self::Delete { deletion, .. } => WriteIntent::new(object, &()).replacing(Some(&deletion.uid)),
@@ -70,17 +71,25 @@ pub(super) fn actions(observed: &ObservedState, controller: &str, desired: &Desi
     for manifest in manifests.iter() {
         let id = id(manifest);
         let min_replicas = min_replicas(manifest, manifests);
-        actions.extend(apply(observed.get(&id), controller, uid, manifest, min_replicas));
+        if let Some(action) = write_action(observed.get(&id), controller, uid, manifest, min_replicas) {
+            actions.push(action);
+        }
         desired_ids.insert(id);
     }
+
     // A Gateway without a valid listener has no desired Service, but must keep its address. So a Service only
     // makes way for another, which is created first.
     let has_service = desired_ids.iter().any(|id| id.resource == Resource::Service);
-    let stale = observed
-        .objects()
-        .filter(|(id, object)| !desired_ids.contains(*id) && is_created_for(object, controller, uid))
-        .filter(|(id, _)| has_service || id.resource != Resource::Service);
-    actions.extend(stale.filter_map(|(id, object)| delete(id, object)));
+    for (id, object) in observed.objects() {
+        let is_stale = !desired_ids.contains(id) && is_created_for(object, controller, uid);
+        let keeps_address = id.resource == Resource::Service && !has_service;
+        if is_stale
+            && !keeps_address
+            && let Some(action) = delete_action(id, object)
+        {
+            actions.push(action);
+        }
+    }
     actions
 }
 
@@ -90,15 +99,23 @@ pub(super) fn orphaned(
     controller: &str,
     owners: &BTreeSet<&str>,
 ) -> Vec<(String, Action)> {
-    let managed_objects = observed.objects().filter(|(_, object)| is_created_by(object, controller));
-    let stale = managed_objects.filter_map(|(id, object)| {
-        let owner = owner(object).filter(|owner| !owners.contains(owner))?.to_owned();
-        Some((owner, delete(id, object)?))
-    });
-    stale.collect()
+    let mut deletions = Vec::new();
+    for (id, object) in observed.objects() {
+        if !is_created_by(object, controller) {
+            continue;
+        }
+        let Some(owner_uid) = owner(object) else { continue };
+        if !owners.contains(owner_uid)
+            && let Some(action) = delete_action(id, object)
+        {
+            deletions.push((owner_uid.to_owned(), action));
+        }
+    }
+    deletions
 }
 
-fn delete(id: &ObjectId, object: &RawObject) -> Option<Action> {
+/// The action that deletes an object. `None` unless a Gateway or GatewayClass controls the object.
+fn delete_action(id: &ObjectId, object: &RawObject) -> Option<Action> {
     let (kind, reference) = owner_reference(object)?;
     let namespace = if kind.is_namespaced() { id.namespace.as_str() } else { "" };
     let key = ObjectKey::new(kind, namespace, text(reference, "/name"));
@@ -119,7 +136,8 @@ pub(super) fn id(manifest: &Manifest) -> ObjectId {
     ObjectId { resource: manifest.resource, namespace: namespace.to_owned(), name: manifest.name.clone() }
 }
 
-/// The fewest replicas of a Deployment whose settings give it no number: its autoscaler's minimum, if it has one.
+/// The fewest replicas of a Deployment whose settings give it no number: its autoscaler's minimum, or else 0. `None`
+/// for any other manifest.
 fn min_replicas(manifest: &Manifest, fleet: &[Manifest]) -> Option<i64> {
     if manifest.resource != Resource::Deployment || manifest.body.pointer("/spec/replicas").is_some() {
         return None;
@@ -130,7 +148,7 @@ fn min_replicas(manifest: &Manifest, fleet: &[Manifest]) -> Option<i64> {
 }
 
 /// The create or update that one manifest needs, or `None` if the live object is up to date.
-fn apply(
+fn write_action(
     observed: Option<&RawObject>,
     controller: &str,
     uid: &str,
@@ -138,13 +156,7 @@ fn apply(
     min_replicas: Option<i64>,
 ) -> Option<Action> {
     let id = id(manifest);
-    let mut body = manifest.body.clone();
-    if let Some(metadata) = body.pointer_mut("/metadata").and_then(Value::as_object_mut) {
-        metadata.entry("annotations").or_insert_with(|| Value::Object(serde_json::Map::new()));
-    }
-    insert(&mut body, "/metadata/annotations", CONTROLLER_ANNOTATION, controller.to_owned());
-    let applied = hash(&body);
-    insert(&mut body, "/metadata/annotations", APPLIED, applied);
+    let mut body = annotated_body(manifest, controller);
     match observed {
         Some(object) if owner(object) == Some(uid) && is_managed(object) => {
             if contains_desired(&object.content, &body) {
@@ -158,7 +170,10 @@ fn apply(
             Some(Action::Adopt { id, body, min_replicas })
         }
         _ => {
-            if let Some(replicas) = min_replicas.filter(|replicas| *replicas > DEFAULT_REPLICAS) {
+            // Left out, `replicas` would start below the autoscaler's minimum.
+            if let Some(replicas) = min_replicas
+                && replicas > DEFAULT_REPLICAS
+            {
                 insert(&mut body, "/spec", "replicas", replicas);
             }
             Some(Action::Create { id, body, may_be_foreign: manifest.may_be_foreign })
@@ -166,11 +181,23 @@ fn apply(
     }
 }
 
+/// A manifest's body with the annotations that mark it as written by this controller: its name, and the body's hash.
+fn annotated_body(manifest: &Manifest, controller: &str) -> Value {
+    let mut body = manifest.body.clone();
+    if let Some(metadata) = body.pointer_mut("/metadata").and_then(Value::as_object_mut) {
+        metadata.entry("annotations").or_insert_with(|| Value::Object(serde_json::Map::new()));
+    }
+
+    insert(&mut body, "/metadata/annotations", CONTROLLER_ANNOTATION, controller.to_owned());
+    let body_hash = hash(&body);
+    insert(&mut body, "/metadata/annotations", APPLIED, body_hash);
+    body
+}
 /// Whether this controller created the object for the fleet of the desired `body`, and nothing controls it now.
 fn is_restored(object: &RawObject, controller: &str, body: &Value) -> bool {
-    let fleet = |object: &Value| object.pointer("/metadata/labels")?.get(FLEET).cloned();
+    let fleet_label = |object: &Value| object.pointer("/metadata/labels")?.get(FLEET).cloned();
     is_created_by(object, controller)
-        && fleet(&object.content) == fleet(body)
+        && fleet_label(&object.content) == fleet_label(body)
         && controller_reference(object).is_none()
         && object.content.pointer("/metadata/deletionTimestamp").is_none()
 }
@@ -180,16 +207,18 @@ fn is_created_for(object: &RawObject, controller: &str, uid: &str) -> bool {
     is_created_by(object, controller) && owner(object) == Some(uid)
 }
 
+/// Whether this controller created the object, for whichever owner.
 fn is_created_by(object: &RawObject, controller: &str) -> bool {
-    let annotation = |name| annotation(object, name);
     is_managed(object)
-        && annotation(CONTROLLER_ANNOTATION) == Some(controller)
-        && annotation(APPLIED).is_some()
+        && annotation(object, CONTROLLER_ANNOTATION) == Some(controller)
+        && annotation(object, APPLIED).is_some()
 }
 
+/// Whether the object has our `managed-by` label.
 fn is_managed(object: &RawObject) -> bool {
+    let (label, our_value) = MANAGED_BY;
     let labels = object.content.pointer("/metadata/labels");
-    labels.and_then(|labels| labels.get(MANAGED_BY.0)).is_some_and(|by| by == MANAGED_BY.1)
+    labels.and_then(|labels| labels.get(label)).is_some_and(|value| value == our_value)
 }
 
 fn annotation<'a>(object: &'a RawObject, name: &str) -> Option<&'a str> {
@@ -202,13 +231,15 @@ pub(super) fn owner(object: &RawObject) -> Option<&str> {
     reference.get("uid")?.as_str()
 }
 
+/// The reference to an object's controller and that controller's kind, if it is a Gateway or GatewayClass.
 fn owner_reference(object: &RawObject) -> Option<(Kind, &Value)> {
     let reference = controller_reference(object)?;
-    let mut kinds = [Kind::Gateway, Kind::GatewayClass].into_iter();
-    Some((kinds.find(|kind| kind.as_str() == text(reference, "/kind"))?, reference))
+    let kind_name = text(reference, "/kind");
+    let kind = [Kind::Gateway, Kind::GatewayClass].into_iter().find(|kind| kind.as_str() == kind_name)?;
+    Some((kind, reference))
 }
 
-/// An object has at most one controller among its owners.
+/// The entry of `ownerReferences` that names the object's controller. An object has at most one.
 fn controller_reference(object: &RawObject) -> Option<&Value> {
     let mut owners = items(&object.content, "/metadata/ownerReferences");
     owners.find(|owner| owner.get("controller") == Some(&Value::Bool(true)))

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
+use portcullis_fleet::cluster::FLEET;
 use serde_json::Value;
 use tokio::sync::mpsc::Sender;
 
@@ -32,8 +33,8 @@ pub(super) struct Executor {
 }
 
 impl Executor {
-    /// Runs the actions in order, retrying each until it succeeds and reporting every failure. `ground` is that of the
-    /// deletions among them.
+    /// Runs the actions of the owner with this uid in order, retrying each until it succeeds and reporting every
+    /// failure. `ground` is what live reads must confirm before each deletion among them.
     pub(super) async fn execute(
         self,
         owner: Arc<str>,
@@ -44,20 +45,22 @@ impl Executor {
         for (action, intent) in &actions {
             let attempt = || send(&self.client, action, &ground);
             let report = |failed| self.report(&owner, action, failed);
-            if self.limits.retry(intent, &mut cancellation, attempt, report).await.is_none() {
-                return;
+            let outcome = self.limits.retry(intent, &mut cancellation, attempt, report).await;
+            if outcome.is_none() {
+                return; // cancelled
             }
         }
         let _ = self.sender.send(Message::Done(owner)).await;
     }
 
+    /// Tells the reconciler that an attempt has failed, and logs the failure if it is new.
     async fn report(
         &self,
         owner: &Arc<str>,
         action: &Action,
         FailedAttempt { error, is_new }: FailedAttempt,
     ) {
-        let reason = message(action, &error);
+        let reason = failure_message(action, &error);
         // Keeping an object leaves nothing out of date, so it is no failure of the fleet.
         if matches!(error, ApiError::Unconfirmed(_)) {
             if is_new {
@@ -65,6 +68,7 @@ impl Executor {
             }
             return;
         }
+
         if is_new {
             tracing::warn!(owner = &**owner, "cannot reconcile a fleet, retrying: {reason}");
         }
@@ -72,22 +76,11 @@ impl Executor {
     }
 }
 
+/// Makes one attempt of an action.
 async fn send(client: &Client, action: &Action, ground: &Ground) -> Result<Effect, ApiError> {
     let path = path(action.id());
     match action {
-        Action::Create { body, may_be_foreign, .. } => {
-            match requests::get::<Value>(client, &path).await {
-                Err(ApiError::NotFound) => {}
-                Err(error) => return Err(error),
-                Ok(_) if *may_be_foreign => return Ok(Effect::Skipped),
-                // It is ours, and the watch has not delivered it yet.
-                Ok(observed) if is_same_fleet(&observed, body) => return Ok(Effect::Skipped),
-                Ok(_) => return Err(ApiError::Conflict),
-            }
-            // Not forced, so that the fields of a concurrently created object are not taken over.
-            requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), body).await?;
-            Ok(Effect::Written)
-        }
+        Action::Create { body, may_be_foreign, .. } => create(client, &path, body, *may_be_foreign).await,
         Action::Update { body, min_replicas, .. } => update(client, &path, body, *min_replicas).await,
         Action::Adopt { id, body, min_replicas } => {
             let mut body = body.clone();
@@ -102,6 +95,23 @@ async fn send(client: &Client, action: &Action, ground: &Ground) -> Result<Effec
     }
 }
 
+/// Creates an object unless one has its name. Fails with a conflict if that is another's and may not be.
+async fn create(client: &Client, path: &str, body: &Value, may_be_foreign: bool) -> Result<Effect, ApiError> {
+    match requests::get::<Value>(client, path).await {
+        Err(ApiError::NotFound) => {}
+        Err(error) => return Err(error),
+        Ok(_) if may_be_foreign => return Ok(Effect::Skipped),
+        // It is ours, and the watch has not delivered it yet.
+        Ok(observed) if is_same_fleet(&observed, body) => return Ok(Effect::Skipped),
+        Ok(_) => return Err(ApiError::Conflict),
+    }
+
+    // Not forced, so that the fields of a concurrently created object are not taken over.
+    requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), body).await?;
+    Ok(Effect::Written)
+}
+
+/// Applies a body to the live object with the body's uid. `min_replicas` is set for a Deployment that others scale.
 async fn update(
     client: &Client,
     path: &str,
@@ -118,8 +128,8 @@ async fn update(
     }
 }
 
-/// Updates a Deployment that others scale. If we applied `replicas` before and now left it out, the API server would reset
-/// it to 1. So the live number is applied again, on condition that it is still the live one.
+/// Updates a Deployment that others scale. If we applied `replicas` before and now left it out, the API server would
+/// reset it to 1. So the live number is applied again, on condition that it is still the live one.
 async fn update_scaled(
     client: &Client,
     path: &str,
@@ -133,6 +143,7 @@ async fn update_scaled(
     if text(&live, "/metadata/uid") != text(body, "/metadata/uid") {
         return Ok(Effect::Skipped);
     }
+
     let replicas = live.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or_default();
     let mut body = body.clone();
     insert(&mut body, "/spec", "replicas", replicas.max(min_replicas));
@@ -148,14 +159,11 @@ async fn force_apply(client: &Client, path: &str, body: &Value) -> Result<(), Ap
 /// Whether the live object has the same owner and fleet label as the one we would create.
 fn is_same_fleet(observed: &Value, body: &Value) -> bool {
     let owner = |object: &Value| object.pointer("/metadata/ownerReferences/0/uid").cloned();
-    let fleet_label = |object: &Value| {
-        let label = |name| object.pointer("/metadata/labels").and_then(|labels| labels.get(name)).cloned();
-        label(portcullis_fleet::cluster::FLEET)
-    };
+    let fleet_label = |object: &Value| object.pointer("/metadata/labels")?.get(FLEET).cloned();
     owner(observed).is_some() && owner(observed) == owner(body) && fleet_label(observed) == fleet_label(body)
 }
 
-fn message(action: &Action, error: &ApiError) -> String {
+fn failure_message(action: &Action, error: &ApiError) -> String {
     let object = action.id();
     match (action, error) {
         (Action::Create { .. }, ApiError::Conflict) => {

@@ -17,7 +17,7 @@ const OTHER_COMPONENTS: [&str; 6] = [
 
 /// Suffixes of the condition types that report a failure when they are True, such as `LoadBalancerPortsError`.
 const BAD_WHEN_TRUE: [&str; 4] = ["Error", "Failed", "Failure", "Degraded"];
-/// Likewise when they are False, such as Cilium's `IPAMRequestSatisfied`.
+/// Suffixes of the condition types that report a failure when they are False, such as Cilium's `IPAMRequestSatisfied`.
 const BAD_WHEN_FALSE: [&str; 4] = ["Ready", "Available", "Programmed", "Satisfied"];
 
 /// The result of an attempt to configure a load balancer, from an event.
@@ -27,20 +27,20 @@ pub(super) struct Attempt {
     pub(super) service: String,
     /// The event's resource version. Timestamps are too coarse to order a failure and its retry.
     version: u128,
-    /// The reason and message, if it failed.
+    /// The event's reason and message, if the attempt failed.
     warning: Option<String>,
 }
 
 impl Attempt {
-    /// `None` for an event of another component, or one that only announces an attempt, such as
-    /// `EnsuringLoadBalancer`.
+    /// The attempt that an event reports. `None` for an event of another component, or one that only announces an
+    /// attempt, such as `EnsuringLoadBalancer`.
     pub(super) fn from_event(event: &RawObject) -> Option<Attempt> {
         let field = |pointer| text(&event.content, pointer);
         let components = [field("/source/component"), field("/reportingComponent")];
+        let is_from_other_component = components.iter().any(|component| OTHER_COMPONENTS.contains(component));
         let is_warning = field("/type") == "Warning";
-        if components.iter().any(|component| OTHER_COMPONENTS.contains(component))
-            || !is_warning && is_in_progress(field("/reason"))
-        {
+        let is_announcement = !is_warning && is_in_progress(field("/reason"));
+        if is_from_other_component || is_announcement {
             return None;
         }
         Some(Attempt {
@@ -53,7 +53,8 @@ impl Attempt {
 
 /// Whether the first word of a reason in camel case ends in "ing".
 fn is_in_progress(reason: &str) -> bool {
-    reason.split(char::is_uppercase).find(|word| !word.is_empty()).is_some_and(|word| word.ends_with("ing"))
+    let first_word = reason.split(char::is_uppercase).find(|word| !word.is_empty());
+    first_word.is_some_and(|word| word.ends_with("ing"))
 }
 
 /// The errors in a Service's status, and the warning of the latest of its `attempts`, in one line.
@@ -61,14 +62,14 @@ fn is_in_progress(reason: &str) -> bool {
 /// Source: `PortStatus.error` and `ServiceStatus.conditions` field documentation, KEP-1435.
 pub(super) fn errors<'a>(status: &Value, attempts: impl Iterator<Item = &'a Attempt>) -> Option<String> {
     let ports = items(status, "/loadBalancer/ingress").flat_map(|ingress| items(ingress, "/ports"));
-    let ports = ports.filter(|port| !text(port, "/error").is_empty()).map(|port| {
-        let number = port.get("port").and_then(Value::as_u64).unwrap_or_default();
-        format!("port {number}/{}: {}", text(port, "/protocol"), text(port, "/error"))
-    });
-    let conditions = items(status, "/conditions").filter(|condition| is_failure(condition)).map(describe);
-    let warning = attempts.max_by_key(|attempt| attempt.version).and_then(|latest| latest.warning.clone());
+    let port_errors = ports.filter_map(port_error);
+    let failed_conditions =
+        items(status, "/conditions").filter(|condition| is_failure(condition)).map(describe);
+    let latest_attempt = attempts.max_by_key(|attempt| attempt.version);
+    let warning = latest_attempt.and_then(|attempt| attempt.warning.clone());
+
     let mut distinct: Vec<String> = Vec::new();
-    for error in ports.chain(conditions).chain(warning) {
+    for error in port_errors.chain(failed_conditions).chain(warning) {
         if !distinct.contains(&error) {
             distinct.push(error);
         }
@@ -76,6 +77,17 @@ pub(super) fn errors<'a>(status: &Value, attempts: impl Iterator<Item = &'a Atte
     (!distinct.is_empty()).then(|| distinct.join("; "))
 }
 
+/// The error in the status of a load balancer's port, with that port's number and protocol.
+fn port_error(port: &Value) -> Option<String> {
+    let error = text(port, "/error");
+    if error.is_empty() {
+        return None;
+    }
+    let number = port.get("port").and_then(Value::as_u64).unwrap_or_default();
+    Some(format!("port {number}/{}: {error}", text(port, "/protocol")))
+}
+
+/// Whether a Service's condition reports a failure, judging by the suffix of its type.
 fn is_failure(condition: &Value) -> bool {
     let endings: &[&str] = match text(condition, "/status") {
         "True" => &BAD_WHEN_TRUE,
@@ -88,8 +100,6 @@ fn is_failure(condition: &Value) -> bool {
 /// The reason and message of a condition or event, in one line.
 fn describe(value: &Value) -> String {
     let words: Vec<&str> = text(value, "/message").split_whitespace().collect();
-    match words.is_empty() {
-        true => text(value, "/reason").to_owned(),
-        false => format!("{}: {}", text(value, "/reason"), words.join(" ")),
-    }
+    let reason = text(value, "/reason");
+    if words.is_empty() { reason.to_owned() } else { format!("{reason}: {}", words.join(" ")) }
 }

@@ -17,10 +17,10 @@ const TO_BE_DELETED: &str = "ToBeDeletedByClusterAutoscaler";
 /// The fields of a Node that decide whether its addresses are published.
 #[derive(Debug)]
 pub(super) struct NodeState {
-    /// Its external addresses, else its internal ones, for each IP family.
+    /// For each IP family, the node's external addresses, or else its internal ones.
     addresses: Vec<IpAddr>,
     is_ready: bool,
-    /// Whether it is excluded from load balancers or about to be removed. Cordoning does neither.
+    /// Whether the node is excluded from load balancers or about to be removed. Cordoning does neither.
     is_avoided: bool,
 }
 
@@ -29,18 +29,40 @@ impl NodeState {
         let status = node.status.as_ref().unwrap_or(&Value::Null);
         let is_ready = items(status, "/conditions")
             .any(|condition| text(condition, "/type") == "Ready" && text(condition, "/status") == "True");
-        let is_avoided =
-            node.content.pointer("/metadata/labels").is_some_and(|all| all.get(EXCLUDED).is_some())
-                || node.content.pointer("/metadata/deletionTimestamp").is_some()
-                || items(&node.content, "/spec/taints").any(|taint| text(taint, "/key") == TO_BE_DELETED);
-        let of_type = |kind: &'static str| {
-            let entries = items(status, "/addresses").filter(move |entry| text(entry, "/type") == kind);
-            entries.filter_map(|entry| text(entry, "/address").parse::<IpAddr>().ok())
-        };
-        let lacks_external = |ip: &IpAddr| of_type("ExternalIP").all(|other| other.is_ipv4() != ip.is_ipv4());
-        let addresses = of_type("ExternalIP").chain(of_type("InternalIP").filter(lacks_external)).collect();
-        NodeState { addresses, is_ready, is_avoided }
+
+        let is_excluded =
+            node.content.pointer("/metadata/labels").is_some_and(|labels| labels.get(EXCLUDED).is_some());
+        let is_being_deleted = node.content.pointer("/metadata/deletionTimestamp").is_some();
+        let is_being_scaled_down =
+            items(&node.content, "/spec/taints").any(|taint| text(taint, "/key") == TO_BE_DELETED);
+
+        NodeState {
+            addresses: preferred_addresses(status),
+            is_ready,
+            is_avoided: is_excluded || is_being_deleted || is_being_scaled_down,
+        }
     }
+}
+
+/// A node's external addresses, and its internal ones of each IP family that has no external address.
+fn preferred_addresses(status: &Value) -> Vec<IpAddr> {
+    let mut addresses: Vec<IpAddr> = addresses_with_type(status, "ExternalIP").collect();
+    let has_external_v4 = addresses.iter().any(IpAddr::is_ipv4);
+    let has_external_v6 = addresses.iter().any(IpAddr::is_ipv6);
+
+    for internal in addresses_with_type(status, "InternalIP") {
+        let has_external = if internal.is_ipv4() { has_external_v4 } else { has_external_v6 };
+        if !has_external {
+            addresses.push(internal);
+        }
+    }
+    addresses
+}
+
+fn addresses_with_type(status: &Value, address_type: &str) -> impl Iterator<Item = IpAddr> {
+    items(status, "/addresses")
+        .filter(move |entry| text(entry, "/type") == address_type)
+        .filter_map(|entry| text(entry, "/address").parse().ok())
 }
 
 /// The fields that we need from an EndpointSlice of a fleet's Service.
@@ -54,8 +76,9 @@ pub(super) struct SliceState {
 
 impl SliceState {
     pub(super) fn from_slice(slice: &RawObject) -> SliceState {
-        let service =
-            slice.content.pointer("/metadata/labels").and_then(|all| all.get(SERVICE_NAME)?.as_str());
+        let labels = slice.content.pointer("/metadata/labels");
+        let service = labels.and_then(|labels| labels.get(SERVICE_NAME)?.as_str());
+        // An endpoint without the condition counts as ready.
         let ready = items(&slice.content, "/endpoints")
             .filter(|endpoint| endpoint.pointer("/conditions/ready").and_then(Value::as_bool) != Some(false));
         SliceState {
@@ -65,8 +88,10 @@ impl SliceState {
     }
 }
 
-/// The addresses of the ready nodes, in order. With `externalTrafficPolicy: Local` only the nodes in `with_pods`
-/// forward traffic. Avoided nodes count only if there are no others, as in a cluster with one node.
+/// The addresses of the ready nodes, sorted. Avoided nodes count only if there are no others, as in a cluster with one
+/// node.
+///
+/// With `externalTrafficPolicy: Local`, `with_pods` names the only nodes that forward traffic.
 pub(super) fn node_port_addresses(
     nodes: &BTreeMap<String, NodeState>,
     with_pods: Option<&BTreeSet<&str>>,
@@ -75,6 +100,7 @@ pub(super) fn node_port_addresses(
     let serving = nodes.iter().filter(|(name, node)| node.is_ready && forwards(name)).map(|(_, node)| node);
     let (avoided, preferred): (Vec<&NodeState>, Vec<&NodeState>) = serving.partition(|node| node.is_avoided);
     let chosen = if preferred.is_empty() { avoided } else { preferred };
+
     let addresses: BTreeSet<IpAddr> = chosen.iter().flat_map(|node| &node.addresses).copied().collect();
     addresses.into_iter().collect()
 }
