@@ -1,4 +1,5 @@
-//! The live objects of fleets (sets of proxy pods), their pods, and the Nodes, EndpointSlices and Events that their status needs.
+//! The live objects of fleets (sets of proxy pods), their pods, and the Nodes, EndpointSlices and Events that their
+//! status needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -79,12 +80,13 @@ pub(super) struct ObservedState {
     slices: BTreeMap<Name, SliceState>,
     /// What Events report about provisioning the Services' load balancers, by the name of the Event.
     attempts: BTreeMap<Name, Attempt>,
-    /// Those that are running.
+    /// The pods that are running.
     pods: BTreeMap<Name, ObservedPod>,
     /// The pods that are not ready, or are being deleted.
     unsettled_pods: BTreeMap<Name, UnsettledPod>,
     /// Objects of lists that are still in progress.
     listing: BTreeMap<FleetWatch, Vec<RawObject>>,
+    /// The watches that have completed a list.
     complete: BTreeSet<FleetWatch>,
 }
 
@@ -112,14 +114,21 @@ impl ObservedState {
     /// The addresses at which a NodePort Service takes traffic. `is_local` is whether its
     /// `externalTrafficPolicy` is `Local`. `None` until nodes and EndpointSlices have been listed.
     pub(super) fn node_addresses(&self, service: &ObjectId, is_local: bool) -> Option<Vec<IpAddr>> {
+        let has_slices_of_cluster = self.is_listed(&WatchTarget::Slices.into());
+        let namespace = Some(service.namespace.as_str().into());
+        let has_slices =
+            has_slices_of_cluster || self.is_listed(&FleetWatch { target: WatchTarget::Slices, namespace });
+        if !has_slices || !self.is_listed(&WatchTarget::Nodes.into()) {
+            return None;
+        }
+
+        if !is_local {
+            return Some(node_port_addresses(&self.nodes, None));
+        }
         let slices =
             in_namespace(&self.slices, &service.namespace).filter(|slice| slice.service == service.name);
         let with_pods: BTreeSet<&str> = slices.flat_map(|slice| &slice.nodes).map(String::as_str).collect();
-        let has_slices = [None, Some(service.namespace.as_str().into())]
-            .into_iter()
-            .any(|namespace| self.is_listed(&FleetWatch { target: WatchTarget::Slices, namespace }));
-        let is_listed = has_slices && self.is_listed(&WatchTarget::Nodes.into());
-        is_listed.then(|| node_port_addresses(&self.nodes, is_local.then_some(&with_pods)))
+        Some(node_port_addresses(&self.nodes, Some(&with_pods)))
     }
 
     /// The attempts to configure the load balancer of the Service with this uid.
@@ -139,11 +148,13 @@ impl ObservedState {
         in_namespace(&self.unsettled_pods, namespace)
     }
 
-    /// Handles a watch event.
+    /// Handles a watch event. The objects of a list replace the earlier ones only when the list is complete.
     pub(super) fn handle_event(&mut self, watch: FleetWatch, event: Event) {
         let target = watch.target;
         match event {
-            Event::Listing => drop(self.listing.insert(watch, Vec::new())),
+            Event::Listing => {
+                self.listing.insert(watch, Vec::new());
+            }
             Event::Listed(object) => self.listing.entry(watch).or_default().push(object),
             Event::Complete => {
                 self.clear(&watch);
@@ -153,17 +164,7 @@ impl ObservedState {
                 self.complete.insert(watch);
             }
             Event::Applied(object) => self.put(target, object),
-            Event::Deleted(object) => match target {
-                WatchTarget::Resource(resource) => drop(self.objects.remove(&id(resource, &object))),
-                WatchTarget::Nodes => drop(self.nodes.remove(object.name())),
-                WatchTarget::Slices => drop(self.slices.remove(&name(&object))),
-                WatchTarget::Events => drop(self.attempts.remove(&name(&object))),
-                WatchTarget::Pods => {
-                    self.pods.remove(&name(&object));
-                    self.unsettled_pods.remove(&name(&object));
-                }
-                WatchTarget::Secrets => {}
-            },
+            Event::Deleted(object) => self.remove(target, &object),
             Event::Failed(failure) => {
                 tracing::warn!(
                     subject = ?target,
@@ -174,8 +175,10 @@ impl ObservedState {
         }
     }
 
+    /// Drops the state that a watch covers.
     fn clear(&mut self, watch: &FleetWatch) {
-        let is_outside = |namespace: &str| watch.namespace.as_deref().is_some_and(|own| own != namespace);
+        let is_outside =
+            |namespace: &str| watch.namespace.as_deref().is_some_and(|watched| watched != namespace);
         match watch.target {
             WatchTarget::Resource(resource) => {
                 self.objects.retain(|id, _| id.resource != resource || is_outside(&id.namespace));
@@ -191,29 +194,59 @@ impl ObservedState {
         }
     }
 
+    /// Keeps what is needed of a new or changed object.
     fn put(&mut self, target: WatchTarget, object: RawObject) {
         match target {
-            WatchTarget::Resource(resource) => drop(self.objects.insert(id(resource, &object), object)),
-            WatchTarget::Nodes => {
-                drop(self.nodes.insert(object.name().to_owned(), NodeState::from_node(&object)));
+            WatchTarget::Resource(resource) => {
+                self.objects.insert(id(resource, &object), object);
             }
-            WatchTarget::Slices => drop(self.slices.insert(name(&object), SliceState::from_slice(&object))),
+            WatchTarget::Nodes => {
+                self.nodes.insert(object.name().to_owned(), NodeState::from_node(&object));
+            }
+            WatchTarget::Slices => {
+                self.slices.insert(name(&object), SliceState::from_slice(&object));
+            }
             WatchTarget::Events => {
-                self.attempts.extend(Attempt::from_event(&object).map(|one| (name(&object), one)));
+                if let Some(attempt) = Attempt::from_event(&object) {
+                    self.attempts.insert(name(&object), attempt);
+                }
             }
             WatchTarget::Pods => {
-                match ObservedPod::from_pod(&object) {
-                    Some(pod) => drop(self.pods.insert(name(&object), pod)),
-                    None => drop(self.pods.remove(&name(&object))),
-                }
-                match UnsettledPod::from_pod(&object) {
-                    Some(pod) => drop(self.unsettled_pods.insert(name(&object), pod)),
-                    None => drop(self.unsettled_pods.remove(&name(&object))),
-                }
+                insert_or_remove(&mut self.pods, name(&object), ObservedPod::from_pod(&object));
+                insert_or_remove(&mut self.unsettled_pods, name(&object), UnsettledPod::from_pod(&object));
             }
             WatchTarget::Secrets => {}
         }
     }
+
+    fn remove(&mut self, target: WatchTarget, object: &RawObject) {
+        match target {
+            WatchTarget::Resource(resource) => {
+                self.objects.remove(&id(resource, object));
+            }
+            WatchTarget::Nodes => {
+                self.nodes.remove(object.name());
+            }
+            WatchTarget::Slices => {
+                self.slices.remove(&name(object));
+            }
+            WatchTarget::Events => {
+                self.attempts.remove(&name(object));
+            }
+            WatchTarget::Pods => {
+                self.pods.remove(&name(object));
+                self.unsettled_pods.remove(&name(object));
+            }
+            WatchTarget::Secrets => {}
+        }
+    }
+}
+
+fn insert_or_remove<T>(map: &mut BTreeMap<Name, T>, name: Name, value: Option<T>) {
+    match value {
+        Some(value) => map.insert(name, value),
+        None => map.remove(&name),
+    };
 }
 
 fn id(resource: Resource, object: &RawObject) -> ObjectId {
@@ -225,25 +258,26 @@ fn name(object: &RawObject) -> Name {
     (text(&object.content, "/metadata/namespace").to_owned(), object.name().to_owned())
 }
 
-fn in_namespace<'a, T>(all: &'a BTreeMap<Name, T>, namespace: &str) -> impl Iterator<Item = &'a T> {
-    let from = all.range((namespace.to_owned(), String::new())..);
-    from.take_while(move |((other, _), _)| other == namespace).map(|(_, value)| value)
+/// The values of a map whose names are in this namespace.
+fn in_namespace<'a, T>(map: &'a BTreeMap<Name, T>, namespace: &str) -> impl Iterator<Item = &'a T> {
+    let from_first = map.range((namespace.to_owned(), String::new())..);
+    from_first
+        .take_while(move |((entry_namespace, _), _)| entry_namespace == namespace)
+        .map(|(_, value)| value)
 }
 
-/// Watches until the receiver is dropped.
+/// Runs one watch and sends its events to the reconciler, until the receiver is dropped.
 pub(super) async fn start_watch(client: Client, key: FleetWatch, sender: Sender<Message>) {
-    let collection = |resource| Collection::new(client, key.namespace.as_deref(), &resource);
+    let all = |resource| Collection::new(client, key.namespace.as_deref(), &resource);
     let collection = match key.target {
-        WatchTarget::Resource(resource) => collection(api_resource(resource)).with_labels(FLEET),
-        WatchTarget::Nodes => collection(ApiResource::erase::<Node>(&())),
-        WatchTarget::Slices => collection(ApiResource::erase::<EndpointSlice>(&())).with_labels(FLEET),
+        WatchTarget::Resource(resource) => all(api_resource(resource)).with_labels(FLEET),
+        WatchTarget::Nodes => all(ApiResource::erase::<Node>(&())),
+        WatchTarget::Slices => all(ApiResource::erase::<EndpointSlice>(&())).with_labels(FLEET),
         WatchTarget::Events => {
-            collection(ApiResource::erase::<core::Event>(&())).with_fields("involvedObject.kind=Service")
+            all(ApiResource::erase::<core::Event>(&())).with_fields("involvedObject.kind=Service")
         }
-        WatchTarget::Pods => collection(ApiResource::erase::<Pod>(&())).with_labels(FLEET),
-        WatchTarget::Secrets => {
-            collection(ApiResource::erase::<Secret>(&())).with_labels(FLEET).metadata_only()
-        }
+        WatchTarget::Pods => all(ApiResource::erase::<Pod>(&())).with_labels(FLEET),
+        WatchTarget::Secrets => all(ApiResource::erase::<Secret>(&())).with_labels(FLEET).metadata_only(),
     };
     watch::run(collection, sender, |event| Message::Watch(key.clone(), event)).await;
 }

@@ -17,24 +17,24 @@ use crate::raw::RawObject;
 /// A running pod of a fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FleetPod {
-    /// Its name.
+    /// The pod's name.
     pub name: Arc<str>,
-    /// Its IP address and metrics port.
+    /// The pod's IP address and metrics port.
     pub metrics_address: SocketAddr,
-    /// Whether it is being deleted.
+    /// Whether the pod is being deleted.
     pub is_terminating: bool,
 }
 
 /// The running pods of all fleets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FleetPods {
-    /// By namespace and [`FLEET`] label.
+    /// The pods, by namespace and [`FLEET`] label.
     by_fleet: BTreeMap<(String, String), Vec<FleetPod>>,
 }
 
 impl FleetPods {
-    /// The pods of this Gateway's or GatewayClass's fleet, ordered by name. `class_namespace` is that of the fleets that
-    /// GatewayClasses own.
+    /// The pods of this Gateway's or GatewayClass's fleet, ordered by name. `class_namespace` is the namespace of the
+    /// fleets that GatewayClasses own.
     #[must_use]
     pub fn of(&self, owner: &ObjectKey, class_namespace: &str) -> &[FleetPod] {
         let namespace = if owner.kind == Kind::GatewayClass { class_namespace } else { &owner.namespace };
@@ -55,14 +55,16 @@ pub(super) struct ObservedPod {
 }
 
 impl ObservedPod {
-    /// `None` unless it is running and has a metrics port. The address of a pod that has ended may be another's by now.
+    /// Reads a pod. `None` unless it is running and has a metrics port. The address of a pod that has ended may be
+    /// another's by now.
     pub(super) fn from_pod(pod: &RawObject) -> Option<ObservedPod> {
         let status = pod.status.as_ref().filter(|status| text(status, "/phase") == "Running")?;
         let ip: IpAddr = text(status, "/podIP").parse().ok()?;
+
         let mut ports =
             items(&pod.content, "/spec/containers").flat_map(|container| items(container, "/ports"));
-        let port = ports.find(|port| text(port, "/name") == METRICS_PORT_NAME)?;
-        let port = u16::try_from(port.get("containerPort").and_then(Value::as_u64)?).ok()?;
+        let metrics_port = ports.find(|port| text(port, "/name") == METRICS_PORT_NAME)?;
+        let port = u16::try_from(metrics_port.get("containerPort").and_then(Value::as_u64)?).ok()?;
         let fleet_label = pod.content.pointer("/metadata/labels")?.get(FLEET)?.as_str()?.to_owned();
         let pod = FleetPod {
             name: pod.name().into(),

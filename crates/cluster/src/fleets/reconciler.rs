@@ -37,9 +37,9 @@ const MAX_CONCURRENT_REQUESTS: usize = 8;
 pub(super) enum Message {
     /// A watch event.
     Watch(FleetWatch, Event),
-    /// A write for this owner's fleet failed and will be retried.
+    /// A write for the fleet of the owner with this uid failed for this reason, and will be retried.
     Failed(Arc<str>, Arc<str>),
-    /// All actions for this owner's fleet succeeded.
+    /// All actions for the fleet of the owner with this uid succeeded.
     Done(Arc<str>),
 }
 
@@ -47,12 +47,13 @@ pub(super) enum Message {
 #[derive(PartialEq)]
 struct StartedActions {
     actions: Vec<Action>,
-    /// The ground of the deletions among them.
+    /// What live reads must confirm before each deletion among the actions.
     ground: Ground,
     /// The fingerprints of the affected objects at that time. If one changes, the actions are started again.
     fingerprints: Vec<Option<u64>>,
 }
 
+/// The task behind a `FleetWriter`.
 pub(super) struct Reconciler {
     controller: Arc<str>,
     leading: watch::Receiver<bool>,
@@ -65,7 +66,7 @@ pub(super) struct Reconciler {
     inbox: mpsc::Receiver<Message>,
     executor: Executor,
     observed: ObservedState,
-    /// Keyed by the owner's uid.
+    /// The actions that were started, by the owner's uid.
     started: BTreeMap<Arc<str>, StartedActions>,
     /// The latest write error of each fleet, by the owner's uid.
     failures: BTreeMap<Arc<str>, Arc<str>>,
@@ -143,19 +144,22 @@ impl Reconciler {
                 changed = self.leading.changed() => if changed.is_err() { return },
                 Some(message) = self.inbox.recv() => self.handle(message),
             }
+
+            // A further event does not postpone a reconciliation that is already planned.
             let debounced = Instant::now() + DEBOUNCE;
             reconcile_at = Some(reconcile_at.map_or(debounced, |planned| planned.min(debounced)));
         }
     }
 
-    /// Starts and stops watches to match the namespaces.
-    fn update_watches(&mut self, desired: &DesiredState) {
+    /// The watches that the fleets need in these namespaces.
+    fn needed_watches(&self, desired: &DesiredState) -> BTreeSet<FleetWatch> {
         let namespaces: Vec<Option<Arc<str>>> = match &desired.namespaces {
             Some(names) => names.iter().cloned().map(Some).collect(),
             None => vec![None],
         };
         let mut targets = Vec::from(Resource::ALL.map(WatchTarget::Resource));
         targets.extend([WatchTarget::Events, WatchTarget::Pods, WatchTarget::Secrets]);
+
         let mut needed = BTreeSet::new();
         if self.watches_nodes {
             targets.push(WatchTarget::Slices);
@@ -164,16 +168,24 @@ impl Reconciler {
         for namespace in namespaces {
             needed.extend(targets.iter().map(|&target| FleetWatch { target, namespace: namespace.clone() }));
         }
+        needed
+    }
+
+    /// Starts and stops watches to match the namespaces.
+    fn update_watches(&mut self, desired: &DesiredState) {
+        let needed = self.needed_watches(desired);
         for (key, task) in self.watches.extract_if(.., |key, _| !needed.contains(key)) {
             task.abort();
             self.observed.forget(&key);
         }
+
         for key in needed {
             let Executor { client, sender, .. } = &self.executor;
             self.watches.entry(key).or_insert_with_key(|key| {
                 self.watch_tasks.spawn(start_watch(client.clone(), key.clone(), sender.clone()))
             });
         }
+
         while self.watch_tasks.try_join_next().is_some() {} // reap the aborted tasks
     }
 
@@ -200,18 +212,31 @@ impl Reconciler {
                 self.observed.handle_event(key, event);
             }
             Message::Watch(..) => {} // from a stopped watch
-            Message::Failed(owner, reason) => drop(self.failures.insert(owner, reason)),
-            Message::Done(owner) => drop(self.failures.remove(&owner)),
+            Message::Failed(owner, reason) => {
+                self.failures.insert(owner, reason);
+            }
+            Message::Done(owner) => {
+                self.failures.remove(&owner);
+            }
         }
     }
 
+    /// Brings the watches, the write tasks and the reports up to date with the desired and the live state.
     fn reconcile(&mut self) {
         let Some(desired) = self.desired.borrow_and_update().clone() else { return };
-        self.watches_nodes =
-            self.watches_nodes || desired.fleets.iter().any(|fleets| self.needs_nodes(fleets));
+        if !self.watches_nodes
+            && let Some(fleets) = &desired.fleets
+        {
+            self.watches_nodes = self.needs_nodes(fleets);
+        }
         self.update_watches(&desired);
         self.publish_pods();
-        let Some(fleets) = desired.fleets.as_ref().filter(|_| self.is_listed()) else { return };
+
+        // Until all objects are listed, one that exists would seem to be missing.
+        let Some(fleets) = &desired.fleets else { return };
+        if !self.is_listed() {
+            return;
+        }
         if *self.leading.borrow_and_update() {
             self.write(&desired, fleets);
         } else {
@@ -219,6 +244,7 @@ impl Reconciler {
             self.started.clear();
             self.failures.clear();
         }
+
         self.publish_rollouts(fleets);
         self.report_statuses(fleets);
     }
@@ -230,6 +256,7 @@ impl Reconciler {
         }
     }
 
+    /// Publishes the running pods, or `None` until they are listed in every namespace.
     fn publish_pods(&self) {
         let mut watches = self.watches.keys().filter(|key| key.target == WatchTarget::Pods);
         let is_listed = watches.all(|key| self.observed.is_listed(key));
@@ -238,8 +265,9 @@ impl Reconciler {
 
     /// Whether the addresses of some fleet are those of the nodes.
     fn needs_nodes(&self, desired: &DesiredFleets) -> bool {
-        let is_node_port =
-            |object: &Value| object.pointer("/spec/type").is_some_and(|found| found == "NodePort");
+        let is_node_port = |object: &Value| {
+            object.pointer("/spec/type").is_some_and(|service_type| service_type == "NodePort")
+        };
         let uses_node_ports = |desired_fleet: &DesiredFleet| match desired_fleet {
             DesiredFleet::Objects { manifests, .. } => {
                 manifests.iter().any(|manifest| is_node_port(&manifest.body))
@@ -266,6 +294,7 @@ impl Reconciler {
             }
         }
 
+        // The objects of owners that should have no fleet are deleted.
         let owners: BTreeSet<&str> = desired.values().map(|fleet| &**fleet.uid()).collect();
         let no_fleet = || Ground::NoFleet {
             controllers: state.controllers.iter().chain([&self.controller]).cloned().collect(),
@@ -283,44 +312,45 @@ impl Reconciler {
         let pending_actions = self.pending_actions(state, desired);
         self.started.retain(|owner, _| pending_actions.contains_key(owner));
         self.tasks.retain(|owner| pending_actions.contains_key(owner));
+
         for (owner, (actions, ground)) in pending_actions {
-            let fingerprints = actions
-                .iter()
-                .map(|action| self.observed.get(action.id()).map(|observed| observed.fingerprint))
-                .collect();
+            let fingerprint =
+                |action: &Action| self.observed.get(action.id()).map(|object| object.fingerprint);
+            let fingerprints = actions.iter().map(fingerprint).collect();
             let started = StartedActions { actions, ground, fingerprints };
-            if self.started.get(&owner) == Some(&started) {
-                continue;
+            if self.started.get(&owner) != Some(&started) {
+                self.start_task(owner, started);
             }
-            let writes = started
-                .actions
-                .iter()
-                .map(|action| (action.clone(), action.intent(&self.observed)))
-                .collect();
-            self.tasks.spawn(Arc::clone(&owner), |cancellation| {
-                self.executor.clone().execute(
-                    Arc::clone(&owner),
-                    writes,
-                    started.ground.clone(),
-                    cancellation,
-                )
-            });
-            self.started.insert(owner, started);
         }
+
         // Drop the errors of tasks that finished or were cancelled.
         self.failures.retain(|owner, _| self.started.contains_key(owner));
     }
 
-    fn report_statuses(&mut self, desired: &DesiredFleets) {
-        let current = desired.iter().map(|(fleet, desired_fleet)| {
-            let failure = self.failures.get(desired_fleet.uid());
-            (fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, failure))
+    /// Starts the task that runs an owner's actions, in place of that owner's earlier task.
+    fn start_task(&mut self, owner: Arc<str>, started: StartedActions) {
+        let with_intent = |action: &Action| (action.clone(), action.intent(&self.observed));
+        let writes = started.actions.iter().map(with_intent).collect();
+        self.tasks.spawn(Arc::clone(&owner), |cancellation| {
+            let executor = self.executor.clone();
+            executor.execute(Arc::clone(&owner), writes, started.ground.clone(), cancellation)
         });
-        let current: BTreeMap<ObjectKey, FleetStatus> = current.collect();
+        self.started.insert(owner, started);
+    }
+
+    /// Reports the statuses that changed, and an empty one for each fleet that is no longer desired.
+    fn report_statuses(&mut self, desired: &DesiredFleets) {
+        let mut current: BTreeMap<ObjectKey, FleetStatus> = BTreeMap::new();
+        for (fleet, desired_fleet) in desired {
+            let failure = self.failures.get(desired_fleet.uid());
+            current.insert(fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, failure));
+        }
+
         let removed =
             self.statuses.keys().filter(|fleet| !current.contains_key(*fleet)).map(FleetStatus::empty);
-        let new = current.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
-        for status in removed.chain(new) {
+        let changed =
+            current.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
+        for status in removed.chain(changed) {
             let _ = self.status_sender.send(status);
         }
         self.statuses = current;

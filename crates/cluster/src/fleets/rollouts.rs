@@ -38,14 +38,14 @@ pub(super) struct UnsettledPod {
 #[derive(Debug, PartialEq, Eq)]
 enum PodState {
     Terminating,
-    /// It may still become ready by itself, for example on a new node. The text says what it waits for.
+    /// The pod may still become ready by itself, for example on a new node. The text says what it waits for.
     Starting(String),
-    /// It cannot start until somebody corrects what the text says.
+    /// The pod cannot start until somebody corrects what the text says.
     Blocked(String),
 }
 
 impl UnsettledPod {
-    /// `None` for a pod that is ready or has ended.
+    /// Reads a pod. `None` for one that is ready or has ended.
     pub(super) fn from_pod(pod: &RawObject) -> Option<UnsettledPod> {
         let status = pod.status.as_ref().unwrap_or(&Value::Null);
         if matches!(text(status, "/phase"), "Succeeded" | "Failed") {
@@ -64,6 +64,7 @@ impl UnsettledPod {
     }
 }
 
+/// Why the pod with this name and status is not ready.
 fn unready_state(pod: &str, status: &Value) -> PodState {
     let containers = || items(status, "/initContainerStatuses").chain(items(status, "/containerStatuses"));
     for container in containers() {
@@ -95,7 +96,7 @@ fn unready_state(pod: &str, status: &Value) -> PodState {
 /// What holds a rollout up at present.
 struct Obstacle {
     cause: String,
-    /// How long it must last before the rollout counts as stalled.
+    /// How long the obstacle must last before the rollout counts as stalled.
     grace: Duration,
 }
 
@@ -105,16 +106,22 @@ struct Rollout<'a> {
     workload: &'a RawObject,
     status: &'a Value,
     pods: Vec<&'a PodState>,
+    /// The number of pods that have the current template.
     updated: u64,
+    /// The number of pods that the workload should have.
     desired: u64,
 }
 
 impl<'a> Rollout<'a> {
+    /// Returns `None` if the workload has no status yet, or lacks a fleet's label.
     fn new(observed: &'a ObservedState, id: ObjectId, workload: &'a RawObject) -> Option<Self> {
         let status = workload.status.as_ref()?;
         let fleet_label = workload.content.pointer("/metadata/labels")?.get(FLEET)?.as_str()?;
-        let pods = observed.unsettled_pods(&id.namespace).filter(|pod| pod.fleet_label == fleet_label);
-        let pods = pods.map(|pod| &pod.state).collect();
+        let pods = observed
+            .unsettled_pods(&id.namespace)
+            .filter(|pod| pod.fleet_label == fleet_label)
+            .map(|pod| &pod.state)
+            .collect();
         let (updated, desired) = if id.resource == Resource::DaemonSet {
             (number(status, "/updatedNumberScheduled"), number(status, "/desiredNumberScheduled"))
         } else {
@@ -131,9 +138,10 @@ impl<'a> Rollout<'a> {
         }
     }
 
+    /// What holds a Deployment up, if anything. A passed progress deadline counts at once.
     fn deployment_obstacle(&self) -> Option<Obstacle> {
-        let failure = condition(self.status, "ReplicaFailure", "True");
-        let failure = failure.map(|failure| text(failure, "/message").to_owned());
+        let replica_failure = condition(self.status, "ReplicaFailure", "True");
+        let failure = replica_failure.map(|condition| text(condition, "/message").to_owned());
 
         if let Some(timed_out) = condition(self.status, "Progressing", "False") {
             let cause = failure.or_else(|| self.blocked_pod()).or_else(|| self.starting_pod());
@@ -157,7 +165,8 @@ impl<'a> Rollout<'a> {
         None
     }
 
-    /// A DaemonSet has neither conditions nor a deadline, so only its counts and its pods tell.
+    /// What holds a DaemonSet up, if anything. It has neither conditions nor a deadline, so only its counts and its pods
+    /// tell.
     fn daemon_set_obstacle(&self) -> Option<Obstacle> {
         if let Some(cause) = self.blocked_pod() {
             return Some(Obstacle { cause, grace: GRACE });
@@ -171,6 +180,8 @@ impl<'a> Rollout<'a> {
             let cause = self.starting_pod().unwrap_or_else(|| "a pod does not terminate".to_owned());
             return Some(Obstacle { cause, grace: PROGRESS_DEADLINE.saturating_add(min_ready) });
         }
+
+        // All pods are ready, and yet some are not updated.
         let cause = if text(&self.workload.content, "/spec/updateStrategy/type") == "OnDelete" {
             "its strategy is OnDelete, so the old pods must be deleted"
         } else {
@@ -179,6 +190,7 @@ impl<'a> Rollout<'a> {
         Some(Obstacle { cause: cause.to_owned(), grace: GRACE.saturating_add(min_ready) })
     }
 
+    /// The cause of the first pod that cannot start.
     fn blocked_pod(&self) -> Option<String> {
         self.pods.iter().find_map(|pod| match pod {
             PodState::Blocked(cause) => Some(cause.clone()),
@@ -186,6 +198,7 @@ impl<'a> Rollout<'a> {
         })
     }
 
+    /// What the first pod that is still starting waits for.
     fn starting_pod(&self) -> Option<String> {
         self.pods.iter().find_map(|pod| match pod {
             PodState::Starting(cause) => Some(cause.clone()),

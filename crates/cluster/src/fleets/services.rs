@@ -12,13 +12,14 @@ use portcullis_fleet::cluster::{FLEET, SOURCE_RANGES_ANNOTATION};
 use portcullis_store::{Bucket, Change, ChangeSet, Report, ReportKey, Store};
 
 use crate::addresses::diff_reports;
+use crate::adoption::controller;
 
 /// Where a pod runs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PodLocation {
-    /// The name of its node.
+    /// The name of the pod's node.
     pub node: Option<Arc<str>>,
-    /// The label `topology.kubernetes.io/zone` of its node.
+    /// The label `topology.kubernetes.io/zone` of the pod's node.
     pub zone: Option<Arc<str>>,
 }
 
@@ -70,21 +71,25 @@ impl FleetServiceTracker {
         if !self.track(store, changes) {
             return None;
         }
-        let mut families: BTreeMap<ObjectKey, BTreeSet<IpAddr>> = BTreeMap::new();
+
+        let mut wildcards_by_owner: BTreeMap<ObjectKey, BTreeSet<IpAddr>> = BTreeMap::new();
         let mut pods: BTreeMap<ObjectKey, PodLocations> = BTreeMap::new();
         self.slices.clear();
         for (key, owner) in &self.owners {
-            families
-                .entry(owner.clone())
-                .or_default()
-                .extend(service(store, key).into_iter().flat_map(wildcards));
+            if let Some(service) = service(store, key) {
+                wildcards_by_owner.entry(owner.clone()).or_default().extend(wildcards(service));
+            }
             for slice in store.bucket(&Bucket::endpoints_of(key.clone())) {
                 self.slices.insert(slice.key());
                 pods.entry(owner.clone()).or_default().extend(locations(&key.namespace, slice));
             }
         }
-        let known = families.into_iter().filter(|(_, wildcards)| !wildcards.is_empty());
-        let current = known.map(|(owner, wildcards)| (owner, wildcards.into_iter().collect())).collect();
+
+        let current = wildcards_by_owner
+            .into_iter()
+            .filter(|(_, wildcards)| !wildcards.is_empty())
+            .map(|(owner, wildcards)| (owner, wildcards.into_iter().collect()))
+            .collect();
         let mut reports = Vec::new();
         diff_reports(
             &self.wildcards,
@@ -100,15 +105,20 @@ impl FleetServiceTracker {
     /// Updates `owners`. Returns whether a fleet's Service or one of its EndpointSlices changed.
     fn track(&mut self, store: &Store, changes: &ChangeSet) -> bool {
         let mut is_affected = false;
-        for key in
-            changes.objects.iter().filter(|key| matches!(key.kind, Kind::Service | Kind::EndpointSlice))
-        {
+        for key in &changes.objects {
+            if !matches!(key.kind, Kind::Service | Kind::EndpointSlice) {
+                continue;
+            }
+
             // An EndpointSlice inherits the labels of its Service.
             let labels = store.get(key).and_then(|object| object.metadata().labels.as_ref());
             let is_labelled = labels.is_some_and(|labels| labels.contains_key(FLEET));
-            let was_tracked = self.owners.remove(key).is_some() || self.slices.contains(key);
-            if let Some(owner) =
-                service(store, key).filter(|_| is_labelled).and_then(|one| self.owner(key, one))
+            let previous_owner = self.owners.remove(key);
+            let was_tracked = previous_owner.is_some() || self.slices.contains(key);
+
+            if is_labelled
+                && let Some(service) = service(store, key)
+                && let Some(owner) = self.owner(key, service)
             {
                 self.owners.insert(key.clone(), owner);
             }
@@ -119,8 +129,7 @@ impl FleetServiceTracker {
 
     /// The Gateway or GatewayClass that controls a Service in its fleet's namespace.
     fn owner(&self, key: &ObjectKey, service: &Service) -> Option<ObjectKey> {
-        let owner =
-            service.metadata.owner_references.iter().flatten().find(|one| one.controller == Some(true))?;
+        let owner = controller(&service.metadata)?;
         match owner.kind.as_str() {
             "Gateway" => Some(ObjectKey::new(Kind::Gateway, Arc::clone(&key.namespace), owner.name.as_str())),
             "GatewayClass" if key.namespace == self.namespace => {
@@ -141,16 +150,19 @@ fn service<'a>(store: &'a Store, key: &ObjectKey) -> Option<&'a Service> {
 /// Whether a Service restricts its clients with ranges of which none is IPv6. kube-proxy applies ranges by family,
 /// so it would let every IPv6 client in.
 fn allows_only_ipv4(service: &Service) -> bool {
-    let field = service.spec.iter().flat_map(|spec| spec.load_balancer_source_ranges.iter().flatten());
-    let annotation = service.metadata.annotations.as_ref().and_then(|all| all.get(SOURCE_RANGES_ANNOTATION));
-    let ranges: Vec<&String> = field.chain(annotation).collect();
-    !ranges.is_empty() && !ranges.iter().any(|range| range.contains(':'))
+    let spec_ranges = service.spec.as_ref().and_then(|spec| spec.load_balancer_source_ranges.as_deref());
+    let annotations = service.metadata.annotations.as_ref();
+    let annotated_ranges = annotations.and_then(|annotations| annotations.get(SOURCE_RANGES_ANNOTATION));
+    let ranges: Vec<&String> = spec_ranges.unwrap_or_default().iter().chain(annotated_ranges).collect();
+
+    let has_ipv6_range = ranges.iter().any(|range| range.contains(':'));
+    !ranges.is_empty() && !has_ipv6_range
 }
 
 /// The wildcard address of each IP family that a Service has and admits clients of.
 fn wildcards(service: &Service) -> impl Iterator<Item = IpAddr> {
-    let families = service.spec.iter().flat_map(|spec| spec.ip_families.iter().flatten());
-    families.filter_map(move |family| match family.as_str() {
+    let families = service.spec.as_ref().and_then(|spec| spec.ip_families.as_deref()).unwrap_or_default();
+    families.iter().filter_map(move |family| match family.as_str() {
         "IPv4" => Some(Ipv4Addr::UNSPECIFIED.into()),
         "IPv6" if !allows_only_ipv4(service) => Some(Ipv6Addr::UNSPECIFIED.into()),
         _ => None,
@@ -160,13 +172,18 @@ fn wildcards(service: &Service) -> impl Iterator<Item = IpAddr> {
 /// The pods in an EndpointSlice of this namespace.
 fn locations(namespace: &str, slice: &Object) -> PodLocations {
     let Object::EndpointSlice(slice) = slice else { return PodLocations::new() };
-    let pods = slice.endpoints.iter().flatten().filter_map(|endpoint| {
-        let name = endpoint.target_ref.as_ref()?.name.as_deref()?;
-        let (node, zone) = (endpoint.node_name.as_deref(), endpoint.zone.as_deref());
-        let location = PodLocation { node: node.map(Arc::from), zone: zone.map(Arc::from) };
-        Some((format!("{namespace}/{name}").into(), location))
-    });
-    pods.collect()
+    let mut pods = PodLocations::new();
+    for endpoint in slice.endpoints.iter().flatten() {
+        let Some(name) = endpoint.target_ref.as_ref().and_then(|target| target.name.as_deref()) else {
+            continue;
+        };
+        let location = PodLocation {
+            node: endpoint.node_name.as_deref().map(Arc::from),
+            zone: endpoint.zone.as_deref().map(Arc::from),
+        };
+        pods.insert(format!("{namespace}/{name}").into(), location);
+    }
+    pods
 }
 
 #[cfg(test)]

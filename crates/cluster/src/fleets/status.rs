@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::diff::{id, owned_by, owner};
-use super::json::text;
+use super::json::{items, text};
 use super::load_balancer;
 use super::observed::{ObjectId, ObservedState};
 use super::{DesiredFleet, FleetStatus};
@@ -27,21 +27,19 @@ pub(super) fn fleet_status(
     desired: &DesiredFleet,
     failure: Option<&Arc<str>>,
 ) -> FleetStatus {
-    let (ids, update_error): (Vec<ObjectId>, _) = match desired {
-        DesiredFleet::Objects { manifests, .. } => (manifests.iter().map(id).collect(), failure),
+    let ids: Vec<ObjectId> = match desired {
+        DesiredFleet::Objects { manifests, .. } => manifests.iter().map(id).collect(),
         // The live objects keep serving, so they still give the addresses and the readiness.
-        DesiredFleet::Stay { uid, why } => {
-            (owned_by(observed, uid).map(|(id, _)| id.clone()).collect(), Some(why))
-        }
+        DesiredFleet::Stay { uid, .. } => owned_by(observed, uid).map(|(id, _)| id.clone()).collect(),
     };
-    let live = |id: &ObjectId| live_object(observed, desired, id);
-    // The Service that it has counts while it has no listener, and until its replacement exists.
-    let is_service = |id: &ObjectId| id.resource == Resource::Service;
-    let desired_service = ids.iter().filter(|id| is_service(id)).find_map(|id| Some((id, live(id)?)));
-    let service =
-        desired_service.or_else(|| owned_by(observed, desired.uid()).find(|(id, _)| is_service(id)));
+    let update_error = match desired {
+        DesiredFleet::Objects { .. } => failure,
+        DesiredFleet::Stay { why, .. } => Some(why),
+    };
+
+    let service = live_service(observed, desired, &ids);
     let workload = ids.iter().find(|id| is_workload(id.resource));
-    let not_ready = workload.and_then(|workload| not_ready_reason(workload, live(workload)));
+    let not_ready = workload.and_then(|id| not_ready_reason(id, live_object(observed, desired, id)));
     let is_ready = workload.is_some() && not_ready.is_none();
     FleetStatus {
         fleet: fleet.clone(),
@@ -52,6 +50,22 @@ pub(super) fn fleet_status(
     }
 }
 
+/// A fleet's live Service: the one among `ids`, or else any that the fleet owns. An old Service counts while the Gateway
+/// has no listener, and until its replacement exists.
+fn live_service<'a>(
+    observed: &'a ObservedState,
+    desired: &'a DesiredFleet,
+    ids: &'a [ObjectId],
+) -> Option<(&'a ObjectId, &'a RawObject)> {
+    for id in ids {
+        if id.resource == Resource::Service
+            && let Some(object) = live_object(observed, desired, id)
+        {
+            return Some((id, object));
+        }
+    }
+    owned_by(observed, desired.uid()).find(|(id, _)| id.resource == Resource::Service)
+}
 /// A fleet's live Deployment or DaemonSet.
 pub(super) fn live_workload<'a>(
     observed: &'a ObservedState,
@@ -62,14 +76,16 @@ pub(super) fn live_workload<'a>(
             id(manifests.iter().find(|manifest| is_workload(manifest.resource))?)
         }
         DesiredFleet::Stay { uid, .. } => {
-            owned_by(observed, uid).find(|(id, _)| is_workload(id.resource))?.0.clone()
+            let (workload_id, _) = owned_by(observed, uid).find(|(id, _)| is_workload(id.resource))?;
+            workload_id.clone()
         }
     };
     let object = live_object(observed, desired, &workload)?;
     Some((workload, object))
 }
 
-/// When a Gateway is deleted and created again, the old one's objects still have the new one's names for a while.
+/// The live object with this ID, unless it belongs to another owner. When a Gateway is deleted and created again, the
+/// old one's objects still have the new one's names for a while.
 fn live_object<'a>(
     observed: &'a ObservedState,
     desired: &DesiredFleet,
@@ -82,17 +98,17 @@ fn is_workload(resource: Resource) -> bool {
     matches!(resource, Resource::Deployment | Resource::DaemonSet)
 }
 
+/// The addresses of a fleet's Service: its external ones, or else for the type `ClusterIP` its cluster IPs.
+///
+/// `None` if the Service cannot be decoded, or needs the nodes' addresses and those are not listed yet.
 fn addresses(observed: &ObservedState, id: &ObjectId, object: &RawObject) -> Option<Arc<[PublishedAddress]>> {
     let is_local = text(&object.content, "/spec/externalTrafficPolicy") == "Local";
     let nodes = match text(&object.content, "/spec/type") {
         "NodePort" => observed.node_addresses(id, is_local)?,
         _ => Vec::new(),
     };
-    let mut with_status = object.content.clone();
-    if let (Value::Object(with_status), Some(status)) = (&mut with_status, &object.status) {
-        with_status.insert("status".to_owned(), status.clone());
-    }
-    let service = Service::deserialize(&with_status).ok()?;
+
+    let service = decode_service(object)?;
     let is_in_cluster = service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("ClusterIP"));
     let mut addresses = external_addresses(&service, &nodes);
     if addresses.is_empty() && is_in_cluster {
@@ -102,19 +118,41 @@ fn addresses(observed: &ObservedState, id: &ObjectId, object: &RawObject) -> Opt
     Some(truncated(addresses))
 }
 
-/// Truncates to [`MAX_ADDRESSES`]. IPv6 and other addresses each get at least half of the slots if they need them.
-fn truncated(mut addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
-    let is_ipv6 = |address: &PublishedAddress| matches!(address, PublishedAddress::Ip(ip) if ip.is_ipv6());
-    let ipv6 = addresses.iter().filter(|address| is_ipv6(address)).count();
-    let mut ipv6_left = ipv6.min(MAX_ADDRESSES - (addresses.len() - ipv6).min(MAX_ADDRESSES / 2));
-    let mut others_left = MAX_ADDRESSES - ipv6_left;
-    addresses.retain(|address| {
-        let left = if is_ipv6(address) { &mut ipv6_left } else { &mut others_left };
-        left.checked_sub(1).map(|rest| *left = rest).is_some()
-    });
-    addresses.into()
+/// Decodes a Service together with its status, which a `RawObject` keeps apart.
+fn decode_service(object: &RawObject) -> Option<Service> {
+    let mut content = object.content.clone();
+    if let Some(fields) = content.as_object_mut()
+        && let Some(status) = &object.status
+    {
+        fields.insert("status".to_owned(), status.clone());
+    }
+    Service::deserialize(&content).ok()
 }
 
+/// Truncates to [`MAX_ADDRESSES`]. IPv6 and other addresses each get at least half of the slots if they need them.
+fn truncated(addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
+    let ipv6_count = addresses.iter().filter(|address| is_ipv6(address)).count();
+    let other_count = addresses.len() - ipv6_count;
+    let reserved_for_others = other_count.min(MAX_ADDRESSES / 2);
+    let mut ipv6_slots = ipv6_count.min(MAX_ADDRESSES - reserved_for_others);
+    let mut other_slots = MAX_ADDRESSES - ipv6_slots;
+
+    let mut kept = Vec::new();
+    for address in addresses {
+        let free_slots = if is_ipv6(&address) { &mut ipv6_slots } else { &mut other_slots };
+        if *free_slots > 0 {
+            *free_slots -= 1;
+            kept.push(address);
+        }
+    }
+    kept.into()
+}
+
+fn is_ipv6(address: &PublishedAddress) -> bool {
+    matches!(address, PublishedAddress::Ip(ip) if ip.is_ipv6())
+}
+
+/// The errors that the load balancer of a Service reports, as one message. `None` for other types of Service.
 fn load_balancer_error(observed: &ObservedState, id: &ObjectId, object: &RawObject) -> Option<Arc<str>> {
     if text(&object.content, "/spec/type") != "LoadBalancer" {
         return None;
@@ -128,26 +166,24 @@ fn load_balancer_error(observed: &ObservedState, id: &ObjectId, object: &RawObje
 fn not_ready_reason(id: &ObjectId, live: Option<&RawObject>) -> Option<Arc<str>> {
     let name = format!("{} {}/{}", id.resource.kind(), id.namespace, id.name);
     let Some(object) = live else { return Some(format!("{name} is being created").into()) };
-    let count = |field: &str| {
-        object.status.as_ref().and_then(|status| status.get(field)?.as_i64()).unwrap_or_default()
-    };
-    let ready =
-        if id.resource == Resource::DaemonSet { count("numberReady") } else { count("readyReplicas") };
-    if ready > 0 {
+
+    let ready_field = if id.resource == Resource::DaemonSet { "numberReady" } else { "readyReplicas" };
+    let ready_count = object.status.as_ref().and_then(|status| status.get(ready_field)?.as_i64());
+    if ready_count.unwrap_or_default() > 0 {
         return None;
     }
-    let message = failure_messages(object);
-    let message = if message.is_empty() { String::new() } else { format!(": {}", message.join("; ")) };
-    Some(format!("no pod of {name} is ready{message}").into())
+
+    let messages = failure_messages(object);
+    let details = if messages.is_empty() { String::new() } else { format!(": {}", messages.join("; ")) };
+    Some(format!("no pod of {name} is ready{details}").into())
 }
 
 /// A Deployment's messages about pods that cannot be created or exceed the progress deadline.
 fn failure_messages(object: &RawObject) -> Vec<String> {
-    let conditions = object.status.as_ref().and_then(|status| status.get("conditions")?.as_array());
-    let is_failure = |condition: &&Value| {
-        let text = |field: &str| condition.get(field).and_then(Value::as_str).unwrap_or_default();
-        matches!((text("type"), text("status")), ("ReplicaFailure", "True") | ("Progressing", "False"))
-    };
-    let messages = conditions.into_iter().flatten().filter(is_failure);
-    messages.filter_map(|condition| condition.get("message")?.as_str().map(str::to_owned)).collect()
+    let Some(status) = &object.status else { return Vec::new() };
+    let failures = items(status, "/conditions").filter(|condition| {
+        let type_and_status = (text(condition, "/type"), text(condition, "/status"));
+        matches!(type_and_status, ("ReplicaFailure", "True") | ("Progressing", "False"))
+    });
+    failures.filter_map(|condition| condition.get("message")?.as_str().map(str::to_owned)).collect()
 }
