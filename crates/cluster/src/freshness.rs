@@ -1,4 +1,7 @@
 //! [`Freshness`]: whether the watches of a watcher are up to date.
+//!
+//! A quiet watch cannot be told from one whose connection is dead. So a *probe*, a cheap request on a long-lived
+//! connection, regularly tests whether the API server still responds.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,14 +16,15 @@ use crate::connect::Probe;
 use crate::limits::{CONFIRM_TIMEOUT, MIN_PROBE_INTERVAL, PROBE_INTERVAL, SILENCE_TIMEOUT};
 use crate::message::ReadError;
 
-/// Everybody may request it, and API Priority and Fairness exempts it. Any response will do, so it need not wait for etcd.
+/// The path of a probe. Everybody may request it, and API Priority and Fairness exempts it. Any response will do, so it
+/// need not wait for etcd.
 const PROBE_PATH: &str = "/livez?exclude=etcd";
 
 /// Whether the watches of a [`ClusterWatcher`](crate::ClusterWatcher) are up to date. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Freshness {
     watches: watch::Sender<Watches>,
-    /// When the connection last had to be confirmed.
+    /// When a caller last asked for the connection to be confirmed by a new probe.
     confirmation: watch::Sender<Option<Instant>>,
 }
 
@@ -39,10 +43,12 @@ pub enum ClusterView {
     Starting,
 }
 
+/// The state that the clones of a `Freshness` share.
 #[derive(Debug, Default)]
 struct Watches {
-    /// As far as the cache knows. It cannot know of a connection that has gone silent.
+    /// The view as far as the cache knows. The cache cannot know of a connection that has gone silent.
     view: ClusterView,
+    /// The state of each watch, by the ID of its `WatchTracker`.
     states: HashMap<u64, WatchState>,
     last_id: u64,
     /// When the last probe was sent, if it got a response.
@@ -86,11 +92,11 @@ impl Freshness {
         self.watches.borrow().is_disconnected()
     }
 
-    /// The view once a probe has shown that the connection works, which takes at most 5 seconds. It waits as long for the
-    /// initial sync.
+    /// The view once a probe has shown that the connection works. Waits at most 5 seconds, for the initial sync and the
+    /// probe together. After that, the view is `Outdated` at best.
     pub async fn confirmed_view(&self) -> ClusterView {
         let confirm = async {
-            // It cannot fail: `self` holds the sender.
+            // Waiting cannot fail: `self` holds the sender.
             drop(self.watches.subscribe().wait_for(|watches| watches.view != ClusterView::Starting).await);
             if self.view() < ClusterView::Outdated {
                 self.confirm().await;
@@ -114,7 +120,11 @@ impl Freshness {
     }
 
     pub(crate) fn set_view(&self, view: ClusterView) {
-        self.watches.send_if_modified(|watches| std::mem::replace(&mut watches.view, view) != view);
+        self.watches.send_if_modified(|watches| {
+            let has_changed = watches.view != view;
+            watches.view = view;
+            has_changed
+        });
     }
 
     /// Whether the last request of some watch got no response.
@@ -122,18 +132,22 @@ impl Freshness {
         self.watches.borrow().states.values().any(|state| state.phase == Phase::Unreachable)
     }
 
-    /// Waits until a new probe has got a response, and no watch has lost its connection. Callers that wait together share the probe.
+    /// Waits until a new probe has got a response, and no watch has lost its connection. Callers that wait together
+    /// share the probe.
     ///
-    /// No earlier probe counts, however recent: since then the connection may have failed, and the caller may have got a policy
-    /// from another controller.
+    /// No earlier probe counts, however recent: since then the connection may have failed, and the caller may have got
+    /// a policy from another controller.
     pub(crate) async fn confirm(&self) {
         let asked_at = Instant::now();
         self.confirmation.send_replace(Some(asked_at));
         let mut watches = self.watches.subscribe();
-        drop(watches.wait_for(|watches| watches.is_confirmed(asked_at)).await); // cannot fail: `self` holds the sender
+
+        // Waiting cannot fail: `self` holds the sender.
+        drop(watches.wait_for(|watches| watches.is_confirmed(asked_at)).await);
     }
 
-    /// Probes the connection regularly, and for [`Self::confirm`]. After a failure, the client itself breaks off the watches.
+    /// Probes the connection regularly, and for [`Self::confirm`]. After a failure, the client itself breaks off the
+    /// watches.
     pub(crate) async fn probe_connection(self, client: Client) {
         let mut confirmations = self.confirmation.subscribe();
         loop {
@@ -141,21 +155,24 @@ impl Freshness {
             let probed_at = if probe(&client).await { Some(sent_at) } else { None };
             self.watches.send_modify(|watches| watches.record_probe(probed_at));
 
-            let is_uncovered = |asked_at: &Option<Instant>| *asked_at > Some(sent_at);
-            drop(timeout(PROBE_INTERVAL, confirmations.wait_for(is_uncovered)).await);
+            // The next probe comes early if somebody has asked for a confirmation since this one was sent.
+            let needs_new_probe =
+                |asked_at: &Option<Instant>| asked_at.is_some_and(|asked_at| asked_at > sent_at);
+            drop(timeout(PROBE_INTERVAL, confirmations.wait_for(needs_new_probe)).await);
             sleep_until(sent_at + MIN_PROBE_INTERVAL).await;
         }
     }
 
     /// Adds a watch, until the result is dropped.
     pub(crate) fn register(&self) -> WatchTracker {
-        let (now, mut id) = (Instant::now(), 0);
+        let now = Instant::now();
+        let state = WatchState { phase: Phase::Listing, last_response: now, last_current: now };
+
+        let mut id = 0;
         self.watches.send_modify(|watches| {
             watches.last_id += 1;
             id = watches.last_id;
-            watches
-                .states
-                .insert(id, WatchState { phase: Phase::Listing, last_response: now, last_current: now });
+            watches.states.insert(id, state);
         });
         WatchTracker { freshness: self.clone(), id }
     }
@@ -172,11 +189,22 @@ async fn probe(client: &Client) -> bool {
 }
 
 impl WatchState {
-    fn is_silent(&self) -> bool {
-        matches!(self.phase, Phase::Reconnecting | Phase::Unreachable)
-            && self.last_response.elapsed() >= SILENCE_TIMEOUT
+    fn has_connection(&self) -> bool {
+        !matches!(self.phase, Phase::Reconnecting | Phase::Unreachable)
     }
 
+    /// Whether the watch has no connection, and has had no response for too long.
+    fn is_silent(&self) -> bool {
+        !self.has_connection() && self.last_response.elapsed() >= SILENCE_TIMEOUT
+    }
+
+    /// Whether the watch's last request failed, and the watch has been out of date for too long.
+    fn keeps_failing(&self) -> bool {
+        matches!(self.phase, Phase::Rejected | Phase::Unreachable)
+            && self.last_current.elapsed() >= SILENCE_TIMEOUT
+    }
+
+    /// Whether the watch counts as out of date. One that is merely being reopened does not, until it is silent.
     fn is_interrupted(&self) -> bool {
         match self.phase {
             Phase::Watching => false,
@@ -187,6 +215,8 @@ impl WatchState {
 }
 
 impl Watches {
+    /// Records when a probe was sent that got a response, or `None` if it got none. A response shows that the open
+    /// watches were still current at that time.
     fn record_probe(&mut self, probed_at: Option<Instant>) {
         self.probed_at = probed_at;
         let Some(probed_at) = probed_at else { return };
@@ -196,23 +226,19 @@ impl Watches {
         }
     }
 
+    /// Whether a probe sent at or after `asked_at` has got a response, and all watches are connected.
     fn is_confirmed(&self, asked_at: Instant) -> bool {
         if self.states.is_empty() {
             return true;
         }
         let is_probed = self.probed_at.is_some_and(|probed_at| probed_at >= asked_at);
-        let is_connected =
-            |state: &WatchState| !matches!(state.phase, Phase::Reconnecting | Phase::Unreachable);
-        is_probed && self.states.values().all(is_connected) && !self.is_disconnected()
+        is_probed && self.states.values().all(WatchState::has_connection) && !self.is_disconnected()
     }
 
     fn is_disconnected(&self) -> bool {
-        let is_failing = |state: &WatchState| {
-            matches!(state.phase, Phase::Rejected | Phase::Unreachable)
-                && state.last_current.elapsed() >= SILENCE_TIMEOUT
-        };
-        self.states.values().any(WatchState::is_silent)
-            || (!self.states.is_empty() && self.states.values().all(is_failing))
+        let is_any_silent = self.states.values().any(WatchState::is_silent);
+        let are_all_failing = !self.states.is_empty() && self.states.values().all(WatchState::keeps_failing);
+        is_any_silent || are_all_failing
     }
 }
 
@@ -223,12 +249,15 @@ pub(crate) struct WatchTracker {
 }
 
 impl WatchTracker {
-    /// Part of a list has arrived.
+    /// Records that part of a list has arrived.
     pub(crate) fn listing(&self) {
-        self.update(|state| (state.phase, state.last_response) = (Phase::Listing, Instant::now()));
+        self.update(|state| {
+            state.phase = Phase::Listing;
+            state.last_response = Instant::now();
+        });
     }
 
-    /// The watch is open, and the API server has just sent something.
+    /// Records that the watch is open, and that the API server has just sent something.
     pub(crate) fn watching(&self) {
         let now = Instant::now();
         self.update(|state| {
@@ -236,25 +265,36 @@ impl WatchTracker {
         });
     }
 
-    /// The watch has lost its connection.
+    /// Records that the watch has lost its connection.
     pub(crate) fn reconnecting(&self) {
         self.update(|state| state.phase = Phase::Reconnecting);
     }
 
+    /// Records a failed request. An error response still shows that the API server is reachable.
     pub(crate) fn failed(&self, failure: &ReadError) {
-        self.update(|state| match failure.code {
-            Some(_) => (state.phase, state.last_response) = (Phase::Rejected, Instant::now()),
-            None => state.phase = Phase::Unreachable,
+        self.update(|state| {
+            if failure.code.is_some() {
+                state.phase = Phase::Rejected;
+                state.last_response = Instant::now();
+            } else {
+                state.phase = Phase::Unreachable;
+            }
         });
     }
 
     fn update(&self, change: impl FnOnce(&mut WatchState)) {
-        self.freshness.watches.send_modify(|watches| _ = watches.states.get_mut(&self.id).map(change));
+        self.freshness.watches.send_modify(|watches| {
+            if let Some(state) = watches.states.get_mut(&self.id) {
+                change(state);
+            }
+        });
     }
 }
 
 impl Drop for WatchTracker {
     fn drop(&mut self) {
-        self.freshness.watches.send_modify(|watches| _ = watches.states.remove(&self.id));
+        self.freshness.watches.send_modify(|watches| {
+            watches.states.remove(&self.id);
+        });
     }
 }

@@ -61,19 +61,22 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
     }
 }
 
-/// Whether the rest of a namespace is served while this kind may not be listed in it. Its absence leaves nothing unprotected.
+/// Whether the rest of a namespace is served while this kind may not be listed in it. The absence of such a kind leaves
+/// nothing unprotected.
 pub(crate) const fn is_dispensable(kind: Kind) -> bool {
     matches!(kind, Kind::InferencePool | Kind::Pod)
 }
 
-/// Whether the objects of this kind only have an effect where another object names them, which fails closed without them.
+/// Whether the objects of this kind only have an effect where another object names them. That object fails closed
+/// without them.
 pub(crate) const fn is_used_by_reference(kind: Kind) -> bool {
     matches!(kind, Kind::InferencePool | Kind::Backend | Kind::XBackend | Kind::HttpRouteFilter)
 }
 
 /// Whether a starting controller waits for this kind however long the API server fails to serve it.
 ///
-/// Routes and listeners are needed too: without one, its requests would go to a broader one, which may lack its protection.
+/// Routes and listeners are needed too: without one, its requests would go to a broader one, which may lack its
+/// protection.
 pub(crate) const fn is_needed_at_start(kind: Kind) -> bool {
     let protects_nothing =
         matches!(kind, Kind::BackendTrafficPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy);
@@ -85,7 +88,7 @@ pub(crate) const fn is_built_in(kind: Kind) -> bool {
     matches!(kind, Kind::Service | Kind::EndpointSlice | Kind::Secret | Kind::ConfigMap | Kind::Namespace)
 }
 
-/// The API resource for a version of a kind.
+/// The API resource for a version of a kind. The version of the kind's former name selects that name and group.
 pub(crate) fn resource(kind: Kind, version: &str) -> ApiResource {
     if let Some(former) = kind.former().filter(|former| former.version == version) {
         let names = GroupVersionKind::gvk(former.group, version, former.name);

@@ -42,6 +42,7 @@ pub struct Candidate {
 #[derive(Debug)]
 pub struct LeaderElection {
     leading: watch::Receiver<bool>,
+    /// Tells the task to stop.
     end: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
@@ -94,6 +95,7 @@ impl LeaderElection {
     }
 }
 
+/// The task behind a `LeaderElection`.
 struct Elector {
     lock: LeaseLock,
     freshness: Freshness,
@@ -109,7 +111,8 @@ impl Elector {
             // Dropping the `LeaderElection` also ends it.
             _ = &mut stop_receiver => {}
         }
-        if self.is_leader.send_replace(false) {
+        let was_leader = self.is_leader.send_replace(false);
+        if was_leader {
             info!(lease = %self.lock, "giving up leadership: shutting down");
             self.release().await;
         }
@@ -125,6 +128,7 @@ impl Elector {
         debug!(lease = %self.lock, %cause, "cannot release the lease");
     }
 
+    /// Releases the Lease, reading it again after a conflict: a renewal that was cancelled may have been written.
     async fn try_release(&mut self) -> Result<(), ApiError> {
         match self.lock.release().await {
             Err(ApiError::Conflict) => {
@@ -147,6 +151,7 @@ impl Elector {
         }
     }
 
+    /// Logs why leadership has ended. If the watches are the cause, the Lease may still be ours, and is released.
     async fn step_down(&mut self) {
         if self.freshness.is_disconnected() {
             warn!(lease = %self.lock, "giving up leadership: the watches are disconnected");
@@ -166,21 +171,25 @@ impl Elector {
                 Ok(Err(error)) => self.warn_once(error),
                 Err(_) => self.warn_once(ApiError::timeout(RENEW_DEADLINE)),
             }
+
+            // With jitter, so that the candidates do not try at the same time.
             sleep(RETRY_PERIOD.mul_f32(1.0 + fastrand::f32())).await;
         }
     }
 
     /// Renews until another candidate holds the Lease, the renew deadline passes or the watches are disconnected.
     async fn renew(&mut self, mut renewed_at: Instant) {
-        let mut next = renewed_at + RETRY_PERIOD;
+        let mut next_attempt = renewed_at + RETRY_PERIOD;
         loop {
-            sleep_until(next.min(renewed_at + RENEW_DEADLINE)).await;
+            let deadline = renewed_at + RENEW_DEADLINE;
+            sleep_until(next_attempt.min(deadline)).await;
             if self.freshness.is_disconnected() {
                 return;
             }
+
             let start = Instant::now();
-            next = start + RETRY_PERIOD;
-            match timeout_at(renewed_at + RENEW_DEADLINE, self.lock.acquire_or_renew(None)).await {
+            next_attempt = start + RETRY_PERIOD;
+            match timeout_at(deadline, self.lock.acquire_or_renew(None)).await {
                 Ok(Ok(true)) => renewed_at = start,
                 Ok(Ok(false)) | Err(_) => return,
                 Ok(Err(error)) => self.warn_once(error),

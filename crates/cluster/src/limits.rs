@@ -3,16 +3,19 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// How long an object is deferred while its references are read, unless they cannot be. Its previous version serves meanwhile.
+/// How long an object is deferred while its references are read. It waits longer only if they cannot be read. Its
+/// previous version serves meanwhile.
 pub(crate) const MAX_DEFERRAL: Duration = Duration::from_millis(500);
-/// The same during the initial sync, when thousands of Secrets may have to be read. It is extended while reads are unanswered.
+/// How long an object is deferred during the initial sync, when thousands of Secrets may have to be read. The time is
+/// extended while reads are unanswered.
 pub(crate) const MAX_DEFERRAL_AT_START: Duration = Duration::from_secs(10);
 /// How long the initial sync waits for a namespace that we may not read, before the others are served without it. Longer
 /// than a starting API server denies every request, and than Helm takes to create the Roles.
 pub(crate) const MAX_DENIAL_AT_START: Duration = Duration::from_secs(30);
 /// How long the initial sync waits for a kind that it can do without, while the API server fails to serve it.
 pub(crate) const MAX_FAILURE_AT_START: Duration = Duration::from_secs(5);
-/// The pause between two lists of a namespace's policies or grants, while objects arrive faster than one list each could check them.
+/// The pause between two lists of a namespace's policies or grants, while objects arrive too fast for each to be checked
+/// by a list of its own.
 pub(crate) const SHARED_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A deletion is deferred while the object's referrers are read again, but only if there are at most this many.
 /// With more, it is delivered immediately.
@@ -21,7 +24,7 @@ pub(crate) const MAX_REFERRERS_TO_CONFIRM: usize = 64;
 pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
 /// The longest backoff, before jitter. It bounds the delay in catching up.
 pub(crate) const MAX_BACKOFF: Duration = Duration::from_secs(8);
-/// The same while the API server is unreachable, since retries then put no load on it.
+/// The longest backoff while the API server is unreachable. It is shorter, since retries then put no load on it.
 pub(crate) const MAX_BACKOFF_UNREACHABLE: Duration = Duration::from_secs(2);
 /// The first backoff after a failed read of a single object.
 pub(crate) const INITIAL_READ_BACKOFF: Duration = Duration::from_millis(20);
@@ -36,38 +39,43 @@ pub(crate) const STREAMING_LIST_IDLE_TIMEOUT: Duration = Duration::from_secs(10)
 pub(crate) const LIST_PAGE_SIZE: u32 = 500;
 /// The most levels of objects and lists in one object. It is the limit of `serde_json`.
 pub(crate) const MAX_OBJECT_DEPTH: usize = 127;
-/// Down to this level, the parts of an object that cannot be decoded are decoded one by one. That reaches the deepest field
-/// which tells what an object would protect, `spec.rules[0].matches[0].headers[0].value`.
+/// Down to this level, the parts of an object that cannot be decoded are decoded one by one. That reaches the deepest
+/// field which tells what an object would protect, `spec.rules[0].matches[0].headers[0].value`.
 pub(crate) const SALVAGE_DEPTH: usize = 8;
-/// After how many seconds the API server is asked to end a watch, as in client-go. It varies, so that watches do not reopen together.
+/// After how many seconds the API server is asked to end a watch, as in client-go. It varies, so that watches do not
+/// reopen together.
 pub(crate) const WATCH_SECONDS: RangeInclusive<u32> = 300..=600;
 /// A watch that is silent for this long is reopened, since the API server should have ended it.
 pub(crate) const QUIET_WATCH_TIMEOUT: Duration = Duration::from_secs(630);
-/// The same for a watch that should get a bookmark every minute.
+/// A watch that should get a bookmark every minute is reopened once it is silent for this long.
 pub(crate) const BOOKMARK_TIMEOUT: Duration = Duration::from_secs(90);
 /// The time between two probes of the connection.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// The shortest such time, when proxies connect or the Lease is acquired. Each of them waits for the next probe.
+/// The shortest time between two probes. It applies when proxies connect or the Lease is acquired, since each of them
+/// waits for the next probe.
 pub(crate) const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a probe waits for its response. Every watch is reopened after that, so a busy API server must not exceed it.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a connection is idle before TCP tests it. That keeps NAT entries, and finds a dead peer that the probe does not use.
+/// How long a connection is idle before TCP tests it. That keeps NAT entries, and finds a dead peer that the probe does
+/// not use.
 pub(crate) const TCP_KEEPALIVE_IDLE: Duration = Duration::from_secs(25);
-/// The time between two such tests that get no response.
+/// The time between two TCP keepalive tests that get no response.
 pub(crate) const TCP_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
-/// After this many, the connection fails.
+/// After this many TCP keepalive tests without a response, the connection fails.
 pub(crate) const TCP_KEEPALIVE_RETRIES: u32 = 4;
 /// How many requests may await their responses at first. Two replicas then fit into a small priority level.
 pub(crate) const INITIAL_CONCURRENCY: usize = 4;
-/// The number that this grows to, while the API server throttles none.
+/// The most requests that may await their responses. The limit grows to this while the API server throttles none.
 pub(crate) const MAX_CONCURRENCY: usize = 32;
-/// How long a request without a response counts towards that number.
+/// How long a request without a response counts towards the limit on concurrent requests.
 pub(crate) const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
 /// The most requests in a second, besides those for the Lease and the probes. It writes 5,000 statuses in 20 seconds.
 pub(crate) const MAX_REQUESTS_PER_SECOND: u32 = 250;
-/// How long no request is sent after a rejection. The API server doubles `Retry-After` from three rejections a second, of all clients.
+/// How long no request is sent after a rejection. The API server doubles `Retry-After` once it rejects three requests a
+/// second, of all clients together.
 pub(crate) const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
-/// After repeated rejections, the concurrency grows by one in this time. It is several times the pause that one too many costs.
+/// After repeated rejections, the concurrency grows by one in this time. It is several times the pause that one request
+/// too many would cost.
 pub(crate) const MAX_GROWTH_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after a rejection a client counts as throttled.
 pub(crate) const THROTTLING_MEMORY: Duration = Duration::from_secs(30);
@@ -77,7 +85,8 @@ pub(crate) const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
 pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 /// How long a throttled request waits for its retries, before its failure shows as staleness.
 pub(crate) const THROTTLED_RETRY_TIME: Duration = Duration::from_secs(8);
-/// The same for a resource that is unavailable. The watch cache of a new CRD is ready within this time.
+/// How long a request for an unavailable resource waits for its retries. The watch cache of a new CRD is ready within
+/// this time.
 pub(crate) const UNAVAILABLE_RETRY_TIME: Duration = Duration::from_secs(2);
 /// A watch that ends sooner than this is reopened with backoff.
 pub(crate) const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 /// Permissions by group and resource.
 type Permissions = BTreeMap<(String, String), BTreeSet<String>>;
 
+/// The objects in the manifests of embedded mode.
 fn objects() -> Vec<Value> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");
     let mut objects = Vec::new();
@@ -24,6 +25,7 @@ fn all(kind: &str) -> Vec<Value> {
     objects().into_iter().filter(|object| object["kind"] == kind).collect()
 }
 
+/// The only object of this kind.
 fn object(kind: &str) -> Value {
     let mut found = all(kind);
     assert_eq!(found.len(), 1, "{kind}");
@@ -86,7 +88,8 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
 
 #[test]
 fn the_roles_permit_the_lease_and_the_oidc_key_of_their_namespace() {
-    let (mut lease, mut key) = (Permissions::new(), Permissions::new());
+    let mut lease = Permissions::new();
+    let mut key = Permissions::new();
     permit(&mut lease, "coordination.k8s.io", "leases", &["create", "get", "update"]);
     permit(&mut key, "", "secrets", &["create"]);
     assert_eq!(all("Role").iter().map(permissions).collect::<Vec<_>>(), [lease, key]);

@@ -1,4 +1,5 @@
-//! What the mesh needs from the cluster besides routes and Services: its [`pods`], its [`proxies`] and its [`xmesh`] object.
+//! What the mesh needs from the cluster besides routes and Services: its [`pods`], its [`proxies`] and its [`xmesh`]
+//! object.
 
 mod pods;
 mod proxies;

@@ -34,18 +34,19 @@ impl LeaseLock {
         LeaseLock { client, candidate, observed: None }
     }
 
-    /// Makes one attempt. Returns whether we now hold the Lease.
+    /// Makes one attempt to acquire or renew the Lease. Returns whether we now hold it.
     ///
     /// A Lease that we hold is renewed without reading it first. It is read only after a conflict. `freshness`
     /// is confirmed before any write.
     pub(super) async fn acquire_or_renew(&mut self, freshness: Option<&Freshness>) -> Result<bool, ApiError> {
-        if let Some((lease, _)) = self.observed.clone().filter(|(lease, _)| self.is_ours(lease)) {
+        if let Some(lease) = self.held_lease() {
             confirm(freshness).await?;
             match self.replace(&lease, self.our_spec(&lease)).await {
                 Err(ApiError::Conflict | ApiError::NotFound) => {}
                 other => return other.map(|()| true),
             }
         }
+
         let lease = match requests::get::<Lease>(&self.client, &self.path()).await {
             Ok(lease) => lease,
             Err(ApiError::NotFound) => {
@@ -54,10 +55,13 @@ impl LeaseLock {
             }
             Err(error) => return Err(error),
         };
+
         self.observe(lease.clone());
-        if !self.is_ours(&lease) && self.is_valid() {
+        let is_held_by_another = !self.is_ours(&lease) && self.is_valid();
+        if is_held_by_another {
             return Ok(false);
         }
+
         confirm(freshness).await?;
         match self.replace(&lease, self.our_spec(&lease)).await {
             Err(ApiError::Conflict | ApiError::NotFound) => Ok(false),
@@ -67,9 +71,7 @@ impl LeaseLock {
 
     /// Releases the Lease if we hold it.
     pub(super) async fn release(&mut self) -> Result<(), ApiError> {
-        let Some((lease, _)) = self.observed.clone().filter(|(lease, _)| self.is_ours(lease)) else {
-            return Ok(());
-        };
+        let Some(lease) = self.held_lease() else { return Ok(()) };
         let spec = LeaseSpec {
             holder_identity: Some(String::new()),
             lease_duration_seconds: Some(1),
@@ -93,6 +95,11 @@ impl LeaseLock {
         format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases", self.candidate.namespace)
     }
 
+    /// The Lease as last read, if it names us as its holder.
+    fn held_lease(&self) -> Option<Lease> {
+        let (lease, _) = self.observed.as_ref()?;
+        self.is_ours(lease).then(|| lease.clone())
+    }
     fn is_ours(&self, lease: &Lease) -> bool {
         holder(lease) == Some(&self.candidate.identity)
     }
@@ -102,43 +109,53 @@ impl LeaseLock {
         let Some((lease, changed_at)) = &self.observed else { return false };
         let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or_default();
         let duration = Duration::from_secs(u64::try_from(seconds).unwrap_or_default());
-        holder(lease).is_some_and(|holder| !holder.is_empty()) && Instant::now() < *changed_at + duration
+        let has_holder = holder(lease).is_some_and(|holder| !holder.is_empty());
+        has_holder && Instant::now() < *changed_at + duration
     }
 
     /// Records the Lease. Its expiry timer restarts only if its spec changed.
     fn observe(&mut self, lease: Lease) {
-        let is_unchanged = self.observed.as_ref().is_some_and(|(previous, _)| previous.spec == lease.spec);
-        match &mut self.observed {
-            Some((observed, _)) if is_unchanged => *observed = lease,
-            observed => *observed = Some((lease, Instant::now())),
-        }
+        let changed_at = match &self.observed {
+            Some((previous, changed_at)) if previous.spec == lease.spec => *changed_at,
+            _ => Instant::now(),
+        };
+        self.observed = Some((lease, changed_at));
     }
 
     /// The spec that acquires or renews the Lease for us.
     fn our_spec(&self, current: &Lease) -> LeaseSpec {
         let spec = current.spec.clone().unwrap_or_default();
         let now = MicroTime(Timestamp::now());
-        let is_holder = self.is_ours(current);
+
+        // A renewal keeps the time of the acquisition. A takeover sets it, and counts as a transition.
+        let mut acquire_time = now.clone();
+        let mut transitions = spec.lease_transitions.unwrap_or_default();
+        if !self.is_ours(current) {
+            transitions = transitions.saturating_add(1);
+        } else if let Some(acquired_at) = &spec.acquire_time {
+            acquire_time = acquired_at.clone();
+        }
+
         LeaseSpec {
             holder_identity: Some(self.candidate.identity.clone()),
             lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
-            renew_time: Some(now.clone()),
-            acquire_time: spec.acquire_time.clone().filter(|_| is_holder).or(Some(now)),
-            lease_transitions: Some(
-                spec.lease_transitions.unwrap_or_default().saturating_add((!is_holder).into()),
-            ),
+            renew_time: Some(now),
+            acquire_time: Some(acquire_time),
+            lease_transitions: Some(transitions),
             ..spec
         }
     }
 
+    /// Writes a new spec. Fails with a conflict if the Lease has changed since `lease` was read.
     async fn replace(&mut self, lease: &Lease, spec: LeaseSpec) -> Result<(), ApiError> {
-        let lease = Lease { metadata: lease.metadata.clone(), spec: Some(spec) };
+        let updated = Lease { metadata: lease.metadata.clone(), spec: Some(spec) };
         let path = format!("{}?fieldManager={FIELD_MANAGER}", self.path());
-        let lease = requests::put(&self.client, &path, &requests::to_json(&lease)?).await?;
-        self.observe(lease);
+        let stored = requests::put(&self.client, &path, &requests::to_json(&updated)?).await?;
+        self.observe(stored);
         Ok(())
     }
 
+    /// Creates the Lease with us as its holder. Returns `false` if another candidate was faster.
     async fn create(&mut self) -> Result<bool, ApiError> {
         let metadata = ObjectMeta {
             namespace: Some(self.candidate.namespace.clone()),
@@ -147,6 +164,7 @@ impl LeaseLock {
         };
         let spec = LeaseSpec { lease_transitions: Some(0), ..self.our_spec(&Lease::default()) };
         let lease = requests::to_json(&Lease { metadata, spec: Some(spec) })?;
+
         let path = format!("{}?fieldManager={FIELD_MANAGER}", self.collection());
         match requests::post(&self.client, &path, &lease).await {
             Ok(lease) => {
@@ -163,6 +181,7 @@ fn holder(lease: &Lease) -> Option<&String> {
     lease.spec.as_ref()?.holder_identity.as_ref()
 }
 
+/// Waits until the watches are confirmed to be up to date, if `freshness` is given. Fails if that takes too long.
 async fn confirm(freshness: Option<&Freshness>) -> Result<(), ApiError> {
     let Some(freshness) = freshness else { return Ok(()) };
     let confirmed = timeout(CONFIRM_TIMEOUT, freshness.confirm()).await;

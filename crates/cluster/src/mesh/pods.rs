@@ -16,7 +16,7 @@ use crate::message::Event;
 use crate::raw::RawObject;
 use crate::watch::run;
 
-/// The pods that have a node, and may still open connections.
+/// The field selector for the pods that have a node, and may still open connections.
 const FIELDS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";
 /// Parts of the names of runtime classes whose pods have a network stack of their own.
 const SANDBOXES: [&str; 3] = ["gvisor", "kata", "runsc"];
@@ -25,82 +25,106 @@ const QUEUED_EVENTS: usize = 256;
 /// A pod that is a client of the mesh if its namespace is enrolled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientPod {
-    /// Its namespace.
+    /// The pod's namespace.
     pub namespace: Arc<str>,
-    /// Its name.
+    /// The pod's name.
     pub name: Arc<str>,
-    /// The name of its node.
+    /// The name of the pod's node.
     pub node: Arc<str>,
 }
 
-/// By UID.
+/// The pods that can be clients of the mesh, by UID.
 pub type ClientPods = Arc<BTreeMap<Arc<str>, ClientPod>>;
 
-/// All that is kept of a pod: its UID, and the rest unless it is excluded.
-struct ObservedPod(Arc<str>, Option<ClientPod>);
+/// All that is kept of a pod.
+struct ObservedPod {
+    uid: Arc<str>,
+    /// `None` if the pod cannot be a client: it is one of our proxies, uses the host's network, or runs in a sandbox.
+    client: Option<ClientPod>,
+}
 
 impl From<DecodedObject> for ObservedPod {
     fn from(pod: DecodedObject) -> ObservedPod {
         let pod = RawObject::from(pod);
         let text = |pointer| pod.content.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-        let manager = pod.content.pointer("/metadata/labels").and_then(|labels| labels.get(MANAGED_BY.0));
-        let is_excluded = manager.is_some_and(|manager| manager == MANAGED_BY.1)
-            || pod.content.pointer("/spec/hostNetwork") == Some(&Value::Bool(true))
-            || SANDBOXES.iter().any(|name| text("/spec/runtimeClassName").contains(name));
+
+        let (manager_label, our_value) = MANAGED_BY;
+        let manager = pod.content.pointer("/metadata/labels").and_then(|labels| labels.get(manager_label));
+        let is_our_proxy = manager.is_some_and(|manager| manager == our_value);
+        let uses_host_network = pod.content.pointer("/spec/hostNetwork") == Some(&Value::Bool(true));
+        let is_sandboxed = SANDBOXES.iter().any(|name| text("/spec/runtimeClassName").contains(name));
+        if is_our_proxy || uses_host_network || is_sandboxed {
+            return ObservedPod { uid: pod.uid().into(), client: None };
+        }
+
         let client = ClientPod {
             namespace: text("/metadata/namespace").into(),
             name: pod.name().into(),
             node: text("/spec/nodeName").into(),
         };
-        ObservedPod(pod.uid().into(), (!is_excluded).then_some(client))
+        ObservedPod { uid: pod.uid().into(), client: Some(client) }
     }
 }
 
-/// Watches the pods without the label `label=disabled`, on the current runtime until the receiver is dropped. The value is `None`
-/// until they have been listed.
+/// Watches the pods on which `label` is not `disabled`, on the current runtime until the receiver is dropped. The value
+/// is `None` until the pods have been listed.
 #[must_use]
 pub fn watch_client_pods(client: Client, label: &str) -> watch::Receiver<Option<ClientPods>> {
-    let ((events, received), (sender, pods)) = (mpsc::channel(QUEUED_EVENTS), watch::channel(None));
+    let (event_sender, events) = mpsc::channel(QUEUED_EVENTS);
+    let (sender, pods) = watch::channel(None);
     let collection = Collection::new(client, None, &ApiResource::erase::<Pod>(&()))
         .with_labels(&format!("{label}!=disabled"))
         .with_fields(FIELDS);
+
     tokio::spawn(async move {
-        let watching = run(collection, events, |event| event);
+        let watching = run(collection, event_sender, |event| event);
         tokio::select! {
             () = watching => {}
-            () = collect(received, &sender) => {}
+            () = collect(events, &sender) => {}
             () = sender.closed() => {}
         }
     });
     pods
 }
 
+/// Keeps the published pods up to date with the watch's events. A list is published only when it is complete.
 async fn collect(mut events: mpsc::Receiver<Event<ObservedPod>>, sender: &watch::Sender<Option<ClientPods>>) {
     let mut listed = BTreeMap::new();
-    let set = |uid: Arc<str>, pod: Option<ClientPod>| {
-        sender.send_if_modified(|pods| {
-            let Some(pods) = pods.as_mut().filter(|pods| pods.get(&uid) != pod.as_ref()) else {
-                return false;
-            };
-            match pod {
-                Some(pod) => Arc::make_mut(pods).insert(uid, pod),
-                None => Arc::make_mut(pods).remove(&uid),
-            };
-            true
-        });
-    };
     while let Some(event) = events.recv().await {
         match event {
             Event::Listing => listed.clear(),
-            Event::Listed(ObservedPod(uid, pod)) => listed.extend(pod.map(|pod| (uid, pod))),
-            Event::Complete => drop(sender.send_replace(Some(Arc::new(std::mem::take(&mut listed))))),
-            Event::Applied(ObservedPod(uid, pod)) => set(uid, pod),
-            Event::Deleted(ObservedPod(uid, _)) => set(uid, None),
+            Event::Listed(pod) => {
+                if let Some(client) = pod.client {
+                    listed.insert(pod.uid, client);
+                }
+            }
+            Event::Complete => {
+                let pods = Arc::new(std::mem::take(&mut listed));
+                sender.send_replace(Some(pods));
+            }
+            Event::Applied(pod) => publish_pod(sender, pod.uid, pod.client),
+            Event::Deleted(pod) => publish_pod(sender, pod.uid, None),
             Event::Failed(error) => {
                 tracing::warn!("cannot watch pods for the mesh, retrying: {}", error.message);
             }
         }
     }
+}
+
+/// Sets one of the published pods, or with `None` removes it. The receivers are woken only if that changes something.
+fn publish_pod(sender: &watch::Sender<Option<ClientPods>>, uid: Arc<str>, pod: Option<ClientPod>) {
+    sender.send_if_modified(|published| {
+        let Some(pods) = published else { return false };
+        if pods.get(&uid) == pod.as_ref() {
+            return false;
+        }
+
+        match pod {
+            Some(pod) => Arc::make_mut(pods).insert(uid, pod),
+            None => Arc::make_mut(pods).remove(&uid),
+        };
+        true
+    });
 }
 
 #[cfg(test)]

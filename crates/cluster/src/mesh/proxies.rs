@@ -11,16 +11,16 @@ use crate::requests::{ApiError, get, list_at};
 
 /// The label of the pods of the chart's DaemonSet, encoded for a query.
 const SELECTOR: &str = "portcullis.dev%2Fcomponent%3Dmesh-proxy";
-/// Their admin port.
+/// The admin port of the mesh's proxies.
 const PORT: u16 = 19001;
 const CONCURRENT_REQUESTS: usize = 16;
 
-/// What one proxy says.
+/// What one proxy of the mesh reports.
 #[derive(Debug)]
 pub struct MeshProxyResponse {
-    /// The name of its node.
+    /// The name of the proxy's node, or else of its pod.
     pub node: String,
-    /// The body of its `/mesh`, or why that cannot be read.
+    /// The body of the proxy's `/mesh`, or why that cannot be read.
     pub report: Result<Value, String>,
 }
 
@@ -31,19 +31,23 @@ pub struct MeshProxyResponse {
 pub async fn read_mesh_proxies(
     client: &Client,
 ) -> Result<Vec<MeshProxyResponse>, impl std::error::Error + use<>> {
-    let pods = list_at(client, &format!("/api/v1/pods?labelSelector={SELECTOR}")).await?;
-    let pods: Result<Vec<Pod>, _> = pods.into_iter().map(serde_json::from_value).collect();
-    let pods = pods.map_err(|error| ApiError::NoResponse(error.to_string()))?;
-    let read = |pod: Pod| async move {
-        let (namespace, name) =
-            (pod.metadata.namespace.unwrap_or_default(), pod.metadata.name.unwrap_or_default());
-        let path = format!("/api/v1/namespaces/{namespace}/pods/{name}:{PORT}/proxy/mesh");
-        let report = match timeout(READ_TIMEOUT, get(client, &path)).await {
-            Ok(response) => response.map_err(|error| format!("cannot query pod {namespace}/{name}: {error}")),
-            Err(_) => Err(format!("pod {namespace}/{name} did not respond within {READ_TIMEOUT:?}")),
-        };
-        MeshProxyResponse { node: pod.spec.and_then(|spec| spec.node_name).unwrap_or(name), report }
-    };
+    let items = list_at(client, &format!("/api/v1/pods?labelSelector={SELECTOR}")).await?;
+    let decoded: Result<Vec<Pod>, _> = items.into_iter().map(serde_json::from_value).collect();
+    let pods = decoded.map_err(|error| ApiError::NoResponse(error.to_string()))?;
+
     let current = pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-    Ok::<_, ApiError>(stream::iter(current).map(read).buffered(CONCURRENT_REQUESTS).collect().await)
+    let reads = stream::iter(current).map(|pod| read_proxy(client, pod));
+    Ok::<_, ApiError>(reads.buffered(CONCURRENT_REQUESTS).collect().await)
+}
+
+async fn read_proxy(client: &Client, pod: Pod) -> MeshProxyResponse {
+    let namespace = pod.metadata.namespace.unwrap_or_default();
+    let name = pod.metadata.name.unwrap_or_default();
+    let path = format!("/api/v1/namespaces/{namespace}/pods/{name}:{PORT}/proxy/mesh");
+
+    let report = match timeout(READ_TIMEOUT, get(client, &path)).await {
+        Ok(response) => response.map_err(|error| format!("cannot query pod {namespace}/{name}: {error}")),
+        Err(_) => Err(format!("pod {namespace}/{name} did not respond within {READ_TIMEOUT:?}")),
+    };
+    MeshProxyResponse { node: pod.spec.and_then(|spec| spec.node_name).unwrap_or(name), report }
 }

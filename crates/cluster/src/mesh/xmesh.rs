@@ -1,7 +1,7 @@
 //! The XMesh object, in which a mesh announces itself and its features.
 //!
-//! Source: GEP-3949. It is created if it is absent, its spec is never edited, and its status is written only if its
-//! `controllerName` is ours.
+//! The object is created if it is absent. Its spec is never edited, and its status is written only if its
+//! `controllerName` is ours. Source: GEP-3949.
 
 use std::time::Duration;
 
@@ -22,19 +22,21 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// What a mesh says about itself.
 #[derive(Clone, Debug)]
 pub struct MeshDescription {
-    /// The name of its XMesh.
+    /// The name of the mesh's XMesh object.
     pub name: String,
-    /// Its `controllerName`.
+    /// The mesh's `controllerName`.
     pub controller: &'static str,
-    /// The names of its features, sorted.
+    /// The names of the mesh's features, sorted.
     pub features: &'static [&'static str],
 }
 
-/// Keeps the XMesh up to date while this controller leads. It ends when the election does.
+/// Keeps the XMesh up to date while this controller leads. Returns when the election ends.
 pub async fn maintain_xmesh(client: Client, mesh: MeshDescription, mut leading: watch::Receiver<bool>) {
     let kind = GroupVersionKind::gvk(GATEWAY_API_EXPERIMENTAL, "v1alpha1", "XMesh");
     let resource = ApiResource::from_gvk_with_plural(&kind, "xmeshes");
-    let (api, mut last_problem) = (Api::all_with(client, &resource), None);
+    let api = Api::all_with(client, &resource);
+
+    let mut last_problem = None;
     while leading.wait_for(|is_leader| *is_leader).await.is_ok() {
         let problem = match timeout(READ_TIMEOUT, reconcile(&api, &resource, &mesh)).await {
             Ok(Ok(())) => None,
@@ -43,7 +45,10 @@ pub async fn maintain_xmesh(client: Client, mesh: MeshDescription, mut leading: 
             Ok(Err(error)) => Some(ApiError::from(error).to_string()),
             Err(_) => Some(format!("no response within {READ_TIMEOUT:?}")),
         };
-        if let Some(problem) = problem.as_ref().filter(|_| problem != last_problem) {
+
+        if problem != last_problem
+            && let Some(problem) = &problem
+        {
             tracing::warn!("cannot write XMesh {}: {problem}", mesh.name);
         }
         last_problem = problem;
@@ -51,6 +56,7 @@ pub async fn maintain_xmesh(client: Client, mesh: MeshDescription, mut leading: 
     }
 }
 
+/// Creates the XMesh if it is absent, and writes its status if that differs.
 async fn reconcile(
     api: &Api<DynamicObject>,
     resource: &ApiResource,
@@ -64,7 +70,9 @@ async fn reconcile(
             api.create(&PostParams::default(), &new).await?
         }
     };
-    if let Some(status) = new_status(&object, mesh, &jiff::Timestamp::now().strftime("%FT%TZ").to_string()) {
+
+    let now = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
+    if let Some(status) = new_status(&object, mesh, &now) {
         let patch =
             json!({"metadata": {"resourceVersion": object.metadata.resource_version}, "status": status});
         api.patch_status(&mesh.name, &PatchParams::default(), &Patch::Merge(patch)).await?;
@@ -72,40 +80,49 @@ async fn reconcile(
     Ok(())
 }
 
-/// `None` if the object is another controller's, or has the right status.
+/// The status to write. `None` if the object is another controller's, or already has the right status.
 fn new_status(object: &DynamicObject, mesh: &MeshDescription, now: &str) -> Option<Value> {
-    let (spec, written) = (object.data.get("spec")?, object.data.get("status"));
-    (spec.get("controllerName")? == mesh.controller).then_some(())?;
-    let (status, reason, message) = match spec.get("parametersRef") {
+    let spec = object.data.get("spec")?;
+    if spec.get("controllerName")? != mesh.controller {
+        return None;
+    }
+
+    let written = object.data.get("status");
+    let mut conditions = conditions_to_keep(written);
+    match conditions.iter_mut().find(|condition| has_type(condition, "Accepted")) {
+        Some(previous) => *previous = accepted_condition(object, Some(previous), now),
+        None => conditions.push(accepted_condition(object, None, now)),
+    }
+
+    let features: Vec<Value> = mesh.features.iter().map(|name| json!({"name": name})).collect();
+    let status = json!({"conditions": conditions, "supportedFeatures": features});
+    if Some(&status) == written { None } else { Some(status) }
+}
+
+/// The condition `Accepted`. It keeps the transition time of the `previous` one if that has the same status.
+fn accepted_condition(object: &DynamicObject, previous: Option<&Value>, now: &str) -> Value {
+    let (status, reason, message) = match object.data.pointer("/spec/parametersRef") {
         None => ("True", "Accepted", "the mesh is accepted"),
         Some(_) => ("False", "InvalidParameters", "parametersRef is not supported"),
     };
-    let mut conditions = conditions_to_keep(written);
-    let position = conditions.iter().position(|condition| has_type(condition, "Accepted"));
-    let since = position
-        .and_then(|position| conditions.get(position))
-        .filter(|old| old.get("status").is_some_and(|old| old == status))
-        .and_then(|old| old.get("lastTransitionTime")?.as_str());
-    let accepted = json!({
+    let unchanged = previous.filter(|previous| previous.get("status").is_some_and(|old| old == status));
+    let since = unchanged.and_then(|previous| previous.get("lastTransitionTime")?.as_str());
+
+    json!({
         "type": "Accepted", "status": status, "reason": reason, "message": message,
         "observedGeneration": object.metadata.generation.unwrap_or(1), "lastTransitionTime": since.unwrap_or(now),
-    });
-    match position.and_then(|position| conditions.get_mut(position)) {
-        Some(old) => *old = accepted,
-        None => conditions.push(accepted),
-    }
-    let features: Vec<Value> = mesh.features.iter().map(|name| json!({"name": name})).collect();
-    Some(json!({"conditions": conditions, "supportedFeatures": features})).filter(|new| Some(new) != written)
+    })
 }
 
-/// The written conditions, which a merge patch must repeat. `Programmed` is only a default of the CRD, which nothing updates.
+/// The written conditions, which a merge patch must repeat. `Programmed` is dropped: it is only a default of the CRD,
+/// which nothing updates.
 fn conditions_to_keep(status: Option<&Value>) -> Vec<Value> {
     let written = status.and_then(|status| status.get("conditions")?.as_array());
     written.into_iter().flatten().filter(|condition| !has_type(condition, "Programmed")).cloned().collect()
 }
 
 fn has_type(condition: &Value, condition_type: &str) -> bool {
-    condition.get("type").is_some_and(|found| found == condition_type)
+    condition.get("type").is_some_and(|written_type| written_type == condition_type)
 }
 
 #[cfg(test)]
