@@ -13,19 +13,22 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The beginnings of the errors with which the layers of the HTTP client only name themselves.
+const LAYER_PREFIXES: [&str; 4] =
+    ["ServiceError", "HyperError", "client error (", "Error reading events stream"];
 /// What discovery has found for each of our kinds.
 pub(crate) type DiscoveredKinds = BTreeMap<Kind, Availability>;
 
 /// Whether the API server serves a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Availability {
-    /// It is read in this version.
+    /// The kind is served, and is read in this version.
     Served(&'static str),
-    /// A ready API server has confirmed that it is not served.
+    /// A ready API server has confirmed that the kind is not served.
     Absent,
-    /// It is served, but the roles are those of a release that did not read it.
+    /// The kind is served, but our RBAC roles are those of a release that did not read it.
     NotPermitted,
-    /// Discovery lacks it, but its absence is not confirmed.
+    /// Discovery lacks the kind, but its absence is not confirmed.
     Unknown,
 }
 
@@ -51,12 +54,12 @@ pub(crate) struct WatchKey {
 }
 
 impl WatchKey {
-    /// Whether it has this object.
+    /// Whether the watch covers this object.
     pub(crate) fn covers(&self, key: &ObjectKey) -> bool {
         key.kind == self.kind && self.namespace.as_ref().is_none_or(|namespace| *namespace == key.namespace)
     }
 
-    /// The subject of its errors.
+    /// The subject under which the watch's errors are reported.
     pub(crate) fn subject(&self) -> ProblemSubject {
         match &self.namespace {
             Some(namespace) => ProblemSubject::InNamespace(self.kind, Arc::clone(namespace)),
@@ -74,7 +77,7 @@ pub(crate) enum WatcherMessage {
     DiscoveryFailed(ReadError),
     /// The installed Gateway API CRDs. Empty if listing CRDs is forbidden.
     CrdVersions(BundleVersions),
-    /// From a watch. `task_id` distinguishes it from earlier watches with this key.
+    /// An update from a watch. `task_id` distinguishes that watch from earlier ones with this key.
     Watch { key: WatchKey, task_id: u64, update: Update<RawObject> },
     /// A read completed. `task_id` distinguishes it from earlier reads of the same dependency.
     Read { dependency: Dependency, task_id: u64, found: Vec<RawObject> },
@@ -128,12 +131,12 @@ pub(crate) struct ReadError {
 }
 
 impl ReadError {
-    /// The API server responded with this HTTP status.
+    /// An error response with this HTTP status.
     pub(crate) fn with_status(code: u16, message: impl Display) -> Self {
         Self { message: message.to_string(), code: Some(code), throttled_for: None }
     }
 
-    /// There was no response, or none that could be used.
+    /// A failure with no response, or none that could be used.
     pub(crate) fn without_response(message: impl Display) -> Self {
         Self { message: message.to_string(), code: None, throttled_for: None }
     }
@@ -179,6 +182,7 @@ impl From<&kube::Error> for ReadError {
                 Self { throttled_for, ..Self::with_status(status.code, &status.message) }
             }
             kube::Error::Api(status) => Self::with_status(status.code, &status.message),
+            // An I/O error among the causes means that the connection failed.
             other if causes(other).any(<dyn Error>::is::<io::Error>) => {
                 Self::without_response(format!("no connection to the API server: {}", error_chain(other)))
             }
@@ -197,11 +201,10 @@ pub(crate) fn error_chain(error: &kube::Error) -> String {
     let mut parts: Vec<String> = Vec::new();
     for cause in causes(error) {
         let text = portcullis_io::error_text(cause);
-        let is_layer = ["ServiceError", "HyperError", "client error (", "Error reading events stream"]
-            .iter()
-            .any(|prefix| text.starts_with(prefix));
+        let is_layer = LAYER_PREFIXES.iter().any(|prefix| text.starts_with(prefix));
+        let only_wraps = is_layer && cause.source().is_some();
         let is_repeated = parts.iter().any(|part| part.contains(&text));
-        if !is_repeated && (!is_layer || cause.source().is_none()) {
+        if !is_repeated && !only_wraps {
             parts.push(text);
         }
     }

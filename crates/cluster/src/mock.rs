@@ -21,7 +21,9 @@ pub(crate) struct Cluster {
 
 #[derive(Default)]
 struct State {
+    /// The stored objects, by path.
     objects: BTreeMap<String, Value>,
+    /// The last resource version.
     version: u64,
     log: Vec<String>,
     /// Concurrent edits, each applied just before the next write.
@@ -126,12 +128,14 @@ impl Cluster {
         let (parts, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+
         let latency = self.lock().latency;
         let hang = self.lock().hang;
         if hang {
             std::future::pending::<()>().await;
         }
         tokio::time::sleep(latency).await;
+
         let (code, response) = self.lock().handle(&parts.method, &parts.uri, &body);
         let response = match code {
             200 | 201 => response,
@@ -144,6 +148,7 @@ impl Cluster {
 }
 
 impl State {
+    /// Stores an object with a new resource version, and returns it as stored.
     fn store(&mut self, path: &str, mut object: Value) -> Value {
         self.version += 1;
         object["metadata"]["resourceVersion"] = self.version.to_string().into();
@@ -151,11 +156,13 @@ impl State {
         object
     }
 
+    /// Handles a request. Returns the HTTP status, and the object or the `details` of the failure.
     fn handle(&mut self, method: &Method, uri: &http::Uri, body: &Value) -> (u16, Value) {
         self.log.push(format!("{method} {uri}"));
         if let Some(code) = self.failures.pop_front() {
             return (code, Value::Null);
         }
+
         let path = uri.path();
         match *method {
             Method::GET => self.get(path),
@@ -180,37 +187,60 @@ impl State {
 
     /// An object, or one of the cluster-wide lists that writers read. A 404 comes with the `details` of its Status.
     fn get(&self, path: &str) -> (u16, Value) {
-        let last = path.rsplit('/').next().unwrap_or_default();
-        if ["gateways", "gatewayclasses", "customresourcedefinitions"].contains(&last) {
-            let items = self.objects.iter().filter(|(path, _)| path.contains(&format!("/{last}/")));
-            return (200, json!({"items": items.map(|(_, object)| object).collect::<Vec<_>>()}));
+        let last_segment = path.rsplit('/').next().unwrap_or_default();
+        if ["gateways", "gatewayclasses", "customresourcedefinitions"].contains(&last_segment) {
+            let infix = format!("/{last_segment}/");
+            let items: Vec<&Value> = self
+                .objects
+                .iter()
+                .filter(|(path, _)| path.contains(&infix))
+                .map(|(_, object)| object)
+                .collect();
+            return (200, json!({"items": items}));
         }
-        self.objects.get(path).map_or((404, json!({"name": last})), |object| (200, object.clone()))
+
+        match self.objects.get(path) {
+            Some(object) => (200, object.clone()),
+            None => (404, json!({"name": last_segment})),
+        }
     }
 
     /// Server-side apply, for a single field manager only.
     fn apply(&mut self, path: &str, query: &str, body: &Value) -> (u16, Value) {
         assert!(query.contains("fieldManager=portcullis"), "{query}");
         let existing = self.objects.get(path);
-        let uid = existing
-            .map_or_else(|| json!(format!("uid of {path}")), |existing| existing["metadata"]["uid"].clone());
-        if body["metadata"].get("uid").is_some_and(|expected| *expected != uid || existing.is_none()) {
+        let uid = match existing {
+            Some(existing) => existing["metadata"]["uid"].clone(),
+            None => json!(format!("uid of {path}")),
+        };
+
+        // A uid in the body is a precondition: that very object must exist.
+        if let Some(expected) = body["metadata"].get("uid")
+            && (*expected != uid || existing.is_none())
+        {
             return (409, Value::Null);
         }
+
         let mut object = body.clone();
         object["metadata"]["uid"] = uid;
         (200, self.store(path, object))
     }
 
-    fn replace(&mut self, path: &str, body: &Value) -> (u16, Value) {
-        let (path, is_status) = path.strip_suffix("/status").map_or((path, false), |path| (path, true));
-        if self.interference.front().is_some_and(|(target, _)| target == path)
-            && let Some((_, edit)) = self.interference.pop_front()
-            && let Some(mut object) = self.objects.get(path).cloned()
-        {
+    /// Applies the next concurrent edit, if it is for this path.
+    fn apply_interference(&mut self, path: &str) {
+        let Some((_, edit)) = self.interference.pop_front_if(|(target, _)| target == path) else { return };
+        if let Some(mut object) = self.objects.get(path).cloned() {
             edit(&mut object);
             self.store(path, object);
         }
+    }
+
+    /// Replaces an object or its status. The resource version and the uid in the body are preconditions.
+    fn replace(&mut self, path: &str, body: &Value) -> (u16, Value) {
+        let is_status = path.ends_with("/status");
+        let path = path.strip_suffix("/status").unwrap_or(path);
+        self.apply_interference(path);
+
         let Some(mut object) = self.objects.get(path).cloned() else { return (404, Value::Null) };
         for field in ["resourceVersion", "uid"] {
             let expected = body["metadata"].get(field);
@@ -218,11 +248,13 @@ impl State {
                 return (409, Value::Null);
             }
         }
+
         if !is_status {
             let mut whole = body.clone();
             whole["metadata"]["uid"] = object["metadata"]["uid"].clone();
             return (200, self.store(path, whole));
         }
+
         if !is_custom_resource(path) {
             take_metadata(&mut object, body);
         }
@@ -240,7 +272,8 @@ fn is_custom_resource(path: &str) -> bool {
     path.starts_with("/apis/gateway.")
 }
 
-/// The status subresource of a built-in kind protects only the spec.
+/// Overwrites an object's metadata with that of a request, as a write to the status of a built-in kind does. That
+/// subresource protects only the spec.
 fn take_metadata(object: &mut Value, request: &Value) {
     let metadata = object["metadata"].as_object_mut().unwrap();
     for field in ["annotations", "finalizers", "labels", "ownerReferences"] {

@@ -18,12 +18,13 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 pub async fn zone_of(client: Client, node: &str) -> Option<Arc<str>> {
     let nodes =
         Collection::new(client, None, &ApiResource::erase::<Node>(&())).with_response_timeout(READ_TIMEOUT);
+
     let mut backoff = Backoff::new(INITIAL_BACKOFF);
     let mut last_failure = None;
     loop {
         let failure = match nodes.get(node).await {
-            Ok(Some(found)) => {
-                let labels = found.value.pointer("/metadata/labels");
+            Ok(Some(object)) => {
+                let labels = object.value.pointer("/metadata/labels");
                 let zone = labels.and_then(|labels| labels.get(ZONE)?.as_str());
                 tracing::info!(node, zone, "preferring endpoints with topology hints for this node and zone");
                 return zone.map(Into::into);
@@ -31,6 +32,7 @@ pub async fn zone_of(client: Client, node: &str) -> Option<Arc<str>> {
             Ok(None) => ReadError::with_status(404, "the Node does not exist"),
             Err(failure) => failure,
         };
+
         if last_failure.as_ref() != Some(&failure) {
             tracing::warn!(node, "cannot determine the zone of this node: {}", failure.message);
         }

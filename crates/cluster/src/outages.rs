@@ -1,6 +1,8 @@
-//! Which read failures are logged. An outage of the API server fails every watch at every retry, and is one event.
+//! Which read failures are logged. An outage of the API server fails every watch at every retry, but is logged as one
+//! event.
 //!
-//! [`ReadLog`] reports it for the watcher's kinds. Every other watch has a [`FailureFilter`], and stays silent about it.
+//! [`ReadLog`] logs the outage for the watcher's kinds. Every other watch has a [`FailureFilter`], and stays silent
+//! about outages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +16,9 @@ use crate::message::ReadError;
 /// Passes the failures of one watch that are neither part of an outage nor repeated.
 #[derive(Debug, Default)]
 pub(crate) struct FailureFilter {
-    /// When it last failed because of an outage. `None` once that is over for this watch.
+    /// When the watch last failed because of an outage. `None` once the outage is over for this watch.
     last_outage: Option<Instant>,
+    /// The last failure that passed.
     reported: Option<ReadError>,
 }
 
@@ -29,8 +32,16 @@ impl FailureFilter {
         if failure.is_expired() {
             return false;
         }
+
+        // An error soon after an outage still counts as part of it. One that was reported earlier shows that the API
+        // server is back to how it was.
         let is_repeated = self.reported.as_ref() == Some(failure);
-        self.last_outage.take_if(|last| is_repeated || now.duration_since(*last) >= OUTAGE_SETTLING_TIME);
+        let has_settled =
+            self.last_outage.is_some_and(|last| now.duration_since(last) >= OUTAGE_SETTLING_TIME);
+        if is_repeated || has_settled {
+            self.last_outage = None;
+        }
+
         if is_repeated || self.last_outage.is_some() {
             return false;
         }
@@ -79,12 +90,14 @@ pub(crate) struct ReadLog {
 #[derive(Debug)]
 struct Outage {
     since: Instant,
+    /// When the last line about the outage was logged.
     last_line: Instant,
-    /// Whether a line has said that there is no response. Error responses for one kind must not hide that.
+    /// Whether that line said that there is no response. Error responses for one kind must not hide that.
     is_unreachable: bool,
 }
 
 impl ReadLog {
+    /// Records a failure, and returns the lines to log for it.
     pub(crate) fn failed(
         &mut self,
         now: Instant,
@@ -95,6 +108,7 @@ impl ReadLog {
         if failure.is_outage() {
             return Vec::from_iter(self.continue_outage(now, subject, failure));
         }
+
         let mut lines = Vec::from_iter(self.end_outage(now));
         if passes {
             lines.push(LogLine::Failed { subject: subject.clone(), cause: failure.message.clone() });
@@ -102,6 +116,7 @@ impl ReadLog {
         lines
     }
 
+    /// Records a success, and returns the lines to log if it ends a failure.
     pub(crate) fn succeeded(&mut self, now: Instant, subject: &ProblemSubject) -> Vec<LogLine> {
         let Some(filter) = self.failing.remove(subject) else { return Vec::new() };
         let mut lines = Vec::from_iter(self.end_outage(now));
@@ -111,18 +126,22 @@ impl ReadLog {
         lines
     }
 
+    /// Begins or continues the outage. Returns a line at its start, when the API server stops responding altogether, and
+    /// as a periodic reminder.
     fn continue_outage(
         &mut self,
         now: Instant,
         subject: &ProblemSubject,
         failure: &ReadError,
     ) -> Option<LogLine> {
-        let (subject, cause) = (subject.clone(), failure.message.clone());
+        let subject = subject.clone();
+        let cause = failure.message.clone();
         let is_unreachable = failure.code.is_none();
         let Some(outage) = &mut self.outage else {
             self.outage = Some(Outage { since: now, last_line: now, is_unreachable });
             return Some(LogLine::Failed { subject, cause });
         };
+
         let has_worsened = is_unreachable && !outage.is_unreachable;
         if !has_worsened && now.duration_since(outage.last_line) < OUTAGE_REMINDER_INTERVAL {
             return None;
@@ -134,8 +153,10 @@ impl ReadLog {
 
     /// Ends the outage if no subject is part of it any more.
     fn end_outage(&mut self, now: Instant) -> Option<LogLine> {
-        let is_over = |_: &mut Outage| self.failing.values().all(|filter| filter.last_outage.is_none());
-        let outage = self.outage.take_if(is_over)?;
+        if self.failing.values().any(|filter| filter.last_outage.is_some()) {
+            return None;
+        }
+        let outage = self.outage.take()?;
         Some(LogLine::OutageEnded { duration: now.duration_since(outage.since) })
     }
 }

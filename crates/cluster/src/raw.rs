@@ -1,7 +1,7 @@
 //! [`RawObject`]: an unvalidated object from the API server.
 //!
-//! It holds any JSON, and also an object that could be decoded only in part. A malformed object is reported on its own and
-//! never breaks the watch of its kind.
+//! It holds any JSON, and also an object that could be decoded only in part. A malformed object is reported on its own
+//! and never breaks the watch of its kind.
 
 use crate::decoding::{DecodeError, DecodedObject};
 use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta, Resource};
@@ -35,6 +35,7 @@ impl RawObject {
     fn new(mut content: Value, decode_error: Option<Box<DecodeError>>) -> Self {
         let status = content.as_object_mut().and_then(|fields| fields.remove("status"));
         let identity = Box::new(identity(&content));
+
         if let Some(metadata) = content.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("resourceVersion");
             metadata.remove("managedFields");
@@ -42,6 +43,7 @@ impl RawObject {
                 annotations.remove(LAST_APPLIED);
             }
         }
+
         Self {
             fingerprint: fingerprint(&content, decode_error.as_deref()),
             identity,
@@ -55,12 +57,15 @@ impl RawObject {
     /// fingerprint changes with it and with nothing else.
     pub(crate) fn into_pod(self) -> Self {
         let status = self.status.as_ref().unwrap_or(&Value::Null);
-        let conditions = status.get("conditions").and_then(Value::as_array).into_iter().flatten();
+        let conditions =
+            status.get("conditions").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
         // Always a list: only in a file does a Pod without conditions count as ready.
         let ready: Vec<Value> = conditions
+            .iter()
             .filter(|condition| condition.get("type").is_some_and(|name| name == "Ready"))
             .map(|condition| json!({"type": "Ready", "status": condition.get("status")}))
             .collect();
+
         let content = json!({
             "metadata": {
                 "name": self.identity.name,
@@ -97,6 +102,7 @@ impl RawObject {
     }
 }
 
+/// The metadata that identifies an object and its version.
 fn identity(object: &Value) -> ObjectMeta {
     let metadata = object.get("metadata");
     let field = |name| metadata.and_then(|metadata| metadata.get(name));
@@ -111,7 +117,7 @@ fn identity(object: &Value) -> ObjectMeta {
     }
 }
 
-/// Randomly keyed, so that nobody can craft a collision.
+/// Hashes an object with keys that are random for each process, so that nobody can craft a collision.
 fn fingerprint(content: &Value, decode_error: Option<&DecodeError>) -> u64 {
     static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     KEYS.hash_one((content, decode_error))

@@ -47,11 +47,11 @@ impl Dependency {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Read {
     pub(crate) dependency: Dependency,
-    /// The API version of its kind.
+    /// The API version in which the dependency's kind is read.
     pub(crate) version: &'static str,
-    /// Tags its messages.
+    /// Tags the read's messages, to tell them from those of an earlier read.
     pub(crate) task_id: u64,
-    /// It must not begin earlier, because it also stands for the objects that arrive until then.
+    /// The read must not begin earlier than this, because it also serves the objects that arrive until then.
     pub(crate) starts_at: Instant,
 }
 
@@ -81,13 +81,18 @@ pub(crate) async fn run(client: Client, read: Read, messages: Sender<WatcherMess
     }
 }
 
+/// Reads the objects of a dependency once. An object that does not exist gives an empty list.
 async fn fetch(client: &Client, dependency: &Dependency, version: &str) -> Result<Vec<RawObject>, ReadError> {
     let namespace: &str = dependency.namespace();
     let namespace = if namespace.is_empty() { None } else { Some(namespace) };
     let collection = Collection::new(client.clone(), namespace, &resource(dependency.kind(), version))
         .with_response_timeout(READ_TIMEOUT);
+
     match dependency {
-        Dependency::Object(key) => Ok(Vec::from_iter(collection.get(&key.name).await?.map(RawObject::from))),
+        Dependency::Object(key) => match collection.get(&key.name).await? {
+            Some(object) => Ok(vec![RawObject::from(object)]),
+            None => Ok(Vec::new()),
+        },
         Dependency::EndpointsOf(service) => {
             collection.with_labels(&format!("{SERVICE_NAME}={}", service.name)).list().await
         }

@@ -45,12 +45,12 @@ pub(crate) enum ApiError {
 }
 
 impl ApiError {
-    /// The request timed out.
+    /// The error of a request that timed out.
     pub(crate) fn timeout(after: Duration) -> ApiError {
         ApiError::NoResponse(format!("timed out after {} s", after.as_secs()))
     }
 
-    /// The response is not an object.
+    /// The error of a response that is not an object.
     pub(crate) fn not_an_object() -> ApiError {
         ApiError::NoResponse("the body is not an object".to_owned())
     }
@@ -100,7 +100,7 @@ pub(crate) async fn find(client: &Client, key: &ObjectKey) -> Result<Option<Valu
     for version in key.kind.versions() {
         let request = request(Method::GET, &path(key, version), "application/json", &Value::Null)?;
         match response_body(client, request).await {
-            Ok(body) => return object(&body).map(Some),
+            Ok(body) => return response_object(&body).map(Some),
             Err(kube::Error::Api(status)) if status.code == 404 => {
                 if status.details.as_ref().is_some_and(|details| details.name == *key.name) {
                     return Ok(None);
@@ -112,8 +112,9 @@ pub(crate) async fn find(client: &Client, key: &ObjectKey) -> Result<Option<Valu
     Err(ApiError::not_served(key.kind))
 }
 
-/// Lists the objects of a custom kind in one namespace, or in all. A kind that is not served has none only if its CRD
-/// does not exist.
+/// Lists the objects of a custom kind in one namespace, or in all.
+///
+/// If the kind is not served, the list is empty only if its CRD does not exist. Otherwise this fails as unconfirmed.
 pub(crate) async fn list(
     client: &Client,
     kind: Kind,
@@ -125,7 +126,8 @@ pub(crate) async fn list(
             result => return result,
         }
     }
-    // Released roles may list CRDs, but not get one.
+
+    // A list, because the RBAC roles of released versions may list CRDs, but not get one.
     let selector = format!("fieldSelector=metadata.name%3D{}.{}", kind.plural(), kind.group());
     let crds = list_at(client, &format!("{CRDS}?{selector}")).await?;
     if crds.is_empty() { Ok(Vec::new()) } else { Err(ApiError::not_served(kind)) }
@@ -174,7 +176,7 @@ pub(crate) async fn delete(client: &Client, path: &str, uid: &str) -> Result<(),
     send::<Value>(client, Method::DELETE, path, "application/json", &options).await.map(|_| ())
 }
 
-/// Repeats a read and the write that is conditional on it a few times, while others change the object in between.
+/// Runs `attempt`, a read and a write that is conditional on it. Repeats it a few times while it fails with a conflict.
 pub(crate) async fn retry_on_conflict<T, F>(attempt: impl Fn() -> F) -> Result<T, ApiError>
 where
     F: Future<Output = Result<T, ApiError>>,
@@ -214,14 +216,16 @@ async fn send<T: DeserializeOwned>(
     content_type: &str,
     body: &Value,
 ) -> Result<T, ApiError> {
-    let response = response_body(client, request(method, path, content_type, body)?).await?;
-    // Not the error itself, which may quote a Secret.
-    serde_json::from_value(object(&response)?)
+    let request = request(method, path, content_type, body)?;
+    let response = response_body(client, request).await?;
+    let object = response_object(&response)?;
+    // The decoding error is dropped, because it may quote a Secret.
+    serde_json::from_value(object)
         .map_err(|_| ApiError::NoResponse("the object cannot be decoded".to_owned()))
 }
 
 /// The object in a response, as far as it can be decoded.
-fn object(body: &[u8]) -> Result<Value, ApiError> {
+fn response_object(body: &[u8]) -> Result<Value, ApiError> {
     let object = decode_object(body).value;
     if object.is_object() { Ok(object) } else { Err(ApiError::not_an_object()) }
 }
@@ -237,6 +241,7 @@ pub(crate) async fn response_body(
     Ok(body)
 }
 
+/// Builds a request. A `body` of null stands for no body.
 fn request(
     method: Method,
     path: &str,

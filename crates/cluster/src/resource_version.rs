@@ -21,7 +21,8 @@ impl ResourceVersion {
         Self::new("0")
     }
 
-    /// Whether this version is newer. Non-numeric versions are ordered by arrival.
+    /// Whether this version, which arrived later, is newer than `other`. If either is not a number, any other version
+    /// counts as newer.
     pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
         match (self.number, other.number) {
             (Some(this), Some(other)) => this > other,

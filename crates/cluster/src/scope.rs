@@ -23,13 +23,13 @@ impl NamespaceScope {
         Self { names: names.into_iter().collect(), selector }
     }
 
-    /// Whether it can leave out a namespace.
+    /// Whether the scope can leave out a namespace.
     #[must_use]
     pub fn is_limited(&self) -> bool {
         !self.names.is_empty() || self.selector.is_some()
     }
 
-    /// This scope, and one more namespace.
+    /// This scope with one more namespace. An unlimited scope stays unlimited.
     #[must_use]
     pub fn including(mut self, namespace: &str) -> Self {
         if self.is_limited() {
@@ -38,13 +38,15 @@ impl NamespaceScope {
         self
     }
 
-    /// The namespaces that it has by name.
+    /// The namespaces that the scope has by name.
     pub(crate) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.names.iter()
     }
 
-    /// Whether a limited scope has this Namespace. One that is being deleted loses its objects in no order, and with them
-    /// the Roles that let us read it, so it leaves at once.
+    /// Whether a limited scope has this Namespace.
+    ///
+    /// A namespace that is being deleted leaves the scope at once. It loses its objects in no order, and with them the
+    /// Roles that let us read it.
     pub(crate) fn selects(&self, namespace: &ObjectMeta) -> bool {
         let is_named = namespace.name.as_deref().is_some_and(|name| self.names.contains(name));
         let is_labelled = self.selector.as_ref().is_some_and(|selector| selector.matches(namespace));

@@ -142,7 +142,7 @@ mod tests {
             (json!({}), json!({"runtimeClassName": "kata-qemu"}), false),
         ] {
             let pod = json!({"metadata": {"name": "a", "namespace": "shop", "uid": "1", "labels": labels}, "spec": spec});
-            let ObservedPod(uid, client) = DecodedObject { value: pod.clone(), error: None }.into();
+            let ObservedPod { uid, client } = DecodedObject { value: pod.clone(), error: None }.into();
             assert_eq!((&*uid, client.is_some()), ("1", is_client), "{pod}");
         }
     }

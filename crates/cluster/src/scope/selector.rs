@@ -19,6 +19,7 @@ pub struct NamespaceSelector(LabelSelector);
 pub struct InvalidNamespaceSelector(String);
 
 impl NamespaceSelector {
+    /// Whether a Namespace's labels meet all requirements.
     pub(super) fn matches(&self, namespace: &ObjectMeta) -> bool {
         self.0.matches(namespace.labels.as_ref().unwrap_or(&BTreeMap::new())) == Ok(true)
     }
@@ -28,58 +29,74 @@ impl FromStr for NamespaceSelector {
     type Err = InvalidNamespaceSelector;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut is_in_list = false;
-        let is_separator = |character| {
-            is_in_list = character == '(' || is_in_list && character != ')';
-            character == ',' && !is_in_list
-        };
-        let parse = |part: &str| requirement(part).ok_or_else(|| InvalidNamespaceSelector(part.to_owned()));
-        let match_expressions =
-            text.split(is_separator).map(str::trim).map(parse).collect::<Result<_, _>>()?;
+        let mut match_expressions = Vec::new();
+        for part in split_requirements(text) {
+            let part = part.trim();
+            let requirement =
+                parse_requirement(part).ok_or_else(|| InvalidNamespaceSelector(part.to_owned()))?;
+            match_expressions.push(requirement);
+        }
         Ok(Self(LabelSelector { match_expressions, ..LabelSelector::default() }))
     }
 }
 
-fn requirement(text: &str) -> Option<LabelRequirement> {
+/// Splits a selector at each comma that is not inside the parentheses of a list of values.
+fn split_requirements(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_in_list = false;
+    text.split(move |character| {
+        match character {
+            '(' => is_in_list = true,
+            ')' => is_in_list = false,
+            _ => {}
+        }
+        character == ',' && !is_in_list
+    })
+}
+
+/// Parses one requirement. `None` if it has none of the known forms.
+fn parse_requirement(text: &str) -> Option<LabelRequirement> {
     if let Some(key) = text.strip_prefix('!') {
-        return checked(key.trim_start(), LabelOperator::DoesNotExist, []);
+        return checked_requirement(key.trim_start(), LabelOperator::DoesNotExist, []);
     }
-    let (key, rest) = text.split_at(text.find(|character| !is_in_key(character)).unwrap_or(text.len()));
+
+    let key_length = text.find(|character| !is_key_character(character)).unwrap_or(text.len());
+    let (key, rest) = text.split_at(key_length);
     let rest = rest.trim_start();
     if rest.is_empty() {
-        return checked(key, LabelOperator::Exists, []);
+        return checked_requirement(key, LabelOperator::Exists, []);
     }
     if let Some(value) = rest.strip_prefix("!=") {
-        return checked(key, LabelOperator::NotIn, [value]);
+        return checked_requirement(key, LabelOperator::NotIn, [value]);
     }
     if let Some(value) = rest.strip_prefix("==").or_else(|| rest.strip_prefix('=')) {
-        return checked(key, LabelOperator::In, [value]);
+        return checked_requirement(key, LabelOperator::In, [value]);
     }
+
     let (operator, values) = rest.strip_suffix(')')?.split_once('(')?;
     match operator.trim_end() {
-        "in" => checked(key, LabelOperator::In, values.split(',')),
-        "notin" => checked(key, LabelOperator::NotIn, values.split(',')),
+        "in" => checked_requirement(key, LabelOperator::In, values.split(',')),
+        "notin" => checked_requirement(key, LabelOperator::NotIn, values.split(',')),
         _ => None,
     }
 }
 
-/// `None` if the key or a value has a character that no label can have.
-fn checked<'a>(
+/// Builds a requirement. `None` if the key is empty, or the key or a value has a character that no label can have.
+fn checked_requirement<'a>(
     key: &str,
     operator: LabelOperator,
     values: impl IntoIterator<Item = &'a str>,
 ) -> Option<LabelRequirement> {
     let values: Vec<Arc<str>> = values.into_iter().map(|value| value.trim().into()).collect();
-    let is_key = !key.is_empty() && key.chars().all(is_in_key);
-    let are_values = values.iter().all(|value| value.chars().all(is_in_value));
-    (is_key && are_values).then(|| LabelRequirement { key: key.into(), operator, values })
+    let is_valid_key = !key.is_empty() && key.chars().all(is_key_character);
+    let are_valid_values = values.iter().all(|value| value.chars().all(is_value_character));
+    (is_valid_key && are_valid_values).then(|| LabelRequirement { key: key.into(), operator, values })
 }
 
-fn is_in_key(character: char) -> bool {
-    is_in_value(character) || character == '/'
+fn is_key_character(character: char) -> bool {
+    is_value_character(character) || character == '/'
 }
 
-fn is_in_value(character: char) -> bool {
+fn is_value_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '.')
 }
 
