@@ -24,7 +24,7 @@ pub struct ObservedSecret {
 }
 
 impl ObservedSecret {
-    /// Its data.
+    /// The Secret's data, by key.
     #[must_use]
     pub fn data(&self) -> BTreeMap<String, Vec<u8>> {
         let data = self.object.data.iter().flatten();
@@ -36,9 +36,9 @@ impl ObservedSecret {
 #[derive(Clone)]
 pub struct ManagedSecret {
     client: Client,
-    /// The metadata that it is created with.
+    /// The metadata that the Secret is created with.
     metadata: ObjectMeta,
-    /// The type that it is created with, unless that is `Opaque`.
+    /// The type that the Secret is created with. `None` for `Opaque`.
     secret_type: Option<&'static str>,
 }
 
@@ -94,37 +94,36 @@ impl ManagedSecret {
         requests::post::<Value>(&self.client, &self.collection_path(), &object).await.map(drop)
     }
 
-    /// Reads it once.
+    /// Reads the Secret once. `None` if it does not exist.
     ///
     /// # Errors
     /// A one-line cause, if the read fails or the Secret belongs to another owner.
     pub async fn read(&self) -> Result<Option<ObservedSecret>, String> {
-        let read = match requests::get::<Secret>(&self.client, &self.path()).await {
-            Ok(object) => Some(object),
-            Err(ApiError::NotFound) => None,
+        let object = match requests::get::<Secret>(&self.client, &self.path()).await {
+            Ok(object) => object,
+            Err(ApiError::NotFound) => return Ok(None),
             Err(error) => return Err(error.to_string()),
         };
-        let is_ours = |object: &Secret| {
-            object
-                .metadata
-                .owner_references
-                .as_deref()
-                .unwrap_or_default()
-                .iter()
-                .any(|owner| self.owners().iter().any(|ours| ours.uid == owner.uid))
-        };
-        let is_foreign = |object: &Secret| !is_ours(object) && !self.is_restored(object);
-        if !self.owners().is_empty() && read.as_ref().is_some_and(is_foreign) {
+
+        let expects_owner = !self.owners().is_empty();
+        if expects_owner && !self.has_our_owner(&object) && !self.is_restored(&object) {
             return Err("a Secret with this name belongs to another owner".to_owned());
         }
-        Ok(read.map(|object| ObservedSecret { object }))
+        Ok(Some(ObservedSecret { object }))
     }
 
-    /// Whether it has the labels of this fleet's Secret, and nothing controls it.
+    /// Whether a live Secret has one of the owners that we would create it with.
+    fn has_our_owner(&self, object: &Secret) -> bool {
+        let live_owners = object.metadata.owner_references.as_deref().unwrap_or_default();
+        live_owners.iter().any(|live| self.owners().iter().any(|ours| ours.uid == live.uid))
+    }
+
+    /// Whether a live Secret looks restored from a backup: it has the labels of this fleet's Secret, and nothing controls
+    /// it.
     fn is_restored(&self, object: &Secret) -> bool {
-        let label = |metadata: &ObjectMeta, name: &str| metadata.labels.as_ref()?.get(name).cloned();
         let has_our_label = |name: &str| {
-            label(&self.metadata, name).is_some_and(|ours| label(&object.metadata, name) == Some(ours))
+            let our_value = label(&self.metadata, name);
+            our_value.is_some() && label(&object.metadata, name) == our_value
         };
         controller(&object.metadata).is_none() && has_our_label(MANAGED_BY.0) && has_our_label(FLEET)
     }
@@ -134,9 +133,10 @@ impl ManagedSecret {
     /// # Errors
     /// A one-line cause, if the write fails. With `OwnerReferencesPermissionEnforcement`, it needs the right to delete.
     pub async fn adopt(&self, observed: &ObservedSecret) -> Result<(), String> {
-        let Some(owner) = controller(&self.metadata).filter(|_| self.is_restored(&observed.object)) else {
+        let Some(owner) = controller(&self.metadata) else { return Ok(()) };
+        if !self.is_restored(&observed.object) {
             return Ok(());
-        };
+        }
         confirm_owner(&self.client, self.namespace(), owner).await.map_err(|error| error.to_string())?;
 
         let mut object = observed.object.clone();
@@ -148,8 +148,8 @@ impl ManagedSecret {
         self.metadata.owner_references.as_deref().unwrap_or_default()
     }
 
-    /// Watches it on the current runtime until the receiver is dropped. The outer `Option` is `None` until the API
-    /// server has responded; the inner one is `None` if the Secret does not exist.
+    /// Watches the Secret on the current runtime until the receiver is dropped. The outer `Option` is `None` until the
+    /// API server has responded; the inner one is `None` if the Secret does not exist.
     #[must_use]
     pub fn watch(&self) -> Receiver<Option<Option<ObservedSecret>>> {
         let namespace = self.namespace();
@@ -159,7 +159,7 @@ impl ManagedSecret {
         watch::one(secrets, self.name(), subject, |read| read.map(|object| ObservedSecret { object }))
     }
 
-    /// Writes the data, unless the Secret has changed since `observed` was read.
+    /// Writes the data, unless the Secret has changed since `observed` was read. With `None`, creates the Secret.
     ///
     /// # Errors
     /// A one-line cause, if the write fails.
@@ -168,9 +168,10 @@ impl ManagedSecret {
         observed: Option<&ObservedSecret>,
         data: &BTreeMap<&'static str, String>,
     ) -> Result<(), String> {
-        let bytes =
+        let to_entry =
             |(name, text): (&&str, &String)| ((*name).to_owned(), ByteString(text.clone().into_bytes()));
-        let data = Some(data.iter().map(bytes).collect());
+        let data = Some(data.iter().map(to_entry).collect());
+
         let written = match observed {
             Some(observed) => {
                 let object = Secret { data, ..observed.object.clone() };
@@ -184,4 +185,8 @@ impl ManagedSecret {
         };
         written.map_err(|error| error.to_string())
     }
+}
+
+fn label<'a>(metadata: &'a ObjectMeta, name: &str) -> Option<&'a String> {
+    metadata.labels.as_ref()?.get(name)
 }

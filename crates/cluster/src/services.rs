@@ -44,13 +44,14 @@ impl ServiceWriter {
     /// Whether these changes can affect the Services.
     #[must_use]
     pub fn is_affected_by(&self, changes: &ChangeSet) -> bool {
-        let object = |key: &ObjectKey| match key.kind {
+        let is_relevant_object = |key: &ObjectKey| match key.kind {
             Kind::Gateway | Kind::GatewayClass | Kind::ListenerSet | Kind::ClientTrafficPolicy => true,
             Kind::Service | Kind::EndpointSlice => self.executor.tracks(key),
             _ => false,
         };
-        let report = |key: &ReportKey| !matches!(key, ReportKey::Refused(_) | ReportKey::Published);
-        changes.objects.iter().any(object) || changes.reports.iter().any(report)
+        let is_relevant_report =
+            |key: &ReportKey| !matches!(key, ReportKey::Refused(_) | ReportKey::Published);
+        changes.objects.iter().any(is_relevant_object) || changes.reports.iter().any(is_relevant_report)
     }
 
     /// Compares the live objects with the desired ones, and starts the needed writes on the current runtime.

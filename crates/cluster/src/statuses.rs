@@ -47,12 +47,13 @@ pub(crate) enum MergeResult {
 }
 
 impl MergeResult {
+    /// `Write` if `updated` differs from the live status. Only empty lists are no change from having no status.
     fn compare(live: &Value, updated: Map<String, Value>) -> MergeResult {
-        let same = match live {
+        let is_same = match live {
             Value::Object(live) => *live == updated,
             _ => updated.values().all(|value| value.as_array().is_some_and(Vec::is_empty)),
         };
-        if same { MergeResult::Unchanged } else { MergeResult::Write(Value::Object(updated)) }
+        if is_same { MergeResult::Unchanged } else { MergeResult::Write(Value::Object(updated)) }
     }
 }
 
@@ -78,11 +79,13 @@ pub(crate) fn merge(
 ) -> MergeResult {
     let mut desired = desired.clone();
     context.pruned.strip(&mut desired);
+
     let observed_generation = max_observed_generation(&desired).unwrap_or(generation);
     // The object was restored or created anew, and its new status is on the way.
     if observed_generation > generation {
         return MergeResult::Stale;
     }
+
     let mut updated = live.as_object().cloned().unwrap_or_default();
     let merger = Merger { kind, observed_generation, live_generation: generation, context };
     let merged = match kind {
@@ -90,15 +93,18 @@ pub(crate) fn merge(
             merger.top_level(live, &desired, &mut updated)
         }
         kind if kind.is_policy() => merger.entries(&entries::ANCESTORS, live, &desired, &mut updated),
-        // It names no controller, so it is never withdrawn: another may have taken the Ingress over.
+        // An Ingress's status names no controller, so it is never withdrawn: another may have taken the Ingress over.
         Kind::Ingress => {
-            updated.extend(desired.as_object().cloned().into_iter().flatten());
+            if let Some(fields) = desired.as_object() {
+                updated.extend(fields.clone());
+            }
             Ok(())
         }
         Kind::XBackend => merger.entries(&entries::BACKEND_ANCESTORS, live, &desired, &mut updated),
         Kind::EnvoyProxy => merger.entries(&entries::ENVOY_PROXY_ANCESTORS, live, &desired, &mut updated),
         _ => merger.entries(&entries::PARENTS, live, &desired, &mut updated),
     };
+
     match merged {
         Ok(()) => MergeResult::compare(live, updated),
         Err(NewerGeneration) => MergeResult::Stale,
@@ -136,6 +142,7 @@ impl Merger<'_> {
         if self.kind == Kind::Gateway && leaves_addresses_open(desired) {
             keep_addresses(live, updated);
         }
+
         let level = Level::Object(self.kind);
         let conditions = self.conditions(level, list(live, "conditions"), list(desired, "conditions"))?;
         updated.insert("conditions".to_owned(), conditions.into());
@@ -148,7 +155,9 @@ impl Merger<'_> {
 }
 
 /// Whether a Gateway's status lists no address only because the Gateway is invalid, or its addresses are not known yet.
-/// DNS records and the allocator depend on the listed ones, so they go only when the address itself is the problem.
+///
+/// DNS records and the allocator depend on the live addresses, so those are removed only when the address itself is the
+/// problem.
 fn leaves_addresses_open(desired: &Value) -> bool {
     let is_not_programmed_for_another_reason = |condition: &Value| {
         text(condition, "type") == Some("Programmed")
@@ -168,14 +177,19 @@ pub(crate) fn keep_addresses(live: &Value, updated: &mut Map<String, Value>) {
 
 /// The highest `observedGeneration` in a status.
 fn max_observed_generation(status: &Value) -> Option<i64> {
-    let mut parents = vec![status];
+    let mut holders = vec![status];
     for field in ["listeners", entries::PARENTS.field, entries::ANCESTORS.field] {
-        parents.extend(list(status, field));
+        holders.extend(list(status, field));
     }
-    let conditions = parents.into_iter().flat_map(|parent| list(parent, "conditions"));
+    let conditions = holders.into_iter().flat_map(|holder| list(holder, "conditions"));
     conditions.filter_map(conditions::observed_generation).max()
 }
 
+/// Removes and returns the first value that satisfies a condition. The others keep their order.
+fn take_first<'a>(values: &mut Vec<&'a Value>, condition: impl Fn(&Value) -> bool) -> Option<&'a Value> {
+    let position = values.iter().position(|value| condition(value))?;
+    Some(values.remove(position))
+}
 /// The list in a field, or an empty one if the field is absent.
 fn list<'a>(parent: &'a Value, field: &str) -> &'a [Value] {
     parent.get(field).and_then(Value::as_array).map_or(&[], Vec::as_slice)

@@ -32,9 +32,9 @@ impl ClusterIpTracker {
         changes.objects.iter().any(|key| kinds.contains(&key.kind))
     }
 
-    /// Returns the reports that changed.
+    /// Reads the cluster IPs from the store, and returns the reports that changed.
     pub fn update(&mut self, store: &Store) -> Vec<Change> {
-        let cluster_ips = addresses(store, &self.controllers);
+        let cluster_ips = requested_cluster_ips(store, &self.controllers);
         let mut changes = Vec::new();
         diff_reports(&self.cluster_ips, &cluster_ips, Report::InCluster, ReportKey::InCluster, &mut changes);
         self.cluster_ips = cluster_ips;
@@ -44,30 +44,37 @@ impl ClusterIpTracker {
 
 /// The cluster IPs of the Gateways that set `routability` in `spec.addresses`. Other Gateways do not list them in
 /// their status.
-fn addresses(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
-    let requesting = requesting(store, controllers);
-    let mut cluster_ips: BTreeMap<ObjectKey, Vec<IpAddr>> = BTreeMap::new();
-    if requesting.is_empty() {
+fn requested_cluster_ips(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
+    let gateways_by_uid = requesting_gateways(store, controllers);
+    if gateways_by_uid.is_empty() {
         return BTreeMap::new();
     }
+
+    let mut cluster_ips: BTreeMap<ObjectKey, Vec<IpAddr>> = BTreeMap::new();
     for object in store.list(Kind::Service) {
         let Object::Service(service) = object else { continue };
-        let gateway = owners(&service.metadata).find_map(|owner| requesting.get(owner));
-        let Some((gateway, spec)) = gateway.zip(service.spec.as_ref()) else { continue };
+        let Some(gateway) = owners(&service.metadata).find_map(|uid| gateways_by_uid.get(uid)) else {
+            continue;
+        };
+        let Some(spec) = &service.spec else { continue };
         let ips = spec.cluster_ips.iter().flatten().filter_map(|ip| ip.parse::<IpAddr>().ok());
         cluster_ips.entry(gateway.clone()).or_default().extend(ips);
     }
+
     cluster_ips.retain(|_, ips| !ips.is_empty());
     cluster_ips.into_iter().map(|(gateway, ips)| (gateway, ips.into())).collect()
 }
 
 /// Our Gateways that set `routability` in `spec.addresses`, by uid.
-fn requesting<'a>(store: &'a Store, controllers: &[Arc<str>]) -> HashMap<&'a str, ObjectKey> {
-    let gateways = store.list(Kind::Gateway).filter_map(|object| {
-        let Object::Gateway(gateway) = object else { return None };
-        let requests = gateway.spec.addresses.iter().any(|entry| entry.routability.is_some());
-        let is_requesting = requests && is_ours(store, gateway, controllers);
-        Some((gateway.metadata.uid.as_deref()?, object.key())).filter(|_| is_requesting)
-    });
-    gateways.collect()
+fn requesting_gateways<'a>(store: &'a Store, controllers: &[Arc<str>]) -> HashMap<&'a str, ObjectKey> {
+    let mut gateways = HashMap::new();
+    for object in store.list(Kind::Gateway) {
+        let Object::Gateway(gateway) = object else { continue };
+        let Some(uid) = gateway.metadata.uid.as_deref() else { continue };
+        let sets_routability = gateway.spec.addresses.iter().any(|entry| entry.routability.is_some());
+        if sets_routability && is_ours(store, gateway, controllers) {
+            gateways.insert(uid, object.key());
+        }
+    }
+    gateways
 }

@@ -25,40 +25,42 @@ pub(super) struct DesiredObjects<'a> {
 impl DesiredObjects<'_> {
     /// The objects, given the Service's name.
     pub(super) fn objects(&self, service: &str) -> Vec<(ObjectKey, Value)> {
+        let mut objects = self.service_and_slices(service, None);
+
         // An explicitly requested cluster IP gets its own Service, because the API server may reject the address
         // and a Service's cluster IP is immutable.
-        let entries = self.gateway.spec.addresses.iter().filter(|entry| entry.is_in_cluster());
-        let fixed =
-            entries.filter_map(GatewayAddress::ip).map(|ip| (names::with_address(service, ip), Some(ip)));
-        let services = std::iter::once((service.to_owned(), None)).chain(fixed);
-        services.flat_map(|(name, ip)| self.service_and_slices(&name, ip)).collect()
+        let in_cluster = self.gateway.spec.addresses.iter().filter(|entry| entry.is_in_cluster());
+        for cluster_ip in in_cluster.filter_map(GatewayAddress::ip) {
+            let name = names::with_address(service, cluster_ip);
+            objects.extend(self.service_and_slices(&name, Some(cluster_ip)));
+        }
+        objects
     }
 
-    fn service_and_slices(&self, name: &str, ip: Option<IpAddr>) -> Vec<(ObjectKey, Value)> {
-        let mut objects = vec![self.service(name, ip)];
+    /// One Service and its EndpointSlices. Without a `cluster_ip`, the API server assigns one.
+    fn service_and_slices(&self, name: &str, cluster_ip: Option<IpAddr>) -> Vec<(ObjectKey, Value)> {
+        let mut objects = vec![self.service(name, cluster_ip)];
         objects.extend(self.slice(name, "IPv4", IpAddr::is_ipv4));
         objects.extend(self.slice(name, "IPv6", IpAddr::is_ipv6));
         objects
     }
 
-    fn service(&self, name: &str, ip: Option<IpAddr>) -> (ObjectKey, Value) {
-        let ports = self.ports.iter().map(|port| {
-            json!({
-                "name": port.name(), "port": port.number, "protocol": port.protocol(), "targetPort": port.number,
-            })
-        });
-        let ports: Vec<Value> = ports.collect();
+    fn service(&self, name: &str, cluster_ip: Option<IpAddr>) -> (ObjectKey, Value) {
+        let service_port = |port: &Port| json!({"name": port.name(), "port": port.number, "protocol": port.protocol(), "targetPort": port.number});
+        let ports: Vec<Value> = self.ports.iter().map(service_port).collect();
+        let mut spec = json!({"type": "ClusterIP", "ports": ports});
+        if let Some(ip) = cluster_ip
+            && let Some(fields) = spec.as_object_mut()
+        {
+            fields.insert("clusterIP".to_owned(), ip.to_string().into());
+        }
+
         let key = self.key(Kind::Service, name);
         let metadata = self.metadata(&key, &[]);
-        let mut spec = json!({"type": "ClusterIP", "ports": ports});
-        if let (Some(ip), Some(spec)) = (ip, spec.as_object_mut()) {
-            spec.insert("clusterIP".to_owned(), ip.to_string().into());
-        }
         (key, json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}))
     }
 
-    /// The slice for one address family, or `None` if it would be empty. The API server does not accept loopback,
-    /// link-local or unspecified addresses as endpoints.
+    /// The EndpointSlice for one address family, or `None` if it would be empty.
     fn slice(
         &self,
         service: &str,
@@ -71,11 +73,10 @@ impl DesiredObjects<'_> {
         if endpoints.is_empty() {
             return None;
         }
-        let ports = self
-            .ports
-            .iter()
-            .map(|port| json!({"name": port.name(), "port": port.number, "protocol": port.protocol()}));
-        let ports: Vec<Value> = ports.collect();
+
+        let slice_port =
+            |port: &Port| json!({"name": port.name(), "port": port.number, "protocol": port.protocol()});
+        let ports: Vec<Value> = self.ports.iter().map(slice_port).collect();
         let key = self.key(Kind::EndpointSlice, &format!("{service}-{}", family.to_ascii_lowercase()));
         let labels = [(SERVICE_NAME, service), ("endpointslice.kubernetes.io/managed-by", "portcullis.dev")];
         let metadata = self.metadata(&key, &labels);
@@ -90,20 +91,25 @@ impl DesiredObjects<'_> {
         ObjectKey::new(kind, self.gateway.metadata.namespace.as_deref().unwrap_or_default(), name)
     }
 
-    fn metadata(&self, key: &ObjectKey, extra: &[(&str, &str)]) -> Value {
+    /// The metadata of an object that the Gateway owns. Our labels take precedence over those of `spec.infrastructure`.
+    fn metadata(&self, key: &ObjectKey, extra_labels: &[(&str, &str)]) -> Value {
         let gateway = self.gateway;
         let name = gateway.metadata.name.as_deref().unwrap_or_default();
         let infrastructure = gateway.spec.infrastructure.as_ref();
+
         let mut labels = BTreeMap::new();
-        for (label, value) in infrastructure.iter().flat_map(|infrastructure| &infrastructure.labels) {
-            labels.insert(label.to_string(), value.to_string());
+        if let Some(infrastructure) = infrastructure {
+            for (label, value) in &infrastructure.labels {
+                labels.insert(label.to_string(), value.to_string());
+            }
         }
-        for (label, value) in extra.iter().chain([&MANAGED_BY]) {
+        for (label, value) in extra_labels.iter().chain([&MANAGED_BY]) {
             labels.insert((*label).to_owned(), (*value).to_owned());
         }
         labels.insert(GATEWAY_NAME.to_owned(), names::label(name));
         let class = names::label(gateway.spec.gateway_class_name.as_str());
         labels.insert(CLASS_NAME.to_owned(), class);
+
         let annotations = infrastructure.map(|infrastructure| &infrastructure.annotations);
         let owner = json!({
             "apiVersion": Kind::Gateway.api_version(), "kind": "Gateway", "name": name,
@@ -116,6 +122,7 @@ impl DesiredObjects<'_> {
     }
 }
 
+/// Whether the API server accepts an address as an endpoint.
 fn can_be_endpoint(ip: IpAddr) -> bool {
     let link_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),

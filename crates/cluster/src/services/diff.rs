@@ -27,13 +27,13 @@ const APPLIED: &str = "portcullis.dev/applied";
 /// A write to one object.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Action {
-    /// No object has this name.
+    /// Creates an object, because none has this name.
     Create { key: ObjectKey, body: Value },
-    /// The object is ours but differs. The body includes its uid.
+    /// Updates an object that is ours but differs. The body includes its uid.
     Update { key: ObjectKey, body: Value },
     /// Like `Update`, for an object that was restored without its owner.
     Adopt { key: ObjectKey, body: Value },
-    /// The object is ours but is no longer desired.
+    /// Deletes an object that is ours but is no longer desired, if live reads confirm the ground.
     Delete { key: ObjectKey, deletion: Deletion, ground: Ground },
 }
 
@@ -47,15 +47,14 @@ impl Action {
         }
     }
 
-    /// What the object should become, whichever object has its name now.
+    /// What the object should become, whichever object has its name now. It is used to notice writes that are undone.
     pub(super) fn intent(&self) -> WriteIntent {
         let object = self.key().to_string();
         match self {
             Self::Create { body, .. } | Self::Update { body, .. } | Self::Adopt { body, .. } => {
-                WriteIntent::new(
-                    object,
-                    &body.pointer("/metadata/annotations").and_then(|all| all.get(APPLIED)),
-                )
+                let annotations = body.pointer("/metadata/annotations");
+                let applied_hash = annotations.and_then(|annotations| annotations.get(APPLIED));
+                WriteIntent::new(object, &applied_hash)
             }
             Self::Delete { deletion, .. } => WriteIntent::new(object, &()).replacing(Some(&deletion.uid)),
         }
@@ -78,7 +77,9 @@ impl WritePlan {
         body: Value,
         is_owned: impl Fn(&ObjectMeta) -> bool,
     ) {
-        self.actions.extend(apply(store, &key, body, is_owned));
+        if let Some(action) = write_action(store, &key, body, is_owned) {
+            self.actions.push(action);
+        }
         self.desired.insert(key);
     }
 
@@ -91,8 +92,10 @@ impl WritePlan {
         is_ours: impl Fn(&ObjectMeta) -> bool,
         ground: impl Fn(&ObjectKey) -> Option<Ground>,
     ) {
-        let ours = store.list(kind).filter(|object| is_ours(object.metadata()));
-        for object in ours.filter(|object| !self.desired.contains(&object.key())) {
+        for object in store.list(kind) {
+            if !is_ours(object.metadata()) || self.desired.contains(&object.key()) {
+                continue;
+            }
             let Some(deletion) = deletion(object) else { continue };
             let Some(ground) = ground(&deletion.owner.key) else { continue };
             self.actions.push(Action::Delete { key: object.key(), deletion, ground });
@@ -115,12 +118,14 @@ pub(super) fn plan(
         if !is_ours(store, gateway, controllers) {
             continue;
         }
-        let desired = desired(store, &object.key(), gateway, accepted, http3_ports);
+
+        let desired = desired_objects(store, &object.key(), gateway, accepted, http3_ports);
         // A Service needs a port. Without a valid listener, the objects stay as they are, and so does the cluster IP.
         if desired.ports.is_empty() {
             without_ports.insert(object.key());
             continue;
         }
+
         let is_owned = |metadata: &ObjectMeta| {
             belongs_to(metadata, gateway) || is_restored(metadata, gateway, controllers)
         };
@@ -133,30 +138,48 @@ pub(super) fn plan(
         }
     }
 
-    let is_ours_to_delete = |metadata: &ObjectMeta| {
-        is_created_for(metadata, Kind::Gateway) && is_created_by(metadata, controllers)
-    };
-    let ground = |owner: &ObjectKey| match store.get(owner) {
-        _ if without_ports.contains(owner) => None,
-        Some(Object::Gateway(gateway)) if is_ours(store, gateway, controllers) => {
-            Some(Ground::Unneeded(Basis::for_owner(store, owner)))
-        }
-        _ => Some(Ground::NotOurs(controllers.to_vec())),
-    };
-    for kind in [Kind::Service, Kind::EndpointSlice] {
-        plan.prune(store, kind, is_ours_to_delete, ground);
-    }
+    prune_gateway_objects(&mut plan, store, controllers, &without_ports);
     plan
 }
 
-/// Whether the installation with these names created an object. One with a built-in name does not annotate its objects.
+/// Proposes to delete the Services and EndpointSlices that this installation created for Gateways, but that the plan
+/// lacks. The objects of the Gateways in `without_ports` are kept.
+fn prune_gateway_objects(
+    plan: &mut WritePlan,
+    store: &Store,
+    controllers: &[Arc<str>],
+    without_ports: &HashSet<ObjectKey>,
+) {
+    let is_ours_to_delete = |metadata: &ObjectMeta| {
+        is_created_for(metadata, Kind::Gateway) && is_created_by(metadata, controllers)
+    };
+    let ground = |owner: &ObjectKey| {
+        if without_ports.contains(owner) {
+            return None;
+        }
+        match store.get(owner) {
+            Some(Object::Gateway(gateway)) if is_ours(store, gateway, controllers) => {
+                Some(Ground::Unneeded(Basis::for_owner(store, owner)))
+            }
+            _ => Some(Ground::NotOurs(controllers.to_vec())),
+        }
+    };
+
+    for kind in [Kind::Service, Kind::EndpointSlice] {
+        plan.prune(store, kind, is_ours_to_delete, ground);
+    }
+}
+
+/// Whether the installation with these `controllerName`s created an object. An installation with a built-in name does
+/// not annotate its objects.
 fn is_created_by(metadata: &ObjectMeta, controllers: &[Arc<str>]) -> bool {
-    let annotation = metadata.annotations.as_ref().and_then(|all| all.get(CONTROLLER_ANNOTATION));
+    let annotation =
+        metadata.annotations.as_ref().and_then(|annotations| annotations.get(CONTROLLER_ANNOTATION));
     let creator = annotation.map_or(NATIVE_CONTROLLER, String::as_str);
     controllers.iter().any(|name| **name == *creator)
 }
 
-fn desired<'a>(
+fn desired_objects<'a>(
     store: &Store,
     key: &ObjectKey,
     gateway: &'a Gateway,
@@ -175,34 +198,44 @@ fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
     let mut addresses: Vec<IpAddr> = spec_addresses
         .filter(|ip| !store.conflicting_addresses(key).contains(ip) && !cluster_ips.contains(ip))
         .collect();
-    if entries.is_empty() || entries.iter().any(|entry| entry.is_unspecified() || entry.is_in_cluster()) {
-        addresses
-            .extend(store.allocated_addresses(key).or_else(|| store.default_addresses()).unwrap_or_default());
+
+    let needs_assigned_address =
+        entries.is_empty() || entries.iter().any(|entry| entry.is_unspecified() || entry.is_in_cluster());
+    if needs_assigned_address {
+        let assigned = store.allocated_addresses(key).or_else(|| store.default_addresses());
+        addresses.extend(assigned.unwrap_or_default());
     }
-    let ports: Vec<u16> = gateway.spec.listeners.iter().map(|listener| listener.port.get()).collect();
-    // Drop the addresses that failed to bind because this node does not have them.
-    addresses.retain(|ip| {
-        !ports.iter().any(|port| {
-            let bind_point = BindPoint { transport: Transport::Tcp, address: SocketAddr::new(*ip, *port) };
-            matches!(store.bind(bind_point), Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }))
-        })
-    });
+
+    addresses.retain(|ip| !is_missing_on_node(store, gateway, *ip));
     addresses.sort_unstable();
     addresses.dedup();
     addresses
 }
 
+/// Whether binding one of the Gateway's listeners to this address failed because this node does not have the address.
+fn is_missing_on_node(store: &Store, gateway: &Gateway, ip: IpAddr) -> bool {
+    gateway.spec.listeners.iter().any(|listener| {
+        let address = SocketAddr::new(ip, listener.port.get());
+        let outcome = store.bind(BindPoint { transport: Transport::Tcp, address });
+        matches!(outcome, Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }))
+    })
+}
+
 /// The name of the Gateway's existing Service, else a free name. `None` if others own all the candidates.
 fn service_name(store: &Store, gateway: &Gateway, is_owned: impl Fn(&ObjectMeta) -> bool) -> Option<String> {
-    let (name, namespace) = (gateway.metadata.name.as_deref()?, gateway.metadata.namespace.as_deref()?);
-    let names = names::service(name, gateway.spec.gateway_class_name.as_str());
-    // `None` if no Service has this name.
-    let is_owned = |name: &String| {
-        let service = store.get(&ObjectKey::new(Kind::Service, namespace, name.as_str()))?;
-        Some(is_owned(service.metadata()))
-    };
-    let existing = names.iter().find(|name| is_owned(name) == Some(true));
-    existing.or_else(|| names.iter().find(|name| is_owned(name).is_none())).cloned()
+    let gateway_name = gateway.metadata.name.as_deref()?;
+    let namespace = gateway.metadata.namespace.as_deref()?;
+    let candidates = names::service(gateway_name, gateway.spec.gateway_class_name.as_str());
+
+    let mut first_free = None;
+    for name in &candidates {
+        match store.get(&ObjectKey::new(Kind::Service, namespace, name.as_str())) {
+            Some(service) if is_owned(service.metadata()) => return Some(name.clone()),
+            Some(_) => {}
+            None => first_free = first_free.or(Some(name)),
+        }
+    }
+    first_free.cloned()
 }
 
 /// Whether we created the object for this Gateway.
@@ -221,10 +254,14 @@ fn is_restored(metadata: &ObjectMeta, gateway: &Gateway, controllers: &[Arc<str>
         && metadata.deletion_timestamp.is_none()
 }
 
-/// The uids of an object's owners, if we created it. Empty otherwise.
+/// The uids of an object's owners, if we created it for a Gateway. Empty otherwise.
 pub(super) fn owners(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
-    let owners = metadata.owner_references.as_deref().filter(|_| is_created_for(metadata, Kind::Gateway));
-    owners.unwrap_or_default().iter().map(|owner| owner.uid.as_str())
+    let references = if is_created_for(metadata, Kind::Gateway) {
+        metadata.owner_references.as_deref().unwrap_or_default()
+    } else {
+        &[]
+    };
+    references.iter().map(|owner| owner.uid.as_str())
 }
 
 /// Whether Portcullis created the object for an owner of this kind.
@@ -233,6 +270,7 @@ pub(super) fn is_created_for(metadata: &ObjectMeta, kind: Kind) -> bool {
         && controller(metadata).is_some_and(|owner| owner.kind == kind.as_str())
 }
 
+/// Whether an object has our `managed-by` label and the hash of an applied body, from whichever installation.
 fn is_applied_by_portcullis(metadata: &ObjectMeta) -> bool {
     let manager = metadata.labels.as_ref().and_then(|labels| labels.get(MANAGED_BY.0));
     manager.is_some_and(|manager| manager == MANAGED_BY.1)
@@ -240,7 +278,7 @@ fn is_applied_by_portcullis(metadata: &ObjectMeta) -> bool {
 }
 
 /// The create or update that one object needs. `None` if it is up to date or has another owner.
-fn apply(
+fn write_action(
     store: &Store,
     key: &ObjectKey,
     mut body: Value,
@@ -251,15 +289,23 @@ fn apply(
     let Some(object) = store.get(key) else {
         return Some(Action::Create { key: key.clone(), body });
     };
-    let has_owner = controller(object.metadata()).is_some();
-    if !is_owned(object.metadata()) || has_owner && matches_desired(object, &body) {
+
+    if !is_owned(object.metadata()) {
         return None;
     }
-    insert(&mut body, "/metadata", "uid", object.metadata().uid.clone()?);
+    // An object of ours without an owner was restored, and is adopted even if it is otherwise up to date.
+    let has_owner = controller(object.metadata()).is_some();
+    if has_owner && matches_desired(object, &body) {
+        return None;
+    }
+
+    let uid = object.metadata().uid.clone()?;
+    insert(&mut body, "/metadata", "uid", uid);
     let key = key.clone();
     Some(if has_owner { Action::Update { key, body } } else { Action::Adopt { key, body } })
 }
 
+/// The deletion of an object. `None` unless a Gateway or an XBackend controls the object.
 fn deletion(object: &Object) -> Option<Deletion> {
     let metadata = object.metadata();
     let reference = controller(metadata)?;
@@ -271,14 +317,14 @@ fn deletion(object: &Object) -> Option<Deletion> {
 /// Whether the live object contains every desired field. Fields added by others are ignored, except in a
 /// selector, where they change the meaning.
 fn matches_desired(object: &Object, body: &Value) -> bool {
-    let observed = match object {
+    let serialized = match object {
         Object::Service(service) => serde_json::to_value(&**service),
         Object::EndpointSlice(slice) => serde_json::to_value(&**slice),
         _ => return false,
     };
+    let Ok(observed) = serialized else { return false };
+
     let selector = body.pointer("/spec/selector");
-    observed.is_ok_and(|observed| {
-        contains_desired(&observed, body)
-            && (selector.is_none() || observed.pointer("/spec/selector") == selector)
-    })
+    let has_same_selector = selector.is_none() || observed.pointer("/spec/selector") == selector;
+    contains_desired(&observed, body) && has_same_selector
 }

@@ -68,12 +68,16 @@ impl PlanExecutor {
             self.sent.clear();
             return;
         }
+
         let WritePlan { desired, actions } = plan();
         self.desired = desired;
         let previous = std::mem::take(&mut self.sent);
+
         for action in actions {
             let key = action.key().clone();
             let current = SentAction { action, observed: store.get(&key).cloned() };
+
+            // An action is not repeated while its object is unchanged: the store does not reflect the write yet.
             if previous.get(&key) != Some(&current) {
                 self.tasks.spawn(key.clone(), |cancellation| {
                     execute(
@@ -110,14 +114,18 @@ async fn execute(
     }
 }
 
+/// Logs a failed attempt, unless the failure was logged before.
 fn log_failure(action: &Action, FailedAttempt { error, is_new }: FailedAttempt) {
+    if !is_new {
+        return;
+    }
     match error {
-        _ if !is_new => {}
         ApiError::Unconfirmed(why) => info!("{} is kept: {why}", action.key()),
         error => warn!(object = %action.key(), refusal = %error, "cannot write a Service, retrying"),
     }
 }
 
+/// Makes one attempt of an action. A conflict or a missing object is not retried.
 async fn attempt(client: &Client, action: &Action) -> Result<Effect, ApiError> {
     match send(client, action).await {
         // Another client won the race. The watch will report it, and the object is then reconciled again.
@@ -131,9 +139,10 @@ async fn attempt(client: &Client, action: &Action) -> Result<Effect, ApiError> {
 
 async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
     let path = requests::path(action.key(), "v1");
-    let forced = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
+    let forced_path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
     match action {
         Action::Create { body, .. } => {
+            // Server-side apply would also update an existing object, which may be another's.
             match requests::get::<Value>(client, &path).await {
                 Err(ApiError::NotFound) => {}
                 Err(error) => return Err(error),
@@ -142,11 +151,11 @@ async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
             // Not forced, so that the fields of a concurrently created object are not taken over.
             requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), body).await
         }
-        Action::Update { body, .. } => requests::apply(client, &forced, body).await,
+        Action::Update { body, .. } => requests::apply(client, &forced_path, body).await,
         Action::Adopt { key, body } => {
             let mut body = body.clone();
             let adoption = Adoption::begin(client, &mut body).await?;
-            requests::apply(client, &forced, &body).await?;
+            requests::apply(client, &forced_path, &body).await?;
             adoption.finish(client, &path, &key.to_string()).await
         }
         Action::Delete { key, deletion, ground } => {

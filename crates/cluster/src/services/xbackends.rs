@@ -1,8 +1,8 @@
 //! A headless Service for each XBackend that selects pods, so that Kubernetes lists the pods in EndpointSlices.
 //!
 //! The Service is created when one of our Gateways uses the XBackend, and is garbage-collected with it. It stays while
-//! unused, since no live read short of a whole resolution could confirm that. Controllers with different names each have
-//! their own.
+//! it is unused, since no live read short of a whole resolution could confirm that. Controllers with different names
+//! each have their own Service.
 
 use std::sync::Arc;
 
@@ -35,9 +35,16 @@ impl XBackendServiceWriter {
     /// Whether a change of this object, or of its status, can affect the Services.
     #[must_use]
     pub fn is_affected_by(&self, store: &Store, key: &ObjectKey) -> bool {
-        let is_ours =
-            || store.get(key).is_some_and(|service| is_maintained_by(service.metadata(), &self.controller));
-        key.kind == Kind::XBackend || key.kind == Kind::Service && (self.executor.tracks(key) || is_ours())
+        match key.kind {
+            Kind::XBackend => true,
+            Kind::Service => {
+                self.executor.tracks(key)
+                    || store
+                        .get(key)
+                        .is_some_and(|service| is_maintained_by(service.metadata(), &self.controller))
+            }
+            _ => false,
+        }
     }
 
     /// Compares the live Services with the desired ones, and starts the needed writes on the current runtime.
@@ -45,33 +52,39 @@ impl XBackendServiceWriter {
     /// Call it with a synced store, after each change that affects it and after each change of leadership. `is_used`
     /// says whether one of our Gateways uses an XBackend.
     pub fn update(&mut self, store: &Store, is_used: &dyn Fn(&ObjectKey) -> bool) {
-        let is_ours = |metadata: &ObjectMeta| is_maintained_by(metadata, &self.controller);
-        self.executor.run(store, || {
-            let mut plan = WritePlan::default();
-            for object in store.list(Kind::XBackend) {
-                let Object::XBackend(backend) = object else { continue };
-                if let Some((key, body)) = desired_service(&object.key(), backend, &self.controller)
-                    && (is_used(&object.key()) || store.get(&key).is_some())
-                {
-                    plan.apply(store, key, body, is_ours);
-                }
-            }
-            plan.prune(store, Kind::Service, is_ours, |owner| {
-                Some(Ground::Unneeded(Basis::for_owner(store, owner)))
-            });
-            plan
-        });
+        self.executor.run(store, || plan(store, &self.controller, is_used));
     }
 }
 
+/// The plan for the Services of all XBackends.
+fn plan(store: &Store, controller: &str, is_used: &dyn Fn(&ObjectKey) -> bool) -> WritePlan {
+    let is_ours = |metadata: &ObjectMeta| is_maintained_by(metadata, controller);
+    let mut plan = WritePlan::default();
+    for object in store.list(Kind::XBackend) {
+        let Object::XBackend(backend) = object else { continue };
+        let Some((service_key, body)) = desired_service(&object.key(), backend, controller) else { continue };
+        // A Service that exists is kept up to date even while its XBackend is unused.
+        if is_used(&object.key()) || store.get(&service_key).is_some() {
+            plan.apply(store, service_key, body, is_ours);
+        }
+    }
+
+    plan.prune(store, Kind::Service, is_ours, |owner| Some(Ground::Unneeded(Basis::for_owner(store, owner))));
+    plan
+}
+
+/// Whether the controller with this name created a Service for an XBackend.
 fn is_maintained_by(service: &ObjectMeta, controller: &str) -> bool {
-    let annotation = service.annotations.as_ref().and_then(|all| all.get(CONTROLLER_ANNOTATION));
+    let annotation =
+        service.annotations.as_ref().and_then(|annotations| annotations.get(CONTROLLER_ANNOTATION));
     annotation.is_some_and(|name| name == controller) && is_created_for(service, Kind::XBackend)
 }
 
-/// The Service's key and body, or `None` if the XBackend selects no pods. It needs no ports: the XBackend has the port.
+/// The Service's key and body, or `None` if the XBackend selects no pods. The Service needs no ports: the XBackend has
+/// the port.
 fn desired_service(key: &ObjectKey, backend: &XBackend, controller: &str) -> Option<(ObjectKey, Value)> {
-    let (selector, uid) = (backend.spec.endpoint_selector.as_ref()?, backend.metadata.uid.as_deref()?);
+    let selector = backend.spec.endpoint_selector.as_ref()?;
+    let uid = backend.metadata.uid.as_deref()?;
     // The uid makes the name as unpredictable as a generated one, but a repeated request creates no duplicate.
     let name = hashed(&format!("xbackend-{}", key.name.replace('.', "-")), &format!("{controller}/{uid}"));
     let owner = json!({

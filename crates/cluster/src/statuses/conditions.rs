@@ -4,7 +4,7 @@ use portcullis_api::status::MAX_CONDITIONS;
 use serde_json::Value;
 
 use super::level::Level;
-use super::{Merger, NewerGeneration, text};
+use super::{Merger, NewerGeneration, take_first, text};
 
 pub(super) fn observed_generation(condition: &Value) -> Option<i64> {
     condition.get("observedGeneration")?.as_i64()
@@ -13,7 +13,8 @@ pub(super) fn observed_generation(condition: &Value) -> Option<i64> {
 impl Merger<'_> {
     /// The conditions to write. Existing ones keep their position and new ones are appended.
     ///
-    /// If the list is full, other controllers' conditions are kept and the last of ours are dropped.
+    /// If the list is full, other controllers' conditions are kept and the last of ours are dropped. Fails if a live
+    /// condition of ours is newer than the desired status.
     pub(super) fn conditions(
         &self,
         level: Level,
@@ -27,36 +28,39 @@ impl Merger<'_> {
         };
         let others_count = live.iter().filter(|condition| !is_ours(condition)).count();
         let capacity = MAX_CONDITIONS.saturating_sub(others_count);
+
         // Each of ours is taken out when it replaces a live condition. What remains is new.
-        let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
+        let mut unmerged: Vec<&Value> = desired.iter().take(capacity).collect();
         let mut updated = Vec::with_capacity(live.len().max(unmerged.len()));
         for condition in live {
             if !is_ours(condition) {
                 updated.push(condition.clone());
                 continue;
             }
-            // One for a generation that the object does not have came with a restore, and no update would follow.
-            let generation = observed_generation(condition).filter(|one| *one <= self.live_generation);
-            if generation > Some(self.observed_generation) {
+            if self.is_newer_than_desired(condition) {
                 return Err(NewerGeneration);
             }
-            let slot = unmerged
-                .iter_mut()
-                .find(|slot| slot.is_some_and(|our_condition| same_type(our_condition, condition)));
-            if let Some(our_condition) = slot.and_then(Option::take) {
+            // A live condition of ours that is no longer desired is dropped.
+            if let Some(our_condition) = take_first(&mut unmerged, |ours| same_type(ours, condition)) {
                 updated.push(self.with_transition_time(our_condition, Some(condition)));
             }
         }
-        updated.extend(
-            unmerged
-                .into_iter()
-                .flatten()
-                .map(|our_condition| self.with_transition_time(our_condition, None)),
-        );
+
+        for our_condition in unmerged {
+            updated.push(self.with_transition_time(our_condition, None));
+        }
         Ok(updated)
     }
 
-    /// Sets `lastTransitionTime`: that of the previous condition, unless the status changed.
+    /// Whether a live condition was computed from a later generation than the desired status.
+    ///
+    /// A generation that the object has not reached does not count. It came with a restore, and no update would follow.
+    fn is_newer_than_desired(&self, condition: &Value) -> bool {
+        let Some(generation) = observed_generation(condition) else { return false };
+        self.observed_generation < generation && generation <= self.live_generation
+    }
+
+    /// A copy of our condition with `lastTransitionTime`: that of the live condition if the status is the same, else now.
     fn with_transition_time(&self, our_condition: &Value, live: Option<&Value>) -> Value {
         let same_status = live.filter(|live| live.get("status") == our_condition.get("status"));
         let since = same_status.and_then(|live| text(live, "lastTransitionTime"));

@@ -4,9 +4,10 @@ use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use serde_json::{Map, Value};
 
 use super::level::Level;
-use super::{Merger, NewerGeneration, list, text};
+use super::{Merger, NewerGeneration, list, take_first, text};
 
-/// Describes one such list. The API server treats them as atomic, so they are read, merged and written whole.
+/// Describes a list of entries in a status. The API server treats such a list as atomic, so it is read, merged and
+/// written whole.
 #[derive(Debug)]
 pub(super) struct EntryList {
     /// The name of the list field.
@@ -70,35 +71,43 @@ impl Merger<'_> {
         desired: &Value,
         updated: &mut Map<String, Value>,
     ) -> Result<(), NewerGeneration> {
-        let (live, desired) = (list(live, entries.field), list(desired, entries.field));
+        let live = list(live, entries.field);
+        let desired = list(desired, entries.field);
         let is_ours = |entry: &Value| match entries.owner {
             Owner::Controller => self.is_ours(entry),
             Owner::Reference => desired.iter().any(|our_entry| entries.is_same_entry(our_entry, entry)),
         };
         let others_count = live.iter().filter(|entry| !is_ours(entry)).count();
         let capacity = entries.max.saturating_sub(others_count);
+
         // Each of ours is taken out when it replaces a live entry. What remains is new.
-        let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
+        let mut unmerged: Vec<&Value> = desired.iter().take(capacity).collect();
         let mut merged = Vec::with_capacity(others_count + unmerged.len());
         for entry in live {
             if !is_ours(entry) {
                 merged.push(entry.clone());
                 continue;
             }
-            let slot = unmerged
-                .iter_mut()
-                .find(|slot| slot.is_some_and(|our_entry| entries.is_same_entry(our_entry, entry)));
-            let our_entry = slot.and_then(Option::take).filter(|our_entry| entries.should_keep(our_entry));
-            let conditions = self.conditions(
-                entries.level,
-                list(entry, "conditions"),
-                our_entry.map_or(&[], |our_entry| list(our_entry, "conditions")),
-            )?;
-            merged.extend(our_entry.map(|our_entry| with_conditions(our_entry, conditions)));
+
+            let live_conditions = list(entry, "conditions");
+            match take_first(&mut unmerged, |our_entry| entries.is_same_entry(our_entry, entry)) {
+                Some(our_entry) if entries.should_keep(our_entry) => {
+                    let conditions =
+                        self.conditions(entries.level, live_conditions, list(our_entry, "conditions"))?;
+                    merged.push(with_conditions(our_entry, conditions));
+                }
+                // The entry is dropped, but the merge still fails if its conditions are newer than the desired status.
+                _ => {
+                    self.conditions(entries.level, live_conditions, &[])?;
+                }
+            }
         }
-        for our_entry in unmerged.into_iter().flatten().filter(|our_entry| entries.should_keep(our_entry)) {
-            let conditions = self.conditions(entries.level, &[], list(our_entry, "conditions"))?;
-            merged.push(with_conditions(our_entry, conditions));
+
+        for our_entry in unmerged {
+            if entries.should_keep(our_entry) {
+                let conditions = self.conditions(entries.level, &[], list(our_entry, "conditions"))?;
+                merged.push(with_conditions(our_entry, conditions));
+            }
         }
         updated.insert(entries.field.to_owned(), merged.into());
         Ok(())
@@ -111,34 +120,37 @@ impl Merger<'_> {
 }
 
 impl EntryList {
+    /// Whether a desired entry is written. In a list without controller names, one without conditions asks for removal.
     fn should_keep(&self, entry: &Value) -> bool {
         self.owner == Owner::Controller || !list(entry, "conditions").is_empty()
     }
 
     fn is_same_entry(&self, one: &Value, other: &Value) -> bool {
-        let reference = |entry: &Value| entry.get(self.reference).map(Reference::parse);
-        one.get("controllerName") == other.get("controllerName") && reference(one) == reference(other)
+        let one_reference = one.get(self.reference).map(Reference::parse);
+        let other_reference = other.get(self.reference).map(Reference::parse);
+        one.get("controllerName") == other.get("controllerName") && one_reference == other_reference
     }
 }
 
 /// A parent reference with the CRDs' defaults applied.
 #[derive(PartialEq, Eq)]
-struct Reference {
-    fields: [Option<String>; 5],
+struct Reference<'a> {
+    group: &'a str,
+    kind: &'a str,
+    namespace: Option<&'a str>,
+    name: Option<&'a str>,
+    section_name: Option<&'a str>,
     port: Option<i64>,
 }
 
-impl Reference {
-    fn parse(reference: &Value) -> Reference {
-        let or = |field, default: Option<&str>| text(reference, field).or(default).map(str::to_owned);
+impl Reference<'_> {
+    fn parse(reference: &Value) -> Reference<'_> {
         Reference {
-            fields: [
-                or("group", Some(portcullis_api::kind::GATEWAY_API)),
-                or("kind", Some("Gateway")),
-                or("namespace", None),
-                or("name", None),
-                or("sectionName", None),
-            ],
+            group: text(reference, "group").unwrap_or(portcullis_api::kind::GATEWAY_API),
+            kind: text(reference, "kind").unwrap_or("Gateway"),
+            namespace: text(reference, "namespace"),
+            name: text(reference, "name"),
+            section_name: text(reference, "sectionName"),
             port: reference.get("port").and_then(Value::as_i64),
         }
     }

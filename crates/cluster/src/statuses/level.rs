@@ -18,9 +18,11 @@ pub(super) enum Level {
 }
 
 impl Level {
-    /// The condition types that we define here. Source: the condition types of `GatewayClassStatus`,
-    /// `GatewayStatus`, `ListenerStatus`, `ListenerSetStatus`, `RouteParentStatus`, GEP-713 for policies, and `EnvoyProxyStatus`.
-    /// Envoy Gateway's own types are included, so that none goes stale when we take over its class.
+    /// The condition types that we define here. Envoy Gateway's own types are included, so that none goes stale when we
+    /// take over its class.
+    ///
+    /// Source: the condition types of `GatewayClassStatus`, `GatewayStatus`, `ListenerStatus`, `ListenerSetStatus`,
+    /// `RouteParentStatus`, GEP-713 for policies, and `EnvoyProxyStatus`.
     pub(super) fn types(self) -> &'static [&'static str] {
         match self {
             Self::Object(Kind::GatewayClass) => &["Accepted", "SupportedVersion"],
