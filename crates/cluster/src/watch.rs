@@ -17,32 +17,46 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio::sync::watch::{self, Receiver};
 use tokio::time::Instant;
 
-/// Watches a collection, and sends each event through `wrap` until the receiver is dropped. `O` is the type that objects are
-/// converted to.
+/// Watches a collection, and sends each event through `wrap` until the receiver is dropped. `O` is the type that objects
+/// are converted to.
 ///
-/// Failures are retried with backoff. An interrupted watch resumes where it stopped, and lists again after an outage or if its
-/// resource version is no longer valid. Only the failures that pass a [`FailureFilter`] are sent.
+/// Failures are retried with backoff. An interrupted watch resumes where it stopped, and lists again after an outage or
+/// if its resource version is no longer valid. Only the failures that pass a [`FailureFilter`] are sent.
 pub(crate) async fn run<O: From<DecodedObject>, T>(
     collection: Collection,
     events: Sender<T>,
     wrap: impl Fn(Event<O>) -> T + Send,
 ) {
     let mut failures = FailureFilter::default();
-    let wrap = move |update: Update<DecodedObject>| {
-        match &update {
-            Update::Event(Event::Failed(failure)) if !failures.passes(Instant::now(), failure) => {
-                return None;
-            }
-            Update::Listed(_) | Update::Resumed => failures = FailureFilter::default(),
-            Update::Event(_) => {}
-        }
-        match update {
-            Update::Event(event) => Some(wrap(event.convert())),
-            Update::Listed(_) => Some(wrap(Event::Complete)),
-            Update::Resumed => None,
-        }
+    let to_message = move |update| {
+        let event = event_to_send(update, &mut failures)?;
+        Some(wrap(event.convert()))
     };
-    Reflector::new(collection, events, wrap, Freshness::default().register()).run().await;
+    // Nobody reads the freshness of such a watch.
+    let tracker = Freshness::default().register();
+    Reflector::new(collection, events, to_message, tracker).run().await;
+}
+
+/// The event that stands for a reflector's update, if any. `failures` starts afresh whenever the watch works again.
+fn event_to_send(
+    update: Update<DecodedObject>,
+    failures: &mut FailureFilter,
+) -> Option<Event<DecodedObject>> {
+    match update {
+        Update::Event(Event::Failed(failure)) => {
+            let passes = failures.passes(Instant::now(), &failure);
+            passes.then_some(Event::Failed(failure))
+        }
+        Update::Event(event) => Some(event),
+        Update::Listed(_) => {
+            *failures = FailureFilter::default();
+            Some(Event::Complete)
+        }
+        Update::Resumed => {
+            *failures = FailureFilter::default();
+            None
+        }
+    }
 }
 
 /// Like [`run`], but sends every failure, and also reports the state of the watch.
@@ -52,7 +66,7 @@ pub(crate) async fn run_tracked<T>(
     updates: Sender<T>,
     wrap: impl Fn(Update<RawObject>) -> T + Send,
 ) {
-    let wrap = move |update: Update<DecodedObject>| {
+    let to_message = move |update: Update<DecodedObject>| {
         let update = match update {
             Update::Event(event) => Update::Event(event.convert()),
             Update::Listed(revision) => Update::Listed(revision),
@@ -60,7 +74,7 @@ pub(crate) async fn run_tracked<T>(
         };
         Some(wrap(update))
     };
-    Reflector::new(collection, updates, wrap, tracker).run().await;
+    Reflector::new(collection, updates, to_message, tracker).run().await;
 }
 
 /// Watches one object on the current runtime and publishes the result of `read`, until the receiver is dropped. The
@@ -79,13 +93,16 @@ where
     let (sender, receiver) = watch::channel(None);
     let (event_sender, mut events) = mpsc::channel(1);
     let watching = run(collection.named(name), event_sender, |event: Event<DecodedObject>| event);
-    let value = sender.clone();
+    let sender_clone = sender.clone();
 
     let publishing = async move {
         let publish = |object: Option<DecodedObject>| {
-            match object.map(|object| serde_json::from_value(object.value)).transpose() {
-                Ok(object) => drop(sender.send_replace(Some(read(object)))),
-                // Not the error itself, which may quote a Secret.
+            let decoded = object.map(|object| serde_json::from_value(object.value)).transpose();
+            match decoded {
+                Ok(object) => {
+                    sender.send_replace(Some(read(object)));
+                }
+                // The error is not logged, because it may quote a Secret.
                 Err(_) => tracing::warn!("cannot decode {subject}; its previous version stays in use"),
             }
         };
@@ -103,11 +120,12 @@ where
             }
         }
     };
+
     tokio::spawn(async move {
         tokio::select! {
             () = watching => {}
             () = publishing => {}
-            () = value.closed() => {}
+            () = sender_clone.closed() => {}
         }
     });
     receiver

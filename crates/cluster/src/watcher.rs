@@ -80,21 +80,22 @@ impl ClusterWatcher {
         }
     }
 
-    /// For reading the cluster once: a kind stays current once it is listed, even if it may not be watched.
+    /// Configures the watcher for reading the cluster once: a kind stays current once it is listed, even if it may not be
+    /// watched.
     #[must_use]
     pub fn for_snapshot(mut self) -> Self {
         self.cache.ignore_failures_after_lists();
         self
     }
 
-    /// The objects whose newest version is not delivered, because what it depends on cannot be read. A batch, which may be
-    /// empty, follows every change.
+    /// The objects whose newest version is not delivered, because what it depends on cannot be read. Every change of this
+    /// set is followed by a batch, which may be empty.
     #[must_use]
     pub fn waiting(&self) -> &BTreeSet<ObjectKey> {
         self.cache.waiting()
     }
 
-    /// Whether its watches are up to date.
+    /// A handle that tells whether the watches are up to date.
     #[must_use]
     pub fn freshness(&self) -> Freshness {
         self.freshness.clone()
@@ -109,10 +110,12 @@ impl ClusterWatcher {
             if let Some(batch) = self.cache.take_batch() {
                 return batch;
             }
-            // Only now has the caller applied all that the view stands for.
+
+            // The view is published only now, when the caller has applied all the batches that it stands for.
             if std::mem::take(&mut self.has_view_changed) {
                 self.freshness.set_view(self.cache.view());
             }
+
             let deadline = self.cache.deadline();
             let timeout = async {
                 match deadline {
@@ -128,7 +131,7 @@ impl ClusterWatcher {
         }
     }
 
-    /// Processes a message together with those queued behind it.
+    /// Processes a message together with those queued behind it. `first` is `None` if a deadline of the cache has passed.
     fn process(&mut self, first: Option<WatcherMessage>) {
         let mut messages: Vec<WatcherMessage> = first.into_iter().collect();
         while messages.len() < MAX_MESSAGES_PER_BATCH
@@ -136,6 +139,7 @@ impl ClusterWatcher {
         {
             messages.push(message);
         }
+
         self.has_view_changed |= self.cache.process(Instant::now(), messages);
         for command in self.cache.commands() {
             self.execute(command);
@@ -143,6 +147,7 @@ impl ClusterWatcher {
         while self.tasks.try_join_next().is_some() {} // reap finished tasks
     }
 
+    /// Starts or stops a task for the cache. A new watch or read aborts the one that it replaces.
     fn execute(&mut self, command: Command) {
         match command {
             Command::Watch { key, version, task_id } => {
@@ -174,6 +179,7 @@ fn abort(task: Option<AbortHandle>) {
     }
 }
 
+/// Watches one kind, and sends its updates to the watcher.
 async fn watch_kind(
     client: Client,
     key: WatchKey,

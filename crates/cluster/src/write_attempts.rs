@@ -26,12 +26,12 @@ pub(crate) struct WriteLimits {
 /// An attempt that will be repeated.
 pub(crate) struct FailedAttempt {
     pub(crate) error: ApiError,
-    /// Whether the attempt before it had another error, or there was none. Only then is it logged.
+    /// Whether this is the first attempt, or the one before had another error. Only then is the failure logged.
     pub(crate) is_new: bool,
 }
 
 impl WriteLimits {
-    /// `subject` says in reports what the writer writes.
+    /// Creates the limits of one writer. `subject` says in reports what that writer writes.
     pub(crate) fn new(
         subject: &str,
         max_concurrent_requests: usize,
@@ -44,7 +44,8 @@ impl WriteLimits {
         }
     }
 
-    /// Repeats `send` until it succeeds. `None` if the task is cancelled first.
+    /// Repeats `send` with backoff until it succeeds, and calls `report` for each failure. Returns `None` if the task is
+    /// cancelled first. A request that was already sent is not cancelled.
     pub(crate) async fn retry<Sent, Reported>(
         &self,
         intent: &WriteIntent,
@@ -57,7 +58,7 @@ impl WriteLimits {
         Reported: Future<Output = ()>,
     {
         let mut delays = retry::delays();
-        let mut previous = None;
+        let mut previous_error = None;
         loop {
             // No wait holds a permit, so a contended or failing object delays no other.
             cancellation.wait(self.contention.wait(intent)).await?;
@@ -73,7 +74,8 @@ impl WriteLimits {
                     return Some(());
                 }
                 Err(error) => {
-                    let is_new = previous.replace(error.clone()).as_ref() != Some(&error);
+                    let is_new = previous_error.as_ref() != Some(&error);
+                    previous_error = Some(error.clone());
                     report(FailedAttempt { error, is_new }).await;
                 }
             }

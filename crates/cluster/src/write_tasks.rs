@@ -34,6 +34,7 @@ impl<K: Eq + Hash> WriteTasks<K> {
         let previous = self.latest.insert(key, active);
         let task = task(CancellationToken(cancellation));
         self.tasks.spawn(async move {
+            // Cancel the previous task, and wait until it has ended.
             if let Some(previous) = previous {
                 previous.send_replace(false);
                 previous.closed().await;
@@ -42,13 +43,15 @@ impl<K: Eq + Hash> WriteTasks<K> {
         });
     }
 
-    /// Cancels the tasks of all keys that do not match.
+    /// Cancels the tasks of all keys that do not match, and forgets the tasks that have ended.
     pub(crate) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
-        while self.tasks.try_join_next().is_some() {}
+        while self.tasks.try_join_next().is_some() {} // reap finished tasks
         self.latest.retain(|key, active| {
             if !keep(key) {
                 active.send_replace(false);
             }
+
+            // A cancelled task stays until it has ended, so that a successor can wait for it.
             !active.is_closed()
         });
     }

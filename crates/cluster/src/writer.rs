@@ -30,8 +30,8 @@ pub const FIELD_MANAGER: &str = "portcullis";
 
 /// The field manager of the statuses that the controller with these names writes.
 ///
-/// Nothing else tells whose the status of a Gateway is, so installations that shared one would withdraw each other's. A
-/// `controllerName` may be longer than the 128 characters of a field manager.
+/// Nothing but the field manager tells who wrote the status of a Gateway, so installations that shared one would withdraw
+/// each other's statuses. The name is hashed, because it may be longer than the 128 characters of a field manager.
 pub(crate) fn status_manager(controllers: &[Arc<str>]) -> String {
     match own_controller_name(controllers) {
         Some(name) => format!("{FIELD_MANAGER}-{}", digest(name.as_bytes(), 8)),
@@ -56,7 +56,8 @@ enum Message {
 impl StatusWriter {
     /// Starts writing, on the current runtime, whenever `leading` is true.
     ///
-    /// `controllers` are the `controllerName`s whose entries in `parents` and `ancestors` are ours. The first is our own.
+    /// `controllers` are the `controllerName`s whose entries in `parents` and `ancestors` are ours. The first is our
+    /// own.
     #[must_use]
     pub fn start(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> StatusWriter {
         let (messages, inbox) = mpsc::unbounded_channel();

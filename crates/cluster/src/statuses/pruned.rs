@@ -29,6 +29,8 @@ impl PrunedFields {
     }
 }
 
+/// Adds to `paths` each field that `written` has and `returned` lacks. `path` is where the two values are in the status.
+/// Lists are compared item by item, and only if they have the same length.
 fn collect_missing(
     written: &Value,
     returned: &Value,
@@ -59,10 +61,15 @@ fn collect_missing(
     }
 }
 
+/// Removes the field at `path` below a value.
 fn strip(value: &mut Value, path: &[String]) {
     let Some((first, rest)) = path.split_first() else { return };
     match value {
-        Value::Array(items) if first == "*" => items.iter_mut().for_each(|item| strip(item, rest)),
+        Value::Array(items) if first == "*" => {
+            for item in items {
+                strip(item, rest);
+            }
+        }
         Value::Object(fields) if rest.is_empty() => {
             fields.remove(first);
         }

@@ -13,7 +13,9 @@ use crate::writer::status_manager;
 /// owner of the fields that it changed, so a controller that takes an object over also takes over those fields.
 #[derive(Clone, Debug)]
 struct FieldOwnership<'a> {
+    /// The sets of fields that our field manager owns, in the FieldsV1 format.
     ours: Vec<&'a Value>,
+    /// The sets of fields that other managers own.
     others: Vec<&'a Value>,
 }
 
@@ -25,9 +27,10 @@ impl<'a> FieldOwnership<'a> {
             let Some(status) = entry.get("fieldsV1").and_then(|fields| fields.get("f:status")) else {
                 continue;
             };
-            match text(entry, "manager") == Some(manager) {
-                true => ownership.ours.push(status),
-                false => ownership.others.push(status),
+            if text(entry, "manager") == Some(manager) {
+                ownership.ours.push(status);
+            } else {
+                ownership.others.push(status);
             }
         }
         ownership
@@ -44,18 +47,20 @@ impl<'a> FieldOwnership<'a> {
 
     /// The ownership of the fields under a list item, such as a listener.
     fn descend(&self, path: &[&str]) -> FieldOwnership<'a> {
-        let narrow =
-            |ownership: &[&'a Value]| ownership.iter().filter_map(|fields| field_at(fields, path)).collect();
+        let narrow = |field_sets: &[&'a Value]| {
+            field_sets.iter().filter_map(|fields| field_at(fields, path)).collect()
+        };
         FieldOwnership { ours: narrow(&self.ours), others: narrow(&self.others) }
     }
 }
 
+/// The part of a FieldsV1 set at a path. `None` if the set does not have that field.
 fn field_at<'a>(fields: &'a Value, path: &[&str]) -> Option<&'a Value> {
     path.iter().try_fold(fields, |fields, step| fields.get(step))
 }
 
 /// The FieldsV1 name of a list item with this key field.
-fn item(key: &str, value: &str) -> String {
+fn item_key(key: &str, value: &str) -> String {
     format!("k:{}", json!({key: value}))
 }
 
@@ -76,15 +81,17 @@ pub(crate) fn withdraw(
     }
     let Some(mut updated) = live.as_object().cloned() else { return MergeResult::Unchanged };
     let ownership = &FieldOwnership::parse(managed_fields, &status_manager(context.controllers));
+
     for field in owned_fields(kind) {
         if ownership.is_sole_owner(&[&format!("f:{field}")]) {
             updated.remove(*field);
         }
     }
-    let level = Level::Object(kind);
-    replace(&mut updated, "conditions", conditions(level, list(live, "conditions"), ownership));
-    let listeners = list(live, "listeners").iter().filter_map(|entry| listener(entry, ownership));
-    replace(&mut updated, "listeners", listeners.collect());
+
+    let conditions = remaining_conditions(Level::Object(kind), list(live, "conditions"), ownership);
+    replace_if_present(&mut updated, "conditions", conditions);
+    let listeners = list(live, "listeners").iter().filter_map(|entry| remaining_listener(entry, ownership));
+    replace_if_present(&mut updated, "listeners", listeners.collect());
     MergeResult::compare(live, updated)
 }
 
@@ -93,40 +100,47 @@ pub(crate) fn lacks_controller_name(kind: Kind) -> bool {
     matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::Backend)
 }
 
-fn replace(status: &mut Map<String, Value>, field: &str, list: Vec<Value>) {
+fn replace_if_present(status: &mut Map<String, Value>, field: &str, list: Vec<Value>) {
     if let Some(field) = status.get_mut(field) {
         *field = list.into();
     }
 }
 
-fn conditions(level: Level, live: &[Value], ownership: &FieldOwnership<'_>) -> Vec<Value> {
-    let updated = live.iter().filter_map(|condition| {
+/// The live conditions without ours. One of ours that the CRD has a default for is reset to that.
+fn remaining_conditions(level: Level, live: &[Value], ownership: &FieldOwnership<'_>) -> Vec<Value> {
+    let mut remaining = Vec::new();
+    for condition in live {
         let condition_type = text(condition, "type").unwrap_or_default();
-        let ownership = ownership.descend(&["f:conditions", &item("type", condition_type)]);
-        // A controller that has taken over with the same verdict owns only what it changed: the message or the generation.
-        let is_ours = level.types().contains(&condition_type)
-            && ownership.is_sole_owner(&["f:status"])
-            && !ownership.has_other_owner(&["f:message"])
-            && !ownership.has_other_owner(&["f:observedGeneration"]);
-        if !is_ours {
-            return Some(condition.clone());
+        if !is_our_condition(level, condition_type, ownership) {
+            remaining.push(condition.clone());
+        } else if level.defaults().contains(&condition_type) {
+            remaining.push(pending(condition_type));
         }
-        level.defaults().contains(&condition_type).then(|| pending(condition_type))
-    });
-    updated.collect()
+    }
+    remaining
+}
+
+/// Whether we wrote the condition of this type, and no other controller has taken it over.
+fn is_our_condition(level: Level, condition_type: &str, ownership: &FieldOwnership<'_>) -> bool {
+    let ownership = ownership.descend(&["f:conditions", &item_key("type", condition_type)]);
+    // A controller that has taken over with the same verdict owns only what it changed: the message or the generation.
+    let is_taken_over =
+        ownership.has_other_owner(&["f:message"]) || ownership.has_other_owner(&["f:observedGeneration"]);
+    level.types().contains(&condition_type) && ownership.is_sole_owner(&["f:status"]) && !is_taken_over
 }
 
 /// A listener's entry without our conditions, or `None` if nothing foreign remains in it.
-fn listener(entry: &Value, ownership: &FieldOwnership<'_>) -> Option<Value> {
-    let key = item("name", text(entry, "name").unwrap_or_default());
+fn remaining_listener(entry: &Value, ownership: &FieldOwnership<'_>) -> Option<Value> {
+    let key = item_key("name", text(entry, "name").unwrap_or_default());
     let ownership = ownership.descend(&["f:listeners", &key]);
-    let kept = conditions(Level::Listener, list(entry, "conditions"), &ownership);
+    let kept = remaining_conditions(Level::Listener, list(entry, "conditions"), &ownership);
     if kept.is_empty() && ownership.is_sole_owner(&["f:name"]) {
         return None;
     }
+
     let mut entry = entry.clone();
     if let Some(fields) = entry.as_object_mut() {
-        replace(fields, "conditions", kept);
+        replace_if_present(fields, "conditions", kept);
     }
     Some(entry)
 }

@@ -9,7 +9,7 @@ use kube::core::Status;
 use crate::decoding::{DecodedEvent, DecodedObject, MalformedResponse, decode_event};
 use crate::message::ReadError;
 
-/// The events of one open watch, which has one in each line.
+/// The events of one open watch. The response's body has one event in each line.
 pub(crate) struct EventStream {
     body: Pin<Box<dyn AsyncBufRead + Send>>,
     /// The part of the next line that has arrived.
@@ -27,7 +27,7 @@ pub(super) enum WatchEvent {
 
 /// Why a watch has no further event.
 pub(super) enum StreamEnd {
-    /// The API server has ended it.
+    /// The API server has ended the watch.
     Closed,
     /// The connection was lost.
     Broken(ReadError),
@@ -67,7 +67,8 @@ fn broken(error: io::Error) -> StreamEnd {
     StreamEnd::Broken(ReadError::from(&kube::Error::ReadEvents(error)))
 }
 
-/// The error has no status, so a new list follows and no change is missed.
+/// The end of a watch that sent something unreadable. The error has no HTTP status, so a new list follows and no change
+/// is missed.
 fn malformed(error: MalformedResponse) -> StreamEnd {
     StreamEnd::Failed(ReadError::without_response(error))
 }

@@ -49,7 +49,7 @@ pub(super) struct Reflector<T, W> {
     backoff: Backoff,
     /// Where to resume. `None` if a list is needed.
     resource_version: Option<String>,
-    /// Cleared once a paginated list succeeds where a streaming one has failed.
+    /// Whether to try a streaming list first. Cleared once a paginated list succeeds where a streaming one has failed.
     streams_lists: bool,
     /// Whether a failure was reported, and no complete list or reopened watch has been reported since.
     has_failed: bool,
@@ -67,6 +67,7 @@ impl From<ReadError> for Interruption {
     }
 }
 
+/// A failure without an HTTP status, after which the resource is listed again.
 fn failed(message: &str) -> Interruption {
     Interruption::Failed(ReadError::without_response(message))
 }
@@ -94,6 +95,7 @@ where
             if failure.needs_new_list() {
                 self.resource_version = None;
             }
+
             tracing::debug!(path = self.collection.path(), cause = failure.message, "a watch failed");
             self.has_failed = true;
             self.tracker.failed(&failure);
@@ -104,6 +106,7 @@ where
         }
     }
 
+    /// Lists if there is no resource version to resume from, and then watches. Returns only when it is interrupted.
     async fn list_and_watch(&mut self) -> Result<Infallible, Interruption> {
         if self.resource_version.is_none() {
             let stream = match self.list().await? {
@@ -112,6 +115,8 @@ where
             };
             self.follow(stream).await?;
         }
+
+        // Each time that the watch is reopened, a second request checks that it can resume from its version.
         loop {
             let stream = self.collection.watch(self.resource_version.as_deref()).await?;
             let resumed_from = ResourceVersion::new(self.resource_version.as_deref().unwrap_or_default());
@@ -123,8 +128,8 @@ where
         }
     }
 
-    /// Lists by streaming, which is cheaper for both sides and leaves a watch open, or after any error in pages.
-    /// Returns the open watch, or `None` after a paginated list.
+    /// Lists all objects. Tries a streaming list first, which is cheaper for both sides and leaves a watch open. If that
+    /// fails, lists in pages. Returns the open watch, or `None` after a paginated list.
     async fn list(&mut self) -> Result<Option<EventStream>, Interruption> {
         if self.streams_lists {
             match self.list_streaming().await {
@@ -140,20 +145,22 @@ where
         Ok(None)
     }
 
+    /// Lists by opening a watch that begins with all objects. Returns that watch once they have arrived.
     async fn list_streaming(&mut self) -> Result<EventStream, Interruption> {
         self.begin_list().await?;
         let collection = self.collection.clone().with_response_timeout(STREAMING_LIST_IDLE_TIMEOUT);
         let mut stream = collection.watch(None).await?;
         self.tracker.listing();
+
         loop {
             let Ok(event) = timeout(STREAMING_LIST_IDLE_TIMEOUT, stream.next()).await else {
                 return Err(failed("the streaming list stalled"));
             };
             match event {
-                Ok(WatchEvent::Applied(object)) => self.listed(object).await?,
+                Ok(WatchEvent::Applied(object)) => self.report_listed(object).await?,
                 Ok(WatchEvent::Bookmark(bookmark)) => {
                     if bookmark.value.pointer(INITIAL_EVENTS_END).is_some() {
-                        self.complete(bookmark.resource_version()).await?;
+                        self.complete_list(bookmark.resource_version()).await?;
                         return Ok(stream);
                     }
                 }
@@ -172,26 +179,28 @@ where
             let page = self.collection.page(Some(LIST_PAGE_SIZE), continue_token).await?;
             self.tracker.listing();
             for object in page.items {
-                self.listed(object).await?;
+                self.report_listed(object).await?;
             }
             continue_token = page.continue_token;
             if continue_token.is_none() {
-                return self.complete(page.resource_version.as_deref()).await;
+                return self.complete_list(page.resource_version.as_deref()).await;
             }
         }
     }
 
-    /// It precedes the request, so that the list is at least as new as anything that the receiver had before.
+    /// Reports that a list begins. This precedes the request, so that the list is at least as new as anything that the
+    /// receiver had before.
     async fn begin_list(&mut self) -> Result<(), Interruption> {
         self.send(Update::Event(Event::Listing)).await
     }
 
-    async fn listed(&mut self, object: DecodedObject) -> Result<(), Interruption> {
+    async fn report_listed(&mut self, object: DecodedObject) -> Result<(), Interruption> {
         self.tracker.listing();
         self.send(Update::Event(Event::Listed(object))).await
     }
 
-    async fn complete(&mut self, resource_version: Option<&str>) -> Result<(), Interruption> {
+    /// Reports that a list is complete, and remembers its resource version for the watch.
+    async fn complete_list(&mut self, resource_version: Option<&str>) -> Result<(), Interruption> {
         let resource_version = resource_version.ok_or_else(|| failed("the list has no resource version"))?;
         self.resource_version = Some(resource_version.to_owned());
         self.has_failed = false;
@@ -220,10 +229,12 @@ where
             max_silence = BOOKMARK_TIMEOUT;
         };
 
+        // A watch that ends at once is reopened only after a backoff, so that it cannot spin.
         let is_short_lived = opened.elapsed() < MIN_WATCH_DURATION;
         if !is_short_lived {
             self.backoff.reset();
         }
+
         match end {
             StreamEnd::Failed(failure) => return Err(failure.into()),
             StreamEnd::Broken(failure) if is_short_lived => return Err(failure.into()),
@@ -234,12 +245,14 @@ where
                 self.tracker.reconnecting();
             }
         }
+
         if is_short_lived {
             self.backoff.wait().await;
         }
         Ok(())
     }
 
+    /// Sends an event of an open watch, and remembers its resource version to resume from.
     async fn forward(&mut self, event: WatchEvent) -> Result<(), Interruption> {
         let (WatchEvent::Applied(object) | WatchEvent::Deleted(object) | WatchEvent::Bookmark(object)) =
             &event;
@@ -262,20 +275,24 @@ where
     }
 }
 
-/// Completes if the cluster's revision is lower than the one that a watch resumes from, as after etcd was restored from a
-/// backup. The API server accepts such a watch, and sends nothing until it has reached that revision again.
+/// Completes if the cluster's revision is lower than the one that a watch resumes from, as after etcd was restored from
+/// a backup. Otherwise it never completes.
+///
+/// The API server accepts such a watch, and sends nothing until it has reached that revision again.
 async fn detect_restore(collection: Collection, resumed_from: ResourceVersion) -> ReadError {
     let mut backoff = Backoff::new(INITIAL_BACKOFF);
     let revision = loop {
         match collection.revision().await {
             Ok(revision) => break revision,
-            // A missing permission does not pass.
+            // Any other failure, such as a missing permission, would last. So the check is skipped.
             Err(failure) if !failure.is_outage() => break None,
             Err(failure) => backoff.wait_after(&failure).await,
         }
     };
-    if revision.is_some_and(|revision| resumed_from.is_provably_newer_than(&ResourceVersion::new(&revision)))
-    {
+
+    let has_gone_down = revision
+        .is_some_and(|revision| resumed_from.is_provably_newer_than(&ResourceVersion::new(&revision)));
+    if has_gone_down {
         return ReadError::with_status(410, "the cluster's resource version went down");
     }
     pending().await

@@ -32,7 +32,7 @@ pub(super) struct Entry {
     /// The newest known live state, or `None` if the object does not exist.
     pub(super) observed: Option<ObservedObject>,
     desired: DesiredStatus,
-    /// Whether it is in the queue.
+    /// Whether the object is in the queue.
     pub(super) queued: bool,
     /// Whether a request is in flight.
     pub(super) in_flight: bool,
@@ -51,20 +51,26 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Whether the entry can be dropped.
+    /// Whether the entry can be dropped: the object does not exist, no status is desired, and no request is in flight.
     pub(super) fn is_obsolete(&self) -> bool {
         self.observed.is_none() && !matches!(self.desired, DesiredStatus::Status(_)) && !self.in_flight
     }
 
     /// Records the live state, unless a newer one is known.
     pub(super) fn observe(&mut self, observed: ObservedObject) {
-        if self.observed.as_ref().is_none_or(|current| !is_older(&observed, current)) {
-            self.stale &= self
-                .observed
-                .as_ref()
-                .is_some_and(|current| current.resource_version == observed.resource_version);
-            self.observed = Some(observed);
+        if self.observed.as_ref().is_some_and(|current| is_older(&observed, current)) {
+            return;
         }
+
+        // Another version may be the one that a write conflicted with, so the object need not be read again.
+        let is_same_version = self
+            .observed
+            .as_ref()
+            .is_some_and(|current| current.resource_version == observed.resource_version);
+        if !is_same_version {
+            self.stale = false;
+        }
+        self.observed = Some(observed);
     }
 
     /// Records that the object does not exist.
@@ -102,12 +108,14 @@ impl Entry {
         self.record_success(observed);
     }
 
-    /// Has kept addresses reconsidered, because a class changed. Returns whether there are any.
+    /// Forgets that a Gateway's addresses were kept, so that their withdrawal is reconsidered after a class has changed.
+    /// Returns whether any were kept.
     pub(super) fn reconsider_addresses(&mut self) -> bool {
         self.kept_addresses.take().is_some()
     }
 
-    /// Sets the desired status. One that is written may have to be withdrawn again.
+    /// Sets the desired status. Unless that is `Absent`, earlier withdrawals are forgotten, since a status that is
+    /// written may have to be withdrawn again.
     pub(super) fn set_desired(&mut self, desired: DesiredStatus) {
         if desired != DesiredStatus::Absent {
             self.withdrawn = None;
@@ -133,12 +141,12 @@ impl Entry {
         self.sent_version = self.observed.as_ref().map(|observed| Arc::clone(&observed.resource_version));
     }
 
-    /// Records a conflict: the object is read again, unless a newer version arrives first. Consecutive conflicts
-    /// back off.
-    /// Returns the delay before the retry, or `None` to retry at once.
+    /// Records a conflict: the object is read again, unless a newer version arrives first.
+    ///
+    /// Returns the delay before the retry, or `None` to retry at once. Only consecutive conflicts back off.
     pub(super) fn record_conflict(&mut self) -> Option<Duration> {
-        self.stale = self.sent_version
-            == self.observed.as_ref().map(|observed| Arc::clone(&observed.resource_version));
+        let known_version = self.observed.as_ref().map(|observed| &observed.resource_version);
+        self.stale = self.sent_version.as_ref() == known_version;
         match &mut self.delays {
             Some(delays) => delays.next(),
             None => {
@@ -159,6 +167,7 @@ impl Entry {
         if self.stale {
             return Some(Task::Get { version: observed.version });
         }
+
         let status = &observed.status();
         let merged = match &self.desired {
             DesiredStatus::Unknown => return None,
@@ -170,6 +179,7 @@ impl Entry {
             }
             DesiredStatus::Absent => withdraw(key.kind, observed.generation, status, &Value::Null, context),
         };
+
         match merged {
             MergeResult::Write(status) if !self.repeats_altered_write(&status, observed) => {
                 Some(Task::Put { observed: observed.clone(), status })
@@ -178,19 +188,22 @@ impl Entry {
         }
     }
 
-    /// What a write would be for. It leaves out the parts of other controllers, and the times of transitions.
+    /// What a write would be for, to notice writes that are undone. It leaves out the parts of other controllers, and
+    /// the times of transitions.
     pub(super) fn intent(&self, key: &ObjectKey) -> WriteIntent {
         let uid = self.observed.as_ref().map(|observed| &observed.uid);
         WriteIntent::new(key.to_string(), &(uid, &self.desired))
     }
 
+    /// Whether this status was already written, and the API server turned it into the one that the object has now.
     fn repeats_altered_write(&self, status: &Value, observed: &ObservedObject) -> bool {
         self.altered_write
             .as_ref()
             .is_some_and(|(written, returned)| written.value() == *status && *returned == observed.status)
     }
 
-    /// Ownership of the conditions has to be read from the object's `managedFields`.
+    /// The task that withdraws a status without controller names, unless that is done already. The task has to read the
+    /// object, because only its `managedFields` tell which conditions are ours.
     fn withdrawal(&self, kind: Kind, observed: &ObservedObject) -> Option<Task> {
         let is_withdrawn = observed.status.is_none()
             || self.withdrawn.as_ref() == Some(&observed.uid)

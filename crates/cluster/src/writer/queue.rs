@@ -27,6 +27,7 @@ const BURST: usize = 64;
 /// The minimum interval between warnings about the same error for the same kind.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
+/// The state of the task behind a `StatusWriter`.
 pub(super) struct WorkQueue {
     client: Client,
     controllers: Arc<[Arc<str>]>,
@@ -70,6 +71,8 @@ impl WorkQueue {
     /// Runs until the inbox is closed.
     pub(super) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Message>) {
         let mut messages = Vec::new();
+
+        // So that the first iteration handles the current leadership.
         self.leading.mark_changed();
         loop {
             let next_due = self.delayed.first().map(|(at, _)| *at);
@@ -80,10 +83,14 @@ impl WorkQueue {
                     Err(_) => return,
                 },
                 Some(Ok((key, result))) = self.requests.join_next() => self.finish(&key, result),
-                received = inbox.recv_many(&mut messages, BURST) => match received {
-                    0 => return,
-                    _ => messages.drain(..).for_each(|message| self.handle(message)),
-                },
+                received = inbox.recv_many(&mut messages, BURST) => {
+                    if received == 0 {
+                        return;
+                    }
+                    for message in messages.drain(..) {
+                        self.handle(message);
+                    }
+                }
                 () = sleep_until(next_due.unwrap_or_else(Instant::now)), if next_due.is_some() => self.requeue_due(),
                 () = tokio::task::yield_now(), if self.has_work() => {}
             }
@@ -100,11 +107,13 @@ impl WorkQueue {
         self.is_leading() && !self.queue.is_empty() && self.requests.len() < MAX_CONCURRENT_REQUESTS
     }
 
-    /// A new leader compares every object. A former leader aborts its requests.
+    /// Starts afresh after a change of leadership. A new leader compares every object. A former leader aborts its
+    /// requests.
     fn leadership_changed(&mut self) {
         self.requests = JoinSet::new();
         self.queue.clear();
         self.delayed.clear();
+
         let leading = *self.leading.borrow_and_update();
         for (key, entry) in &mut self.objects {
             entry.in_flight = false;
@@ -119,7 +128,9 @@ impl WorkQueue {
     fn handle(&mut self, message: Message) {
         match message {
             Message::Observed(observations) => {
-                observations.into_iter().for_each(|observation| self.observe(observation));
+                for observation in observations {
+                    self.observe(observation);
+                }
             }
             Message::Desired(desired) => {
                 for (key, status) in desired {
@@ -156,12 +167,14 @@ impl WorkQueue {
         }
     }
 
+    /// Queues an object to be compared, if this controller leads. Drops its entry instead if that is obsolete.
     fn enqueue(&mut self, key: ObjectKey) {
         let leading = self.is_leading();
         let Some(entry) = self.objects.get_mut(&key) else { return };
         if entry.is_obsolete() {
             self.objects.remove(&key);
-        } else if leading && !std::mem::replace(&mut entry.queued, true) {
+        } else if leading && !entry.queued {
+            entry.queued = true;
             self.queue.push_back(key);
         }
     }
@@ -179,28 +192,33 @@ impl WorkQueue {
     /// Starts requests for the objects at the front of the queue.
     fn start_requests(&mut self) {
         let now = Timestamp::now();
-        let now = now.round(Unit::Second).unwrap_or(now).to_string();
+        // Conditions store whole seconds.
+        let transition_time = now.round(Unit::Second).unwrap_or(now).to_string();
         for _ in 0..BURST {
             if !self.has_work() {
                 return;
             }
             if let Some(key) = self.queue.pop_front() {
-                self.reconcile(key, &now);
+                self.reconcile(key, &transition_time);
             }
         }
     }
 
+    /// Compares an object's live and desired status, and starts the request that is needed, if any.
     fn reconcile(&mut self, key: ObjectKey, now: &str) {
         let Some(entry) = self.objects.get_mut(&key) else { return };
         entry.queued = false;
         if entry.in_flight {
-            return;
+            return; // the object is queued again when its request has finished
         }
-        let none = PrunedFields::default();
+
+        let nothing_pruned = PrunedFields::default();
         let version = entry.observed.as_ref().map_or("", |observed| observed.version);
-        let pruned = self.pruned.get(&(key.kind, version)).unwrap_or(&none);
+        let pruned = self.pruned.get(&(key.kind, version)).unwrap_or(&nothing_pruned);
         let context = MergeContext { controllers: &self.controllers, now, pruned };
         let Some(task) = entry.task(&key, &context) else { return };
+
+        // A write that something keeps undoing is delayed.
         let intent = entry.intent(&key);
         if matches!(task, Task::Put { .. })
             && let Some(until) = self.contention.delayed_until(&intent)
@@ -208,6 +226,7 @@ impl WorkQueue {
             self.delayed.insert((until, key));
             return;
         }
+
         entry.start_request();
         let request = perform(self.client.clone(), key.clone(), task, Arc::clone(&self.controllers));
         let contention = self.contention.clone();
@@ -220,9 +239,11 @@ impl WorkQueue {
         });
     }
 
+    /// Records the result of a request, and queues the object again: at once, or after a backoff.
     fn finish(&mut self, key: &ObjectKey, result: TaskResult) {
         let Some(entry) = self.objects.get_mut(key) else { return };
         entry.in_flight = false;
+
         let mut delay = None;
         match result {
             TaskResult::Written { status, observed } => {
@@ -250,6 +271,7 @@ impl WorkQueue {
                 self.log_failure(key, &error);
             }
         }
+
         match delay {
             Some(delay) => {
                 self.delayed.insert((Instant::now() + delay, key.clone()));
@@ -272,7 +294,10 @@ impl WorkQueue {
 
     fn publish_pending(&self) {
         let pending = self.queue.len() + self.requests.len() + self.delayed.len();
-        self.counts_sender
-            .send_if_modified(|counts| std::mem::replace(&mut counts.pending, pending) != pending);
+        self.counts_sender.send_if_modified(|counts| {
+            let has_changed = counts.pending != pending;
+            counts.pending = pending;
+            has_changed
+        });
     }
 }

@@ -55,26 +55,20 @@ pub(super) async fn perform(
     controllers: Arc<[Arc<str>]>,
 ) -> TaskResult {
     let manager = status_manager(&controllers);
-    let result = async {
+    let work = async {
         match task {
             Task::Put { observed, status } => put(&client, &manager, &key, &observed, status).await,
-            Task::Get { version } => Ok(TaskResult::Read(get(&client, &key, version).await?.1)),
+            Task::Get { version } => {
+                let (_, observed) = get(&client, &key, version).await?;
+                Ok(TaskResult::Read(observed))
+            }
             Task::Withdraw { kind, observed } => {
-                let (object, observed) = get(&client, &key, observed.version).await?;
-                match what_to_withdraw(kind, &object, &observed, &controllers) {
-                    MergeResult::Write(status) if kind == Kind::Gateway => {
-                        let class = class_of(&client, &object, &controllers).await?;
-                        withdraw_from_gateway(&client, &manager, &key, observed, status, class).await
-                    }
-                    MergeResult::Write(status) => put(&client, &manager, &key, &observed, status).await,
-                    MergeResult::Unchanged | MergeResult::Stale => {
-                        Ok(TaskResult::NothingToWithdraw(observed))
-                    }
-                }
+                withdraw_status(&client, &manager, &key, kind, observed.version, &controllers).await
             }
         }
     };
-    match tokio::time::timeout(REQUEST_TIMEOUT, result).await {
+
+    match tokio::time::timeout(REQUEST_TIMEOUT, work).await {
         Ok(Ok(result)) => result,
         Ok(Err(ApiError::Conflict)) => TaskResult::Conflict,
         Ok(Err(ApiError::NotFound)) => TaskResult::NotFound,
@@ -83,7 +77,31 @@ pub(super) async fn perform(
     }
 }
 
-/// Writes `status`, from which our part is withdrawn, as far as the Gateway's live class confirms that it is not served.
+/// Reads an object with its `managedFields`, and withdraws the parts of its status that only we own.
+async fn withdraw_status(
+    client: &Client,
+    manager: &str,
+    key: &ObjectKey,
+    kind: Kind,
+    version: &'static str,
+    controllers: &[Arc<str>],
+) -> Result<TaskResult, ApiError> {
+    let (object, observed) = get(client, key, version).await?;
+    match status_after_withdrawal(kind, &object, &observed, controllers) {
+        MergeResult::Write(status) if kind == Kind::Gateway => {
+            let class = class_of(client, &object, controllers).await?;
+            withdraw_from_gateway(client, manager, key, observed, status, class).await
+        }
+        MergeResult::Write(status) => put(client, manager, key, &observed, status).await,
+        MergeResult::Unchanged | MergeResult::Stale => Ok(TaskResult::NothingToWithdraw(observed)),
+    }
+}
+
+/// Writes a Gateway's `status`, from which our part is withdrawn, as far as its live class allows:
+///
+/// - Another controller's class: everything is withdrawn.
+/// - A missing or invalid class: the addresses stay, since the class may be corrected.
+/// - A valid class of ours: nothing is written, and the error is `Unconfirmed`.
 async fn withdraw_from_gateway(
     client: &Client,
     manager: &str,
@@ -99,7 +117,8 @@ async fn withdraw_from_gateway(
     };
     if is_unusable {
         let live = observed.status();
-        keep_addresses(&live, status.as_object_mut().ok_or_else(ApiError::not_an_object)?);
+        let fields = status.as_object_mut().ok_or_else(ApiError::not_an_object)?;
+        keep_addresses(&live, fields);
         if status == live {
             return Ok(TaskResult::AddressesKept(observed));
         }
@@ -112,7 +131,7 @@ async fn withdraw_from_gateway(
     Ok(result)
 }
 
-fn what_to_withdraw(
+fn status_after_withdrawal(
     kind: Kind,
     object: &Value,
     observed: &ObservedObject,
@@ -124,7 +143,8 @@ fn what_to_withdraw(
     withdraw(kind, observed.generation, status, managed_fields, &context)
 }
 
-/// Replaces the status, and nothing else. It is a PUT because the roles of released versions grant `update`, not `patch`.
+/// Replaces the status, and nothing else. It is a PUT because the RBAC roles of released versions grant `update`, not
+/// `patch`.
 async fn put(
     client: &Client,
     manager: &str,
@@ -138,11 +158,13 @@ async fn put(
     } else {
         identity(key, observed)
     };
+
     if is_former_kind {
         add_listener_ports(&mut status, &object);
     }
     let fields = object.as_object_mut().ok_or_else(ApiError::not_an_object)?;
     fields.insert("status".to_owned(), status.clone());
+
     let path = requests::path(key, observed.version);
     let response = requests::put(client, &format!("{path}/status?fieldManager={manager}"), &object).await?;
     let observed = observed_object(&response, observed.version).ok_or_else(ApiError::not_an_object)?;
@@ -152,7 +174,9 @@ async fn put(
 /// Whether a PUT to `/status` ignores everything but the status, so that the object need not be read first.
 ///
 /// Only custom resources guarantee that. A built-in kind also stores the request's labels, annotations, finalizers and
-/// owners. Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions", "Status subresource".
+/// owners.
+///
+/// Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions", "Status subresource".
 fn takes_only_status(kind: Kind) -> bool {
     [GATEWAY_API, GATEWAY_API_EXPERIMENTAL, ENVOY_GATEWAY].contains(&kind.group())
 }
@@ -167,7 +191,8 @@ fn identity(key: &ObjectKey, observed: &ObservedObject) -> Value {
     json!({"apiVersion": names.api_version, "kind": names.kind, "metadata": metadata})
 }
 
-/// Reads the whole object. Fails with [`ApiError::Conflict`] if it is no longer the version that the status was merged with.
+/// Reads the whole object. Fails with [`ApiError::Conflict`] if it is no longer the version that the status was merged
+/// with.
 async fn get_unchanged(
     client: &Client,
     key: &ObjectKey,
@@ -180,17 +205,20 @@ async fn get_unchanged(
     Ok(object)
 }
 
-/// The status of an XListenerSet must repeat each listener's port. That of a ListenerSet has no such field.
+/// Copies each listener's port from the object's spec into the status, as an XListenerSet requires. The status of a
+/// ListenerSet has no such field.
 fn add_listener_ports(status: &mut Value, object: &Value) {
-    let listeners = object.pointer("/spec/listeners").and_then(Value::as_array);
-    let entries = status.get_mut("listeners").and_then(Value::as_array_mut);
-    for entry in entries.into_iter().flatten().filter_map(Value::as_object_mut) {
-        let listener =
-            listeners.into_iter().flatten().find(|listener| listener.get("name") == entry.get("name"));
-        entry.extend(listener.and_then(|listener| Some(("port".to_owned(), listener.get("port")?.clone()))));
+    let Some(listeners) = object.pointer("/spec/listeners").and_then(Value::as_array) else { return };
+    let Some(entries) = status.get_mut("listeners").and_then(Value::as_array_mut) else { return };
+    for entry in entries.iter_mut().filter_map(Value::as_object_mut) {
+        let listener = listeners.iter().find(|listener| listener.get("name") == entry.get("name"));
+        if let Some(port) = listener.and_then(|listener| listener.get("port")) {
+            entry.insert("port".to_owned(), port.clone());
+        }
     }
 }
 
+/// Reads an object, and returns it whole and as the writer keeps it.
 async fn get(
     client: &Client,
     key: &ObjectKey,
