@@ -156,7 +156,9 @@ impl ManagedSecret {
         let secrets =
             Collection::new(self.client.clone(), Some(namespace), &ApiResource::erase::<Secret>(&()));
         let subject = format!("Secret {namespace}/{}", self.name());
-        watch::one(secrets, self.name(), subject, |read| read.map(|object| ObservedSecret { object }))
+        watch::single_object(secrets, self.name(), subject, |read| {
+            read.map(|object| ObservedSecret { object })
+        })
     }
 
     /// Writes the data, unless the Secret has changed since `observed` was read. With `None`, creates the Secret.

@@ -80,7 +80,7 @@ pub(crate) async fn run_tracked<T>(
 /// Watches one object on the current runtime and publishes the result of `read`, until the receiver is dropped. The
 /// value is `None` until the API server has responded. `read` gets `None` if the object does not exist. `subject`
 /// names the object in logs.
-pub(crate) fn one<K, T>(
+pub(crate) fn single_object<K, T>(
     collection: Collection,
     name: &str,
     subject: String,

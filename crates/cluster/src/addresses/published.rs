@@ -25,7 +25,9 @@ pub fn watch_published(
 ) -> Receiver<Option<Report>> {
     let services = Collection::new(client, Some(namespace), &ApiResource::erase::<Service>(&()));
     let subject = format!("the published Service {namespace}/{name}");
-    watch::one(services, name, subject, move |service: Option<Service>| published(service.as_ref(), &node))
+    watch::single_object(services, name, subject, move |service: Option<Service>| {
+        published(service.as_ref(), &node)
+    })
 }
 
 /// The report of a Service's external addresses, which is empty if the Service does not exist.

@@ -282,7 +282,8 @@ mod tests {
         for (pointer, value, expected) in cases {
             let mut new = old.clone();
             *new.pointer_mut(pointer).expect("the field exists") = value.clone();
-            let effect = Exposure::from_object(kind, &new).effect(kind, Some(&Exposure::of(kind, old)));
+            let effect =
+                Exposure::from_object(kind, &new).effect(kind, Some(&Exposure::from_object(kind, old)));
             assert_eq!(effect, *expected, "{pointer}: {value}");
         }
     }
