@@ -31,7 +31,7 @@ use stream::StreamEnd;
 /// The content of one response.
 #[derive(Debug)]
 pub struct Update {
-    /// The type of all its resources.
+    /// The type of every resource in the response.
     pub kind: ResourceType,
     /// New and changed resources.
     pub changed: Vec<ReceivedResource>,
@@ -45,7 +45,8 @@ impl Update {
     /// Reads a response. `None` if its type is unknown.
     #[must_use]
     pub fn from_response(response: DeltaDiscoveryResponse) -> Option<Update> {
-        let (kind, bytes) = (ResourceType::of_url(&response.type_url)?, response.encoded_len());
+        let kind = ResourceType::of_url(&response.type_url)?;
+        let bytes = response.encoded_len();
         let changed = response.resources.into_iter().map(|resource| ReceivedResource {
             name: resource.name,
             version: resource.version,
@@ -64,12 +65,13 @@ pub trait UpdateHandler {
     /// Applies an update and returns the rejected resources. The next update waits for it.
     fn take(&mut self, update: Update) -> impl Future<Output = Vec<RejectedResource>>;
 
-    /// The filter kinds that the proxy enforces, announced whenever a stream opens. It is sent no others.
+    /// The filter kinds that the proxy enforces, announced whenever a stream opens. The controller sends the proxy no
+    /// filters of other kinds.
     fn supported_filters(&self) -> FilterKinds {
         FilterKinds::ALL
     }
 
-    /// Called when a controller accepts a stream, and when that ends or none can be opened.
+    /// Called with `true` when a controller accepts a stream, and with `false` when the stream ends or cannot be opened.
     fn set_connected(&mut self, _is_connected: bool) {}
 }
 
@@ -79,7 +81,7 @@ pub struct Client {
     pub node: Node,
     /// The controllers' DNS name or IP address.
     pub host: String,
-    /// Their port.
+    /// The port of the controllers' ADS server.
     pub port: u16,
     /// The client certificate and trusted CAs, or `None` until they are loaded. A change applies to new
     /// connections.
@@ -91,37 +93,47 @@ impl Client {
     pub async fn run(&self, handler: &mut impl UpdateHandler) -> Infallible {
         let mut backoff = Backoff::default();
         let mut last_logged = None;
+
         loop {
-            let mut connected = false;
-            let ended = match self.connect().await {
-                Ok(channel) => stream::run_stream(channel, self, handler, &mut connected).await,
+            let mut received_response = false;
+            let stream_end = match self.connect().await {
+                Ok(channel) => stream::run_stream(channel, self, handler, &mut received_response).await,
                 Err(error) => StreamEnd::from(error),
             };
             handler.set_connected(false);
-            if connected {
-                (backoff, last_logged) = (Backoff::default(), None);
+
+            // The stream worked, so its end starts a new series of failures.
+            if received_response {
+                backoff = Backoff::default();
+                last_logged = None;
             }
-            self.log(&ended, connected, &mut last_logged);
+            self.log_stream_end(&stream_end, received_response, &mut last_logged);
             sleep(backoff.next()).await;
         }
     }
 
     /// Logs why a stream ended, unless the reason is the same as last time.
-    fn log(&self, ended: &StreamEnd, connected: bool, last_logged: &mut Option<String>) {
-        let reason = ended.to_string();
+    fn log_stream_end(
+        &self,
+        stream_end: &StreamEnd,
+        received_response: bool,
+        last_logged: &mut Option<String>,
+    ) {
+        let reason = stream_end.to_string();
         if last_logged.as_ref() == Some(&reason) {
             return;
         }
+
         let controller = format!("{}:{}", self.host, self.port);
-        match (ended, connected) {
-            (StreamEnd::Denied(_), _) => {
-                tracing::error!(controller, "{reason}; keeping the current configuration and retrying");
-            }
-            (_, true) => tracing::warn!(
+        if matches!(stream_end, StreamEnd::Denied(_)) {
+            tracing::error!(controller, "{reason}; keeping the current configuration and retrying");
+        } else if received_response {
+            tracing::warn!(
                 controller,
                 "the stream to the controller ended: {reason}; keeping the current configuration"
-            ),
-            (_, false) => tracing::warn!(controller, "cannot reach a controller: {reason}; retrying"),
+            );
+        } else {
+            tracing::warn!(controller, "cannot reach a controller: {reason}; retrying");
         }
         *last_logged = Some(reason);
     }

@@ -1,10 +1,13 @@
-//! The filters and features that a native proxy supports, announced by name in `Node.client_features` of its first request.
+//! The filters and features that a native proxy (Portcullis's own, as opposed to Envoy) supports.
+//!
+//! A proxy may be of an older release than its controller. It announces what it supports by name, in
+//! `Node.client_features` of its first request, so that the controller sends it nothing that it would misread.
 
 use portcullis_model::{FilterKind, FilterKinds};
 
-/// Precedes the name of a filter kind.
+/// The prefix of an announced name that stands for a filter kind.
 const FILTER_PREFIX: &str = "portcullis.dev/filter/";
-/// Precedes the name of a [`ProxyFeature`].
+/// The prefix of an announced name that stands for a [`ProxyFeature`].
 const FEATURE_PREFIX: &str = "portcullis.dev/feature/";
 
 /// The filters of the first release, whose proxies announce nothing.
@@ -20,8 +23,8 @@ pub const FIRST_RELEASE_FILTERS: FilterKinds = FilterKinds::of(&[
 /// A part of the model, other than a filter kind, that the proxies of some release cannot decode or would ignore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProxyFeature {
-    /// What traffic policies and HTTPRouteFilters added: cluster variants, direct responses, cookie matches, an SNI for each
-    /// request, and further options for client validation and telemetry.
+    /// The settings that came with traffic policies and HTTPRouteFilters: cluster variants, direct responses, cookie
+    /// matches, an SNI for each request, and further options for client validation and telemetry.
     TrafficPolicies,
     /// A SecurityPolicy's settings for the ExternalAuth and CORS filters.
     SecurityPolicies,
@@ -29,7 +32,7 @@ pub enum ProxyFeature {
     Ingresses,
     /// The peers whose PROXY header a listener trusts.
     ProxyProtocolPeers,
-    /// An ExternalAuth filter that lists no response headers copies none. Proxies without it copy all.
+    /// An ExternalAuth filter that lists no response headers copies none. Proxies without this feature copy all.
     EmptyAuthHeaderList,
     /// CORS origins whose wildcard stands for one label.
     OriginLabels,
@@ -49,7 +52,8 @@ pub enum ProxyFeature {
     ClaimPaths,
 }
 
-/// Each feature and its name, which never changes. No proxy is taken to have a feature that is missing here.
+/// Each feature and its announced name, which never changes. A feature that is missing here counts as unsupported by
+/// every proxy.
 const FEATURES: [(ProxyFeature, &str); 13] = [
     (ProxyFeature::TrafficPolicies, "trafficPolicies"),
     (ProxyFeature::SecurityPolicies, "securityPolicies"),
@@ -66,13 +70,14 @@ const FEATURES: [(ProxyFeature, &str); 13] = [
     (ProxyFeature::ClaimPaths, "claimPaths"),
 ];
 
-/// The name of [`ProxySupport::keeps_auth_path_prefix`]. [`ProxyFeature`] is released, and can have no further variant.
+/// The announced name of [`ProxySupport::keeps_auth_path_prefix`]. It is no [`ProxyFeature`], because a new variant
+/// would break that released enum.
 const LITERAL_AUTH_PATH_PREFIX: &str = "literalAuthPathPrefix";
-/// The name of [`ProxySupport::enforces_rule_extras`].
+/// The announced name of [`ProxySupport::enforces_rule_extras`].
 const LIMIT_KEYS_AND_CLIENT_HEADERS: &str = "limitKeysAndClientHeaders";
 
-/// Proxies of the second release announce only filters. They have each of these features if they have the filter that was added
-/// with it. Later features do not belong here.
+/// Features that follow from a filter kind, for proxies of the second release, which announce only filters. Such a
+/// proxy has a feature if it has the filter that was added together with it. Later features do not belong here.
 const IMPLIED_FEATURES: [(ProxyFeature, FilterKind); 2] = [
     (ProxyFeature::TrafficPolicies, FilterKind::LocalRateLimit),
     (ProxyFeature::SecurityPolicies, FilterKind::BasicAuth),
@@ -81,7 +86,7 @@ const IMPLIED_FEATURES: [(ProxyFeature, FilterKind); 2] = [
 /// What a native proxy supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProxySupport {
-    /// The filter kinds that it enforces.
+    /// The filter kinds that the proxy enforces.
     pub filters: FilterKinds,
     /// One bit for each [`ProxyFeature`].
     features: u64,
@@ -91,48 +96,62 @@ pub struct ProxySupport {
 
 impl ProxySupport {
     fn new(filters: FilterKinds, features: impl Iterator<Item = ProxyFeature>) -> ProxySupport {
-        let features = features.fold(0, |bits, feature| bits | 1 << feature as u32);
-        ProxySupport { filters, features, keeps_auth_path_prefix: false, enforces_rule_extras: false }
+        let mut bits = 0;
+        for feature in features {
+            bits |= feature_bit(feature);
+        }
+        ProxySupport { filters, features: bits, keeps_auth_path_prefix: false, enforces_rule_extras: false }
     }
 
-    /// A proxy of this release with these filters. It has every feature, except those that go with a filter that it lacks.
+    /// The support of a proxy of this release that enforces `filters`. It has every feature, except those that go with a
+    /// filter that it lacks.
     #[must_use]
     pub fn with_filters(filters: FilterKinds) -> ProxySupport {
-        let is_lacking = |feature| {
+        let lacks_filter_for = |feature| {
             IMPLIED_FEATURES.iter().any(|&(implied, kind)| implied == feature && !filters.contains(kind))
         };
-        let features = FEATURES.into_iter().map(|(feature, _)| feature);
-        let support = ProxySupport::new(filters, features.filter(|feature| !is_lacking(*feature)));
+        let all_features = FEATURES.into_iter().map(|(feature, _)| feature);
+        let support = ProxySupport::new(filters, all_features.filter(|feature| !lacks_filter_for(*feature)));
         ProxySupport { keeps_auth_path_prefix: true, enforces_rule_extras: true, ..support }
     }
 
     /// Reads an announcement. Names of a later release are ignored.
     #[must_use]
     pub fn from_announcement(announced: &[String]) -> ProxySupport {
-        let names = |prefix| announced.iter().filter_map(move |name| name.strip_prefix(prefix));
-        let filters = match names(FILTER_PREFIX).next() {
-            Some(_) => names(FILTER_PREFIX).filter_map(FilterKind::from_name).collect(),
-            None => FIRST_RELEASE_FILTERS,
+        let names_after = |prefix| announced.iter().filter_map(move |name| name.strip_prefix(prefix));
+
+        let announces_filters = names_after(FILTER_PREFIX).next().is_some();
+        let filters = if announces_filters {
+            names_after(FILTER_PREFIX).filter_map(FilterKind::from_name).collect()
+        } else {
+            FIRST_RELEASE_FILTERS
         };
-        if names(FEATURE_PREFIX).next().is_none() {
+
+        let announces_features = names_after(FEATURE_PREFIX).next().is_some();
+        if !announces_features {
             let implied = IMPLIED_FEATURES.into_iter().filter(|(_, kind)| filters.contains(*kind));
             return ProxySupport::new(filters, implied.map(|(feature, _)| feature));
         }
-        let named =
-            FEATURES.into_iter().filter(|(_, known)| names(FEATURE_PREFIX).any(|name| name == *known));
+
+        let announces = |feature_name: &str| names_after(FEATURE_PREFIX).any(|name| name == feature_name);
+        let features = FEATURES.into_iter().filter(|(_, name)| announces(name)).map(|(feature, _)| feature);
         ProxySupport {
-            keeps_auth_path_prefix: names(FEATURE_PREFIX).any(|name| name == LITERAL_AUTH_PATH_PREFIX),
-            enforces_rule_extras: names(FEATURE_PREFIX).any(|name| name == LIMIT_KEYS_AND_CLIENT_HEADERS),
-            ..ProxySupport::new(filters, named.map(|(feature, _)| feature))
+            keeps_auth_path_prefix: announces(LITERAL_AUTH_PATH_PREFIX),
+            enforces_rule_extras: announces(LIMIT_KEYS_AND_CLIENT_HEADERS),
+            ..ProxySupport::new(filters, features)
         }
     }
 
-    /// The names that announce it.
+    /// The names with which a proxy announces this support in `Node.client_features`.
     pub(crate) fn announcement(self) -> Vec<String> {
-        let filters = self.filters.iter().map(|kind| format!("{FILTER_PREFIX}{kind}"));
-        let features = FEATURES.into_iter().filter(|(feature, _)| self.has(*feature));
         let mut names: Vec<String> =
-            filters.chain(features.map(|(_, name)| format!("{FEATURE_PREFIX}{name}"))).collect();
+            self.filters.iter().map(|kind| format!("{FILTER_PREFIX}{kind}")).collect();
+
+        for (feature, name) in FEATURES {
+            if self.has(feature) {
+                names.push(format!("{FEATURE_PREFIX}{name}"));
+            }
+        }
         if self.keeps_auth_path_prefix {
             names.push(format!("{FEATURE_PREFIX}{LITERAL_AUTH_PATH_PREFIX}"));
         }
@@ -160,8 +179,13 @@ impl ProxySupport {
     /// Whether the proxy has a feature.
     #[must_use]
     pub const fn has(self, feature: ProxyFeature) -> bool {
-        self.features & 1 << feature as u32 != 0
+        self.features & feature_bit(feature) != 0
     }
+}
+
+/// The bit that stands for `feature` in `ProxySupport::features`.
+const fn feature_bit(feature: ProxyFeature) -> u64 {
+    1 << feature as u32
 }
 
 #[cfg(test)]

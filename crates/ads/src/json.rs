@@ -63,7 +63,8 @@ impl Resource {
     /// # Errors
     /// As [`Resource::json`].
     pub fn message(&self) -> Result<EncodedMessage<'_>, JsonError> {
-        let descriptor = descriptor(self.body.type_url.rsplit('/').next().unwrap_or_default())?;
+        let type_name = self.body.type_url.rsplit('/').next().unwrap_or_default();
+        let descriptor = descriptor(type_name)?;
         Ok(EncodedMessage { resource: &self.name, descriptor, bytes: &self.body.value })
     }
 }
@@ -71,7 +72,7 @@ impl Resource {
 /// Checks that a message written as JSON has only known fields with valid values.
 ///
 /// # Errors
-/// When it does not match the type.
+/// When `kind` names no known message type, or `json` does not match that type.
 pub fn check_json(kind: &str, json: &Value) -> Result<(), JsonError> {
     DynamicMessage::deserialize(descriptor(kind)?, json).map(drop).map_err(|error| JsonError::Malformed {
         name: "the message".to_owned(),
@@ -88,13 +89,15 @@ pub fn descriptor(kind: &str) -> Result<MessageDescriptor, JsonError> {
     pool()?.get_message_by_name(kind).ok_or_else(|| JsonError::Unknown(kind.to_owned()))
 }
 
+/// The descriptors of all of Envoy's messages, decoded on first use.
 fn pool() -> Result<&'static DescriptorPool, JsonError> {
     static POOL: OnceLock<Option<DescriptorPool>> = OnceLock::new();
     let pool = POOL.get_or_init(|| DescriptorPool::decode(DESCRIPTORS).ok());
     pool.as_ref().ok_or_else(|| JsonError::Unknown("a valid encoding".to_owned()))
 }
 
-/// Whether an inline key set, as we write it, has more than public keys.
+/// Whether the `DataSource` of a JWKS holds a symmetric key, which is a secret. The search relies on the compact JSON
+/// in which Portcullis writes inline key sets.
 fn has_hmac_secret(source: &Value) -> bool {
     source.get("inline_string").and_then(Value::as_str).is_some_and(|keys| keys.contains(r#""kty":"oct""#))
 }
@@ -105,40 +108,52 @@ fn has_text(any: &Value) -> bool {
     text("@type") == STRING_TYPE && !text("value").is_empty()
 }
 
-/// Replaces every private key and credential with a placeholder. Envoy still accepts an htpasswd file that is a comment, and
-/// API keys that are distinct.
+/// Replaces every private key and credential with a placeholder, in such a way that Envoy still accepts the result.
 fn redact(json: &mut Value) {
     match json {
         Value::Object(fields) => {
             for (name, value) in fields {
-                match (name.as_str(), value) {
-                    ("private_key", value) => *value = json!({ "inline_string": REDACTED }),
-                    ("generic_secret", value) => *value = json!({ "secret": { "inline_string": REDACTED } }),
-                    ("local_jwks", value) if has_hmac_secret(value) => {
-                        *value = json!({ "inline_string": REDACTED_KEY_SET });
-                    }
-                    ("users", value) => *value = json!({ "inline_string": format!("# {REDACTED}") }),
-                    ("credentials", Value::Array(api_keys)) => {
-                        let keys = api_keys.iter_mut().filter_map(|credential| credential.get_mut("key"));
-                        keys.enumerate().for_each(|(index, key)| *key = format!("{REDACTED} {index}").into());
-                    }
-                    ("context_extensions", Value::Object(extensions)) => {
-                        extensions.values_mut().for_each(|value| *value = REDACTED.into());
-                    }
-                    // The configuration of a Wasm module, and of a dynamic module.
-                    ("configuration" | "filter_config", value) if has_text(value) => {
-                        *value = json!({ "@type": STRING_TYPE, "value": REDACTED });
-                    }
-                    ("uri", Value::String(uri)) => {
-                        if let Some((start, _)) = uri.split_once('?') {
-                            *uri = format!("{start}?{REDACTED}");
-                        }
-                    }
-                    (_, value) => redact(value),
-                }
+                redact_field(name, value);
             }
         }
         Value::Array(items) => items.iter_mut().for_each(redact),
         _ => {}
+    }
+}
+
+/// Redacts a field that Envoy's API uses for secrets. Any other field is searched for nested secrets.
+fn redact_field(name: &str, value: &mut Value) {
+    match (name, value) {
+        ("private_key", value) => *value = json!({ "inline_string": REDACTED }),
+        ("generic_secret", value) => *value = json!({ "secret": { "inline_string": REDACTED } }),
+        ("local_jwks", value) if has_hmac_secret(value) => {
+            *value = json!({ "inline_string": REDACTED_KEY_SET });
+        }
+        // The htpasswd file of basic authentication. Envoy accepts one that has only a comment.
+        ("users", value) => *value = json!({ "inline_string": format!("# {REDACTED}") }),
+        // API keys are numbered, because Envoy requires them to be distinct.
+        ("credentials", Value::Array(api_keys)) => {
+            let keys = api_keys.iter_mut().filter_map(|credential| credential.get_mut("key"));
+            for (index, key) in keys.enumerate() {
+                *key = format!("{REDACTED} {index}").into();
+            }
+        }
+        // The values that are sent to an external authorization service.
+        ("context_extensions", Value::Object(extensions)) => {
+            for value in extensions.values_mut() {
+                *value = REDACTED.into();
+            }
+        }
+        // The configuration of a Wasm module, and of a dynamic module.
+        ("configuration" | "filter_config", value) if has_text(value) => {
+            *value = json!({ "@type": STRING_TYPE, "value": REDACTED });
+        }
+        // A query may hold a credential.
+        ("uri", Value::String(uri)) => {
+            if let Some((without_query, _)) = uri.split_once('?') {
+                *uri = format!("{without_query}?{REDACTED}");
+            }
+        }
+        (_, value) => redact(value),
     }
 }

@@ -1,7 +1,7 @@
 //! xDS resources, and the delta ADS server and client that carry them.
 //!
-//! It serves both Envoy and remote native proxies. It does not build their resources: `portcullis-xds` and
-//! `portcullis-wire` do.
+//! The server serves both Envoy and remote native proxies (Portcullis's own proxy). This crate does not build their
+//! resources: `portcullis-xds` does so for Envoy, and `portcullis-wire` for native proxies.
 //!
 //! Read in this order: [`Resource`] and [`Snapshot`] (what is sent), [`Server`] (in which order, and the resulting
 //! [`Event`]s), [`recovery`] (what replaces a rejected resource), [`Client`] (the native proxy's end of the stream).

@@ -18,9 +18,10 @@ use crate::resource::ResourceType;
 
 /// The first line of a cache file, with its format version.
 const MAGIC: &[u8] = b"portcullis resources 1\n";
-/// Length in bytes of the checksum that follows it.
+/// The length in bytes of the checksum that follows the first line.
 const DIGEST_BYTES: usize = 32;
-/// The most resources in one response of the file. They are copied for it, and a small copy stays in the processor's cache.
+/// The most resources in one response of the file. Building a response copies its resources, and a small copy stays in
+/// the processor's cache.
 const RESOURCES_PER_RESPONSE: usize = 64;
 
 /// Resource versions by type and name.
@@ -29,13 +30,13 @@ pub type Versions = HashMap<ResourceType, HashMap<String, String>>;
 /// Why a cache file cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CacheFileError {
-    /// It is not a cache file of this format.
+    /// The file is not a cache file of this format.
     #[error("unknown file format")]
     Form,
-    /// It is truncated or fails its checksum.
+    /// The file is truncated or fails its checksum.
     #[error("the file is corrupt")]
     Damaged,
-    /// It belongs to another fleet.
+    /// The file was written for another fleet.
     #[error("the file belongs to another fleet")]
     OtherFleet,
 }
@@ -92,11 +93,10 @@ impl ResourceCache {
     /// The versions of all resources.
     #[must_use]
     pub fn versions(&self) -> Versions {
-        let versions = |resources: &Contents| {
-            let versions = resources.iter();
-            versions.map(|(name, content)| (name.to_string(), content.version.to_string())).collect()
+        let versions_by_name = |resources: &Contents| {
+            resources.iter().map(|(name, content)| (name.to_string(), content.version.to_string())).collect()
         };
-        self.types.iter().map(|(kind, resources)| (*kind, versions(resources))).collect()
+        self.types.iter().map(|(kind, resources)| (*kind, versions_by_name(resources))).collect()
     }
 
     /// Serializes the cache for a fleet. The result contains private keys.
@@ -107,8 +107,8 @@ impl ResourceCache {
         file.extend(fleet.to_owned().encode_length_delimited_to_vec());
         for (kind, resources) in &self.types {
             let resources = Vec::from_iter(resources.iter());
-            for part in resources.chunks(RESOURCES_PER_RESPONSE) {
-                file.extend(response(*kind, part).encode_length_delimited_to_vec());
+            for chunk in resources.chunks(RESOURCES_PER_RESPONSE) {
+                file.extend(to_response(*kind, chunk).encode_length_delimited_to_vec());
             }
         }
 
@@ -123,23 +123,23 @@ impl ResourceCache {
     /// # Errors
     /// When the file is corrupt, of another format, or for another fleet.
     pub fn from_file(bytes: &[u8], fleet: &str) -> Result<ResourceCache, CacheFileError> {
-        let (digest, mut content) = bytes
-            .strip_prefix(MAGIC)
-            .ok_or(CacheFileError::Form)?
-            .split_at_checked(DIGEST_BYTES)
-            .ok_or(CacheFileError::Damaged)?;
+        let after_magic = bytes.strip_prefix(MAGIC).ok_or(CacheFileError::Form)?;
+        let (digest, mut content) =
+            after_magic.split_at_checked(DIGEST_BYTES).ok_or(CacheFileError::Damaged)?;
         if Sha256::digest(content).as_slice() != digest {
             return Err(CacheFileError::Damaged);
         }
+
         let file_fleet =
             String::decode_length_delimited(&mut content).map_err(|_| CacheFileError::Damaged)?;
         if file_fleet != fleet {
             return Err(CacheFileError::OtherFleet);
         }
+
         let mut cache = ResourceCache::default();
         while !content.is_empty() {
-            let response = DeltaDiscoveryResponse::decode_length_delimited(&mut content);
-            let response = response.map_err(|_| CacheFileError::Damaged)?;
+            let response = DeltaDiscoveryResponse::decode_length_delimited(&mut content)
+                .map_err(|_| CacheFileError::Damaged)?;
             let Some(kind) = ResourceType::of_url(&response.type_url) else { continue };
             for resource in response.resources {
                 let body = resource.resource.map(|body| body.value).unwrap_or_default();
@@ -150,7 +150,8 @@ impl ResourceCache {
     }
 }
 
-fn response(kind: ResourceType, resources: &[(&Arc<str>, &Content)]) -> DeltaDiscoveryResponse {
+/// Packs resources of one type into a response, which is the form in which the file stores them.
+fn to_response(kind: ResourceType, resources: &[(&Arc<str>, &Content)]) -> DeltaDiscoveryResponse {
     let resource = |(name, content): &(&Arc<str>, &Content)| Resource {
         name: name.to_string(),
         version: content.version.to_string(),

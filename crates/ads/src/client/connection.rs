@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
@@ -36,34 +37,58 @@ pub(super) enum ConnectError {
 impl Client {
     /// Connects to one of the controllers, once the TLS configuration is loaded.
     pub(super) async fn connect(&self) -> Result<Channel, ConnectError> {
-        let mut tls = self.tls.clone();
-        let tls = tls.wait_for(Option::is_some).await.map(|tls| tls.clone()).ok().flatten();
-        let tls = TlsConnector::from(tls.ok_or(ConnectError::NoTlsConfig)?);
-        let name = ServerName::try_from(self.host.clone());
-        let name = name.map_err(|_| ConnectError::Name(self.host.clone()))?;
-        let connecting = async {
-            let addresses = portcullis_dns::lookup_host(&self.host, self.port).await?;
-            TcpStream::connect(addresses.as_slice()).await
-        };
-        let connected = timeout(limits::HANDSHAKE_TIMEOUT, connecting).await;
-        let stream = connected.map_err(|_| ConnectError::Timeout)?.map_err(ConnectError::Connect)?;
-        let _ = stream.set_nodelay(true);
-        let handshake_result = timeout(limits::HANDSHAKE_TIMEOUT, handshake(tls, name, stream)).await;
-        let stream = handshake_result.map_err(|_| ConnectError::Timeout)?.map_err(ConnectError::Handshake)?;
-        let stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
-        let connector = service_fn(move |_| {
-            let stream = stream.lock().unwrap_or_else(PoisonError::into_inner).take();
-            // There is no second connection here: `Client::run` reconnects.
-            async move { stream.ok_or(io::ErrorKind::NotConnected).map_err(io::Error::from) }
-        });
-        let (interval, keepalive_timeout) = limits::CLIENT_KEEPALIVE;
-        // The URI is a placeholder: the connector returns the stream that is already open.
-        let endpoint = Endpoint::from_static("http://portcullis.dev");
-        let endpoint = endpoint.http2_keep_alive_interval(interval).keep_alive_timeout(keepalive_timeout);
-        Ok(endpoint.connect_with_connector(connector).await?)
+        let tls = self.wait_for_tls_config().await.ok_or(ConnectError::NoTlsConfig)?;
+        let name =
+            ServerName::try_from(self.host.clone()).map_err(|_| ConnectError::Name(self.host.clone()))?;
+
+        let tcp_stream = timeout(limits::HANDSHAKE_TIMEOUT, self.connect_tcp())
+            .await
+            .map_err(|_| ConnectError::Timeout)?
+            .map_err(ConnectError::Connect)?;
+        let _ = tcp_stream.set_nodelay(true);
+
+        let tls_stream =
+            timeout(limits::HANDSHAKE_TIMEOUT, handshake(TlsConnector::from(tls), name, tcp_stream))
+                .await
+                .map_err(|_| ConnectError::Timeout)?
+                .map_err(ConnectError::Handshake)?;
+
+        grpc_channel(tls_stream).await
+    }
+
+    /// Waits until the TLS configuration is loaded. `None` if its sender was dropped before that.
+    async fn wait_for_tls_config(&self) -> Option<Arc<ClientConfig>> {
+        let mut receiver = self.tls.clone();
+        let config = receiver.wait_for(Option::is_some).await.ok()?;
+        config.clone()
+    }
+
+    /// Resolves the controllers' host, and connects to the first address that accepts.
+    async fn connect_tcp(&self) -> io::Result<TcpStream> {
+        let addresses = portcullis_dns::lookup_host(&self.host, self.port).await?;
+        TcpStream::connect(addresses.as_slice()).await
     }
 }
 
+/// Makes a gRPC channel that runs over `stream`, and never opens another connection.
+async fn grpc_channel(stream: TlsStream<TcpStream>) -> Result<Channel, ConnectError> {
+    // tonic calls the connector again when the connection breaks. That call fails, because `Client::run` reconnects.
+    let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
+    let connector = service_fn(move |_| {
+        let stream = unused_stream.lock().unwrap_or_else(PoisonError::into_inner).take();
+        async move { stream.ok_or(io::ErrorKind::NotConnected).map_err(io::Error::from) }
+    });
+
+    let (interval, keepalive_timeout) = limits::CLIENT_KEEPALIVE;
+    // The URI is a placeholder: the connector returns the stream that is already open.
+    let endpoint = Endpoint::from_static("http://portcullis.dev")
+        .http2_keep_alive_interval(interval)
+        .keep_alive_timeout(keepalive_timeout);
+    Ok(endpoint.connect_with_connector(connector).await?)
+}
+
+/// Performs the TLS handshake, and waits until the server has accepted the client's certificate.
+///
 /// With TLS 1.3 the client finishes its handshake before the server checks its certificate. So this waits for what
 /// follows: an alert, or the HTTP/2 SETTINGS. A client that wrote first might only see a closed connection.
 async fn handshake(

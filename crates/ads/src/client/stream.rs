@@ -35,12 +35,12 @@ pub(super) enum StreamEnd {
     Closed,
 }
 
-/// Passes responses to `handler` until the stream ends. Sets `connected` on the first response.
+/// Opens a stream, and passes its responses to `handler` until it ends. Sets `received_response` on the first response.
 pub(super) async fn run_stream(
     channel: Channel,
     client: &Client,
     handler: &mut impl UpdateHandler,
-    connected: &mut bool,
+    received_response: &mut bool,
 ) -> StreamEnd {
     let (requests, receiver) = unbounded_channel();
     let node = node_message(&client.node, handler.supported_filters());
@@ -48,6 +48,7 @@ pub(super) async fn run_stream(
     for request in first_requests(node, accepted_versions) {
         let _ = requests.send(request); // cannot fail: the receiver is still in scope
     }
+
     let mut service =
         AggregatedDiscoveryServiceClient::new(channel).max_decoding_message_size(limits::MAX_RESPONSE_BYTES);
     let opened = service.delta_aggregated_resources(UnboundedReceiverStream::new(receiver)).await;
@@ -55,25 +56,29 @@ pub(super) async fn run_stream(
         Ok(opened) => opened.into_inner(),
         Err(status) => return stream_end(&status),
     };
-    // A proxy that is up to date may get no response.
+    // The stream counts as connected before any response, because a proxy that is up to date may get none.
     handler.set_connected(true);
+
     loop {
         let response = match responses.message().await {
             Ok(Some(response)) => response,
             Ok(None) => return StreamEnd::Closed,
             Err(status) => return stream_end(&status),
         };
-        if !std::mem::replace(connected, true) {
+        if !*received_response {
+            *received_response = true;
             let controller = format!("{}:{}", client.host, client.port);
             tracing::info!(controller, "receiving configuration from a controller");
         }
-        if requests.send(handle_response(response, handler).await).is_err() {
+
+        let ack_or_nack = handle_response(response, handler).await;
+        if requests.send(ack_or_nack).is_err() {
             return StreamEnd::Closed;
         }
     }
 }
 
-/// A wildcard subscription for each type, with the versions that the proxy has.
+/// The requests that open a stream: a wildcard subscription for each type, with the versions that the proxy has.
 pub(crate) fn first_requests(node: core::Node, mut versions: Versions) -> Vec<DeltaDiscoveryRequest> {
     let request = |kind: ResourceType| DeltaDiscoveryRequest {
         type_url: kind.url().to_owned(),
@@ -82,6 +87,8 @@ pub(crate) fn first_requests(node: core::Node, mut versions: Versions) -> Vec<De
         ..DeltaDiscoveryRequest::default()
     };
     let mut requests: Vec<DeltaDiscoveryRequest> = ResourceType::NATIVE.into_iter().map(request).collect();
+
+    // In xDS, only the first request of a stream has to identify the node.
     if let Some(first) = requests.first_mut() {
         first.node = Some(node);
     }
@@ -105,25 +112,29 @@ async fn handle_response(
     response: DeltaDiscoveryResponse,
     handler: &mut impl UpdateHandler,
 ) -> DeltaDiscoveryRequest {
-    let (type_url, nonce) = (response.type_url.clone(), response.nonce.clone());
-    let message = match Update::from_response(response) {
+    let type_url = response.type_url.clone();
+    let nonce = response.nonce.clone();
+
+    let error_message = match Update::from_response(response) {
         Some(update) => {
             // `take` applies the update.
             let rejected: Vec<RejectedResource> = handler.take(update).await;
-            (!rejected.is_empty()).then(|| nack_message(&rejected))
+            if rejected.is_empty() { None } else { Some(nack_message(&rejected)) }
         }
         None => Some(format!("not subscribed to resources of type {type_url}")),
     };
-    let error =
+
+    let invalid_argument =
         |message| rpc::Status { code: Code::InvalidArgument.into(), message, ..rpc::Status::default() };
     DeltaDiscoveryRequest {
         type_url,
         response_nonce: nonce,
-        error_detail: message.map(error),
+        error_detail: error_message.map(invalid_argument),
         ..DeltaDiscoveryRequest::default()
     }
 }
 
+/// Classifies the gRPC status with which a stream failed.
 fn stream_end(status: &Status) -> StreamEnd {
     let message = status.message();
     match status.code() {
@@ -133,6 +144,7 @@ fn stream_end(status: &Status) -> StreamEnd {
     }
 }
 
+/// The text of the innermost source of `error`. `None` if the error has no source.
 fn root_cause(error: &dyn Error) -> Option<String> {
     let mut cause = error.source()?;
     while let Some(deeper) = cause.source() {

@@ -1,5 +1,7 @@
 //! Converts a resource to JSON part by part. One route table can hold every route, and takes 50 times its encoded
 //! size when it is decoded at once.
+//!
+//! A *part* is a nested message, such as a virtual host, that stays encoded until the caller expands it.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -14,15 +16,15 @@ use super::{JsonError, redact};
 /// A message of up to this many bytes is decoded at once.
 const MAX_WHOLE_BYTES: usize = 4 << 10;
 
-/// The messages that a large one is split into, besides those nested in [`MATCHER`]. Redaction goes by the names of
-/// fields, so none of these may be the type of a field that is redacted.
+/// The message types that a large message is split into, besides [`MATCHER`] and the types nested in it. Redaction goes
+/// by the names of fields, so none of these may be the type of a field that is redacted.
 const PARTS: [&str; 3] = [
     "envoy.config.route.v3.VirtualHost",
     "envoy.config.route.v3.Route",
     "envoy.config.listener.v3.FilterChain",
 ];
 
-/// The tree that holds the routes of a host that has many.
+/// The message type of the matcher tree, which holds the routes of a host that has many.
 const MATCHER: &str = "xds.type.matcher.v3.Matcher";
 
 /// JSON for display, of which some parts are not yet decoded. Private keys and credentials are redacted.
@@ -37,8 +39,9 @@ pub enum JsonPart<'r> {
     Object(BTreeMap<String, JsonPart<'r>>),
 }
 
-/// A resource, or a message within one.
+/// A protobuf message that is not yet decoded: a resource, or a message within one.
 pub struct EncodedMessage<'r> {
+    /// The name of the resource, for error messages.
     pub(super) resource: &'r str,
     pub(super) descriptor: MessageDescriptor,
     pub(super) bytes: &'r [u8],
@@ -46,6 +49,7 @@ pub struct EncodedMessage<'r> {
 
 /// One occurrence of a field in an encoded message.
 struct Record<'r> {
+    /// The key and the value, as they are encoded.
     whole: &'r [u8],
     /// The value, if it is length-delimited.
     payload: Option<&'r [u8]>,
@@ -55,19 +59,27 @@ impl<'r> EncodedMessage<'r> {
     /// Decodes a small message, or all but the parts of a large one. The result is never [`JsonPart::Encoded`].
     ///
     /// # Errors
-    /// When the descriptors lack a type, or the message does not match its own.
+    /// When the descriptors lack a type, or the message does not match its type.
     pub fn expand(&self) -> Result<JsonPart<'r>, JsonError> {
         if self.bytes.len() <= MAX_WHOLE_BYTES {
             return self.decode_redacted(self.bytes).map(JsonPart::Value);
         }
-        let (mut parts, mut other_fields) = (BTreeMap::new(), Vec::new());
-        for (number, records) in records(self.bytes).map_err(|error| self.malformed(error))? {
-            let field = self.descriptor.get_field(number);
-            match field.and_then(|field| Some((field.name().to_owned(), self.part(&field, &records)?))) {
-                Some((name, part)) => drop(parts.insert(name, part)),
-                None => records.iter().for_each(|record| other_fields.extend_from_slice(record.whole)),
+
+        let mut parts = BTreeMap::new();
+        let mut other_fields = Vec::new();
+        for (number, records) in records_by_field(self.bytes).map_err(|error| self.malformed(error))? {
+            if let Some(field) = self.descriptor.get_field(number)
+                && let Some(part) = self.field_as_part(&field, &records)
+            {
+                parts.insert(field.name().to_owned(), part);
+            } else {
+                for record in &records {
+                    other_fields.extend_from_slice(record.whole);
+                }
             }
         }
+
+        // The records of the other fields form a valid message of the same type, which is decoded now.
         match self.decode_redacted(&other_fields)? {
             Value::Object(fields) if !parts.is_empty() => {
                 parts.extend(fields.into_iter().map(|(name, value)| (name, JsonPart::Value(value))));
@@ -77,34 +89,53 @@ impl<'r> EncodedMessage<'r> {
         }
     }
 
-    /// A field that stays encoded. `None` if it is to be decoded with its message.
-    fn part(&self, field: &FieldDescriptor, records: &[Record<'r>]) -> Option<JsonPart<'r>> {
+    /// The value of `field`, with its messages left encoded. `None` if the field is to be decoded together with the rest
+    /// of this message.
+    fn field_as_part(&self, field: &FieldDescriptor, records: &[Record<'r>]) -> Option<JsonPart<'r>> {
         let kind = field.kind();
         let descriptor = kind.as_message()?;
         if !PARTS.contains(&descriptor.full_name()) && !descriptor.full_name().starts_with(MATCHER) {
             return None;
         }
-        let payloads = records.iter().map(|record| record.payload);
+
         if field.is_map() {
-            let entries = payloads.map(|entry| self.map_entry(descriptor, entry?));
-            entries.collect::<Option<_>>().map(JsonPart::Object)
+            let mut entries = BTreeMap::new();
+            for record in records {
+                let (key, value) = self.map_entry(descriptor, record.payload?)?;
+                entries.insert(key, value);
+            }
+            Some(JsonPart::Object(entries))
         } else if field.is_list() {
-            let items = payloads.map(|item| Some(self.child(descriptor, item?)));
-            items.collect::<Option<_>>().map(JsonPart::Array)
+            let mut items = Vec::new();
+            for record in records {
+                items.push(self.encoded_part(descriptor, record.payload?));
+            }
+            Some(JsonPart::Array(items))
         } else {
-            Some(self.child(descriptor, only_payload(records)?))
+            Some(self.encoded_part(descriptor, only_payload(records)?))
         }
     }
 
-    /// An entry of a map from strings to messages.
-    fn map_entry(&self, entry: &MessageDescriptor, bytes: &'r [u8]) -> Option<(String, JsonPart<'r>)> {
-        let (fields, value) = (records(bytes).ok()?, entry.map_entry_value_field());
-        let payload = |number| fields.get(&number).map_or(Some(&[][..]), |records| only_payload(records));
-        let key = std::str::from_utf8(payload(entry.map_entry_key_field().number())?).ok()?;
-        Some((key.to_owned(), self.child(value.kind().as_message()?, payload(value.number())?)))
+    /// Splits an entry of a map from strings to messages into its key and its encoded value. `None` if the entry does not
+    /// have that form.
+    fn map_entry(&self, entry_type: &MessageDescriptor, bytes: &'r [u8]) -> Option<(String, JsonPart<'r>)> {
+        let fields = records_by_field(bytes).ok()?;
+        let payload_of = |field: &FieldDescriptor| match fields.get(&field.number()) {
+            Some(records) => only_payload(records),
+            // Protobuf may omit a key or a value that is empty.
+            None => Some(&[][..]),
+        };
+
+        let key_bytes = payload_of(&entry_type.map_entry_key_field())?;
+        let key = std::str::from_utf8(key_bytes).ok()?;
+
+        let value_field = entry_type.map_entry_value_field();
+        let value = self.encoded_part(value_field.kind().as_message()?, payload_of(&value_field)?);
+        Some((key.to_owned(), value))
     }
 
-    fn child(&self, descriptor: &MessageDescriptor, bytes: &'r [u8]) -> JsonPart<'r> {
+    /// Wraps a message that is nested in this one, without decoding it.
+    fn encoded_part(&self, descriptor: &MessageDescriptor, bytes: &'r [u8]) -> JsonPart<'r> {
         JsonPart::Encoded(EncodedMessage { resource: self.resource, descriptor: descriptor.clone(), bytes })
     }
 
@@ -114,7 +145,7 @@ impl<'r> EncodedMessage<'r> {
         Ok(json)
     }
 
-    /// Decodes some or all of its fields, without redacting them.
+    /// Decodes `fields`, which are some or all of this message's records, without redacting them.
     pub(super) fn decode(&self, fields: &[u8]) -> Result<Value, JsonError> {
         let message =
             DynamicMessage::decode(self.descriptor.clone(), fields).map_err(|error| self.malformed(error))?;
@@ -134,24 +165,28 @@ impl<'r> EncodedMessage<'r> {
 }
 
 /// The records of a message, by field number.
-fn records(mut rest: &[u8]) -> Result<BTreeMap<u32, Vec<Record<'_>>>, DecodeError> {
+fn records_by_field(mut rest: &[u8]) -> Result<BTreeMap<u32, Vec<Record<'_>>>, DecodeError> {
     let mut fields: BTreeMap<u32, Vec<Record<'_>>> = BTreeMap::new();
     while !rest.is_empty() {
-        let start = rest;
+        // Decoding advances `rest`, so the record and its value end where `rest` begins afterwards.
+        let record_start = rest;
         let (number, wire_type) = decode_key(&mut rest)?;
-        let mut value = rest;
+        let mut value_start = rest;
         skip_field(wire_type, number, &mut rest, DecodeContext::default())?;
+
         let mut payload = None;
         if wire_type == WireType::LengthDelimited {
-            decode_varint(&mut value)?;
-            payload = Some(consumed(value, rest));
+            // Skips the length prefix.
+            decode_varint(&mut value_start)?;
+            payload = Some(consumed(value_start, rest));
         }
-        fields.entry(number).or_default().push(Record { whole: consumed(start, rest), payload });
+        fields.entry(number).or_default().push(Record { whole: consumed(record_start, rest), payload });
     }
     Ok(fields)
 }
 
-/// `None` if a field occurs more than once, since its records must then be merged.
+/// The payload of a field that occurs once. `None` if the field is not length-delimited, or if it occurs more than
+/// once, since its records must then be merged.
 fn only_payload<'r>(records: &[Record<'r>]) -> Option<&'r [u8]> {
     if let [only] = records { only.payload } else { None }
 }
