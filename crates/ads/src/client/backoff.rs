@@ -2,26 +2,32 @@
 
 use std::time::Duration;
 
-/// The first and the longest delay. Controllers rely on proxies reconnecting at least every three seconds.
-const DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(3));
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+
+/// The upper bound of the first delay.
+const FIRST_DELAY: Duration = Duration::from_millis(200);
+
+/// The upper bound of every delay. Controllers rely on proxies reconnecting at least every three seconds.
+const MAX_DELAY: Duration = Duration::from_secs(3);
 
 /// Exponential backoff with jitter, so that proxies that lost the same controller do not all reconnect at once.
 pub(super) struct Backoff {
-    next: Duration,
+    delays: ExponentialBackoff,
 }
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self { next: DELAYS.0 }
+        // `backon` adds up to 100 % of jitter to a delay, even at its maximum. So it gets half of each upper bound.
+        let builder =
+            ExponentialBuilder::default().with_min_delay(FIRST_DELAY / 2).with_max_delay(MAX_DELAY / 2);
+        Self { delays: builder.without_max_times().with_jitter().build() }
     }
 }
 
 impl Backoff {
-    /// The next delay: between 50 and 100 % of the current maximum.
+    /// The next delay: between 50 and 100 % of an upper bound that doubles with each call, up to `MAX_DELAY`.
     pub(super) fn next(&mut self) -> Duration {
-        let max = self.next;
-        self.next = (max * 2).min(DELAYS.1);
-        max.mul_f64(0.5 + fastrand::f64() / 2.0)
+        self.delays.next().unwrap_or(MAX_DELAY)
     }
 }
 
