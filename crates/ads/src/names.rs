@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use portcullis_model::{BindAddress, EndpointsKey, ListenerId, Origin, Transport};
 
-/// The first segment of the paths at which the server has the code of modules. The second is a module's digest.
+/// The first segment of the paths at which the server serves the code of Wasm and dynamic modules. The second segment
+/// is a module's digest.
 pub const MODULE_SERVICE: &str = "portcullis.v1.Modules";
 
 /// The name of the resource for a bound address.
@@ -19,7 +20,8 @@ pub fn listener(address: &BindAddress) -> Arc<str> {
 pub fn address_of(name: &str) -> Option<BindAddress> {
     let (address, transport) = name.rsplit_once('/')?;
     let address: SocketAddr = address.parse().ok()?;
-    let transport = [Transport::Tcp, Transport::Udp].into_iter().find(|one| one.to_string() == transport)?;
+    let transport =
+        [Transport::Tcp, Transport::Udp].into_iter().find(|candidate| candidate.to_string() == transport)?;
     Some(BindAddress { ip: address.ip(), port: address.port(), transport })
 }
 

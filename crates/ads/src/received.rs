@@ -7,24 +7,27 @@ use crate::resource::Resource;
 /// A resource as it was received.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ReceivedResource {
-    /// Its name.
+    /// The resource's name, unique within its type.
     pub name: String,
-    /// Its version.
+    /// The version that the controller gave the resource.
     pub version: String,
-    /// Its encoded content. That of a secret contains a private key.
+    /// The encoded content. A secret's content contains a private key.
     pub body: Vec<u8>,
 }
 
 impl From<&Resource> for ReceivedResource {
     /// The resource as a proxy would receive it.
     fn from(resource: &Resource) -> ReceivedResource {
-        let (name, version) = (resource.name.to_string(), resource.version.to_string());
-        ReceivedResource { name, version, body: resource.body.value.clone() }
+        ReceivedResource {
+            name: resource.name.to_string(),
+            version: resource.version.to_string(),
+            body: resource.body.value.clone(),
+        }
     }
 }
 
 impl fmt::Debug for ReceivedResource {
-    /// Without the content, which may hold a key.
+    /// Omits the content, which may hold a key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{} ({} bytes)", self.name, self.version, self.body.len())
     }
@@ -33,7 +36,7 @@ impl fmt::Debug for ReceivedResource {
 /// A resource that the proxy rejects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RejectedResource {
-    /// Its name.
+    /// The resource's name.
     pub name: String,
     /// The reason, in one line without key material.
     pub why: String,

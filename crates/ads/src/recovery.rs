@@ -27,13 +27,14 @@ pub trait ListenerRecovery: Any + Send + Sync {
     /// The listener without the access logs that may have caused this NACK. `None` if it has no logs left to remove.
     fn without_logs(&self, nack_message: &str) -> Option<Arc<Resource>>;
 
-    /// What replaces the version that Envoy has. `accepted` is that version, unless Envoy received it on an earlier stream.
+    /// Chooses what replaces the version that Envoy still has, after it rejected this listener. `accepted` is that version,
+    /// or `None` if Envoy received it on an earlier stream.
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback;
 }
 
 /// Rebuilds a route table that was rejected.
 pub trait RouteTableRecovery: Any + Send + Sync {
-    /// The initial state for an Envoy that has rejected nothing yet.
+    /// Creates the initial state of the search for faulty rules, for an Envoy that has rejected nothing yet.
     fn isolation(&self) -> Box<dyn RuleIsolation>;
 }
 
@@ -57,7 +58,7 @@ pub trait RuleIsolation: Send {
     /// Whether any rule is dropped.
     fn has_dropped_rules(&self) -> bool;
 
-    /// Restores the rules that were dropped for a reason that [passes](is_temporary). Returns whether there is another
+    /// Restores the rules that were dropped for a [temporary](is_temporary) reason. Returns whether there is another
     /// variant to send.
     fn retry(&mut self) -> bool;
 

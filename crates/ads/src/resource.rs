@@ -64,7 +64,7 @@ impl ResourceType {
         ResourceType::Routes,
     ];
 
-    /// The native proxy's types, in the same order.
+    /// The native proxy's types, in the order in which additions are sent: dependencies first.
     pub const NATIVE: [ResourceType; 7] = [
         ResourceType::NativeSecret,
         ResourceType::NativeCluster,
@@ -97,8 +97,8 @@ impl ResourceType {
     /// The type with this URL.
     #[must_use]
     pub fn of_url(url: &str) -> Option<ResourceType> {
-        let all = ResourceType::ENVOY.into_iter().chain(ResourceType::NATIVE);
-        all.into_iter().find(|kind| kind.url() == url)
+        let mut all = ResourceType::ENVOY.into_iter().chain(ResourceType::NATIVE);
+        all.find(|kind| kind.url() == url)
     }
 
     /// The engine that uses this type.
@@ -106,7 +106,7 @@ impl ResourceType {
         if ResourceType::NATIVE.contains(&self) { Engine::Native } else { Engine::Envoy }
     }
 
-    /// Whether it holds endpoints, which are sent without waiting for anything.
+    /// Whether this type holds endpoints, which are sent without waiting for any other resource.
     pub(crate) fn is_endpoints(self) -> bool {
         matches!(self, ResourceType::Endpoints | ResourceType::NativeEndpoints)
     }
@@ -115,23 +115,23 @@ impl ResourceType {
 /// A resource in its encoded form.
 #[derive(Clone)]
 pub struct Resource {
-    /// Its name, unique within its type.
+    /// The resource's name, unique within its type.
     pub name: Arc<str>,
     /// A digest of the content, so equal content has the same version in every process.
     pub version: Arc<str>,
-    /// The content. That of a Secret holds key material.
+    /// The content. A Secret's content holds key material.
     pub body: Any,
-    /// The objects that it was generated from, on which a rejection is reported.
+    /// The objects that the resource was generated from, on which a rejection is reported.
     pub origins: Vec<Origin>,
-    /// Whether an EnvoyPatchPolicy changed or added it. If Envoy rejects it, the patch is withdrawn.
+    /// Whether an EnvoyPatchPolicy changed or added the resource. If Envoy rejects it, the patch is withdrawn.
     pub is_patched: bool,
-    /// How to rebuild it without some rules, if it is a route table.
+    /// Rebuilds the resource without some rules. Set only for a route table.
     pub(crate) table: Option<Arc<dyn RouteTableRecovery>>,
-    /// How to rebuild it with changes, if it is an Envoy listener.
+    /// Rebuilds the resource after a NACK. Set only for an Envoy listener.
     pub(crate) listener: Option<Arc<dyn ListenerRecovery>>,
-    /// Builds its replacement for a native proxy that lacks one of its filters or features.
+    /// Builds the replacement for a native proxy that lacks a filter or feature that the resource uses.
     downgrade: Option<PerProxy<Option<Arc<Resource>>>>,
-    /// Whether a native proxy can decode it at all. `None` if every proxy can.
+    /// Tells whether a native proxy can decode the resource at all. `None` if every proxy can.
     is_decodable_by: Option<PerProxy<bool>>,
 }
 
@@ -187,7 +187,8 @@ impl Resource {
         Resource { listener: Some(recovery), ..self }
     }
 
-    /// Lets the server adapt this resource to each native proxy. `downgrade` returns `None` if a proxy needs no replacement.
+    /// Lets the server adapt this resource to each native proxy. `downgrade` returns the replacement for a proxy, or `None`
+    /// if that proxy needs none.
     #[must_use]
     pub fn downgraded_by(
         self,
@@ -196,7 +197,7 @@ impl Resource {
         Resource { downgrade: Some(Arc::new(downgrade)), ..self }
     }
 
-    /// Sends this resource only to the native proxies that pass a test.
+    /// Makes the server send this resource only to the native proxies for which `is_decodable_by` returns `true`.
     #[must_use]
     pub fn sent_only_if(
         self,
@@ -205,13 +206,13 @@ impl Resource {
         Resource { is_decodable_by: Some(Arc::new(is_decodable_by)), ..self }
     }
 
-    /// Whether it is sent to a proxy.
+    /// Whether the resource is sent to a native proxy with this support.
     #[must_use]
     pub fn is_sent_to(&self, proxy: ProxySupport) -> bool {
         self.is_decodable_by.as_ref().is_none_or(|is_decodable_by| is_decodable_by(proxy))
     }
 
-    /// The resource as it is sent to a proxy.
+    /// The resource as it is sent to a native proxy with this support: its downgrade if one is needed, or else itself.
     #[must_use]
     pub fn adapted_to(self: Arc<Resource>, proxy: ProxySupport) -> Arc<Resource> {
         self.downgrade.as_ref().and_then(|downgrade| downgrade(proxy)).unwrap_or(self)
@@ -233,7 +234,7 @@ impl Resource {
 }
 
 impl fmt::Debug for Resource {
-    /// Without the content, which may hold keys.
+    /// Omits the content, which may hold keys.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.name, self.version)
     }
@@ -305,28 +306,44 @@ impl Snapshot {
     /// Replaces the resources of a type, reusing the allocation of each unchanged resource, and of the map if none
     /// changed.
     pub fn renew(&mut self, kind: ResourceType, resources: impl IntoIterator<Item = Arc<Resource>>) {
-        let previous = self.resources.get(&kind).cloned();
-        let named = resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource));
-        let mut resources: BTreeMap<_, _> = named.collect();
-        // Walk both maps in name order. `same` stays true while every resource is found unchanged.
-        let (mut previous_entries, mut same) =
-            (previous.iter().flat_map(|previous| previous.iter()).peekable(), true);
-        for (name, resource) in &mut resources {
-            while previous_entries.next_if(|(old_name, _)| *old_name < name).is_some() {}
-            match previous_entries
-                .next_if(|(other, existing)| *other == name && existing.version == resource.version)
-            {
-                Some((_, existing)) => *resource = Arc::clone(existing),
-                None => same = false,
+        let mut renewed: BTreeMap<_, _> =
+            resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource)).collect();
+
+        let is_unchanged = match self.resources.get(&kind) {
+            Some(previous) => {
+                let reused = reuse_unchanged(&mut renewed, previous);
+                reused == renewed.len() && reused == previous.len()
             }
-        }
-        if !(same && previous.as_ref().is_some_and(|previous| previous.len() == resources.len())) {
-            self.replace(kind, Arc::new(resources.into()));
+            None => false,
+        };
+        if !is_unchanged {
+            self.replace(kind, Arc::new(renewed.into()));
         }
     }
 
-    /// Whether it has only the types of another engine.
+    /// Whether the snapshot was built for another engine: it has some resource types, and none of them is `engine`'s.
     pub(crate) fn is_for_other_engine(&self, engine: Engine) -> bool {
         !self.resources.is_empty() && self.resources.keys().all(|kind| kind.engine() != engine)
     }
+}
+
+/// Replaces each of `resources` that has the same version in `previous` by the allocation there. Returns how many were
+/// replaced.
+fn reuse_unchanged(resources: &mut BTreeMap<Arc<str>, Arc<Resource>>, previous: &ResourceMap) -> usize {
+    let mut reused = 0;
+
+    // Both maps are in name order, so one pass over each finds the pairs.
+    let mut previous_entries = previous.iter().peekable();
+    for (name, resource) in resources {
+        // Skips the previous resources that sort before this name.
+        while previous_entries.next_if(|(old_name, _)| *old_name < name).is_some() {}
+
+        let unchanged =
+            previous_entries.next_if(|(old_name, old)| *old_name == name && old.version == resource.version);
+        if let Some((_, old)) = unchanged {
+            *resource = Arc::clone(old);
+            reused += 1;
+        }
+    }
+    reused
 }

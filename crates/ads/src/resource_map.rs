@@ -28,7 +28,7 @@ impl ResourceMap {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Whether the map has no resources.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -67,6 +67,7 @@ impl ResourceMap {
         self.0.set(position, None);
     }
 
+    /// The index of the entry with this name, or as `Err` the index at which it would be inserted.
     fn position(&self, name: &str) -> Result<usize, usize> {
         self.0.search(|(other, _)| (**other).cmp(name))
     }
@@ -75,17 +76,21 @@ impl ResourceMap {
     /// derived from the other, the cost is proportional to the changes.
     pub(crate) fn changes_since(&self, earlier: &ResourceMap) -> Vec<Arc<str>> {
         let Difference { gone, new } = self.0.since(&earlier.0);
-        let (mut gone, mut names) = (gone.iter().map(|entry| &**entry).peekable(), Vec::new());
+        let mut old_entries = gone.iter().map(|entry| &**entry).peekable();
+        let mut names = Vec::new();
+
+        // Merges the two lists, which are in name order. A name in both was replaced, perhaps by an equal version.
         for (name, resource) in new.iter().map(|entry| &**entry) {
-            while let Some((removed, _)) = gone.next_if(|(other, _)| other < name) {
+            while let Some((removed, _)) = old_entries.next_if(|(old_name, _)| old_name < name) {
                 names.push(Arc::clone(removed));
             }
-            let replaced = gone.next_if(|(other, _)| other == name);
+            let replaced = old_entries.next_if(|(old_name, _)| old_name == name);
             if replaced.is_none_or(|(_, previous)| previous.version != resource.version) {
                 names.push(Arc::clone(name));
             }
         }
-        names.extend(gone.map(|(removed, _)| Arc::clone(removed)));
+
+        names.extend(old_entries.map(|(removed, _)| Arc::clone(removed)));
         names
     }
 }

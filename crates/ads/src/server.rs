@@ -2,7 +2,8 @@
 //!
 //! [`Server::update`] replaces a snapshot. Each stream's [`session`] updates its proxy in an order that breaks no
 //! traffic. A rejected resource is identified ([`nack`], [`nack_candidates`], and for single rules
-//! [`crate::recovery`]), quarantined, and reported as an [`Event`]. [`admission`] decides which proxies are taken.
+//! [`crate::recovery`]), quarantined, and reported as an [`Event`]. [`admission`] decides which proxies are served
+//! while the snapshots may be outdated.
 
 mod accept;
 mod admission;
@@ -60,7 +61,7 @@ pub(crate) struct ServerState {
     published: watch::Sender<PublishedSnapshots>,
     events: UnboundedSender<Event>,
     nack_history: NackHistory,
-    /// Without it, every proxy is taken.
+    /// Set by `Server::follow`. Until then, every proxy is admitted.
     admission: OnceLock<Admission>,
 }
 
@@ -87,13 +88,14 @@ impl Server {
         (Server { shared: Arc::new(state) }, receiver)
     }
 
-    /// Makes the server turn proxies away while `source` is not current, so that they find another. Only the first call counts.
+    /// Makes the server turn proxies away while `source` is not current, so that they find another controller. Only the
+    /// first call counts.
     pub fn follow(&self, source: Arc<dyn Source>) {
         self.shared.admission.get_or_init(|| Admission::new(source));
     }
 
-    /// Replaces the snapshot of an audience, and returns the generation that [`Event::Settled`] will report. An
-    /// unchanged snapshot sends nothing.
+    /// Replaces the snapshot of an audience (a set of proxies), and returns the generation that [`Event::Settled`] will
+    /// report. An unchanged snapshot sends nothing.
     pub fn update(&self, update: SnapshotUpdate) -> Generation {
         let SnapshotUpdate { audience, snapshot, variants } = update;
         let mut generation = 0;
@@ -142,6 +144,7 @@ impl Server {
         }
     }
 
+    /// Serves ADS and module downloads on `connections`, until the server is closed.
     async fn serve<I, C>(&self, connections: I, authorizer: NodeAuthorizer) -> Result<(), ServeError>
     where
         I: Stream<Item = io::Result<C>>,
@@ -151,12 +154,14 @@ impl Server {
         let mut server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(interval))
             .http2_keepalive_timeout(Some(keepalive_timeout));
+
         let modules = ModuleService::new(Arc::clone(&self.shared), Arc::clone(&authorizer));
         let router = server.add_service(self.service(authorizer)).add_service(modules);
         router.serve_with_incoming_shutdown(connections, self.closed()).await?;
         Ok(())
     }
 
+    /// The gRPC service for ADS.
     fn service(&self, authorizer: NodeAuthorizer) -> AggregatedDiscoveryServiceServer<Service> {
         let service = Service { shared: Arc::clone(&self.shared), authorizer };
         AggregatedDiscoveryServiceServer::new(service).max_decoding_message_size(limits::MAX_REQUEST_BYTES)

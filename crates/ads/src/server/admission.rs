@@ -1,7 +1,8 @@
-//! [`Admission`]: which proxies a server takes while its configuration may be outdated.
+//! [`Admission`]: which proxies a server admits while its configuration may be outdated.
 //!
-//! Proxies reach all controllers at one address, and try again until one takes them. A controller cannot know whether
-//! another is better informed. So one that may be outdated turns proxies away, and only takes those that keep coming back.
+//! Proxies reach all controllers at one address, and try again until one admits them. A controller cannot know whether
+//! another is better informed. So a controller that may be outdated turns proxies away. It admits only those that keep
+//! coming back, as their *last resort*.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -16,27 +17,28 @@ use crate::limits::{CATCH_UP_DELAY, LAST_RESORT_DELAY, MAX_RETRY_GAP, STALENESS_
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SourceState {
-    /// They are up to date. Every proxy is taken.
+    /// The snapshots are up to date. Every proxy is admitted.
     Current,
-    /// They may be outdated, but lack no protection. A proxy is taken if it finds no other controller.
+    /// The snapshots may be outdated, but lack no protection. A proxy is admitted if it finds no other controller.
     Partial,
-    /// They may lack a protection that a proxy has. Only one without a configuration is taken, if it finds no other controller.
+    /// The snapshots may lack a protection that a proxy has. A proxy is admitted only if it has no configuration and finds
+    /// no other controller.
     Outdated,
 }
 
 /// Where a server's snapshots come from.
 pub trait Source: Send + Sync {
-    /// Checks its state, for a proxy that has connected.
+    /// Actively checks whether the source is current. Called when a proxy has connected.
     fn confirm(&self) -> Pin<Box<dyn Future<Output = SourceState> + Send + '_>>;
 
-    /// Its state as far as it is known without a check.
+    /// The state of the source, as far as it is known without a check.
     fn state(&self) -> SourceState;
 
-    /// Whether it has been lost for so long that the connected proxies should look for another controller.
+    /// Whether the source has been unavailable for so long that the connected proxies should look for another controller.
     fn is_lost(&self) -> bool;
 }
 
-/// Decides on the streams of one server.
+/// Decides which streams one server admits, and when it ends them.
 pub(crate) struct Admission {
     source: Arc<dyn Source>,
     /// The proxies that were recently turned away.
@@ -59,7 +61,8 @@ impl Admission {
         Self { source, attempts: Mutex::default() }
     }
 
-    /// The state of the source, for a new stream.
+    /// Checks the state of the source for a new stream. If it is current, waits for the changes that the check brought in
+    /// to be published.
     pub(crate) async fn confirm(&self) -> SourceState {
         let confirmed = self.source.confirm().await;
         if confirmed != SourceState::Current {
@@ -69,21 +72,26 @@ impl Admission {
         self.source.state()
     }
 
-    /// Records an attempt while the source is not current. Returns whether the proxy is taken all the same.
+    /// Records a proxy's attempt while the source is not current. Returns whether the proxy is admitted all the same,
+    /// because it has been coming back for `LAST_RESORT_DELAY`.
     pub(crate) fn is_last_resort(&self, state: SourceState, node: &Node, has_configuration: bool) -> bool {
         if state == SourceState::Outdated && has_configuration {
             return false;
         }
+
         let now = Instant::now();
-        let mut all = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, attempts| attempts.state == state && now < attempts.last + MAX_RETRY_GAP);
-        let key = (Arc::clone(&node.cluster), Arc::clone(&node.id));
-        let attempts = all.entry(key).or_insert(Attempts { state, first: now, last: now });
+        let mut by_proxy = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+        // A proxy's wait starts anew if the source changed its state, or if the proxy stayed away for a while.
+        by_proxy.retain(|_, attempts| attempts.state == state && now < attempts.last + MAX_RETRY_GAP);
+
+        let proxy_id = (Arc::clone(&node.cluster), Arc::clone(&node.id));
+        let attempts = by_proxy.entry(proxy_id).or_insert(Attempts { state, first: now, last: now });
         attempts.last = now;
         attempts.first + LAST_RESORT_DELAY <= now
     }
 
-    /// Completes when a stream that begins now has to end. One that was taken as a last resort first gets its configuration.
+    /// Completes when a stream that begins now has to end, because the source is lost. A stream that was admitted as a last
+    /// resort first has time to get its configuration.
     pub(crate) async fn eviction(&self, is_last_resort: bool) {
         if is_last_resort {
             sleep(LAST_RESORT_DELAY).await;

@@ -16,11 +16,11 @@ pub type Generation = u64;
 /// A proxy's self-reported identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Node {
-    /// Its `node.id`, which identifies one proxy.
+    /// The proxy's `node.id`, which identifies one proxy.
     pub id: Arc<str>,
-    /// Its `node.cluster`, shared by proxies with the same configuration.
+    /// The proxy's `node.cluster`, shared by proxies with the same configuration.
     pub cluster: Arc<str>,
-    /// Its version, such as `1.40.0`, or empty.
+    /// The proxy's software version, such as `1.40.0`. Empty if it reports none.
     pub version: Arc<str>,
 }
 
@@ -76,7 +76,7 @@ pub enum Event {
         /// The proxy.
         node: Arc<Node>,
     },
-    /// Its stream ended.
+    /// A proxy's stream ended.
     Disconnected {
         /// The proxy.
         node: Arc<Node>,
@@ -85,7 +85,7 @@ pub enum Event {
     Applied {
         /// The proxy.
         node: Arc<Node>,
-        /// Their type.
+        /// The type of the resources.
         kind: ResourceType,
         /// The acknowledged resources.
         resources: Vec<Arc<Resource>>,

@@ -14,27 +14,34 @@ use crate::recovery::Fallback;
 use crate::resource::{Resource, ResourceType};
 
 /// A fallback that is the rejected listener `sent` without some access logs. `previous_fallback` is set if `sent`
-/// was itself a fallback.
+/// was itself a fallback. `None` if `sent` is no listener, or if removing logs cannot help.
 pub(crate) fn without_logs(
     sent: &Resource,
     nack: &Nack,
     previous_fallback: Option<&Fallback>,
 ) -> Option<Fallback> {
-    let listener = sent.listener.as_ref().filter(|_| nack.reason == NackReason::Invalid)?;
-    let resource = listener.without_logs(&nack.message)?;
+    if nack.reason != NackReason::Invalid {
+        return None;
+    }
+    let resource = sent.listener.as_ref()?.without_logs(&nack.message)?;
+    if resource.version == sent.version {
+        return None;
+    }
+
     let message = match previous_fallback {
         Some(Fallback::WithoutLogs(_, previous)) => format!("{previous}; {}", nack.message).into(),
         _ => Arc::clone(&nack.message),
     };
-    (resource.version != sent.version).then_some(Fallback::WithoutLogs(resource, message))
+    Some(Fallback::WithoutLogs(resource, message))
 }
 
-/// What replaces the version that Envoy has. `accepted` is that version, unless Envoy received it on an earlier stream.
+/// Chooses what replaces the version that Envoy still has of a rejected resource. `accepted` is that version, or `None`
+/// if Envoy received it on an earlier stream.
 pub(crate) fn for_rejected(rejected: &Resource, accepted: Option<&Resource>) -> Fallback {
     if rejected.body.type_url == ResourceType::Cluster.url() {
         let required_tls = backend_tls(rejected);
-        let is_weaker = required_tls.is_some() && required_tls != accepted.and_then(backend_tls);
-        return if is_weaker { Fallback::Removed } else { Fallback::LastGood };
+        let accepted_lacks_tls = required_tls.is_some() && required_tls != accepted.and_then(backend_tls);
+        return if accepted_lacks_tls { Fallback::Removed } else { Fallback::LastGood };
     }
     rejected.listener.as_ref().map_or(Fallback::LastGood, |listener| listener.fallback(accepted))
 }

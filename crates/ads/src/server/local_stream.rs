@@ -39,14 +39,21 @@ impl LocalStream {
     /// Acknowledges the last response and returns the next. `None` if the proxy is up to date, or the server is closed.
     pub fn next_response(&mut self) -> Option<DeltaDiscoveryResponse> {
         forward_snapshot(&mut self.published, &self.node, &mut self.session).ok()?;
-        self.requests.drain(..).try_for_each(|request| handle_request(&mut self.session, &request)).ok()?;
+        for request in self.requests.drain(..) {
+            handle_request(&mut self.session, &request).ok()?;
+        }
+
         let response = self.session.next(Instant::now());
         drop(self.session.take_pending_events());
-        self.requests.extend(response.as_ref().map(|response| DeltaDiscoveryRequest {
-            type_url: response.type_url.clone(),
-            response_nonce: response.nonce.clone(),
-            ..DeltaDiscoveryRequest::default()
-        }));
+
+        // The server reads this ACK in the next call.
+        if let Some(response) = &response {
+            self.requests.push(DeltaDiscoveryRequest {
+                type_url: response.type_url.clone(),
+                response_nonce: response.nonce.clone(),
+                ..DeltaDiscoveryRequest::default()
+            });
+        }
         response
     }
 }

@@ -53,23 +53,31 @@ impl ModuleService {
     /// The module with this digest in a snapshot that the peer may have, and that snapshot's audience.
     fn find(&self, peer: &Peer, sha256: &str) -> Option<(Audience, Arc<[u8]>)> {
         let published = self.shared.published.borrow();
-        let (audience, code) = published.with_module(sha256).find(|(audience, _)| {
-            let (id, cluster) = match audience {
-                Audience::Everyone => ("", ""),
-                Audience::Cluster(cluster) => ("", &**cluster),
-                Audience::Node(id) => (&**id, ""),
-            };
-            (self.authorizer)(peer, &Node { id: id.into(), cluster: cluster.into(), version: "".into() })
-        })?;
+        let (audience, code) =
+            published.with_module(sha256).find(|(audience, _)| self.may_join(peer, audience))?;
         Some((audience.clone(), Arc::clone(code.bytes())))
     }
 
+    /// Whether `peer` may act as a member of `audience`. A download names no node, so the authorizer is asked about one
+    /// that has only the audience's ID or cluster.
+    fn may_join(&self, peer: &Peer, audience: &Audience) -> bool {
+        let (id, cluster) = match audience {
+            Audience::Everyone => ("", ""),
+            Audience::Cluster(cluster) => ("", &**cluster),
+            Audience::Node(id) => (&**id, ""),
+        };
+        (self.authorizer)(peer, &Node { id: id.into(), cluster: cluster.into(), version: "".into() })
+    }
+
+    /// The semaphore that limits the concurrent downloads of an audience.
     fn transfers_of(&self, audience: Audience) -> Arc<Semaphore> {
         let mut transfers = self.transfers.lock().unwrap_or_else(PoisonError::into_inner);
+        // A semaphore that only this map refers to has no download in flight or waiting.
         transfers.retain(|_, permits| Arc::strong_count(permits) > 1);
-        Arc::clone(
-            transfers.entry(audience).or_insert_with(|| Arc::new(Semaphore::new(MAX_MODULE_TRANSFERS))),
-        )
+
+        let permits =
+            transfers.entry(audience).or_insert_with(|| Arc::new(Semaphore::new(MAX_MODULE_TRANSFERS)));
+        Arc::clone(permits)
     }
 }
 
@@ -88,11 +96,12 @@ impl tower::Service<Request<Body>> for ModuleService {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let peer = request.extensions().get::<ConnectionInfo>().map_or(&Peer::Local, |info| &info.peer);
-        let found = self.find(peer, request.uri().path().rsplit('/').next().unwrap_or_default());
-        let found = found.map(|(audience, code)| (self.transfers_of(audience), code));
+        let sha256 = request.uri().path().rsplit('/').next().unwrap_or_default();
+        let download = self.find(peer, sha256).map(|(audience, code)| (self.transfers_of(audience), code));
+
         Box::pin(async move {
             let mut response = Response::default();
-            match found {
+            match download {
                 Some((transfers, code)) => {
                     let transfer = Transfer { code, _permit: transfers.acquire_owned().await.ok() };
                     *response.body_mut() = Full::new(Bytes::from_owner(transfer));

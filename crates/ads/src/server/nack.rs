@@ -24,10 +24,8 @@ pub(crate) struct Nack {
 
 impl Nack {
     pub(crate) fn new(resource: Arc<Resource>, message: &str) -> Nack {
-        let reason = match message.contains("cannot bind") {
-            true => NackReason::CannotBind,
-            false => NackReason::Invalid,
-        };
+        let reason =
+            if message.contains("cannot bind") { NackReason::CannotBind } else { NackReason::Invalid };
         Nack { resource, reason, message: message.into() }
     }
 
@@ -45,31 +43,44 @@ pub(crate) fn is_partial(message: &str) -> bool {
 /// The `resources` that the message names, each with its own error. Envoy names listeners and clusters if it could
 /// parse the response. For other types, and for proto validation errors, it names none.
 pub(crate) fn parse_rejected(message: &str, resources: &[Arc<Resource>]) -> Vec<Nack> {
-    let list = LISTS.iter().find_map(|(start, separator)| Some((message.split_once(start)?.1, separator)));
-    let Some((list, separator)) = list else {
+    let Some((list, separator)) = find_list(message) else {
         return Vec::new();
     };
-    let mut found: Vec<(usize, &Arc<Resource>)> = resources
+
+    let mut entries: Vec<(usize, &Arc<Resource>)> = resources
         .iter()
         .filter_map(|resource| Some((entry_offset(list, separator, &resource.name)?, resource)))
         .collect();
-    found.sort_by_key(|(start, _)| *start);
-    let ends: Vec<usize> = found.iter().skip(1).map(|(start, _)| *start).chain([list.len()]).collect();
-    let error_of = |start: usize, end: usize, name: &str| {
-        // An entry is `NAME: ERROR`; the 2 skips the colon and the space.
-        let error_text = list.get(start + name.len() + 2..end).unwrap_or_default();
-        error_text.trim_matches(|c: char| c.is_whitespace() || c == ',').to_owned()
-    };
-    let nacks = found.iter().zip(ends);
-    nacks.map(|((start, r), end)| Nack::new(Arc::clone(r), &error_of(*start, end, &r.name))).collect()
+    entries.sort_by_key(|(start, _)| *start);
+
+    // An entry is `NAME: ERROR`. The error may contain the separator, so it ends only where the next entry starts.
+    let mut nacks = Vec::with_capacity(entries.len());
+    for (index, (start, resource)) in entries.iter().enumerate() {
+        let error_start = start + resource.name.len() + ": ".len();
+        let error_end = entries.get(index + 1).map_or(list.len(), |(next_start, _)| *next_start);
+        let error_text = list.get(error_start..error_end).unwrap_or_default();
+        let trimmed = error_text.trim_matches(|c: char| c.is_whitespace() || c == ',');
+        nacks.push(Nack::new(Arc::clone(resource), trimmed));
+    }
+    nacks
 }
 
-/// The offset of a name's entry in the list.
+/// The list of rejected resources in a NACK's message, and the separator of its entries. `None` if there is no list.
+fn find_list(message: &str) -> Option<(&str, &'static str)> {
+    for (prefix, separator) in LISTS {
+        if let Some((_, list)) = message.split_once(prefix) {
+            return Some((list, separator));
+        }
+    }
+    None
+}
+
+/// The offset of a name's entry in the list. The name may also occur within other names and errors, which do not count.
 fn entry_offset(list: &str, separator: &str, name: &str) -> Option<usize> {
-    let starts_entry =
-        |at: usize| at == 0 || list.get(..at).is_some_and(|before| before.ends_with(separator));
-    list.match_indices(name).map(|(at, _)| at).find(|&at| {
-        starts_entry(at) && list.get(at + name.len()..).is_some_and(|rest| rest.starts_with(": "))
+    list.match_indices(name).map(|(offset, _)| offset).find(|&offset| {
+        let starts_entry =
+            offset == 0 || list.get(..offset).is_some_and(|before| before.ends_with(separator));
+        starts_entry && list.get(offset + name.len()..).is_some_and(|rest| rest.starts_with(": "))
     })
 }
 

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use super::subscription::Nonce;
 
-/// The resources that may have caused such a NACK. They are sent again in ever smaller groups; sending one group is
-/// a "test".
+/// The resources that may have caused a NACK that names no resource. They are sent again in ever smaller groups;
+/// sending one group is a "test".
 #[derive(Default)]
 pub(crate) struct NackCandidates {
     /// The groups, which are sent one at a time.
@@ -16,7 +16,7 @@ pub(crate) struct NackCandidates {
     names: HashSet<Arc<str>>,
     /// The response that is testing a group.
     testing: Option<Nonce>,
-    /// When that test times out.
+    /// When the current test times out.
     deadline: Option<Instant>,
 }
 
@@ -31,21 +31,25 @@ impl NackCandidates {
         self.names.contains(name)
     }
 
-    /// Adds names of which at least one is faulty, as two groups.
+    /// Adds names of which at least one is faulty. They are split into two groups, which are tested next.
     pub(crate) fn add(&mut self, mut names: Vec<Arc<str>>) {
         if names.is_empty() {
             return;
         }
+
         self.names.extend(names.iter().cloned());
-        let rest = names.split_off(names.len() / 2);
-        for half in [rest, names] {
+
+        // The first half is pushed last, so that it ends up at the front.
+        let second_half = names.split_off(names.len() / 2);
+        for half in [second_half, names] {
             if !half.is_empty() {
                 self.groups.push_front(half);
             }
         }
     }
 
-    /// The group to test in response `nonce`. `None` while another test is running.
+    /// Starts the next test, and returns the group to send in response `nonce`. `None` while another test is running, or if
+    /// no group is left.
     pub(crate) fn next_group(&mut self, nonce: Nonce) -> Option<Vec<Arc<str>>> {
         if self.testing.is_some() {
             return None;
@@ -58,7 +62,7 @@ impl NackCandidates {
         Some(group)
     }
 
-    /// Records the reply to a response.
+    /// Records the ACK or NACK of a response, which ends the current test if that response carried it.
     pub(crate) fn record_reply(&mut self, nonce: Nonce) {
         if self.testing == Some(nonce) {
             self.end_bisection_test();
@@ -67,7 +71,11 @@ impl NackCandidates {
 
     /// Sets a deadline for the current test, unless it has one.
     pub(crate) fn set_deadline(&mut self, deadline: Instant) {
-        self.deadline = self.testing.and(self.deadline.or(Some(deadline)));
+        if self.testing.is_none() {
+            self.deadline = None;
+        } else if self.deadline.is_none() {
+            self.deadline = Some(deadline);
+        }
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -76,6 +84,7 @@ impl NackCandidates {
 
     /// Ends the current test.
     pub(crate) fn end_bisection_test(&mut self) {
-        (self.testing, self.deadline) = (None, None);
+        self.testing = None;
+        self.deadline = None;
     }
 }

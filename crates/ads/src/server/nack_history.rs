@@ -11,7 +11,9 @@ use crate::recovery::DroppedRulesReport;
 /// The NACKs of disconnected Envoys, and the dropped rules of each group.
 #[derive(Default)]
 pub(crate) struct NackHistory {
+    /// What each disconnected Envoy rejected. The key includes its version, since another version may accept more.
     nodes: Mutex<HashMap<Arc<Node>, RejectedState>>,
+    /// The dropped rules of each group, by the name of their route table.
     groups: Mutex<HashMap<ProxyGroup, HashMap<Arc<str>, DroppedRulesReport>>>,
 }
 
@@ -19,18 +21,19 @@ pub(crate) struct NackHistory {
 type ProxyGroup = (Arc<str>, Arc<str>);
 
 impl NackHistory {
-    /// What a node rejected on its last stream; another Envoy version may accept it. A new node starts without the
-    /// rules that its group rejected, and tries them once it is serving.
+    /// What a node rejected on its last stream. A new node starts without the rules that its group rejected, and tries them
+    /// once it is serving.
     pub(crate) fn restore(&self, node: &Node) -> RejectedState {
         if let Some(rejected) = lock(&self.nodes).remove(node) {
             return rejected;
         }
+
         let group_reports = lock(&self.groups).get(&group(node)).cloned().unwrap_or_default();
         let tables = group_reports.into_iter().map(|(table, dropped)| (table, (dropped.for_new_proxy)()));
         RejectedState { tables: tables.collect(), ..RejectedState::default() }
     }
 
-    /// Stores what a node rejected.
+    /// Stores what a node rejected, for its next stream.
     pub(crate) fn save(&self, node: &Arc<Node>, rejected: RejectedState) {
         if rejected.quarantined.is_empty() && rejected.tables.is_empty() {
             return;
@@ -49,6 +52,7 @@ impl NackHistory {
             }
             return;
         }
+
         clear_if_full(&mut group_reports);
         let tables = group_reports.entry(group(node)).or_default();
         clear_if_full(tables);

@@ -1,21 +1,29 @@
 //! Removes the configuration that Envoy quotes in a NACK. It may hold API keys and password hashes, and the message is
 //! logged and written to statuses.
 
-/// What protobuf puts before the text form of a message. Envoy quotes invalid configuration this way, with its credentials.
+/// What protobuf puts before the text form of a message. Envoy quotes invalid configuration in that form, including its
+/// credentials.
 pub const DUMP_MARKER: &str = "goo.gle/debug";
 
-/// What follows the text form, which has no line that begins with a colon.
+/// What ends the quoted configuration and precedes the reason. The text form has no line that begins with a colon.
 const DUMP_END: &str = "\n: ";
 
-/// Envoy truncates a NACK at 4,096 bytes, which is usually before the reason.
+/// Stands in for a reason that was cut off. Envoy truncates a NACK at 4,096 bytes, which is usually before the reason.
 const REASON_TRUNCATED: &str = "a field is invalid; Envoy's log says which";
 
-/// The message without quoted configuration.
+/// A NACK's message without the configuration that it quotes.
 pub(super) fn without_configuration(message: &str) -> String {
     let mut parts = message.split(DUMP_MARKER);
-    let start = parts.next().unwrap_or_default();
-    let reasons = parts.map(|dump| dump.split_once(DUMP_END).map_or(REASON_TRUNCATED, |(_, reason)| reason));
-    std::iter::once(start).chain(reasons).collect()
+    let mut cleaned = parts.next().unwrap_or_default().to_owned();
+
+    // Each further part is quoted configuration, followed by the reason why it is invalid.
+    for part in parts {
+        match part.split_once(DUMP_END) {
+            Some((_configuration, reason)) => cleaned.push_str(reason),
+            None => cleaned.push_str(REASON_TRUNCATED),
+        }
+    }
+    cleaned
 }
 
 #[cfg(test)]
