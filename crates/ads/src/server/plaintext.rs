@@ -19,7 +19,8 @@ const PREFACE_BYTES: usize = 24;
 
 /// A connection that counts towards the limit until it is dropped.
 ///
-/// It fails unless the preface arrives in time, because HTTP/2 keepalive only starts after that.
+/// Reading fails unless the HTTP/2 preface arrives in time. Without that deadline a silent client could hold its permit
+/// forever, because HTTP/2 keepalive only starts after the preface.
 pub(crate) struct LimitedConnection {
     stream: TcpStream,
     missing_preface_bytes: usize,
@@ -42,10 +43,11 @@ impl AsyncRead for LimitedConnection {
         if self.missing_preface_bytes > 0 && self.preface_deadline.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        let before = buffer.filled().len();
+
+        let filled_before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        self.missing_preface_bytes =
-            self.missing_preface_bytes.saturating_sub(buffer.filled().len() - before);
+        let bytes_read = buffer.filled().len() - filled_before;
+        self.missing_preface_bytes = self.missing_preface_bytes.saturating_sub(bytes_read);
         Poll::Ready(Ok(()))
     }
 }
@@ -68,7 +70,7 @@ impl AsyncWrite for LimitedConnection {
     }
 }
 
-/// Accepts connections while fewer than `max` are open, until the receiver is dropped.
+/// Accepts connections while fewer than `max` are open, and sends them to `connections` until its receiver is dropped.
 pub(crate) async fn accept(
     listener: TcpListener,
     max: usize,

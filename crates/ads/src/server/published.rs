@@ -53,7 +53,9 @@ impl SnapshotUpdate {
 /// The newest snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct PublishedSnapshots {
+    /// For each audience: the snapshot that its members have in common, and those of single members.
     snapshots: HashMap<Audience, (VersionedSnapshot, Variants)>,
+    /// The generation of the last snapshot that was published, for any audience.
     generation: Generation,
     /// Whether the server is closed.
     pub(crate) closed: bool,
@@ -73,7 +75,7 @@ impl PublishedSnapshots {
         self.snapshots.remove(audience);
     }
 
-    /// The audiences whose snapshot has the module with this digest.
+    /// The audiences whose snapshot has the module with this digest, each with the module's code.
     pub(crate) fn with_module<'a>(
         &'a self,
         sha256: &'a str,
@@ -84,10 +86,12 @@ impl PublishedSnapshots {
 
     /// The most specific snapshot for a node: its own, its cluster's, or everyone's.
     pub(crate) fn for_node(&self, node: &Node) -> Option<VersionedSnapshot> {
-        let for_this_node = self.snapshots.get(&Audience::Node(Arc::clone(&node.id)));
-        let cluster = || self.snapshots.get(&Audience::Cluster(Arc::clone(&node.cluster)));
-        let (common, variants) =
-            for_this_node.or_else(cluster).or_else(|| self.snapshots.get(&Audience::Everyone))?;
+        let (common, variants) = self
+            .snapshots
+            .get(&Audience::Node(Arc::clone(&node.id)))
+            .or_else(|| self.snapshots.get(&Audience::Cluster(Arc::clone(&node.cluster))))
+            .or_else(|| self.snapshots.get(&Audience::Everyone))?;
+
         let snapshot = variants.get(&node.id).unwrap_or(&common.snapshot);
         Some(VersionedSnapshot { generation: common.generation, snapshot: Arc::clone(snapshot) })
     }

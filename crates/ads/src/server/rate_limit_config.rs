@@ -24,6 +24,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{ServeError, plaintext};
 use crate::limits;
 
+/// The sending half of one client's stream.
 type Responses = mpsc::Sender<Result<DiscoveryResponse, Status>>;
 
 /// A handle to the xDS server for Envoy's rate limit service. Clones refer to the same server.
@@ -34,6 +35,7 @@ pub struct RateLimitConfigServer {
     logged_version: Arc<AtomicU64>,
 }
 
+/// The published configuration, encoded. Its version counts the changes, and `config` is `None` before the first.
 #[derive(Default)]
 struct VersionedConfig {
     version: u64,
@@ -65,6 +67,7 @@ impl RateLimitConfigServer {
             .http2_keepalive_timeout(Some(keepalive_timeout));
         let service = AggregatedDiscoveryServiceServer::new(self)
             .max_decoding_message_size(limits::MAX_RATE_LIMIT_REQUEST_BYTES);
+
         let (connections, accepted) = mpsc::channel(1);
         tokio::select! {
             served = server.add_service(service).serve_with_incoming(ReceiverStream::new(accepted)) => Ok(served?),
@@ -79,6 +82,8 @@ impl RateLimitConfigServer {
                 let _ = responses.send(Err(Status::invalid_argument("only RateLimitConfig is served"))).await;
                 return;
             }
+
+            // Only the first NACK of each published version is logged.
             let version = self.published.borrow().version;
             if let Some(error) = request.error_detail
                 && self.logged_version.fetch_max(version, Ordering::Relaxed) < version
@@ -133,6 +138,7 @@ async fn send_changes(mut published: watch::Receiver<VersionedConfig>, responses
 }
 
 impl VersionedConfig {
+    /// The response that carries this configuration. `None` if none has been published yet.
     fn response(&self) -> Option<DiscoveryResponse> {
         Some(DiscoveryResponse {
             resources: vec![self.config.clone()?],

@@ -20,27 +20,34 @@ pub(crate) struct Reference {
 pub(crate) fn references(kind: ResourceType, resource: &Resource) -> Vec<Reference> {
     let body = resource.body.value.as_slice();
     match kind {
-        ResourceType::Cluster => Cluster::decode(body).ok().and_then(endpoints).into_iter().collect(),
-        ResourceType::Listener => {
-            Listener::decode(body).map(|listener| routes(&listener)).unwrap_or_default()
-        }
+        ResourceType::Cluster => match Cluster::decode(body) {
+            Ok(cluster) => endpoints(cluster).into_iter().collect(),
+            Err(_) => Vec::new(),
+        },
+        ResourceType::Listener => match Listener::decode(body) {
+            Ok(listener) => route_tables(&listener),
+            Err(_) => Vec::new(),
+        },
         // Native proxies subscribe to everything and resolve references themselves.
         _ => Vec::new(),
     }
 }
 
+/// The endpoints that a cluster fetches by EDS. `None` if it does not use EDS.
 fn endpoints(cluster: Cluster) -> Option<Reference> {
-    let name = cluster.eds_cluster_config?.service_name;
-    let name = if name.is_empty() { cluster.name } else { name };
+    let service_name = cluster.eds_cluster_config?.service_name;
+    let name = if service_name.is_empty() { cluster.name } else { service_name };
     Some(Reference { kind: ResourceType::Endpoints, name })
 }
 
-fn routes(listener: &Listener) -> Vec<Reference> {
+/// The route tables that the filter chains of a listener fetch by RDS.
+fn route_tables(listener: &Listener) -> Vec<Reference> {
     let chains = listener.filter_chains.iter().chain(&listener.default_filter_chain);
     let names = chains.flat_map(|chain| &chain.filters).filter_map(route_table);
     names.map(|name| Reference { kind: ResourceType::Routes, name }).collect()
 }
 
+/// The name of the route table that a network filter fetches. `None` unless it is an HTTP connection manager with RDS.
 fn route_table(filter: &Filter) -> Option<String> {
     let Some(ConfigType::TypedConfig(config)) = &filter.config_type else { return None };
     if config.type_url != HttpConnectionManager::type_url() {

@@ -43,6 +43,7 @@ impl AggregatedDiscoveryService for Service {
         let connection = request.extensions().get::<ConnectionInfo>();
         let peer = connection.map_or(Peer::Local, |connection| connection.peer.clone());
         let closer = connection.map(|connection| connection.closer.clone());
+
         // One response at a time: the next is computed only after this one is sent.
         let (responses, receiver) = mpsc::channel(1);
         let stream = Stream {
@@ -53,10 +54,12 @@ impl AggregatedDiscoveryService for Service {
             closer,
             authorizer: Arc::clone(&self.authorizer),
         };
+
+        // A proxy counts itself as connected once it has the response's headers. So if it may be turned away, they wait
+        // until the stream has decided on that.
         let (undecided, decided) = oneshot::channel();
         tokio::spawn(stream.run(undecided));
         if self.shared.admission.get().is_some() {
-            // A proxy counts itself as connected once it has the response's headers.
             let _ = decided.await;
         }
         Ok(Response::new(ReceiverStream::new(receiver)))

@@ -1,4 +1,5 @@
-//! One proxy's stream as a state machine, without I/O or clock: requests and snapshots go in, the next response comes out.
+//! One proxy's stream as a state machine, without I/O or clock: requests and snapshots go in, and the next response
+//! comes out.
 //!
 //! Nothing is queued: the next response is computed from the proxy's state at the moment when it can be sent. A
 //! stream works in *rounds*. Each round has one target snapshot, and sends its changes in an order that leaves no
@@ -56,9 +57,11 @@ pub(crate) enum SessionEvent {
 /// What a round does next.
 enum Step {
     Send(Box<DeltaDiscoveryResponse>),
+    /// Wait for acknowledgements.
     Wait,
     /// Stop waiting for acknowledgements.
     TimedOut,
+    /// Nothing is left to send or to wait for.
     Done,
 }
 
@@ -69,13 +72,13 @@ pub(crate) struct Session {
     pub(crate) support: ProxySupport,
     /// The nonce of the last response.
     nonce: Nonce,
-    /// The last published snapshot.
+    /// The last published snapshot. Its generation is 0 until there is one.
     newest: VersionedSnapshot,
     /// The snapshot that the current round sends.
     target: VersionedSnapshot,
     /// The first response whose ACK is awaited: the round's first, or the first since the last timeout.
     first_awaited_nonce: Nonce,
-    /// When that wait times out.
+    /// When the wait for ACKs times out. `None` until the wait begins.
     ack_deadline: Option<Instant>,
     /// The dependencies that the round's resources are still waiting for.
     warming: HashSet<Reference>,
@@ -89,7 +92,9 @@ pub(crate) struct Session {
 /// What an Envoy rejected, kept from one stream to the next.
 #[derive(Default)]
 pub(crate) struct RejectedState {
+    /// The rejected resources of each type, which are not sent again while they stay the same.
     pub(crate) quarantined: Vec<(ResourceType, Quarantined)>,
+    /// The search for rejected rules in each route table.
     pub(crate) tables: Tables,
 }
 
@@ -101,6 +106,7 @@ impl Session {
             *subscriptions.get_mut(kind).quarantined_mut() = quarantined;
         }
         *subscriptions.get_mut(ResourceType::Routes).tables_mut() = rejected.tables;
+
         Session {
             subscriptions,
             support: ProxySupport::with_filters(FilterKinds::ALL),
@@ -116,17 +122,21 @@ impl Session {
         }
     }
 
-    /// What Envoy rejected and is still published. Empty for a native proxy, which must be sent a resource again:
-    /// it waits for every referenced resource until it has accepted or rejected it.
+    /// Takes what Envoy rejected and is still published, for its next stream. Empty for a native proxy, which must be sent
+    /// a resource again: it waits for every referenced resource until it has accepted or rejected it.
     pub(crate) fn take_rejected(&mut self) -> RejectedState {
         if self.subscriptions.engine() == Engine::Native {
             return RejectedState::default();
         }
-        let rejected = self
-            .subscriptions
-            .iter_mut()
-            .map(|(kind, subscription)| (kind, std::mem::take(subscription.quarantined_mut())));
-        let quarantined = rejected.filter(|(_, quarantined)| !quarantined.is_empty()).collect();
+
+        let mut quarantined = Vec::new();
+        for (kind, subscription) in self.subscriptions.iter_mut() {
+            let resources = std::mem::take(subscription.quarantined_mut());
+            if !resources.is_empty() {
+                quarantined.push((kind, resources));
+            }
+        }
+
         let mut tables = std::mem::take(self.subscriptions.get_mut(ResourceType::Routes).tables_mut());
         tables.retain(|_, rules| rules.has_dropped_rules());
         RejectedState { quarantined, tables }
@@ -144,10 +154,14 @@ impl Session {
         {
             return;
         }
+
+        // Endpoints do not wait for the next round.
         for (kind, endpoints) in self.subscriptions.iter_mut().filter(|(kind, _)| kind.is_endpoints()) {
             endpoints.mark_changed(self.newest.changes(&versioned, kind));
         }
         self.newest = versioned;
+
+        // The first snapshot starts the first round.
         if self.target.generation == 0 {
             self.next_round();
         }
@@ -166,14 +180,17 @@ impl Session {
         if let Ok(nonce) = request.response_nonce.parse::<Nonce>() {
             self.handle_reply(kind, nonce, request.error_detail.as_ref(), now);
         }
+
         let versioned = if kind.is_endpoints() { &self.newest } else { &self.target };
         let empty = ResourceMap::new();
-        let all = versioned.snapshot.all(kind).map_or(&empty, AsRef::as_ref);
-        self.subscriptions.get_mut(kind).subscribe(kind, request, all)
+        let published = versioned.snapshot.all(kind).map_or(&empty, AsRef::as_ref);
+        self.subscriptions.get_mut(kind).subscribe(kind, request, published)
     }
 
+    /// Handles the ACK of response `nonce`, or its NACK if there is an `error`, and queues the resulting events.
     fn handle_reply(&mut self, kind: ResourceType, nonce: Nonce, error: Option<&Status>, now: Instant) {
         self.is_unresponsive = false;
+
         let subscription = self.subscriptions.get_mut(kind);
         let (applied, nacks) = match error {
             // A native proxy accepts the rest of a response when it rejects some resources.
@@ -185,10 +202,12 @@ impl Session {
             }
             None => subscription.handle_ack(nonce),
         };
+
         if !applied.is_empty() {
             self.pending_events.push(SessionEvent::Applied(kind, applied));
         }
         for nack in nacks {
+            // A rejected resource no longer waits for its dependencies. A listener that only loses an access log still does.
             if nack.reason != NackReason::AccessLog {
                 for reference in references(kind, &nack.resource) {
                     self.warming.remove(&reference);
@@ -196,12 +215,14 @@ impl Session {
             }
             self.pending_events.push(SessionEvent::Rejected(kind, nack));
         }
+
         self.report_dropped_rules(kind);
         if !kind.is_endpoints() {
             self.ack_deadline = None; // progress restarts the timeout
         }
     }
 
+    /// Queues an event for each route table whose dropped rules have changed.
     fn report_dropped_rules(&mut self, kind: ResourceType) {
         let reports = self.subscriptions.get_mut(kind).take_reports().into_iter();
         self.pending_events.extend(reports.map(|(table, dropped)| SessionEvent::Dropped(table, dropped)));
@@ -223,9 +244,11 @@ impl Session {
         if self.newest.generation == 0 {
             return None; // the proxy waits, rather than get an empty configuration
         }
+
         for (_, subscription) in self.subscriptions.iter_mut() {
             subscription.retry(now);
         }
+
         loop {
             match self.step(now) {
                 Step::Send(response) => return Some(*response),
@@ -246,24 +269,26 @@ impl Session {
     /// Finds the round's next step, by going through its stages from the first. A stage with ACKs outstanding
     /// holds back the later ones.
     fn step(&mut self, now: Instant) -> Step {
-        for &(changes, awaited_types) in stages::for_engine(self.subscriptions.engine()) {
-            for &(kind, change_kind) in changes {
+        for stage in stages::for_engine(self.subscriptions.engine()) {
+            for &(kind, change_kind) in stage.changes {
                 if let Some(response) = self.send(kind, change_kind, now) {
                     return Step::Send(Box::new(response));
                 }
             }
-            match self.ack_deadline(awaited_types, now) {
-                None => {}
-                Some(until) if until > now => return Step::Wait,
-                Some(_) => {
-                    tracing::warn!(waited = ?limits::ACK_TIMEOUT, "timed out waiting for a proxy's ACK; sending the next updates");
-                    return Step::TimedOut;
+
+            if let Some(deadline) = self.wait_for_acks(stage.awaited_types, now) {
+                if deadline > now {
+                    return Step::Wait;
                 }
+                tracing::warn!(waited = ?limits::ACK_TIMEOUT, "timed out waiting for a proxy's ACK; sending the next updates");
+                return Step::TimedOut;
             }
         }
         Step::Done
     }
 
+    /// Builds the next response with pending changes of one type, and records it as sent. `None` if there are no such
+    /// changes.
     fn send(
         &mut self,
         kind: ResourceType,
@@ -271,19 +296,21 @@ impl Session {
         now: Instant,
     ) -> Option<DeltaDiscoveryResponse> {
         let nonce = self.nonce + 1;
-        let (newest, target, support) = (&self.newest, &self.target, self.support);
-        let batch = self
-            .subscriptions
-            .get_mut(kind)
-            .next_batch(change_kind, nonce, |name| look_up(kind, name, newest, target, support));
-        self.report_dropped_rules(kind); // the proxy may turn out to have the right variant already
+        let batch = self.subscriptions.get_mut(kind).next_batch(change_kind, nonce, |name| {
+            look_up(kind, name, &self.newest, &self.target, self.support)
+        });
+        // There may be a report even without a batch: the proxy may turn out to have the right variant of a table already.
+        self.report_dropped_rules(kind);
         let batch = batch?;
         self.nonce = nonce;
+
         if kind.is_endpoints() {
-            self.subscriptions.get_mut(kind).end_bisection_test_at(now + limits::ACK_TIMEOUT); // rounds never wait for endpoints, so this needs its own timeout
+            // Rounds never wait for endpoints, so a bisection of endpoints needs its own timeout.
+            self.subscriptions.get_mut(kind).end_bisection_test_at(now + limits::ACK_TIMEOUT);
         } else {
             self.ack_deadline = None; // progress restarts the timeout
         }
+
         for reference in batch.resources.iter().flat_map(|resource| references(kind, resource)) {
             if reference.kind == ResourceType::Endpoints {
                 // Envoy subscribes to a name only once, but a new or changed cluster waits for endpoints even if
@@ -295,18 +322,22 @@ impl Session {
         Some(response(kind, nonce, self.target.generation, &batch))
     }
 
-    /// The deadline of the wait for ACKs of these types, if any are outstanding.
-    fn ack_deadline(&mut self, kinds: &[ResourceType], now: Instant) -> Option<Instant> {
+    /// Begins or continues a stage's wait for ACKs of these types and for dependencies, and returns the deadline of the
+    /// wait. `None` if there is nothing to wait for.
+    fn wait_for_acks(&mut self, kinds: &[ResourceType], now: Instant) -> Option<Instant> {
         let Session { subscriptions, warming, .. } = self;
         warming.retain(|reference| !subscriptions.get_mut(reference.kind).is_up_to_date(&reference.name));
+
         // Route tables come after clusters, so clusters do not wait for them.
         let blocks_stage =
             |reference: &Reference| reference.kind.is_endpoints() || kinds.contains(&reference.kind);
-        let is_waiting = warming.iter().any(blocks_stage)
-            || kinds
-                .iter()
-                .any(|kind| subscriptions.get_mut(*kind).has_unacked_since(self.first_awaited_nonce));
-        is_waiting.then(|| *self.ack_deadline.get_or_insert(now + limits::ACK_TIMEOUT))
+        let lacks_ack =
+            |kind: &ResourceType| subscriptions.get_mut(*kind).has_unacked_since(self.first_awaited_nonce);
+        let is_waiting = warming.iter().any(blocks_stage) || kinds.iter().any(lacks_ack);
+        if !is_waiting {
+            return None;
+        }
+        Some(*self.ack_deadline.get_or_insert(now + limits::ACK_TIMEOUT))
     }
 
     /// Whether the round waits for a reply, and not only for the proxy to subscribe to a dependency.
@@ -356,12 +387,14 @@ fn look_up(
     target: &VersionedSnapshot,
     support: ProxySupport,
 ) -> Lookup {
-    let found = match kind {
+    let published = if kind.is_endpoints() {
         // A cluster of the target snapshot may need endpoints that the newest one has removed.
-        _ if kind.is_endpoints() => newest.get(kind, name).or_else(|| target.get(kind, name)),
-        _ => target.get(kind, name),
+        newest.get(kind, name).or_else(|| target.get(kind, name))
+    } else {
+        target.get(kind, name)
     };
-    match found {
+
+    match published {
         Some(resource) if !resource.is_sent_to(support) => Lookup::Absent,
         Some(resource) => Lookup::Found(resource.adapted_to(support)),
         None if newest.get(kind, name).is_some() => Lookup::NextRound,

@@ -16,27 +16,29 @@ use crate::server::version::VersionedSnapshot;
 /// How the mock proxy replies to a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplyMode {
-    /// It ACKs valid responses and NACKs poisoned resources by name. Envoy then rejects the whole response; a
+    /// The proxy ACKs valid responses and NACKs poisoned resources by name. Envoy then rejects the whole response; a
     /// native proxy accepts the rest.
     Named,
-    /// Its NACKs name no resource.
+    /// The proxy's NACKs name no resource.
     Nameless,
-    /// It applies valid responses without an ACK.
+    /// The proxy applies valid responses without an ACK.
     Silent,
 }
 
+/// A mock proxy, together with the server's session for its stream.
 pub(super) struct Client {
     engine: Engine,
     pub(super) session: Session,
     pub(super) now: Instant,
     pub(super) newest: VersionedSnapshot,
-    /// The versions that it has, by type and name.
+    /// The versions that the proxy has, by type and name.
     pub(super) accepted_versions: BTreeMap<(ResourceType, String), String>,
-    /// The names that it subscribes to.
+    /// The names that the proxy subscribes to.
     pub(super) names: BTreeMap<ResourceType, BTreeSet<String>>,
     pub(super) pending_events: Vec<SessionEvent>,
+    /// The responses that the proxy has received and not yet processed.
     inbox: VecDeque<DeltaDiscoveryResponse>,
-    /// The resource versions that it rejects.
+    /// The resource versions that the proxy rejects.
     poisoned: BTreeSet<String>,
 }
 
@@ -78,10 +80,15 @@ impl Client {
         self.session.publish(self.newest.clone());
     }
 
-    /// Sends a stream's first request for a type, if it subscribes to any resource of it.
+    /// Sends a stream's first request for a type, if the proxy subscribes to any resource of that type.
     pub(super) fn renew_subscription(&mut self, kind: ResourceType) {
-        let of_kind = self.accepted_versions.iter().filter(|((k, _), _)| *k == kind);
-        let versions: HashMap<_, _> = of_kind.map(|((_, n), v)| (n.clone(), v.clone())).collect();
+        let mut versions = HashMap::new();
+        for ((accepted_kind, name), version) in &self.accepted_versions {
+            if *accepted_kind == kind {
+                versions.insert(name.clone(), version.clone());
+            }
+        }
+
         let names: Vec<_> = self.names.get(&kind).into_iter().flatten().cloned().collect();
         if is_wildcard(kind) || !names.is_empty() {
             self.request(kind, |request| {
@@ -109,6 +116,7 @@ impl Client {
         }
     }
 
+    /// Sends the session a request for a type, which `edit` fills in.
     pub(super) fn request(&mut self, kind: ResourceType, edit: impl FnOnce(&mut DeltaDiscoveryRequest)) {
         let mut request = DeltaDiscoveryRequest { type_url: kind.url().to_owned(), ..Default::default() };
         edit(&mut request);
@@ -116,7 +124,7 @@ impl Client {
         self.pending_events.extend(self.session.take_pending_events());
     }
 
-    /// Moves the next response, if any, into its inbox.
+    /// Moves the session's next response, if any, into the inbox.
     pub(super) fn receive(&mut self) -> Option<&DeltaDiscoveryResponse> {
         let response = self.session.next(self.now);
         self.pending_events.extend(self.session.take_pending_events());
@@ -124,36 +132,40 @@ impl Client {
         self.inbox.back()
     }
 
-    /// Applies the oldest response in its inbox and replies. False if the inbox is empty.
+    /// Applies the oldest response in the inbox and replies. Returns `false` if the inbox is empty.
     pub(super) fn process(&mut self, mode: ReplyMode) -> bool {
         let Some(response) = self.inbox.pop_front() else { return false };
         let kind = ResourceType::of_url(&response.type_url).unwrap();
         let is_poisoned = |resource: &&DiscoveryResource| self.poisoned.contains(&resource.version);
         let rejected: Vec<_> =
             response.resources.iter().filter(is_poisoned).map(|r| r.name.clone()).collect();
-        // `None`: no reply. `Some(None)`: an ACK. `Some(Some(message))`: a NACK.
-        let reply = match (rejected.is_empty(), mode) {
-            (true, ReplyMode::Silent) => None,
-            (true, _) => Some(None),
-            (false, ReplyMode::Nameless | ReplyMode::Silent) => Some(Some("no".to_owned())),
-            (false, ReplyMode::Named) => Some(Some(error_text(kind, &rejected))),
-        };
+
         if rejected.is_empty() {
             self.apply(kind, &response);
-        } else if self.engine == Engine::Native && mode == ReplyMode::Named {
+            if mode != ReplyMode::Silent {
+                self.request(kind, |request| request.response_nonce = response.nonce);
+            }
+            return true;
+        }
+
+        if self.engine == Engine::Native && mode == ReplyMode::Named {
             let mut rest = response.clone();
             rest.resources.retain(|resource| !is_poisoned(&resource));
             self.apply(kind, &rest);
         }
-        if let Some(error) = reply {
-            self.request(kind, |request| {
-                request.response_nonce = response.nonce;
-                request.error_detail = error.map(|message| Status { message, ..Status::default() });
-            });
-        }
+
+        let message = match mode {
+            ReplyMode::Named => error_text(kind, &rejected),
+            ReplyMode::Nameless | ReplyMode::Silent => "no".to_owned(),
+        };
+        self.request(kind, |request| {
+            request.response_nonce = response.nonce;
+            request.error_detail = Some(Status { message, ..Status::default() });
+        });
         true
     }
 
+    /// Accepts a response. Resources that the proxy does not subscribe to are ignored.
     fn apply(&mut self, kind: ResourceType, response: &DeltaDiscoveryResponse) {
         for name in &response.removed_resources {
             self.accepted_versions.remove(&(kind, name.clone()));
@@ -177,7 +189,7 @@ impl Client {
         }
     }
 
-    /// The version that it has.
+    /// The version that the proxy has of a resource.
     pub(super) fn version(&self, kind: ResourceType, name: &str) -> Option<&str> {
         self.accepted_versions.get(&(kind, name.to_owned())).map(String::as_str)
     }
@@ -196,6 +208,7 @@ pub(super) fn is_wildcard(kind: ResourceType) -> bool {
     kind.engine() == Engine::Native || matches!(kind, ResourceType::Cluster | ResourceType::Listener)
 }
 
+/// The message with which a real proxy rejects these resources. Envoy names only clusters and listeners.
 fn error_text(kind: ResourceType, names: &[String]) -> String {
     let errors: Vec<_> = names.iter().map(|name| format!("{name}: it is bad")).collect();
     match kind {

@@ -10,27 +10,39 @@ use crate::resource::ResourceType::{
 use crate::resource::{Engine, ResourceType};
 use crate::server::subscription::ChangeKind::{self, Additions, AdditionsAndRemovals, Removals};
 
-/// Changes that are sent together, and the types whose ACK the next stage waits for.
-pub(super) type Stage = (&'static [(ResourceType, ChangeKind)], &'static [ResourceType]);
+/// Changes that are sent together, followed by a wait for ACKs.
+pub(super) struct Stage {
+    /// What is sent, in order.
+    pub(super) changes: &'static [(ResourceType, ChangeKind)],
+    /// The types whose ACKs the next stage waits for.
+    pub(super) awaited_types: &'static [ResourceType],
+}
 
+/// The stages for an Envoy.
 const ENVOY: &[Stage] = &[
-    (&[(Endpoints, Additions), (Secret, Additions), (Cluster, Additions)], &[Cluster]),
+    Stage {
+        changes: &[(Endpoints, Additions), (Secret, Additions), (Cluster, Additions)],
+        awaited_types: &[Cluster],
+    },
     // One listener may take over the address of a removed one, so both go in one response. Tables come first: a new
     // TLS listener may refer to a table that Envoy already has, and would not wait for its update.
-    (&[(Routes, Additions), (Listener, AdditionsAndRemovals)], &[Cluster, Listener, Routes]),
-    (&[(Routes, Removals), (Cluster, Removals)], &[Routes, Cluster]),
+    Stage {
+        changes: &[(Routes, Additions), (Listener, AdditionsAndRemovals)],
+        awaited_types: &[Cluster, Listener, Routes],
+    },
+    Stage { changes: &[(Routes, Removals), (Cluster, Removals)], awaited_types: &[Routes, Cluster] },
     // Envoy unsubscribes from these by itself when it no longer needs them.
-    (&[(Endpoints, Removals), (Secret, Removals)], &[Secret]),
+    Stage { changes: &[(Endpoints, Removals), (Secret, Removals)], awaited_types: &[Secret] },
 ];
 
-/// Endpoints are not waited for.
-const AWAITED: [ResourceType; 6] =
+/// The types whose ACKs a native proxy's stages wait for: all but endpoints.
+const NATIVE_AWAITED_TYPES: [ResourceType; 6] =
     [NativeSecret, NativeCluster, NativeRule, NativeRoute, NativeListener, NativePort];
 
-/// A native proxy resolves references itself, so no type waits for another.
+/// The stages for a native proxy: additions, then removals. It resolves references itself, so no type waits for another.
 const NATIVE: &[Stage] = &[
-    (
-        &[
+    Stage {
+        changes: &[
             (NativeEndpoints, Additions),
             (NativeSecret, Additions),
             (NativeCluster, Additions),
@@ -39,10 +51,10 @@ const NATIVE: &[Stage] = &[
             (NativeListener, Additions),
             (NativePort, AdditionsAndRemovals),
         ],
-        &AWAITED,
-    ),
-    (
-        &[
+        awaited_types: &NATIVE_AWAITED_TYPES,
+    },
+    Stage {
+        changes: &[
             (NativeListener, Removals),
             (NativeRoute, Removals),
             (NativeRule, Removals),
@@ -50,8 +62,8 @@ const NATIVE: &[Stage] = &[
             (NativeEndpoints, Removals),
             (NativeSecret, Removals),
         ],
-        &AWAITED,
-    ),
+        awaited_types: &NATIVE_AWAITED_TYPES,
+    },
 ];
 
 pub(super) fn for_engine(engine: Engine) -> &'static [Stage] {

@@ -25,9 +25,12 @@ impl Subscriptions {
         self.engine
     }
 
+    /// The subscription to a type. For a type of the other engine, a placeholder that stays unused.
     pub(super) fn get_mut(&mut self, kind: ResourceType) -> &mut Subscription {
-        let found = self.by_type.iter_mut().find(|(entry_kind, _)| *entry_kind == kind);
-        found.map_or(&mut self.placeholder, |(_, subscription)| subscription)
+        match self.by_type.iter_mut().find(|(entry_kind, _)| *entry_kind == kind) {
+            Some((_, subscription)) => subscription,
+            None => &mut self.placeholder,
+        }
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (ResourceType, &mut Subscription)> {
