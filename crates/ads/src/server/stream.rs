@@ -30,13 +30,21 @@ pub(crate) struct Stream {
     pub(crate) responses: Responses,
     pub(crate) shared: Arc<ServerState>,
     pub(crate) peer: Peer,
-    /// `None` on a Unix socket.
+    /// Closes the stream's connection. `None` on a Unix socket.
     pub(crate) closer: Option<Closer>,
     pub(crate) authorizer: NodeAuthorizer,
 }
 
+/// The first request of a stream, after its node was authorized.
+struct FirstRequest {
+    node: Arc<Node>,
+    /// The type that the request subscribes to, which tells whether the proxy is an Envoy or a native one.
+    kind: ResourceType,
+    request: DeltaDiscoveryRequest,
+}
 /// Why the server ends a stream.
 enum StreamError {
+    /// The proxy violated the protocol or is not authorized, or the server is closing.
     Failed(Status),
     /// The proxy should look for another controller.
     TurnedAway,
@@ -50,17 +58,22 @@ impl From<Status> for StreamError {
 
 impl Stream {
     /// Serves until the proxy disconnects, violates the protocol or is turned away, or the server closes.
-    /// `undecided` is dropped once the proxy is taken or turned away.
+    /// `undecided` is dropped once the proxy is admitted or turned away.
     pub(crate) async fn run(mut self, undecided: oneshot::Sender<()>) {
-        let status = match self.admit_and_serve(undecided).await {
-            Ok(()) => return,
-            Err(StreamError::Failed(status)) => return self.send_error(status).await,
-            Err(StreamError::TurnedAway) => {
-                Status::unavailable("this controller's view of the cluster is not current")
-            }
-        };
-        // Envoy would open its next stream on the same connection, and so never reach another controller.
+        match self.admit_and_serve(undecided).await {
+            Ok(()) => {}
+            Err(StreamError::Failed(status)) => self.send_error(status).await,
+            Err(StreamError::TurnedAway) => self.turn_away().await,
+        }
+    }
+
+    /// Tells the proxy why it is turned away, and closes its connection. Otherwise Envoy would open its next stream on the
+    /// same connection, and so never reach another controller.
+    async fn turn_away(&self) {
+        let status = Status::unavailable("this controller's view of the cluster is not current");
         let _ = timeout(CLOSE_DELAY, self.send_error(status)).await;
+
+        // Gives the reason time to reach the proxy.
         tokio::time::sleep(CLOSE_DELAY).await;
         if let Some(closer) = &self.closer {
             closer.close();
@@ -72,10 +85,15 @@ impl Stream {
         let _ = self.responses.send(Err(status)).await;
     }
 
+    /// Identifies the proxy, decides whether to admit it, and then serves it. What it rejected is restored from its last
+    /// stream, and saved for its next.
     async fn admit_and_serve(&mut self, undecided: oneshot::Sender<()>) -> Result<(), StreamError> {
-        let Some((node, kind, first)) = self.read_first_request().await? else { return Ok(()) };
-        let support = first.node.as_ref().map(|node| ProxySupport::from_announcement(&node.client_features));
-        let mut requests = vec![first];
+        let Some(FirstRequest { node, kind, request }) = self.read_first_request().await? else {
+            return Ok(());
+        };
+        let support =
+            request.node.as_ref().map(|node| ProxySupport::from_announcement(&node.client_features));
+        let mut requests = vec![request];
         let shared = Arc::clone(&self.shared);
         let admission = shared.admission.get();
         let is_last_resort = match admission {
@@ -83,6 +101,7 @@ impl Stream {
             None => false,
         };
         drop(undecided);
+
         let eviction = async {
             match admission {
                 Some(admission) => admission.eviction(is_last_resort).await,
@@ -95,6 +114,7 @@ impl Stream {
         if let Some(support) = support {
             session.support = support;
         }
+
         let ended = tokio::select! {
             served = self.serve(&mut session, &node, requests) => served.map_err(StreamError::Failed),
             () = eviction => {
@@ -102,12 +122,14 @@ impl Stream {
                 Err(StreamError::TurnedAway)
             }
         };
+
         shared.nack_history.save(&node, session.take_rejected());
         self.emit(Event::Disconnected { node });
         ended
     }
 
-    /// Returns whether the proxy is taken as a last resort. It may add to `requests`.
+    /// Admits the proxy or turns it away. Returns whether it is admitted only as a last resort, that is, although this
+    /// controller's configuration may be outdated. Requests that are read meanwhile are added to `requests`.
     async fn admit(
         &mut self,
         admission: &Admission,
@@ -118,6 +140,7 @@ impl Stream {
         if state == SourceState::Current {
             return Ok(false);
         }
+
         let has_configuration = self.has_configuration(requests).await?;
         if !admission.is_last_resort(state, node, has_configuration) {
             return Err(StreamError::TurnedAway);
@@ -126,7 +149,8 @@ impl Stream {
         Ok(true)
     }
 
-    /// Reads the proxy's first requests into `requests`, until one names a resource that it has.
+    /// Whether the proxy already has a configuration. Reads its first requests into `requests`, until one names a resource
+    /// that it has, or no more arrive in time.
     async fn has_configuration(&mut self, requests: &mut Vec<DeltaDiscoveryRequest>) -> Result<bool, Status> {
         let deadline = tokio::time::Instant::now() + FIRST_REQUESTS_TIMEOUT;
         while requests.iter().all(|request| request.initial_resource_versions.is_empty()) {
@@ -140,21 +164,23 @@ impl Stream {
         Ok(true)
     }
 
-    /// Reads the first request and authorizes its node.
-    async fn read_first_request(
-        &mut self,
-    ) -> Result<Option<(Arc<Node>, ResourceType, DeltaDiscoveryRequest)>, Status> {
-        let Some(first) = self.requests.message().await? else { return Ok(None) };
-        let node = first.node.as_ref().filter(|node| !node.id.is_empty());
-        let node = node.ok_or_else(|| Status::invalid_argument("the first request has no node ID"))?;
-        let (node, kind) = (Node::from_proto(node), kind(&first)?);
+    /// Reads the first request and authorizes its node. `None` if the proxy closed the stream without a request.
+    async fn read_first_request(&mut self) -> Result<Option<FirstRequest>, Status> {
+        let Some(request) = self.requests.message().await? else { return Ok(None) };
+        let node = match &request.node {
+            Some(node) if !node.id.is_empty() => Node::from_proto(node),
+            _ => return Err(Status::invalid_argument("the first request has no node ID")),
+        };
+        let kind = requested_type(&request)?;
+
         if !(self.authorizer)(&self.peer, &node) {
             tracing::warn!(%node, "a proxy's certificate is not valid for its node");
             return Err(Status::permission_denied(format!("this certificate is not valid for node {node}")));
         }
-        Ok(Some((Arc::new(node), kind, first)))
+        Ok(Some(FirstRequest { node: Arc::new(node), kind, request }))
     }
 
+    /// Feeds the session with requests and snapshots, and sends its responses, until the stream ends.
     async fn serve(
         &mut self,
         session: &mut Session,
@@ -166,15 +192,12 @@ impl Stream {
         for request in first_requests {
             handle_request(session, &request)?;
         }
+
         // Set while the session has nothing to send, until a request, a snapshot or a timeout may change that.
         let mut idle = false;
         loop {
-            for session_event in session.take_pending_events() {
-                if let SessionEvent::Dropped(table, dropped) = &session_event {
-                    self.shared.nack_history.record_dropped_rules(node, table, dropped);
-                }
-                self.emit(event(node, session_event));
-            }
+            self.emit_session_events(session, node);
+
             let next_wakeup = session.next_wakeup();
             tokio::select! {
                 message = self.requests.message() => match message? {
@@ -194,19 +217,30 @@ impl Stream {
                     continue;
                 }
                 () = self.responses.closed() => return Ok(()),
-                () = sleep(next_wakeup) => {}
+                () = sleep_until_wakeup(next_wakeup) => {}
             }
             idle = false;
         }
     }
 
+    /// Passes the session's events to the server's owner. Dropped rules are also remembered for similar proxies.
+    fn emit_session_events(&self, session: &mut Session, node: &Arc<Node>) {
+        for session_event in session.take_pending_events() {
+            if let SessionEvent::Dropped(table, dropped) = &session_event {
+                self.shared.nack_history.record_dropped_rules(node, table, dropped);
+            }
+            self.emit(to_event(node, session_event));
+        }
+    }
     fn emit(&self, event: Event) {
         let _ = self.shared.events.send(event); // the owner may have dropped the receiver
     }
 }
 
-/// Envoy keeps using a removed route table while its listener's connections drain, so they could reach routes that
-/// have since been protected or deleted. Instead of being removed, the table is replaced by one that responds 421.
+/// Turns the removal of each route table into an update to a table that responds 421.
+///
+/// Envoy keeps using a removed route table while its listener's connections drain, so they could reach routes that have
+/// since been protected or deleted.
 fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
     if response.type_url == ResourceType::Routes.url() {
         let retired = |name: String| {
@@ -217,6 +251,7 @@ fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscovery
     response
 }
 
+/// Gives the session the newest snapshot for its node, if there is one. Fails if the server is closed.
 pub(super) fn forward_snapshot(
     published: &mut watch::Receiver<PublishedSnapshots>,
     node: &Node,
@@ -232,8 +267,9 @@ pub(super) fn forward_snapshot(
     Ok(())
 }
 
+/// Passes a request to the session. An error is the status with which the stream must end.
 pub(super) fn handle_request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(), Status> {
-    let kind = kind(request)?;
+    let kind = requested_type(request)?;
     if !session.serves(kind) {
         return Err(Status::invalid_argument("a stream cannot mix Envoy and native resource types"));
     }
@@ -242,12 +278,12 @@ pub(super) fn handle_request(session: &mut Session, request: &DeltaDiscoveryRequ
         .map_err(|error| Status::resource_exhausted(error.to_string()))
 }
 
-fn kind(request: &DeltaDiscoveryRequest) -> Result<ResourceType, Status> {
+fn requested_type(request: &DeltaDiscoveryRequest) -> Result<ResourceType, Status> {
     ResourceType::of_url(&request.type_url)
         .ok_or_else(|| Status::unimplemented(format!("unknown resource type {}", request.type_url)))
 }
 
-fn event(node: &Arc<Node>, session_event: SessionEvent) -> Event {
+fn to_event(node: &Arc<Node>, session_event: SessionEvent) -> Event {
     let node = Arc::clone(node);
     match session_event {
         SessionEvent::Applied(kind, resources) => Event::Applied { node, kind, resources },
@@ -259,7 +295,8 @@ fn event(node: &Arc<Node>, session_event: SessionEvent) -> Event {
     }
 }
 
-async fn sleep(until: Option<Instant>) {
+/// Sleeps until the session's next wake-up, or forever if it has none.
+async fn sleep_until_wakeup(until: Option<Instant>) {
     match until {
         Some(until) => sleep_until(until.into()).await,
         None => future::pending().await,

@@ -25,9 +25,9 @@ pub(crate) type Nonce = u64;
 pub(crate) enum Lookup {
     /// The resource.
     Found(Arc<Resource>),
-    /// It does not exist.
+    /// The resource does not exist.
     Absent,
-    /// It exists only in a newer snapshot than the one being sent (the current round).
+    /// The resource exists only in a newer snapshot than the one being sent (the current round).
     NextRound,
 }
 
@@ -57,38 +57,52 @@ pub(crate) struct TooManyNames;
 /// What a proxy was sent for one name.
 #[derive(Default)]
 struct SentVersion {
-    /// The version that it has accepted.
+    /// The version that the proxy has accepted.
     accepted_version: Option<Arc<str>>,
     /// The accepted resource, unless it was accepted on an earlier stream.
     last_good: Option<Arc<Resource>>,
-    /// The unacknowledged update: a resource or its removal.
-    /// The inner `None` is a removal; the nonce is that of the response that carries the update.
-    sent: Option<(Nonce, Option<Arc<Resource>>)>,
+    /// The last update that was sent, until the proxy replies to it.
+    in_flight: Option<InFlight>,
+}
+
+/// An update of one name that awaits its ACK or NACK.
+struct InFlight {
+    /// The response that carries the update.
+    nonce: Nonce,
+    update: SentUpdate,
+}
+
+/// What a response says about one name.
+enum SentUpdate {
+    Resource(Arc<Resource>),
+    Removal,
 }
 
 impl SentVersion {
-    /// The version that it will have if it accepts what is in flight.
+    /// The version that the proxy will have if it accepts what is in flight. `None` if it will not have the resource.
     fn latest(&self) -> Option<&Arc<str>> {
-        match &self.sent {
-            Some((_, resource)) => resource.as_ref().map(|resource| &resource.version),
-            None => self.accepted_version.as_ref(),
+        let Some(in_flight) = &self.in_flight else { return self.accepted_version.as_ref() };
+        match &in_flight.update {
+            SentUpdate::Resource(resource) => Some(&resource.version),
+            SentUpdate::Removal => None,
         }
     }
 }
 
-/// One type on one stream.
+/// The state of one resource type on one stream.
 #[derive(Default)]
 pub(crate) struct Subscription {
     /// Whether the proxy has sent a request for this type.
     started: bool,
-    /// Whether it subscribes to every resource of the type.
+    /// Whether the proxy subscribes to every resource of the type.
     wildcard: bool,
     /// Whether a response is due even if it is empty, because a starting proxy waits for it.
     response_due: bool,
-    /// The names that it subscribes to explicitly.
+    /// The names that the proxy subscribes to explicitly.
     names: HashSet<Arc<str>>,
     /// Names to send even if unchanged, because a proxy that subscribes again may have discarded them.
     resend: HashSet<Arc<str>>,
+    /// What the proxy has or was sent, by name.
     sent_versions: HashMap<Arc<str>, SentVersion>,
     /// Names that may need an update.
     pending: BTreeSet<Arc<str>>,
@@ -105,7 +119,7 @@ pub(crate) struct Subscription {
     reports: Vec<(Arc<str>, DroppedRulesReport)>,
 }
 
-/// Route tables by name.
+/// The search for rejected rules in each route table, by the table's name.
 pub(crate) type Tables = HashMap<Arc<str>, Box<dyn RuleIsolation>>;
 
 impl Subscription {
@@ -135,7 +149,7 @@ impl Subscription {
         &mut self.quarantined
     }
 
-    /// The state of each route table, which carries over too.
+    /// The search for rejected rules in each route table, which carries over to the next stream.
     pub(crate) fn tables_mut(&mut self) -> &mut Tables {
         &mut self.tables
     }

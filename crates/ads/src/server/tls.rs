@@ -25,14 +25,14 @@ pub(crate) struct Connection {
     close_requests: mpsc::Receiver<()>,
 }
 
-/// What the requests of a connection know about it.
+/// The information about a connection that tonic attaches to each of its requests.
 #[derive(Clone)]
 pub(crate) struct ConnectionInfo {
     pub(crate) peer: Peer,
     pub(crate) closer: Closer,
 }
 
-/// Closes a connection.
+/// A handle with which a stream closes its connection, by making the connection's next read fail.
 #[derive(Clone)]
 pub(crate) struct Closer(mpsc::Sender<()>);
 
@@ -45,9 +45,10 @@ impl Closer {
 impl Connection {
     fn new(stream: TlsStream<TcpStream>) -> Connection {
         let (_, session) = stream.get_ref();
-        let certificates = session.peer_certificates().unwrap_or_default();
-        let certificates = certificates.iter().map(|certificate| certificate.clone().into_owned());
-        let peer = Peer::Certified(certificates.collect());
+        let chain = session.peer_certificates().unwrap_or_default();
+        let peer =
+            Peer::Certified(chain.iter().map(|certificate| certificate.clone().into_owned()).collect());
+
         let (closer, close_requests) = mpsc::channel(1);
         Connection { stream, info: ConnectionInfo { peer, closer: Closer(closer) }, close_requests }
     }
@@ -68,6 +69,7 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.close_requests.poll_recv(context).is_ready() {
+            // Closing the channel makes every later read fail too.
             self.close_requests.close();
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
@@ -112,6 +114,7 @@ pub(crate) async fn accept(
     }
 }
 
+/// Performs the server's side of a handshake. `None`, after a warning, if it fails or times out.
 async fn handshake(acceptor: TlsAcceptor, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
     let peer = stream.peer_addr();
     match timeout(limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {

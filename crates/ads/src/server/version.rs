@@ -20,8 +20,7 @@ impl VersionedSnapshot {
 
     /// The names of a type that were added, changed or removed in `later`.
     pub(crate) fn changes(&self, later: &VersionedSnapshot, kind: ResourceType) -> Vec<Arc<str>> {
-        let (old, new) = (self.snapshot.all(kind), later.snapshot.all(kind));
-        match (old, new) {
+        match (self.snapshot.all(kind), later.snapshot.all(kind)) {
             (None, None) => Vec::new(),
             (Some(only), None) | (None, Some(only)) => only.keys().cloned().collect(),
             (Some(old), Some(new)) if Arc::ptr_eq(old, new) => Vec::new(),

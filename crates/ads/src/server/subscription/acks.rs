@@ -1,13 +1,14 @@
 //! Handles ACKs and NACKs.
 //!
-//! A rejected version is quarantined: a fallback takes its place, and only a failed bind, a missing module or a log file is
-//! retried. If a NACK names no resource, the response is bisected to find the one at fault.
+//! A rejected version is *quarantined*: it is not sent again, and a fallback takes its place. Only a failed bind, a
+//! missing module and a log file that cannot be opened are retried. If a NACK names no resource, the response is
+//! bisected to find the one at fault.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{Nonce, Subscription};
+use super::{InFlight, Nonce, SentUpdate, Subscription};
 use crate::limits;
 use crate::recovery::{Fallback, NackOutcome, is_temporary};
 use crate::resource::Resource;
@@ -27,8 +28,8 @@ pub(crate) struct Quarantine {
     pub(super) fallback: Fallback,
     /// When to retry, if the error may be temporary.
     retry: Option<Instant>,
-    /// The last delay, if the fallback lacks a log file that Envoy could not open. Such a version stays in quarantine during a
-    /// retry, so that the same failure is not reported again.
+    /// The last delay before a retry, if the fallback lacks a log file that Envoy could not open. Such a version stays in
+    /// quarantine during a retry, so that the same failure is not reported again.
     log_file_delay: Option<Duration>,
 }
 
@@ -38,6 +39,7 @@ impl Quarantine {
         self.log_file_delay.is_some() && self.retry.is_none()
     }
 
+    /// Schedules the next attempt to open the log file, with twice the last delay.
     fn schedule_log_file_retry(&mut self, now: Instant) {
         let (first, longest) = limits::LOG_FILE_RETRY;
         let delay = self.log_file_delay.map_or(first, |last| longest.min(last * 2));
@@ -47,9 +49,10 @@ impl Quarantine {
 
     /// Whether a retry has failed as the first attempt did.
     fn is_repeated_by(&self, nack: &Nack) -> bool {
+        let Fallback::WithoutLogs(_, first_messages) = &self.fallback else { return false };
         self.is_retrying()
             && self.rejected.version == nack.resource.version
-            && matches!(&self.fallback, Fallback::WithoutLogs(_, message) if message.starts_with(&*nack.message))
+            && first_messages.starts_with(&*nack.message)
     }
 }
 
@@ -69,72 +72,79 @@ impl Subscription {
         self.candidates.set_deadline(at);
     }
 
-    /// Handles an ACK. Returns the accepted resources, and the listeners among them that are served without access
-    /// logs.
+    /// Handles an ACK. Returns the accepted resources, and a rejection for each listener among them that is served without
+    /// its access logs.
     pub(crate) fn handle_ack(&mut self, nonce: Nonce) -> (Vec<Arc<Resource>>, Vec<Nack>) {
         self.candidates.record_reply(nonce);
-        let (mut applied, mut access_log_nacks) = (Vec::new(), Vec::new());
+
+        let mut applied = Vec::new();
+        let mut access_log_nacks = Vec::new();
         for name in self.unacked.remove(&nonce).unwrap_or_default() {
-            match self.take_in_flight(&name, nonce) {
-                Some(Some(resource)) => {
-                    self.record_accepted(&resource);
-                    match self.quarantine_for_fallback(&resource) {
-                        None => applied.push(resource),
-                        Some(Quarantine {
-                            rejected, fallback: Fallback::WithoutLogs(_, message), ..
-                        }) => {
-                            applied.push(Arc::clone(rejected));
-                            let (resource, message) = (Arc::clone(rejected), Arc::clone(message));
-                            access_log_nacks.push(Nack { resource, reason: NackReason::AccessLog, message });
-                        }
-                        Some(_) => {} // a fallback was accepted, so the rejection stands
-                    }
-                }
-                Some(None) => {
+            let resource = match self.take_in_flight(&name, nonce) {
+                Some(SentUpdate::Resource(resource)) => resource,
+                Some(SentUpdate::Removal) => {
                     self.sent_versions.remove(&name);
+                    continue;
                 }
-                None => {}
+                None => continue,
+            };
+            self.record_accepted(&resource);
+
+            let Some(quarantine) = self.quarantine_for_fallback(&resource) else {
+                applied.push(resource);
+                continue;
+            };
+            // What was accepted is a fallback. If it only lacks access logs, the original counts as applied and the logs
+            // as rejected. With any other fallback, the rejection stands.
+            if let Fallback::WithoutLogs(_, message) = &quarantine.fallback {
+                applied.push(Arc::clone(&quarantine.rejected));
+                access_log_nacks.push(Nack {
+                    resource: Arc::clone(&quarantine.rejected),
+                    reason: NackReason::AccessLog,
+                    message: Arc::clone(message),
+                });
             }
         }
         (applied, access_log_nacks)
     }
 
-    /// The quarantine entry of which this resource is the fallback.
+    /// The quarantine entry of which this resource is the fallback. `None` if the resource is no fallback.
     fn quarantine_for_fallback(&self, resource: &Resource) -> Option<&Quarantine> {
-        let is_sent = |entry: &&Quarantine| {
-            entry.fallback.resource().is_some_and(|fallback| fallback.version == resource.version)
-        };
-        self.quarantined.get(&resource.name).filter(is_sent)
+        let quarantine = self.quarantined.get(&resource.name)?;
+        let fallback = quarantine.fallback.resource()?;
+        (fallback.version == resource.version).then_some(quarantine)
     }
 
+    /// Records that the proxy accepted a resource.
     fn record_accepted(&mut self, resource: &Arc<Resource>) {
-        if let Some(sent_versions) = self.sent_versions.get_mut(&resource.name) {
-            sent_versions.accepted_version = Some(Arc::clone(&resource.version));
-            sent_versions.last_good = Some(Arc::clone(resource));
+        if let Some(sent) = self.sent_versions.get_mut(&resource.name) {
+            sent.accepted_version = Some(Arc::clone(&resource.version));
+            sent.last_good = Some(Arc::clone(resource));
         }
-        if self.quarantined.get(&resource.name).is_some_and(|q| q.rejected.version == resource.version) {
+
+        // A version that was rejected has now succeeded.
+        if let Some(quarantine) = self.quarantined.get(&resource.name)
+            && quarantine.rejected.version == resource.version
+        {
             self.quarantined.remove(&resource.name);
         }
-        if let Some(rules) = self.tables.get_mut(&resource.name) {
-            if rules.ack(&resource.version) {
+
+        if let Some(isolation) = self.tables.get_mut(&resource.name) {
+            let has_next_variant = isolation.ack(&resource.version);
+            if has_next_variant {
                 self.pending.insert(Arc::clone(&resource.name));
             }
-            let reports = rules.take_report().map(|dropped| (Arc::clone(&resource.name), dropped));
-            self.reports.extend(reports);
+            if let Some(dropped) = isolation.take_report() {
+                self.reports.push((Arc::clone(&resource.name), dropped));
+            }
         }
     }
 
-    /// What response `nonce` held for this name: `Some(None)` for a removal, and `None` if a later response
-    /// superseded it.
-    fn take_in_flight(&mut self, name: &str, nonce: Nonce) -> Option<Option<Arc<Resource>>> {
-        let sent_versions = self.sent_versions.get_mut(name)?;
-        match sent_versions.sent.take() {
-            Some((sent, resource)) if sent == nonce => Some(resource),
-            later => {
-                sent_versions.sent = later;
-                None
-            }
-        }
+    /// Takes the update that response `nonce` held for this name. `None` if a later response superseded it.
+    fn take_in_flight(&mut self, name: &str, nonce: Nonce) -> Option<SentUpdate> {
+        let sent = self.sent_versions.get_mut(name)?;
+        let in_flight = sent.in_flight.take_if(|in_flight| in_flight.nonce == nonce)?;
+        Some(in_flight.update)
     }
 
     /// Handles a NACK, and returns the resources known to be at fault. These are quarantined. The others are sent
@@ -145,23 +155,34 @@ impl Subscription {
         if is_temporary(message) {
             self.rule_retry = Some(now + limits::MODULE_RETRY);
         }
-        let (mut resources, mut removed, mut superseded) = (Vec::new(), Vec::new(), false);
+
+        let mut resources = Vec::new();
+        let mut removed = Vec::new();
+        let mut any_superseded = false;
         for name in self.unacked.remove(&nonce).unwrap_or_default() {
             match self.take_in_flight(&name, nonce) {
-                Some(Some(resource)) => resources.push(resource),
-                Some(None) => removed.push(name),
-                None => superseded = true, // the superseded version may be the cause
+                Some(SentUpdate::Resource(resource)) => resources.push(resource),
+                Some(SentUpdate::Removal) => removed.push(name),
+                None => any_superseded = true,
             }
         }
+
         if resources.is_empty() {
             // Removals cannot be rejected, and sending them again would not help.
-            removed.iter().for_each(|name| drop(self.sent_versions.remove(name)));
+            for name in &removed {
+                self.sent_versions.remove(name);
+            }
         } else {
             self.pending.extend(removed);
         }
+
+        // If the NACK names nothing but the response held only one resource, that one is at fault. This does not hold if
+        // the response also had a version that was superseded since, which may be the cause.
         let mut nacks = nack::parse_rejected(message, &resources);
-        // The NACK names nothing, but the response held only one resource, so that one is at fault.
-        if let ([], [only], false) = (&nacks[..], &resources[..], superseded) {
+        if nacks.is_empty()
+            && !any_superseded
+            && let [only] = resources.as_slice()
+        {
             match self.isolate_rules(only, message) {
                 NackOutcome::Continue => {
                     self.pending.insert(Arc::clone(&only.name));
@@ -170,45 +191,52 @@ impl Subscription {
                 NackOutcome::TableRejected(table) => nacks.push(Nack::new(table, message)),
             }
         }
+
         let names = resources.iter().map(|resource| Arc::clone(&resource.name));
         if nacks.is_empty() {
             self.candidates.add(names.collect());
         } else {
             self.pending.extend(names);
         }
-        nacks.into_iter().filter_map(|nack| self.fall_back(nack, now)).collect()
+
+        let mut to_report = Vec::new();
+        for nack in nacks {
+            to_report.extend(self.fall_back(nack, now));
+        }
+        to_report
     }
 
     /// Quarantines a rejected resource and chooses its fallback. Returns the rejection, unless it is not final yet
     /// or was already reported.
     fn fall_back(&mut self, mut nack: Nack, now: Instant) -> Option<Nack> {
         let sent = Arc::clone(&nack.resource);
-        if let Some(quarantine) =
-            self.quarantined.get_mut(&sent.name).filter(|entry| entry.is_repeated_by(&nack))
+        let name = &sent.name;
+        if let Some(quarantine) = self.quarantined.get_mut(name)
+            && quarantine.is_repeated_by(&nack)
         {
             quarantine.schedule_log_file_retry(now);
             return None;
         }
+
         // If `sent` was itself a fallback, the NACK is attributed to the version that it stood in for.
-        let previous_fallback = self
-            .quarantine_for_fallback(&sent)
-            .map(|entry| (Arc::clone(&entry.rejected), entry.fallback.clone()));
-        let previous_fallback = previous_fallback.map(|(rejected, fallback)| {
-            nack.resource = rejected;
-            fallback
-        });
+        let mut previous_fallback = None;
+        if let Some(previous) = self.quarantine_for_fallback(&sent) {
+            nack.resource = Arc::clone(&previous.rejected);
+            previous_fallback = Some(previous.fallback.clone());
+        }
+
         self.quarantine(&nack, now);
-        let name = &sent.name;
-        let has_accepted_version = self
-            .sent_versions
-            .get(name)
-            .is_some_and(|sent_versions| sent_versions.accepted_version.is_some());
+        let has_accepted_version =
+            self.sent_versions.get(name).is_some_and(|versions| versions.accepted_version.is_some());
         let quarantine = self.quarantined.get_mut(name)?;
+
         // Even the version that refuses the traffic was rejected, so only removal is safe.
         if let Some(Fallback::Closed(_)) = previous_fallback {
             quarantine.fallback = Fallback::Removed;
             return None;
         }
+
+        // An access log may be the cause. The reply to this fallback will tell.
         if let Some(fallback) = fallback::without_logs(&sent, &nack, previous_fallback.as_ref()) {
             quarantine.fallback = fallback;
             if nack.is_about_log_file() {
@@ -217,19 +245,23 @@ impl Subscription {
             self.resend.insert(Arc::clone(name)); // an ACK is needed even if Envoy already has it
             return None;
         }
-        quarantine.fallback = match self.tables.get(name) {
-            _ if !has_accepted_version => Fallback::LastGood,
-            Some(rules) => {
-                rules.fail_closed().map_or(Fallback::LastGood, |table| Fallback::Closed(Arc::new(table)))
-            }
-            None => fallback::for_rejected(&nack.resource, quarantine.last_good.as_deref()),
+
+        quarantine.fallback = if !has_accepted_version {
+            // The proxy has no older version that could serve traffic unprotected.
+            Fallback::LastGood
+        } else if let Some(isolation) = self.tables.get(name) {
+            isolation.fail_closed().map_or(Fallback::LastGood, |table| Fallback::Closed(Arc::new(table)))
+        } else {
+            fallback::for_rejected(&nack.resource, quarantine.last_good.as_deref())
         };
         Some(nack)
     }
 
+    /// Passes a NACK to the search for faulty rules, if the resource is a route table. Any other resource is rejected as a
+    /// whole.
     fn isolate_rules(&mut self, rejected: &Arc<Resource>, message: &str) -> NackOutcome {
         match self.tables.get_mut(&rejected.name) {
-            Some(rules) => rules.nack(rejected, message),
+            Some(isolation) => isolation.nack(rejected, message),
             None => NackOutcome::TableRejected(Arc::clone(rejected)),
         }
     }
@@ -242,52 +274,86 @@ impl Subscription {
         message: &str,
         now: Instant,
     ) -> (Vec<Arc<Resource>>, Vec<Nack>) {
-        let sent = |name: &Arc<str>| match &self.sent_versions.get(name)?.sent {
-            Some((sent_nonce, Some(resource))) if *sent_nonce == nonce => Some(Arc::clone(resource)),
-            _ => None,
-        };
-        let resources: Vec<_> = self.unacked.get(&nonce).into_iter().flatten().filter_map(sent).collect();
         if !nack::is_partial(message) {
             return (Vec::new(), self.handle_nack(nonce, message, now));
         }
-        // May be empty, if the named resources were superseded.
-        let nacks = nack::parse_rejected(message, &resources);
+
+        // There may be no NACKs, if the named resources were superseded.
+        let nacks = nack::parse_rejected(message, &self.resources_in_flight(nonce));
         for nack in &nacks {
             let name = &nack.resource.name;
             self.take_in_flight(name, nonce);
             self.quarantine(nack, now);
             self.pending.insert(Arc::clone(name)); // the fallback may differ from what the proxy has
         }
-        (self.handle_ack(nonce).0, nacks)
+
+        // The rest of the response counts as acknowledged.
+        let (applied, _access_log_nacks) = self.handle_ack(nonce);
+        (applied, nacks)
+    }
+
+    /// The resources of response `nonce` that no later response has superseded.
+    fn resources_in_flight(&self, nonce: Nonce) -> Vec<Arc<Resource>> {
+        let Some(names) = self.unacked.get(&nonce) else { return Vec::new() };
+
+        let mut resources = Vec::new();
+        for name in names {
+            if let Some(sent) = self.sent_versions.get(name)
+                && let Some(InFlight { nonce: sent_nonce, update: SentUpdate::Resource(resource) }) =
+                    &sent.in_flight
+                && *sent_nonce == nonce
+            {
+                resources.push(Arc::clone(resource));
+            }
+        }
+        resources
     }
 
     /// Records the rejected version, with the last accepted one as its fallback.
     fn quarantine(&mut self, nack: &Nack, now: Instant) {
         let name = &nack.resource.name;
-        // A version that was accepted once but is rejected now must not be resent forever.
-        let is_rejected = |last_good: &Resource| last_good.version == nack.resource.version;
-        let last_accepted = self.sent_versions.get_mut(name).and_then(|sent_versions| {
-            sent_versions.last_good.take_if(|last_good| is_rejected(last_good));
-            sent_versions.last_good.clone()
-        });
-        let previous = self.quarantined.get(name).and_then(|quarantine| quarantine.last_good.clone());
-        let last_good = last_accepted.or(previous.filter(|last_good| !is_rejected(last_good)));
-        let retry = (nack.reason == NackReason::CannotBind).then(|| now + limits::BIND_RETRY);
-        let (rejected, fallback) = (Arc::clone(&nack.resource), Fallback::LastGood);
-        let quarantine = Quarantine { rejected, last_good, fallback, retry, log_file_delay: None };
+
+        // A version that was accepted once but is rejected now is no fallback: it would be resent forever.
+        let mut last_good = None;
+        if let Some(sent) = self.sent_versions.get_mut(name) {
+            sent.last_good.take_if(|accepted| accepted.version == nack.resource.version);
+            last_good = sent.last_good.clone();
+        }
+        // An earlier quarantine may remember a version that was accepted on another stream.
+        if last_good.is_none()
+            && let Some(previous) = self.quarantined.get(name)
+        {
+            last_good =
+                previous.last_good.clone().filter(|accepted| accepted.version != nack.resource.version);
+        }
+
+        let quarantine = Quarantine {
+            rejected: Arc::clone(&nack.resource),
+            last_good,
+            fallback: Fallback::LastGood,
+            retry: (nack.reason == NackReason::CannotBind).then(|| now + limits::BIND_RETRY),
+            log_file_delay: None,
+        };
         self.quarantined.insert(Arc::clone(name), quarantine);
     }
 
-    /// Releases the resources whose retry is due.
+    /// Acts on the timers that have expired: ends an overdue bisection test, and marks as pending the rules and quarantined
+    /// resources whose retry is due.
     pub(crate) fn retry(&mut self, now: Instant) {
         if self.candidates.deadline().is_some_and(|deadline| deadline <= now) {
             self.end_bisection_test();
         }
+
         if self.rule_retry.take_if(|at| *at <= now).is_some() {
-            let retried =
-                self.tables.iter_mut().filter_map(|(name, rules)| rules.retry().then(|| Arc::clone(name)));
-            self.pending.extend(retried);
+            for (name, isolation) in &mut self.tables {
+                let has_next_variant = isolation.retry();
+                if has_next_variant {
+                    self.pending.insert(Arc::clone(name));
+                }
+            }
         }
+
+        // A resource that is retried leaves the quarantine, unless the retry is for a log file.
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
             let is_due = quarantine.retry.take_if(|at| *at <= now).is_some();

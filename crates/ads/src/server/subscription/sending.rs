@@ -10,13 +10,13 @@
 use std::mem;
 use std::sync::Arc;
 
-use super::{Batch, ChangeKind, Lookup, Nonce, SentVersion, Subscription};
+use super::{Batch, ChangeKind, InFlight, Lookup, Nonce, SentUpdate, SentVersion, Subscription};
 use crate::limits;
 use crate::recovery::Fallback;
 use crate::resource::Resource;
 
-/// The version of a resource that the proxy may or may not have, because it subscribed again or was sent an update
-/// before it replied.
+/// Stands in for the accepted version if the proxy may or may not have the resource, because it subscribed again or was
+/// sent an update before it replied. It equals no real version, so the resource is sent again.
 const UNKNOWN: &str = "";
 
 /// What to send for a name.
@@ -32,153 +32,186 @@ enum PendingUpdate {
 }
 
 impl Subscription {
-    /// The content of response `nonce`, if anything is due.
+    /// The content of response `nonce`, which is then recorded as sent. `None` if nothing is due. `look_up` finds the
+    /// published resource for a name.
     pub(crate) fn next_batch(
         &mut self,
         change_kind: ChangeKind,
         nonce: Nonce,
-        find: impl Fn(&str) -> Lookup,
+        look_up: impl Fn(&str) -> Lookup,
     ) -> Option<Batch> {
-        if !self.started || (self.pending.is_empty() && self.candidates.is_finished() && !self.response_due) {
+        let is_idle = self.pending.is_empty() && self.candidates.is_finished() && !self.response_due;
+        if !self.started || is_idle {
             return None;
         }
+
         let mut batch = Batch::default();
         for name in mem::take(&mut self.pending) {
-            if self.candidates.contains(&name) || !self.add_to_batch(&name, change_kind, &find, &mut batch) {
+            if self.candidates.contains(&name) {
                 self.pending.insert(name);
+            } else {
+                self.add_or_keep_pending(name, change_kind, &look_up, &mut batch);
             }
         }
+
         // Candidates for an unexplained NACK are sent alone, so that the reply is about their group only.
-        while batch.is_empty() && change_kind != ChangeKind::Removals {
+        let allows_additions = change_kind != ChangeKind::Removals;
+        while batch.is_empty() && allows_additions {
             let Some(group) = self.candidates.next_group(nonce) else { break };
             for name in group {
-                if !self.add_to_batch(&name, change_kind, &find, &mut batch) {
-                    self.pending.insert(name);
-                }
+                self.add_or_keep_pending(name, change_kind, &look_up, &mut batch);
             }
             if batch.is_empty() {
                 self.candidates.record_reply(nonce); // nothing is left to send for this group
             }
         }
-        let response_due = change_kind != ChangeKind::Removals && mem::take(&mut self.response_due);
-        if batch.is_empty() && !response_due {
+
+        let mut send_even_if_empty = false;
+        if allows_additions {
+            send_even_if_empty = mem::take(&mut self.response_due);
+        }
+        if batch.is_empty() && !send_even_if_empty {
             return None;
         }
         self.record_sent(nonce, &batch);
         Some(batch)
     }
 
-    /// Adds what is due for a name to the batch. False if it has to wait.
-    fn add_to_batch(
+    /// Adds what is due for a name to the batch. If that has to wait for a later stage or round, the name stays pending.
+    fn add_or_keep_pending(
         &mut self,
-        name: &Arc<str>,
+        name: Arc<str>,
         change_kind: ChangeKind,
-        find: impl Fn(&str) -> Lookup,
+        look_up: impl Fn(&str) -> Lookup,
         batch: &mut Batch,
-    ) -> bool {
-        let found = find(name);
-        if matches!(found, Lookup::Absent) {
-            self.quarantined.remove(name);
-            self.tables.remove(name);
+    ) {
+        let published = look_up(&name);
+        if matches!(published, Lookup::Absent) {
+            self.quarantined.remove(&name);
+            self.tables.remove(&name);
         }
-        if !self.wildcard && !self.names.contains(name) {
-            self.sent_versions.remove(name);
-            self.resend.remove(name);
-            return true;
+
+        let is_subscribed = self.wildcard || self.names.contains(&name);
+        if !is_subscribed {
+            self.sent_versions.remove(&name);
+            self.resend.remove(&name);
+            return;
         }
-        let found = match found {
-            Lookup::Found(resource) => Lookup::Found(self.variant(name, resource)),
-            Lookup::Absent | Lookup::NextRound => found,
+
+        let for_this_proxy = match published {
+            Lookup::Found(resource) => Lookup::Found(self.variant(&name, resource)),
+            Lookup::Absent | Lookup::NextRound => published,
         };
-        match self.pending_update(name, found) {
+        match self.pending_update(&name, for_this_proxy) {
             PendingUpdate::Nothing => {}
             PendingUpdate::Send(resource) if change_kind != ChangeKind::Removals => {
                 batch.resources.push(resource);
             }
             PendingUpdate::ReportAbsent if change_kind != ChangeKind::Removals => {
-                batch.removed.push(Arc::clone(name));
+                batch.removed.push(Arc::clone(&name));
             }
             PendingUpdate::Remove if change_kind != ChangeKind::Additions => {
-                batch.removed.push(Arc::clone(name));
+                batch.removed.push(Arc::clone(&name));
             }
             PendingUpdate::NextRound
             | PendingUpdate::Send(_)
             | PendingUpdate::ReportAbsent
-            | PendingUpdate::Remove => return false,
+            | PendingUpdate::Remove => {
+                self.pending.insert(name);
+                return;
+            }
         }
-        // The proxy may have discarded it, and this response may be rejected or not contain it.
-        if self.resend.remove(name)
+
+        // A proxy that subscribed again may have discarded the resource, and this response may be rejected or not contain it.
+        let was_resend = self.resend.remove(&name);
+        if was_resend
             && let Some(SentVersion { accepted_version: Some(accepted_version), .. }) =
-                self.sent_versions.get_mut(name)
+                self.sent_versions.get_mut(&name)
         {
             *accepted_version = UNKNOWN.into();
         }
-        true
     }
 
-    /// The variant of a route table to send, which may lack some rules.
-    fn variant(&mut self, name: &Arc<str>, complete_table: Arc<Resource>) -> Arc<Resource> {
-        let is_rejected = self
-            .quarantined
-            .get(name)
-            .is_some_and(|quarantine| quarantine.rejected.version == complete_table.version);
-        if complete_table.table.is_none() {
+    /// The variant of a route table to send, which may lack some rules. A resource that is no route table, or a table that
+    /// was rejected as a whole, is returned as it is.
+    fn variant(&mut self, name: &Arc<str>, resource: Arc<Resource>) -> Arc<Resource> {
+        let Some(recovery) = &resource.table else {
             self.tables.remove(name); // the search in an earlier version says nothing about this one
-        }
-        let Some(recovery) = complete_table.table.as_ref().filter(|_| !is_rejected) else {
-            return complete_table;
+            return resource;
         };
-        let sent_versions = self.sent_versions.get(name).filter(|sent_versions| sent_versions.sent.is_none());
-        let rules = self.tables.entry(Arc::clone(name)).or_insert_with(|| recovery.isolation());
-        let variant = rules.variant(
-            &complete_table,
-            sent_versions.and_then(|sent_versions| sent_versions.accepted_version.as_ref()),
-        );
-        self.reports.extend(rules.take_report().map(|dropped| (Arc::clone(name), dropped)));
+        if let Some(quarantine) = self.quarantined.get(name)
+            && quarantine.rejected.version == resource.version
+        {
+            return resource;
+        }
+
+        // While an update is in flight, it is not known which version the proxy has.
+        let accepted_version = match self.sent_versions.get(name) {
+            Some(sent) if sent.in_flight.is_none() => sent.accepted_version.as_ref(),
+            _ => None,
+        };
+        let isolation = self.tables.entry(Arc::clone(name)).or_insert_with(|| recovery.isolation());
+        let variant = isolation.variant(&resource, accepted_version);
+
+        if let Some(dropped) = isolation.take_report() {
+            self.reports.push((Arc::clone(name), dropped));
+        }
         variant
     }
 
     /// Compares what the proxy has or was sent with what it should have: the resource, or its fallback if rejected.
-    fn pending_update(&self, name: &str, found: Lookup) -> PendingUpdate {
-        let latest = self.sent_versions.get(name).and_then(SentVersion::latest);
-        let resend = self.resend.contains(name);
-        let absent = if resend { PendingUpdate::ReportAbsent } else { PendingUpdate::Nothing };
-        let resource = match found {
-            Lookup::NextRound if latest.is_none() => return PendingUpdate::NextRound,
-            Lookup::Absent if latest.is_none() => return absent,
-            Lookup::Absent | Lookup::NextRound => return PendingUpdate::Remove,
-            Lookup::Found(resource) => match self.quarantined.get(name) {
-                Some(quarantine)
-                    if quarantine.rejected.version == resource.version && !quarantine.is_retrying() =>
-                {
-                    match &quarantine.fallback {
-                        Fallback::Removed => {
-                            return if latest.is_some() { PendingUpdate::Remove } else { absent };
-                        }
-                        fallback => fallback.resource().or(quarantine.last_good.as_ref()).cloned(),
-                    }
-                }
-                _ => Some(resource),
-            },
+    fn pending_update(&self, name: &str, lookup: Lookup) -> PendingUpdate {
+        let proxy_version = self.sent_versions.get(name).and_then(SentVersion::latest);
+        let must_resend = self.resend.contains(name);
+        let update_if_absent = if proxy_version.is_some() {
+            PendingUpdate::Remove
+        } else if must_resend {
+            PendingUpdate::ReportAbsent
+        } else {
+            PendingUpdate::Nothing
         };
-        match resource {
-            Some(resource) if latest == Some(&resource.version) && !resend => PendingUpdate::Nothing,
-            Some(resource) => PendingUpdate::Send(resource),
-            // Rejected, and there is no fallback to send: the proxy keeps what it has.
-            None if latest.is_some() => PendingUpdate::Nothing,
-            None => absent,
+
+        let mut resource = match lookup {
+            Lookup::Found(resource) => resource,
+            Lookup::NextRound if proxy_version.is_none() => return PendingUpdate::NextRound,
+            Lookup::Absent | Lookup::NextRound => return update_if_absent,
+        };
+
+        // A rejected version is replaced by its fallback.
+        if let Some(quarantine) = self.quarantined.get(name)
+            && quarantine.rejected.version == resource.version
+            && !quarantine.is_retrying()
+        {
+            if matches!(quarantine.fallback, Fallback::Removed) {
+                return update_if_absent;
+            }
+            match quarantine.fallback.resource().or(quarantine.last_good.as_ref()) {
+                Some(fallback) => resource = Arc::clone(fallback),
+                // There is no fallback to send, so the proxy keeps what it has.
+                None if proxy_version.is_some() => return PendingUpdate::Nothing,
+                None => return update_if_absent,
+            }
         }
+
+        let is_up_to_date = proxy_version == Some(&resource.version) && !must_resend;
+        if is_up_to_date { PendingUpdate::Nothing } else { PendingUpdate::Send(resource) }
     }
 
     /// Marks the batch as in flight until the proxy replies to `nonce`.
     fn record_sent(&mut self, nonce: Nonce, batch: &Batch) {
-        let sent = batch.resources.iter().map(|resource| (&resource.name, Some(Arc::clone(resource))));
-        let removed = batch.removed.iter().map(|name| (name, None));
+        let resources = batch
+            .resources
+            .iter()
+            .map(|resource| (&resource.name, SentUpdate::Resource(Arc::clone(resource))));
+        let removals = batch.removed.iter().map(|name| (name, SentUpdate::Removal));
+
         let mut names = Vec::with_capacity(batch.resources.len() + batch.removed.len());
-        for (name, update) in sent.chain(removed) {
-            let sent_versions = self.sent_versions.entry(Arc::clone(name)).or_default();
-            if sent_versions.sent.replace((nonce, update)).is_some() {
-                sent_versions.accepted_version = Some(UNKNOWN.into());
+        for (name, update) in resources.chain(removals) {
+            let sent = self.sent_versions.entry(Arc::clone(name)).or_default();
+            // The reply to a superseded update is ignored, so it will not be known whether the proxy accepted it.
+            let superseded = sent.in_flight.replace(InFlight { nonce, update });
+            if superseded.is_some() {
+                sent.accepted_version = Some(UNKNOWN.into());
             }
             names.push(Arc::clone(name));
         }

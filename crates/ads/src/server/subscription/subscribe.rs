@@ -1,7 +1,6 @@
 //! Applies the subscription changes in a delta xDS request: names added and removed, wildcards, and the versions that a
 //! reconnecting proxy already has.
 
-use std::mem;
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
@@ -22,17 +21,10 @@ impl Subscription {
         request: &DeltaDiscoveryRequest,
         all: &ResourceMap,
     ) -> Result<(), TooManyNames> {
-        let is_first_request = !mem::replace(&mut self.started, true);
+        let is_first_request = !self.started;
+        self.started = true;
         if is_first_request {
-            for (name, version) in &request.initial_resource_versions {
-                let sent_versions =
-                    SentVersion { accepted_version: Some(version.as_str().into()), ..SentVersion::default() };
-                self.sent_versions.insert(name.as_str().into(), sent_versions);
-                self.pending.insert(name.as_str().into());
-            }
-            for (name, rules) in &mut self.tables {
-                rules.resume(request.initial_resource_versions.get(&**name).map(String::as_str));
-            }
+            self.record_initial_versions(request);
         }
         for name in &request.resource_names_unsubscribe {
             self.unsubscribe(name);
@@ -44,30 +36,51 @@ impl Subscription {
         if empty_means_wildcard && request.resource_names_subscribe.is_empty() {
             self.subscribe_to_all(all);
         }
+
         for name in &request.resource_names_subscribe {
             match name.as_str() {
                 WILDCARD => self.subscribe_to_all(all),
                 name => self.subscribe_to(name.into(), is_first_request),
             }
         }
+
         if self.names.len() > limits::MAX_NAMES { Err(TooManyNames) } else { Ok(()) }
     }
 
+    /// Records the versions that the proxy reports having from an earlier stream. Their names become pending, since they
+    /// may have changed or been removed meanwhile.
+    fn record_initial_versions(&mut self, request: &DeltaDiscoveryRequest) {
+        for (name, version) in &request.initial_resource_versions {
+            let sent =
+                SentVersion { accepted_version: Some(version.as_str().into()), ..SentVersion::default() };
+            self.sent_versions.insert(name.as_str().into(), sent);
+            self.pending.insert(name.as_str().into());
+        }
+
+        for (name, isolation) in &mut self.tables {
+            isolation.resume(request.initial_resource_versions.get(&**name).map(String::as_str));
+        }
+    }
+
+    /// Subscribes to every resource of the type. A proxy that has none yet gets a response even if there are none.
     fn subscribe_to_all(&mut self, all: &ResourceMap) {
         self.wildcard = true;
         self.response_due = self.sent_versions.is_empty();
         self.pending.extend(all.keys().cloned());
     }
 
-    /// On the first request, a resource that the proxy reports having needs no response.
+    /// Subscribes to one name. The resource is sent even if it is unchanged, unless this is the first request and the proxy
+    /// reported having it.
     fn subscribe_to(&mut self, name: Arc<str>, is_first_request: bool) {
         self.pending.insert(Arc::clone(&name));
-        if !(is_first_request && self.sent_versions.contains_key(&name)) {
+        let is_reported = is_first_request && self.sent_versions.contains_key(&name);
+        if !is_reported {
             self.resend.insert(Arc::clone(&name));
         }
         self.names.insert(name);
     }
 
+    /// Unsubscribes from one name or from the wildcard, and forgets what was sent for the names that are no longer covered.
     fn unsubscribe(&mut self, name: &str) {
         if name == WILDCARD {
             self.wildcard = false;
@@ -75,6 +88,7 @@ impl Subscription {
             self.sent_versions.retain(|name, _| names.contains(name));
             return;
         }
+
         let Some(name) = self.names.take(name) else { return };
         if self.wildcard {
             // The proxy must learn whether the wildcard still covers the name.
