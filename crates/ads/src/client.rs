@@ -125,15 +125,15 @@ impl Client {
         }
 
         let controller = format!("{}:{}", self.host, self.port);
-        if matches!(stream_end, StreamEnd::Denied(_)) {
-            tracing::error!(controller, "{reason}; keeping the current configuration and retrying");
-        } else if received_response {
-            tracing::warn!(
+        match stream_end {
+            StreamEnd::Denied(_) => {
+                tracing::error!(controller, "{reason}; keeping the current configuration and retrying");
+            }
+            _ if received_response => tracing::warn!(
                 controller,
                 "the stream to the controller ended: {reason}; keeping the current configuration"
-            );
-        } else {
-            tracing::warn!(controller, "cannot reach a controller: {reason}; retrying");
+            ),
+            _ => tracing::warn!(controller, "cannot reach a controller: {reason}; retrying"),
         }
         *last_logged = Some(reason);
     }
