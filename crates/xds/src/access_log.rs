@@ -50,6 +50,7 @@ impl EntryKind {
 }
 
 impl LogPoint {
+    /// Whether `log` belongs at this point.
     fn includes(self, log: &AccessLog) -> bool {
         match self {
             LogPoint::Requests => log.subject.covers_requests(),
@@ -58,43 +59,54 @@ impl LogPoint {
     }
 }
 
-/// The logs of listeners that share a connection manager or proxy. A log that only some of them have is limited to
-/// their virtual hosts and to requests that match no virtual host.
+/// The logs of listeners that share a connection manager or proxy. A log that only some of the listeners have is limited
+/// to their virtual hosts and to requests that match no virtual host.
 pub(crate) fn for_listeners(
     listeners: &[&Arc<Listener>],
     point: LogPoint,
     upstreams: &UpstreamRecorder<'_>,
 ) -> Vec<EnvoyLog> {
-    let logs = listeners.iter().flat_map(|listener| &*listener.access_logs).filter(|log| point.includes(log));
-    let distinct: BTreeSet<&AccessLog> = logs.collect();
-    let loggers = |log: &AccessLog| {
-        let owners = listeners.iter().filter(|listener| listener.access_logs.contains(log));
-        let owners: Vec<_> = owners.collect();
-        let filter = (owners.len() < listeners.len()).then(|| expression(&virtual_host_condition(&owners)));
-        let Some(owner) = owners.first() else { return Vec::new() };
-        loggers(log, filter, &LoggerContext { entry_kind: EntryKind::new(owner), listener: owner, upstreams })
-    };
-    distinct.into_iter().flat_map(loggers).collect()
+    let distinct_logs: BTreeSet<&AccessLog> = listeners
+        .iter()
+        .flat_map(|listener| &*listener.access_logs)
+        .filter(|log| point.includes(log))
+        .collect();
+
+    let mut envoy_logs = Vec::new();
+    for log in distinct_logs {
+        let owners: Vec<_> = listeners.iter().filter(|listener| listener.access_logs.contains(log)).collect();
+        let Some(owner) = owners.first() else { continue };
+
+        let is_shared_by_all = owners.len() == listeners.len();
+        let filter = if is_shared_by_all { None } else { Some(expression(&virtual_host_condition(&owners))) };
+        let context = LoggerContext { entry_kind: EntryKind::new(owner), listener: owner, upstreams };
+        envoy_logs.extend(loggers(log, filter, &context));
+    }
+    envoy_logs
 }
 
 /// The listener-level logs of a port. For [`LogSubject::Everything`], these cover only connections that match no
 /// filter chain, because the rest are logged as requests.
 pub(crate) fn for_connections(port: &Port, upstreams: &UpstreamRecorder<'_>) -> Vec<EnvoyLog> {
+    // Each distinct log, with the first listener that has it.
     let mut logs: BTreeMap<&AccessLog, &Arc<Listener>> = BTreeMap::new();
     for listener in &port.listeners {
         for log in &*listener.access_logs {
             logs.entry(log).or_insert(listener);
         }
     }
-    let loggers = |(log, listener): (&AccessLog, &Arc<Listener>)| {
+
+    let mut envoy_logs = Vec::new();
+    for (log, listener) in logs {
+        let filter = match log.subject {
+            LogSubject::Connections => None,
+            LogSubject::Everything => Some(no_filter_chain()),
+            LogSubject::Requests | LogSubject::Attempts => continue,
+        };
         let context = LoggerContext { entry_kind: EntryKind::Connections, listener, upstreams };
-        match log.subject {
-            LogSubject::Connections => loggers(log, None, &context),
-            LogSubject::Everything => loggers(log, Some(no_filter_chain()), &context),
-            LogSubject::Requests | LogSubject::Attempts => Vec::new(),
-        }
-    };
-    logs.into_iter().flat_map(loggers).collect()
+        envoy_logs.extend(loggers(log, filter, &context));
+    }
+    envoy_logs
 }
 
 /// The context for configuring access log services.
@@ -102,37 +114,45 @@ struct LoggerContext<'m> {
     entry_kind: EntryKind,
     /// A listener that has the log.
     listener: &'m Listener,
+    /// Records the clusters of the services, so that they are sent to Envoy too.
     upstreams: &'m UpstreamRecorder<'m>,
 }
 
+/// One Envoy logger for each file and each service of `log`. Each writes the entries that pass `filter` and the log's own
+/// conditions.
 fn loggers(log: &AccessLog, filter: Option<FilterSpecifier>, context: &LoggerContext<'_>) -> Vec<EnvoyLog> {
     let filter = with_conditions(filter, &log.conditions);
-    let named = |(name, config): (&str, Any)| EnvoyLog {
+    let logger = |name: &str, config: Any| EnvoyLog {
         name: name.to_owned(),
         filter: filter.clone().map(|specifier| AccessLogFilter { filter_specifier: Some(specifier) }),
         config_type: Some(ConfigType::TypedConfig(config)),
     };
-    let file = |path: &Arc<str>| ("envoy.access_loggers.file", any(&proto::file(path, &log.format)));
-    let LoggerContext { entry_kind, listener, upstreams } = context;
-    let services = log.services.iter();
-    let services = services.filter_map(|service| service::logger(service, *entry_kind, listener, upstreams));
-    log.files.iter().map(file).chain(services).map(named).collect()
+
+    let mut loggers = Vec::new();
+    for path in &log.files {
+        loggers.push(logger("envoy.access_loggers.file", any(&proto::file(path, &log.format))));
+    }
+    for service in &log.services {
+        if let Some((name, config)) =
+            service::logger(service, context.entry_kind, context.listener, context.upstreams)
+        {
+            loggers.push(logger(name, config));
+        }
+    }
+    loggers
 }
 
-/// Combines a filter with conditions, of which any one must hold.
+/// A filter that requires `filter` to pass, and any one of the CEL `conditions` to hold. `None` if there is neither.
 fn with_conditions(filter: Option<FilterSpecifier>, conditions: &[Arc<str>]) -> Option<FilterSpecifier> {
     let conditions: Vec<_> = conditions.iter().map(|condition| expression(condition)).collect();
     let any_condition = match &*conditions {
-        [] => None,
-        [one] => Some(one.clone()),
-        _ => Some(FilterSpecifier::OrFilter(OrFilter { filters: filters(conditions) })),
+        [] => return filter,
+        [only] => only.clone(),
+        _ => FilterSpecifier::OrFilter(OrFilter { filters: filters(conditions) }),
     };
-    match (filter, any_condition) {
-        (Some(filter), Some(condition)) => {
-            Some(FilterSpecifier::AndFilter(AndFilter { filters: filters(vec![filter, condition]) }))
-        }
-        (filter, condition) => filter.or(condition),
-    }
+
+    let Some(filter) = filter else { return Some(any_condition) };
+    Some(FilterSpecifier::AndFilter(AndFilter { filters: filters(vec![filter, any_condition]) }))
 }
 
 fn filters(specifiers: Vec<FilterSpecifier>) -> Vec<AccessLogFilter> {
@@ -160,5 +180,6 @@ fn virtual_host_condition(owners: &[&&Arc<Listener>]) -> String {
 
 /// A filter for connections that match no filter chain.
 fn no_filter_chain() -> FilterSpecifier {
+    // `NR` is Envoy's response flag for "no route found".
     FilterSpecifier::ResponseFlagFilter(ResponseFlagFilter { flags: vec!["NR".to_owned()] })
 }

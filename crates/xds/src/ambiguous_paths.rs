@@ -4,13 +4,15 @@
 //! `portcullis-routing` as Envoy filters.
 //!
 //! The *variants* of a path are the other paths that a backend may read it as. Routes list their protections in their
-//! metadata. The script `check.lua` matches routes again with each variant, and rejects the request if that route has
-//! a protection that its own lacks, or if its own authorization rules are stricter for the variant.
-//! A Lua filter can match routes again only once, so there is one filter for each
-//! variant. They share one name, and with it the one script (and Lua VM) of the route table.
+//! metadata. The script `check.lua` matches routes again with each variant. It rejects the request if the variant's
+//! route has a protection that the request's route lacks, or if the authorization rules of the request's route are
+//! stricter for the variant.
 //!
-//! The first filter also stands for `ListenerTable::normalized_path`. It cannot move a request to another route, whose
-//! filters Envoy has not created, so it redirects to the normalized path with 307.
+//! A Lua filter can match routes again only once, so there is one filter for each variant. They share one name, and with
+//! it the one script (and Lua VM) of the route table.
+//!
+//! The first filter also does the work of `ListenerTable::normalized_path`. It cannot move a request to another route,
+//! whose filters Envoy has not created, so it redirects to the normalized path with 307.
 //!
 //! The filters run after a Gateway listener's ExternalAuth filters, which may change what matches, and before a
 //! rule's:
@@ -20,7 +22,8 @@
 //!   listener and takes effect on open connections.
 //! - Where a Gateway listener has ExternalAuth, they are in the filter chain of each virtual host with a protected
 //!   rule ([`in_chain`]), where Envoy supports no gate.
-//! - Where a rule has routes recomputed, the chain has them too, because the gate sees only the first match.
+//! - Where a rule has Envoy match routes again after its filters, the chain has them too, because the gate sees only the
+//!   first match.
 
 mod path_condition;
 mod proto;
@@ -72,7 +75,8 @@ const UNAMBIGUOUS_PATH: &str = concat!(
     r"(?:\?[!-~]*)?"
 );
 
-/// The name of the filters that check a listener's requests.
+/// The name of the filters that check a listener's requests. They are in the virtual hosts' chains if the listener has
+/// filters of its own, and otherwise behind the gate.
 fn filter_name(listener: &Listener) -> &'static str {
     if listener.filters.is_empty() { GATE_FILTER } else { IN_CHAIN_FILTER }
 }
@@ -80,13 +84,15 @@ fn filter_name(listener: &Listener) -> &'static str {
 /// The gate: a composite filter in every connection manager, which runs the check only for paths that may be
 /// ambiguous.
 pub(crate) fn gate() -> HttpFilter {
-    let filter_chain = Some(FilterChainConfiguration { typed_config: filters("lua").collect() });
-    let action = ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() };
-    let action = XdsExtension { name: "check".to_owned(), typed_config: Some(any(&action)) };
+    let filter_chain = Some(FilterChainConfiguration { typed_config: variant_filters("lua").collect() });
+    let execute_filters = ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() };
+    let action = XdsExtension { name: "check".to_owned(), typed_config: Some(any(&execute_filters)) };
+
     let on_match = OnMatch { on_match: Some(on_match::OnMatch::Action(action)), ..OnMatch::default() };
     let matchers = vec![FieldMatcher { predicate: Some(may_be_ambiguous()), on_match: Some(on_match) }];
     let matcher =
         Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None };
+
     let composite = Composite { matcher: Some(matcher), ..Composite::default() };
     HttpFilter {
         name: GATE_FILTER.to_owned(),
@@ -96,6 +102,7 @@ pub(crate) fn gate() -> HttpFilter {
     }
 }
 
+/// Matches the requests whose target is not an `UNAMBIGUOUS_PATH`.
 fn may_be_ambiguous() -> Predicate {
     let input = HttpRequestHeaderMatchInput { header_name: ":path".to_owned() };
     let regex = RegexMatcher {
@@ -103,25 +110,28 @@ fn may_be_ambiguous() -> Predicate {
         engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})),
     };
     let value = StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ignore_case: false };
-    let ordinary = MatchType::SinglePredicate(SinglePredicate {
+    let unambiguous = MatchType::SinglePredicate(SinglePredicate {
         input: Some(XdsExtension { name: "path".to_owned(), typed_config: Some(any(&input)) }),
         matcher: Some(single_predicate::Matcher::ValueMatch(value)),
     });
-    Predicate { match_type: Some(MatchType::NotMatcher(Box::new(Predicate { match_type: Some(ordinary) }))) }
+    Predicate {
+        match_type: Some(MatchType::NotMatcher(Box::new(Predicate { match_type: Some(unambiguous) }))),
+    }
 }
 
-/// Whether the paths of a rule's listener have to be checked.
+/// Whether this rule makes it necessary to check the paths of its listener's requests.
 pub(crate) fn is_needed_for(rule: &Rule) -> bool {
     rule.is_protected() || rule.handling().merges_slashes
 }
 
-/// The filters to put after those that may change the route, in the chain of a virtual host that [needs](is_needed_for) them.
+/// The check's filters for the chain of a virtual host that [needs](is_needed_for) them. They belong after the filters
+/// that may change the route.
 pub(crate) fn in_chain(listener: &Listener) -> impl Iterator<Item = TypedExtensionConfig> {
-    filters(filter_name(listener))
+    variant_filters(filter_name(listener))
 }
 
-/// One filter for each variant, without a script of its own.
-fn filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
+/// One Lua filter for each variant, which knows its number. The script comes from the route table.
+fn variant_filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
     (1u32..).take(MAX_PATH_VARIANTS).map(move |number| {
         // Text is shorter than a protobuf double, and every filter chain of a listener repeats it.
         let number = Value { kind: Some(Kind::StringValue(number.to_string())) };
@@ -134,25 +144,35 @@ fn filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
     })
 }
 
-/// The metadata of a rule's routes: its protections, the paths that its authorization rules are stricter for, whether it
-/// responds without a backend, and its identity if it is of an Ingress. None if there is nothing to say.
+/// The metadata of a rule's routes, which `check.lua` reads. `None` if it has no fields.
 pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata> {
-    let protections = rule.conditional_protections().map(protection_field);
-    let is_local = !matches!(rule.action, Action::Forward(_));
-    let restricted = rule.authorization().and_then(path_condition::restricted_paths);
-    let restricted = restricted.map(|conditions| ("restricted".to_owned(), conditions));
-    let mut fields: Vec<_> = protections.chain(restricted).chain(is_local.then(|| flag("local"))).collect();
+    let mut fields: Vec<_> = rule.conditional_protections().map(protection_field).collect();
+
+    // The paths that the rule's authorization is stricter for.
+    if let Some(conditions) = rule.authorization().and_then(path_condition::restricted_paths) {
+        fields.push(("restricted".to_owned(), conditions));
+    }
+    let responds_without_backend = !matches!(rule.action, Action::Forward(_));
+    if responds_without_backend {
+        fields.push(flag("local"));
+    }
     if let Some(backends) = rule.backends_authorized_by_path() {
         fields.push(flag(format!("backends/{}", names::digest(&backends))));
     }
+    // Only the rules of Ingresses merge slashes.
     if rule.handling().merges_slashes {
         let identity = format!("{}/{}", rule.id.route, rule.id.index);
         fields.push(("ingress".to_owned(), Kind::StringValue(identity)));
     }
-    (!fields.is_empty()).then(|| Metadata::default().with(filter_name(listener), fields))
+
+    if fields.is_empty() {
+        return None;
+    }
+    Some(Metadata::default().with(filter_name(listener), fields))
 }
 
-/// A name that is equal for equal protections, and the paths that the protection covers.
+/// The metadata field for a protection. Its name is equal for equal protections. Its value is the condition for the paths
+/// that the protection covers, or `true` for all paths.
 fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
     let (name, paths) = match conditional.protection {
         Protection::Closed => flag("closed"),
@@ -163,24 +183,30 @@ fn protection_field(conditional: ConditionalProtection<'_>) -> (String, Kind) {
             (name, paths.map_or(Kind::BoolValue(true), path_condition::encode))
         }
     };
+
+    // A protection that some client networks skip differs from the same one without exceptions.
     match conditional.skipped_by {
         Some(networks) => (format!("{name}/{}", names::digest(&networks)), paths),
         None => (name, paths),
     }
 }
 
-/// The metadata of a virtual host: the hostnames whose rules are not all protected alike. Only there is a path rejected for
-/// having more variants than can be checked.
+/// The metadata of a virtual host, which lists the hostnames whose rules are not all protected alike. Only on those is a
+/// path rejected for having more variants than can be checked. `None` if there are no such hostnames.
 pub(crate) fn host_metadata(uneven_domains: &[String], listener: &Listener) -> Option<Metadata> {
-    let flags = uneven_domains.iter().map(flag);
-    (!uneven_domains.is_empty()).then(|| Metadata::default().with(filter_name(listener), flags))
+    if uneven_domains.is_empty() {
+        return None;
+    }
+    Some(Metadata::default().with(filter_name(listener), uneven_domains.iter().map(flag)))
 }
 
+/// A metadata field whose value is `true`.
 fn flag(name: impl Into<String>) -> (String, Kind) {
     (name.into(), Kind::BoolValue(true))
 }
 
-/// The metadata of a route whose requests are not checked, because no rule serves them: 404, and responses to CORS preflights.
+/// The metadata of a route whose requests are not checked, because no rule serves them: the 404 route, and responses to
+/// CORS preflights.
 pub(crate) fn exempt(listener: &Listener) -> Option<Metadata> {
     Some(Metadata::default().with(filter_name(listener), [flag("exempt")]))
 }
@@ -196,11 +222,11 @@ pub(crate) fn disabled(listener: &Listener) -> (String, Any) {
 
 /// Which listeners of a route table have their paths checked.
 pub(crate) struct CheckedListeners {
-    /// In the order of the listeners: the name of the filters that check it.
+    /// For each listener, in order: the name of the filters that check its paths, or `None` if it needs no check.
     filters: Vec<Option<&'static str>>,
     /// Whether the gate is enabled for the table.
     gated: bool,
-    /// Otherwise only Ingresses need the script, and no path is rejected.
+    /// Whether any listener has a protected rule. If none has, only Ingresses need the script, and it rejects no path.
     has_protected_rules: bool,
 }
 
@@ -211,32 +237,41 @@ impl CheckedListeners {
         for listener in listeners {
             let is_protected = listener.has_protected_rules();
             has_protected_rules |= is_protected;
-            let merges_slashes = || listener.routes.iter().any(|route| route.handling().merges_slashes);
-            filters.push((is_protected || merges_slashes()).then(|| filter_name(listener)));
+            let needs_check =
+                is_protected || listener.routes.iter().any(|route| route.handling().merges_slashes);
+            filters.push(needs_check.then(|| filter_name(listener)));
         }
         CheckedListeners { gated: filters.contains(&Some(GATE_FILTER)), filters, has_protected_rules }
     }
 
-    /// The table's configuration of filters: the script, which also enables the gate.
+    /// The route table's per-filter configuration: the script, under each filter name that is in use. Configuring the gate's
+    /// name also enables the gate.
     pub(crate) fn scripts(&self) -> BTreeMap<String, Any> {
-        let used =
-            [GATE_FILTER, IN_CHAIN_FILTER].into_iter().filter(|name| self.filters.contains(&Some(name)));
-        let script = |name: &str| {
-            let source = text(format!(
-                "local MAX_VARIANTS, HAS_PROTECTED_RULES = {MAX_PATH_VARIANTS}, {}\n{SCRIPT}",
-                self.has_protected_rules
-            ));
-            let script = LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() };
-            (name.to_owned(), any(&script))
-        };
-        used.map(script).collect()
+        let mut configs = BTreeMap::new();
+        for name in [GATE_FILTER, IN_CHAIN_FILTER] {
+            if self.filters.contains(&Some(name)) {
+                configs.insert(name.to_owned(), any(&self.script()));
+            }
+        }
+        configs
     }
 
-    /// An encoded virtual host of the listener at this index, with the gate disabled unless that listener needs it.
-    pub(crate) fn disable_gate_if_unused(&self, listener: usize, encoded: Bytes) -> Bytes {
-        if !self.gated || self.filters.get(listener) == Some(&Some(GATE_FILTER)) {
+    /// `check.lua`, preceded by the constants that it reads.
+    fn script(&self) -> LuaPerRoute {
+        let source = text(format!(
+            "local MAX_VARIANTS, HAS_PROTECTED_RULES = {MAX_PATH_VARIANTS}, {}\n{SCRIPT}",
+            self.has_protected_rules
+        ));
+        LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() }
+    }
+
+    /// Disables the gate in an `encoded` virtual host, unless the host's listener needs the gate or the table does not enable
+    /// it anyway.
+    pub(crate) fn disable_gate_if_unused(&self, listener_index: usize, encoded: Bytes) -> Bytes {
+        if !self.gated || self.filters.get(listener_index) == Some(&Some(GATE_FILTER)) {
             return encoded;
         }
+
         let disabled = any(&FilterConfig { disabled: true, ..FilterConfig::default() });
         let addition = proto::HostFilters { configs: [(GATE_FILTER.to_owned(), disabled)].into() };
         // Concatenated messages are read as their union.

@@ -8,20 +8,21 @@ use std::sync::Arc;
 use portcullis_model::{Cluster, Endpoints, EndpointsKey, Model};
 
 /// A model's clusters and endpoints. Unchanged ones are recognised by their pointer, because looking up thousands
-/// by name took half the time of an update.
+/// by name takes half the time of an update.
 pub(crate) struct Backends<'m> {
     pub(crate) model: &'m Model,
+    /// The memory address of each of the model's clusters and endpoints.
     allocations: HashSet<usize>,
 }
 
 impl<'m> Backends<'m> {
     pub(crate) fn new(model: &'m Model) -> Backends<'m> {
-        let allocations =
-            model.clusters.values().map(address_of).chain(model.endpoints.values().map(address_of));
-        Backends { model, allocations: allocations.collect() }
+        let clusters = model.clusters.values().map(address_of);
+        let endpoints = model.endpoints.values().map(address_of);
+        Backends { model, allocations: clusters.chain(endpoints).collect() }
     }
 
-    /// The current version of a cluster.
+    /// The current version of a cluster. `None` if the model no longer has it.
     pub(crate) fn cluster<'c>(&'c self, previous: &'c Arc<Cluster>) -> Option<&'c Arc<Cluster>> {
         self.if_unchanged(previous).or_else(|| self.model.clusters.get(&previous.key))
     }
@@ -32,12 +33,15 @@ impl<'m> Backends<'m> {
         key: &EndpointsKey,
         previous: Option<&Arc<Endpoints>>,
     ) -> Option<Arc<Endpoints>> {
-        previous
-            .and_then(|previous| self.if_unchanged(previous))
-            .or_else(|| self.model.endpoints.get(key))
-            .cloned()
+        if let Some(previous) = previous
+            && let Some(unchanged) = self.if_unchanged(previous)
+        {
+            return Some(Arc::clone(unchanged));
+        }
+        self.model.endpoints.get(key).cloned()
     }
 
+    /// Returns `part` of the previous model if the current model shares it, and otherwise `None`.
     fn if_unchanged<'p, T>(&self, part: &'p Arc<T>) -> Option<&'p Arc<T>> {
         self.allocations.contains(&address_of(part)).then_some(part)
     }

@@ -18,9 +18,9 @@ const BOOTSTRAP: &str = "envoy.config.bootstrap.v3.Bootstrap";
 /// A change to a bootstrap.
 #[derive(Clone, Debug, PartialEq)]
 pub enum BootstrapChange {
-    /// Replaces it.
+    /// Replaces the bootstrap by this value.
     Replace(Value),
-    /// Merges into it by protobuf rules: set fields override, and lists are appended.
+    /// Merges this value into the bootstrap by protobuf rules: set fields override, and lists are appended.
     Merge(Value),
     /// Applies these operations in order.
     Patch(Vec<PatchOperation>),
@@ -51,43 +51,55 @@ pub enum BootstrapError {
 /// When the change fails, the result is invalid, or it alters the node, the admin endpoint or the xDS
 /// configuration.
 pub fn changed(default: &Value, change: &BootstrapChange) -> Result<Value, BootstrapError> {
-    let before = from_json(default)?;
-    let after = match change {
+    let original = from_json(default)?;
+    let changed = match change {
         BootstrapChange::Replace(value) => from_json(value)?,
-        BootstrapChange::Merge(value) => merged(&before, &from_json(value)?)?,
-        BootstrapChange::Patch(operations) => {
-            let mut json = to_json(&before)?;
-            for (index, operation) in operations.iter().enumerate() {
-                operation
-                    .apply(&mut json)
-                    .map_err(|error| BootstrapError::Patch { index, cause: error.to_string() })?;
-            }
-            from_json(&json)?
-        }
+        BootstrapChange::Merge(value) => merged(&original, &from_json(value)?)?,
+        BootstrapChange::Patch(operations) => patched(&original, operations)?,
     };
-    let (before, after) = (to_json(&before)?, to_json(&after)?);
-    protected::check(&before, &after).map_err(BootstrapError::Protected)?;
-    Ok(after)
+
+    // Both have been through protobuf, so different spellings of one field compare as equal.
+    let original_json = to_json(&original)?;
+    let changed_json = to_json(&changed)?;
+    protected::check(&original_json, &changed_json).map_err(BootstrapError::Protected)?;
+    Ok(changed_json)
 }
 
+/// Applies patch operations to the JSON form of a bootstrap.
+fn patched(
+    bootstrap: &DynamicMessage,
+    operations: &[PatchOperation],
+) -> Result<DynamicMessage, BootstrapError> {
+    let mut json = to_json(bootstrap)?;
+    for (index, operation) in operations.iter().enumerate() {
+        operation
+            .apply(&mut json)
+            .map_err(|error| BootstrapError::Patch { index, cause: error.to_string() })?;
+    }
+    Ok(from_json(&json)?)
+}
+
+/// Parses and validates a bootstrap. Its `Any` values are kept as text, because only Envoy may know their types.
 fn from_json(json: &Value) -> Result<DynamicMessage, JsonError> {
     let mut json = json.clone();
     any::wrap_all(&mut json);
     DynamicMessage::deserialize(descriptor(BOOTSTRAP)?, &json).map_err(|error| malformed(error.to_string()))
 }
 
+/// The inverse of `from_json`, with snake_case field names.
 fn to_json(message: &DynamicMessage) -> Result<Value, JsonError> {
     let options = SerializeOptions::new().use_proto_field_name(true);
-    let json = message.serialize_with_options(serde_json::value::Serializer, &options);
-    let mut json = json.map_err(|error| malformed(error.to_string()))?;
+    let mut json = message
+        .serialize_with_options(serde_json::value::Serializer, &options)
+        .map_err(|error| malformed(error.to_string()))?;
     any::unwrap_all(&mut json);
     Ok(json)
 }
 
 /// Merges two messages by concatenating their encodings.
-fn merged(one: &DynamicMessage, other: &DynamicMessage) -> Result<DynamicMessage, JsonError> {
-    let mut bytes = one.encode_to_vec();
-    bytes.extend(other.encode_to_vec());
+fn merged(base: &DynamicMessage, overlay: &DynamicMessage) -> Result<DynamicMessage, JsonError> {
+    let mut bytes = base.encode_to_vec();
+    bytes.extend(overlay.encode_to_vec());
     DynamicMessage::decode(descriptor(BOOTSTRAP)?, &*bytes).map_err(|error| malformed(error.to_string()))
 }
 

@@ -1,8 +1,8 @@
 //! The pages that browsers get for Envoy's own errors.
 //!
-//! A route has its pages in its metadata, where the local reply mappers of every listener look for them. So turning them on
-//! changes no listener, and a request that succeeds pays nothing. Envoy compiles the mappers' expressions for each filter
-//! chain, so keep those short.
+//! A route has its pages in its metadata, where the local reply mappers of every listener look for them. So turning them
+//! on changes no listener, and a request that succeeds pays nothing. Envoy compiles the mappers' expressions for each
+//! filter chain, so keep those short.
 
 use envoy_types::pb::envoy::config::core::v3::SubstitutionFormatString;
 use envoy_types::pb::envoy::config::core::v3::substitution_format_string::Format;
@@ -15,7 +15,7 @@ use crate::values::text;
 /// The namespace of the metadata, whose keys are statuses.
 const NAMESPACE: &str = "portcullis.pages";
 
-/// A route's metadata, with the pages if its rule has them.
+/// Adds the pages to a route's metadata, if the route's rule has error pages.
 pub(crate) fn with_pages(metadata: Option<Metadata>, rule: &Rule) -> Option<Metadata> {
     if !rule.has_error_pages() {
         return metadata;
@@ -29,18 +29,21 @@ pub(crate) fn route_has_pages() -> String {
     format!("'{NAMESPACE}' in xds.route_metadata.filter_metadata")
 }
 
-/// The route's page for the reply's status, with the request ID if that is safe to show.
+/// The body of a local reply: the route's page for the reply's status, followed by the request ID if that is safe to show.
 pub(crate) fn body() -> SubstitutionFormatString {
-    // Envoy's CEL can neither convert a number to a string nor concatenate strings.
+    // Envoy's CEL can neither convert a number to a string nor concatenate strings. So a map literal such as `{502: '502'}`
+    // turns the status into the metadata key.
     let keys = BrowserPage::ALL.map(|page| format!("{0}: '{0}'", page.status)).join(", ");
     let page = format!("xds.route_metadata.filter_metadata['{NAMESPACE}'][{{{keys}}}[response.code]]");
-    // It has no value if the ID is missing or does not match.
+
+    // This expression has no value if the ID is missing or has other characters, and is then omitted.
     let request_id = format!(
         r"size(request.id) <= {} ? re.extract(request.id, '^[0-9A-Za-z{}]+$', r'{}\0') : ''",
         BrowserPage::MAX_REQUEST_ID_BYTES,
         BrowserPage::REQUEST_ID_PUNCTUATION,
         BrowserPage::REQUEST_ID_LABEL
     );
+
     SubstitutionFormatString {
         format: Some(Format::TextFormatSource(text(format!("%CEL({page})%%CEL({request_id})%")))),
         content_type: BrowserPage::CONTENT_TYPE.to_owned(),

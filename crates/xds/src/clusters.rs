@@ -1,4 +1,7 @@
-//! Envoy Clusters.
+//! Translates backends into Envoy Clusters.
+//!
+//! One backend may become several clusters, because routes can use it with different settings. A `UsedCluster` is a
+//! backend together with those settings.
 
 mod blocked_addresses;
 mod connections;
@@ -21,6 +24,7 @@ use envoy_types::pb::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, CommonLbConfig, DiscoveryType, EdsClusterConfig, LbPolicy,
 };
 use envoy_types::pb::envoy::config::cluster::v3::{Cluster as EnvoyCluster, TrackClusterStats};
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use portcullis_ads::{JsonError, Resource};
 use portcullis_model::{
     Cluster, Endpoints, Origin, Statistics, TrafficPolicy, UpstreamProtocol, UpstreamScope,
@@ -39,7 +43,8 @@ use crate::{endpoints, tls};
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The resource of a cluster. `backend_endpoints` are its endpoints.
+/// The Envoy cluster for one use of a backend. `backend_endpoints` are needed only if they may be DNS names, which the
+/// cluster lists itself.
 pub(crate) fn resource(
     name: &Arc<str>,
     used: &UsedCluster,
@@ -47,43 +52,43 @@ pub(crate) fn resource(
     settings: &Settings,
     limits: ClusterLimits,
 ) -> Arc<Resource> {
-    let (backend, policy) = (&*used.cluster, &*used.cluster.policy);
+    let backend = &*used.cluster;
+    let policy = &*backend.policy;
     let dns_names = backend_endpoints.filter(|all| endpoints::has_dns_names(all));
-    let mut cluster = match backend.is_dynamic_resolver {
-        true => dynamic_resolver(name, policy, settings),
-        false => with_endpoints(name, backend, dns_names, settings),
+    let mut cluster = if backend.is_dynamic_resolver {
+        dynamic_resolver(name, policy, settings)
+    } else {
+        with_endpoints(name, backend, dns_names, settings)
     };
+
     if picked::is_exclusive(used) {
         cluster.load_balancing_policy = Some(picked::only_list());
     }
     if used.variant == ClusterVariant::Checked {
         picked::check_picker(&mut cluster);
     }
-    let client_certificate = used.client_certificate.as_deref();
-    if used.variant != ClusterVariant::Plain
-        || used.tls_defaults.is_some()
-        || used.http1 != Http1Format::default()
-        || used.extension.is_some()
-    {
-        // Logs and metrics report all variants under one name.
-        let plain =
-            names::cluster(backend, client_certificate, None, Http1Format::default(), ClusterVariant::Plain);
-        cluster.alt_stat_name = plain.to_string();
+    if let Some(stat_name) = shared_stat_name(used) {
+        cluster.alt_stat_name = stat_name.to_string();
     }
-    let upstream_tls = backend.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
-    // Envoy runs the upstream filters of this cluster, not those of the member that it selects.
+
+    // An extension's cluster may select among member clusters. Envoy then runs the upstream filters of this cluster, not
+    // those of the member.
     let members = used.extension.as_ref().and_then(|extension| extension.members.as_ref());
     let resolves_names = dns_names.is_some() || backend.is_dynamic_resolver || members.is_some();
-    let not_local =
-        limits.has_admin_port.then(|| UpstreamScope::Network { allowed: Arc::default(), unix: false });
-    let address_filter = blocked_addresses::filter(not_local.as_ref().unwrap_or(&settings.upstreams))
-        .filter(|_| resolves_names);
+    let address_filter = if resolves_names { blocked_address_filter(settings, limits) } else { None };
+
+    let upstream_tls = backend.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
     if let Some(options) = http::options(used, upstream_tls.as_ref(), address_filter) {
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
     let tls_socket = upstream_tls.as_ref().map(|upstream_tls| {
         let alpn = http::alpn_protocols(backend);
-        let context = tls::upstream(upstream_tls, client_certificate, alpn, &settings.system_authorities);
+        let context = tls::upstream(
+            upstream_tls,
+            used.client_certificate.as_deref(),
+            alpn,
+            &settings.system_authorities,
+        );
         transport_socket("envoy.transport_sockets.tls", &context)
     });
     if backend.key.protocol != UpstreamProtocol::Udp {
@@ -91,15 +96,50 @@ pub(crate) fn resource(
         let configured = policy.outlier_detection.as_ref().map(outlier_detection::from_policy);
         cluster.outlier_detection = Some(configured.unwrap_or_else(outlier_detection::by_default));
     }
+
     cluster.track_cluster_stats = track_cluster_stats(used.statistics);
-    for thresholds in cluster.circuit_breakers.iter_mut().flat_map(|breakers| &mut breakers.thresholds) {
-        thresholds.track_remaining = used.statistics.circuit_breakers;
-        limits.apply(thresholds);
+    if let Some(breakers) = &mut cluster.circuit_breakers {
+        for thresholds in &mut breakers.thresholds {
+            thresholds.track_remaining = used.statistics.circuit_breakers;
+            limits.apply(thresholds);
+        }
     }
+
     if let Some(members) = members {
         cluster = members.cluster(cluster);
     }
     Arc::new(encode(Arc::clone(name), &cluster, origins(used)))
+}
+
+/// The name of the backend's plain cluster, under which logs and metrics report all its variants. `None` if `used` is the
+/// plain cluster itself.
+fn shared_stat_name(used: &UsedCluster) -> Option<Arc<str>> {
+    let is_plain = used.variant == ClusterVariant::Plain
+        && used.tls_defaults.is_none()
+        && used.http1 == Http1Format::default()
+        && used.extension.is_none();
+    if is_plain {
+        return None;
+    }
+    let client_certificate = used.client_certificate.as_deref();
+    Some(names::cluster(
+        &used.cluster,
+        client_certificate,
+        None,
+        Http1Format::default(),
+        ClusterVariant::Plain,
+    ))
+}
+
+/// The upstream filter that denies requests to a DNS name that has resolved to a blocked address. `None` if no address is
+/// blocked.
+fn blocked_address_filter(settings: &Settings, limits: ClusterLimits) -> Option<HttpFilter> {
+    if limits.has_admin_port {
+        // No name may lead to Envoy's admin port, so local addresses stay blocked even if the settings allow them.
+        blocked_addresses::filter(&UpstreamScope::Network { allowed: Arc::default(), unix: false })
+    } else {
+        blocked_addresses::filter(&settings.upstreams)
+    }
 }
 
 /// A cluster that balances among its endpoints. They come from EDS, unless they are `dns_names`.
@@ -112,6 +152,7 @@ fn with_endpoints(
     let policy = &backend.policy;
     let mut cluster = with_health_check(base_cluster(name, policy), backend);
     cluster.load_balancing_policy = load_balancing::policy(policy, policy.zones.is_some());
+
     match dns_names {
         Some(dns_names) => {
             cluster.cluster_discovery_type = Some(discovery::dns(&policy.dns));
@@ -129,6 +170,7 @@ fn with_endpoints(
     cluster
 }
 
+/// Adds the backend's active health check to a cluster, if it has one.
 fn with_health_check(cluster: EnvoyCluster, backend: &Cluster) -> EnvoyCluster {
     let Some(check) = &backend.policy.health_check else { return cluster };
     EnvoyCluster {
@@ -173,7 +215,7 @@ pub fn static_cluster(
     resource(&name.into(), &used, dns_endpoints, settings, ClusterLimits::NONE).json_with_keys()
 }
 
-/// The optional statistics.
+/// The optional statistics that a cluster tracks. `None` if it tracks none.
 fn track_cluster_stats(statistics: Statistics) -> Option<TrackClusterStats> {
     let Statistics { endpoints, sizes, .. } = statistics;
     (endpoints || sizes).then(|| TrackClusterStats {
@@ -183,13 +225,14 @@ fn track_cluster_stats(statistics: Statistics) -> Option<TrackClusterStats> {
     })
 }
 
-/// The cluster without endpoints.
+/// A static cluster that has no endpoints.
 pub(crate) fn no_endpoints() -> Arc<Resource> {
     let mut cluster = base_cluster(names::NO_ENDPOINTS, &TrafficPolicy::default());
     cluster.cluster_discovery_type = Some(discovery::inline());
     Arc::new(encode(names::NO_ENDPOINTS.into(), &cluster, Vec::new()))
 }
 
+/// The settings that every cluster has, whatever its endpoints come from.
 fn base_cluster(name: &str, policy: &TrafficPolicy) -> EnvoyCluster {
     let panic_threshold = |threshold: u8| CommonLbConfig {
         healthy_panic_threshold: Some(percent(threshold)),
@@ -205,11 +248,14 @@ fn base_cluster(name: &str, policy: &TrafficPolicy) -> EnvoyCluster {
     }
 }
 
+/// The objects on which a rejection of the cluster is reported: the backend, its TLS policy and its client certificate.
 fn origins(used: &UsedCluster) -> Vec<Origin> {
-    let policy = used.cluster.tls.as_ref().map(|tls| tls.origin.clone());
-    let client_certificate = used.client_certificate.as_ref().map(|certificate| certificate.origin().clone());
-    std::iter::once(used.cluster.key.endpoints.origin.clone())
-        .chain(policy)
-        .chain(client_certificate)
-        .collect()
+    let mut origins = vec![used.cluster.key.endpoints.origin.clone()];
+    if let Some(tls) = &used.cluster.tls {
+        origins.push(tls.origin.clone());
+    }
+    if let Some(certificate) = &used.client_certificate {
+        origins.push(certificate.origin().clone());
+    }
+    origins
 }

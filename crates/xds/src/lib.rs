@@ -1,10 +1,11 @@
 //! Translates the model into Envoy resources.
 //!
-//! Pure: no I/O. Equal models give equal bytes, and only what a change touches is encoded again. `portcullis-ads` sends the
-//! resources.
+//! Pure: no I/O. Equal models give equal bytes, and only what a change touches is encoded again. `portcullis-ads` sends
+//! the resources.
 //!
-//! Read in this order: [`Translator`] (the entry point), then the modules `listeners`, `routes`, `filters` (one module per
-//! filter) and `clusters`. `recovery` rebuilds the resources that Envoy rejects, and `patches` applies EnvoyPatchPolicies.
+//! Read in this order: [`Translator`] (the entry point), then the modules `listeners`, `routes`, `filters` (one module
+//! per filter) and `clusters`. `recovery` rebuilds the resources that Envoy rejects, and `patches` applies
+//! EnvoyPatchPolicies.
 #![forbid(unsafe_code)]
 
 mod access_log;

@@ -1,7 +1,7 @@
 //! File access logs with a deterministic encoding.
 //!
 //! These are the messages `FileAccessLog`, `SubstitutionFormatString`, `Struct` and `Value`, with the fields that we
-//! set and their numbers. The map is sorted, so that equal formats have equal bytes; that of the generated type is not.
+//! set and their numbers. Their map is sorted, so that equal formats have equal bytes. The generated type has a hash map.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,23 +52,26 @@ struct Value {
 pub(super) fn file(path: &Arc<str>, format: &LogFormat) -> FileLog {
     let format = match format {
         LogFormat::Text(line) => Format { json: None, text: Some(text(redacting_log(line))) },
-        LogFormat::Json(fields) => Format { json: Some(object(fields, string)), text: None },
-        LogFormat::NestedJson(fields) => Format { json: Some(object(fields, nested)), text: None },
+        LogFormat::Json(fields) => Format { json: Some(object(fields, string_value)), text: None },
+        LogFormat::NestedJson(fields) => Format { json: Some(object(fields, nested_value)), text: None },
     };
     FileLog { path: path.to_string(), format: Some(format) }
 }
 
-fn object<V>(fields: &BTreeMap<Arc<str>, V>, value: fn(&V) -> Value) -> Fields {
-    Fields { fields: fields.iter().map(|(key, field)| (key.to_string(), value(field))).collect() }
+/// A JSON object with these fields, each converted by `to_value`.
+fn object<V>(fields: &BTreeMap<Arc<str>, V>, to_value: fn(&V) -> Value) -> Fields {
+    Fields { fields: fields.iter().map(|(key, field)| (key.to_string(), to_value(field))).collect() }
 }
 
-fn string(format: &FormatString) -> Value {
+/// A JSON string with this format, changed so that it logs no credentials.
+fn string_value(format: &FormatString) -> Value {
     Value { text: Some(redacting_log(format)), object: None }
 }
 
-fn nested(field: &JsonField) -> Value {
+/// The value of a field that may itself be an object.
+fn nested_value(field: &JsonField) -> Value {
     match field {
-        JsonField::Value(format) => string(format),
-        JsonField::Object(fields) => Value { text: None, object: Some(object(fields, nested)) },
+        JsonField::Value(format) => string_value(format),
+        JsonField::Object(fields) => Value { text: None, object: Some(object(fields, nested_value)) },
     }
 }

@@ -17,7 +17,8 @@ use crate::routes::UpstreamRecorder;
 use crate::telemetry::grpc;
 use crate::values::any;
 
-/// The logger for a service. `None` if the service does not receive this kind of entry.
+/// The name and configuration of the Envoy logger for a service. `None` if the service does not receive this kind of
+/// entry.
 pub(super) fn logger(
     service: &LogService,
     entry_kind: EntryKind,
@@ -30,6 +31,7 @@ pub(super) fn logger(
         transport_api_version: 2, // V3
         ..CommonGrpcAccessLogConfig::default()
     };
+
     match (&service.kind, entry_kind) {
         (
             LogServiceKind::Requests { request_headers, response_headers, response_trailers },
@@ -49,14 +51,14 @@ pub(super) fn logger(
         }
         (LogServiceKind::Requests { .. } | LogServiceKind::Connections, _) => None,
         (LogServiceKind::OpenTelemetry { headers, resource, body, attributes }, _) => {
+            let redacted_attributes =
+                attributes.iter().map(|(key, format)| (key, redacting_log(format))).collect();
             let config = OpenTelemetryAccessLogConfig {
                 log_name: service.name.to_string(),
                 grpc_service: Some(grpc(&service.cluster, headers, listener, upstreams)),
                 resource_attributes: key_value_list(resource),
-                body: body.as_ref().map(|body| value(&redacting_log(body))),
-                attributes: key_value_list(
-                    &attributes.iter().map(|(key, one)| (key, redacting_log(one))).collect(),
-                ),
+                body: body.as_ref().map(|body| string_value(&redacting_log(body))),
+                attributes: key_value_list(&redacted_attributes),
                 ..OpenTelemetryAccessLogConfig::default()
             };
             Some(("envoy.access_loggers.open_telemetry", any(&config)))
@@ -68,15 +70,19 @@ fn names(names: &[HeaderName]) -> Vec<String> {
     names.iter().map(|name| name.as_str().to_owned()).collect()
 }
 
-fn key_value_list<K: Display, V: Display>(values: &BTreeMap<K, V>) -> Option<KeyValueList> {
-    let value = |(key, one): (&K, &V)| KeyValue {
+/// A map as OpenTelemetry attributes with string values. `None` if it is empty.
+fn key_value_list<K: Display, V: Display>(map: &BTreeMap<K, V>) -> Option<KeyValueList> {
+    if map.is_empty() {
+        return None;
+    }
+    let attributes = map.iter().map(|(key, value)| KeyValue {
         key: key.to_string(),
-        value: Some(value(&one.to_string())),
+        value: Some(string_value(&value.to_string())),
         ..KeyValue::default()
-    };
-    (!values.is_empty()).then(|| KeyValueList { values: values.iter().map(value).collect() })
+    });
+    Some(KeyValueList { values: attributes.collect() })
 }
 
-fn value(text: &str) -> AnyValue {
+fn string_value(text: &str) -> AnyValue {
     AnyValue { value: Some(any_value::Value::StringValue(text.to_owned())) }
 }

@@ -11,7 +11,8 @@ use regex_syntax::hir::literal::Extractor;
 
 use crate::routes::matching::{normalized_path, normalized_prefix};
 
-/// The list `[kind, text, invert]`. Lua has no regular expressions, so it gets only the text that all matches start with.
+/// Encodes a path condition as the list `[kind, text, invert]`. Lua has no regular expressions, so for one of those the
+/// text is only the prefix that all its matches start with.
 pub(super) fn encode(paths: Invertible<&PathMatch>) -> Kind {
     let (kind, text) = match paths.condition {
         PathMatch::Exact(path) => ("exact", normalized_path(path).into_owned()),
@@ -22,13 +23,18 @@ pub(super) fn encode(paths: Invertible<&PathMatch>) -> Kind {
     condition(kind, text, paths.invert)
 }
 
-/// The list of the conditions that authorization rules are stricter for. `None` if they treat all paths alike.
+/// Encodes the conditions for the paths that authorization rules are stricter for, as a list. `None` if the rules treat
+/// all paths alike.
 pub(super) fn restricted_paths(authorization: &AuthorizationRules) -> Option<Kind> {
-    // To the script, a CEL expression is like a regular expression that any path may match.
-    let expression = authorization.has_path_expression().then(|| condition("regex", String::new(), false));
     let paths = authorization.rules.iter().filter_map(AuthorizationRule::restricted_paths);
-    let conditions: Vec<Kind> = paths.map(encode).chain(expression).collect();
-    (!conditions.is_empty()).then(|| list(conditions))
+    let mut conditions: Vec<Kind> = paths.map(encode).collect();
+
+    // To the script, a CEL expression is like a regular expression that any path may match.
+    if authorization.has_path_expression() {
+        conditions.push(condition("regex", String::new(), false));
+    }
+
+    if conditions.is_empty() { None } else { Some(list(conditions)) }
 }
 
 fn condition(kind: &str, text: String, invert: bool) -> Kind {
@@ -39,10 +45,13 @@ fn list(items: impl IntoIterator<Item = Kind>) -> Kind {
     Kind::ListValue(ListValue { values: items.into_iter().map(|kind| Value { kind: Some(kind) }).collect() })
 }
 
+/// The text that every path that matches `pattern` starts with. `None` if that cannot be determined.
 fn literal_prefix(pattern: &Pattern) -> Option<String> {
-    let hir = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str()).ok()?;
-    let literals = Extractor::new().extract(&hir);
+    let syntax = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str()).ok()?;
+    let literals = Extractor::new().extract(&syntax);
+    let prefix = literals.longest_common_prefix()?;
+
     // An authorization rule's expression may go on into the query, which the script does not compare.
-    let path = literals.longest_common_prefix()?.split(|byte| *byte == b'?').next()?;
+    let path = prefix.split(|byte| *byte == b'?').next()?;
     String::from_utf8(path.to_vec()).ok()
 }

@@ -16,7 +16,7 @@ pub(crate) struct Metadata {
 /// `google.protobuf.Struct`
 #[derive(Clone, PartialEq, prost::Message)]
 struct Fields {
-    /// Each is an encoded `google.protobuf.Value`.
+    /// Each value is an encoded `google.protobuf.Value`.
     #[prost(btree_map = "string, bytes", tag = "1")]
     fields: BTreeMap<String, Vec<u8>>,
 }

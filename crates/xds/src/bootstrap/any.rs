@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 
-/// The type that wraps such a string.
+/// The type of an `Any` that holds JSON text.
 const TEXT: &str = "type.googleapis.com/google.protobuf.StringValue";
 
-/// Replaces every `Any` with a string.
+/// Replaces every `Any` in `json` with a `StringValue` that holds its JSON text.
 pub(super) fn wrap_all(json: &mut Value) {
     if json.get("@type").is_some() {
         *json = json!({ "@type": TEXT, "value": json.to_string() });
@@ -15,7 +15,7 @@ pub(super) fn wrap_all(json: &mut Value) {
     }
 }
 
-/// Restores them.
+/// Restores every `Any` that `wrap_all` replaced.
 pub(super) fn unwrap_all(json: &mut Value) {
     if json.get("@type").and_then(Value::as_str) == Some(TEXT) {
         let text = json.get("value").and_then(Value::as_str).unwrap_or_default();

@@ -12,18 +12,18 @@ pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
     if dynamic_resources(before) != dynamic_resources(after) {
         return Err("dynamic_resources".to_owned());
     }
+
     for name in controller_clusters(before) {
         let load_assignment =
             |bootstrap| cluster(bootstrap, name).and_then(|cluster| cluster.get("load_assignment"));
-        let (expected, found) = (load_assignment(before), load_assignment(after));
-        if expected != found {
+        if load_assignment(before) != load_assignment(after) {
             return Err(format!("the load_assignment of cluster {name}"));
         }
     }
     Ok(())
 }
 
-/// The dynamic resources, without their initial fetch timeouts.
+/// A bootstrap's `dynamic_resources` without the initial fetch timeouts, which users may change.
 fn dynamic_resources(bootstrap: &Value) -> Option<Map<String, Value>> {
     let mut resources = bootstrap.get("dynamic_resources")?.as_object()?.clone();
     for source in ["cds_config", "lds_config"] {
@@ -34,7 +34,7 @@ fn dynamic_resources(bootstrap: &Value) -> Option<Map<String, Value>> {
     Some(resources)
 }
 
-/// The names of the controller's clusters.
+/// The names of the static clusters through which Envoy reaches its controller.
 fn controller_clusters(bootstrap: &Value) -> impl Iterator<Item = &str> {
     let services = bootstrap.pointer("/dynamic_resources/ads_config/grpc_services").and_then(Value::as_array);
     services.into_iter().flatten().filter_map(|service| service.pointer("/envoy_grpc/cluster_name")?.as_str())
@@ -45,5 +45,6 @@ fn cluster<'b>(bootstrap: &'b Value, name: &str) -> Option<&'b Value> {
     let clusters = bootstrap.pointer("/static_resources/clusters")?.as_array()?;
     let mut named =
         clusters.iter().filter(|cluster| cluster.get("name").and_then(Value::as_str) == Some(name));
-    named.next().filter(|_| named.next().is_none())
+    let first = named.next()?;
+    if named.next().is_some() { None } else { Some(first) }
 }

@@ -18,7 +18,7 @@ use portcullis_model::UpstreamScope;
 
 use crate::values::{any, http_filter, number};
 
-/// What access logs show in `%RESPONSE_CODE_DETAILS%`.
+/// The name of the RBAC policy, which access logs show in `%RESPONSE_CODE_DETAILS%`.
 const POLICY: &str = "blocked-backend-address";
 
 /// An address and a prefix length.
@@ -26,61 +26,73 @@ type Network = (IpAddr, u8);
 
 /// The networks that [`UpstreamScope::admits`] blocks unless they are allowed.
 const BLOCKED: [Network; 9] = [
-    (IpAddr::V4(Ipv4Addr::UNSPECIFIED), 8),
-    (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),
-    (IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16),
-    (IpAddr::V4(Ipv4Addr::new(224, 0, 0, 0)), 4),
+    (IpAddr::V4(Ipv4Addr::UNSPECIFIED), 8),          // "this network"
+    (IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), 8),    // loopback
+    (IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16), // link-local, with cloud metadata
+    (IpAddr::V4(Ipv4Addr::new(224, 0, 0, 0)), 4),    // multicast
     (IpAddr::V4(Ipv4Addr::BROADCAST), 32),
-    (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 127),
-    (IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)), 128),
-    (IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10),
-    (IpAddr::V6(Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0)), 8),
+    (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 127), // `::` and `::1`
+    (IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)), 128), // EC2's metadata
+    (IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10), // link-local
+    (IpAddr::V6(Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0)), 8), // multicast
 ];
 /// IPv4-mapped addresses would bypass the IPv4 networks, and no AAAA record has a reason to hold one.
 const IPV4_MAPPED: Network = (IpAddr::V6(Ipv4Addr::UNSPECIFIED.to_ipv6_mapped()), 96);
 
-/// The upstream filter. `None` if no address is blocked.
+/// The upstream RBAC filter that denies requests to blocked addresses. `None` if no address is blocked.
 pub(super) fn filter(scope: &UpstreamScope) -> Option<HttpFilter> {
     let UpstreamScope::Network { allowed, .. } = scope else { return None };
+
+    // Denied: an address that is blocked and not allowed, or any IPv4-mapped address.
     let mut conditions = vec![in_any(BLOCKED)];
     if !allowed.is_empty() {
         let is_allowed = in_any(allowed.iter().map(|network| (network.network(), network.prefix_len())));
         conditions.push(permission(Rule::NotRule(Box::new(is_allowed))));
     }
     let permissions = vec![permission(Rule::AndRules(Set { rules: conditions })), in_any([IPV4_MAPPED])];
+
     let principals = vec![Principal { identifier: Some(principal::Identifier::Any(true)) }];
     let policies = [(POLICY.to_owned(), Policy { permissions, principals, ..Policy::default() })].into();
     let rules = Some(Rbac { action: rbac::Action::Deny.into(), policies, ..Rbac::default() });
     Some(http_filter("envoy.filters.http.upstream_rbac", &RbacFilter { rules, ..RbacFilter::default() }))
 }
 
-/// Matches the blocked addresses, for a dynamic resolver to drop from DNS responses. Its hosts have several addresses, of which
-/// [`filter`] sees only the first. `None` if no address is blocked.
+/// Matches the blocked addresses, for a dynamic resolver to drop from DNS responses. Its hosts have several addresses, of
+/// which [`filter`] sees only the first. `None` if no address is blocked.
 pub(super) fn matcher(scope: &UpstreamScope) -> Option<AddressMatcher> {
     let UpstreamScope::Network { allowed, .. } = scope else { return None };
-    let network = |(address, length): Network| IpNet::new(address, length).ok();
-    let blocked = BLOCKED.into_iter().filter_map(network).flat_map(|blocked| without(blocked, allowed));
-    let range = |network: IpNet| XdsRange {
+
+    // A matcher is a plain list of ranges, so the allowed networks are cut out of the blocked ones.
+    let mut networks = Vec::new();
+    for blocked in BLOCKED.into_iter().filter_map(to_ip_net) {
+        networks.extend(without(blocked, allowed));
+    }
+    networks.extend(to_ip_net(IPV4_MAPPED));
+
+    let ranges = networks.into_iter().map(|network| XdsRange {
         address_prefix: network.network().to_string(),
         prefix_len: Some(number(network.prefix_len().into())),
-    };
-    Some(AddressMatcher {
-        ranges: blocked.chain(network(IPV4_MAPPED)).map(range).collect(),
-        invert_match: false,
-    })
+    });
+    Some(AddressMatcher { ranges: ranges.collect(), invert_match: false })
 }
 
-/// The parts of a network that are not allowed.
+fn to_ip_net((address, prefix_length): Network) -> Option<IpNet> {
+    IpNet::new(address, prefix_length).ok()
+}
+
+/// The parts of `network` that lie outside the `allowed` networks. It is halved until each part is wholly inside or
+/// outside of them.
 fn without(network: IpNet, allowed: &[IpNet]) -> Vec<IpNet> {
-    if allowed.iter().any(|other| other.contains(&network)) {
+    let is_wholly_allowed = allowed.iter().any(|exception| exception.contains(&network));
+    if is_wholly_allowed {
         return Vec::new();
     }
-    match network.subnets(network.prefix_len() + 1) {
-        Ok(halves) if allowed.iter().any(|other| network.contains(other)) => {
-            halves.flat_map(|half| without(half, allowed)).collect()
-        }
-        _ => vec![network],
+
+    let is_partly_allowed = allowed.iter().any(|exception| network.contains(exception));
+    if is_partly_allowed && let Ok(halves) = network.subnets(network.prefix_len() + 1) {
+        return halves.flat_map(|half| without(half, allowed)).collect();
     }
+    vec![network]
 }
 
 /// Matches if the selected host is in one of the networks.

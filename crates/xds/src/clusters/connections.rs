@@ -12,7 +12,8 @@ use portcullis_model::{Preconnect, ProxyProtocolVersion, UpstreamConnectionOptio
 use crate::connection_options::{socket_buffers, tcp_keepalive};
 use crate::values::{number, transport_socket};
 
-/// Applies the options to a cluster of TCP connections, with this TLS socket if any.
+/// Applies connection options to a cluster of TCP connections, and sets its transport socket. `tls` is `None` for
+/// plaintext.
 pub(super) fn configure(
     cluster: &mut EnvoyCluster,
     options: &UpstreamConnectionOptions,
@@ -22,19 +23,23 @@ pub(super) fn configure(
     cluster.upstream_bind_config = options
         .socket_buffer_bytes
         .map(|bytes| BindConfig { socket_options: socket_buffers(bytes), ..BindConfig::default() });
+
     cluster.upstream_connection_options =
         options.tcp_keepalive.map(|keepalive| v3::UpstreamConnectionOptions {
             tcp_keepalive: Some(tcp_keepalive(keepalive)),
             ..v3::UpstreamConnectionOptions::default()
         });
+
     cluster.preconnect_policy =
         (options.preconnect != Preconnect::default()).then(|| preconnect(options.preconnect));
+
     cluster.transport_socket = match options.proxy_protocol {
         Some(version) => Some(with_proxy_header(version, tls)),
         None => tls,
     };
 }
 
+/// Envoy's preconnect policy, with the percentages converted to ratios.
 fn preconnect(preconnect: Preconnect) -> PreconnectPolicy {
     // Envoy accepts ratios from 1 to 3.
     let ratio = |percent: u32| DoubleValue { value: f64::from(percent.clamp(100, 300)) / 100.0 };
@@ -45,11 +50,13 @@ fn preconnect(preconnect: Preconnect) -> PreconnectPolicy {
     }
 }
 
+/// A transport socket that sends a PROXY protocol header, and then continues with `tls` or in plaintext.
 fn with_proxy_header(version: ProxyProtocolVersion, tls: Option<TransportSocket>) -> TransportSocket {
     let version = match version {
         ProxyProtocolVersion::V1 => Version::V1,
         ProxyProtocolVersion::V2 => Version::V2,
     };
+
     let plaintext = || transport_socket("envoy.transport_sockets.raw_buffer", &RawBuffer {});
     let config = ProxyProtocolUpstreamTransport {
         config: Some(ProxyProtocolConfig { version: version.into(), ..ProxyProtocolConfig::default() }),

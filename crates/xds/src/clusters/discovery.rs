@@ -17,7 +17,7 @@ use super::blocked_addresses;
 use crate::names;
 use crate::values::{any, duration};
 
-/// Envoy rejects a millisecond or less.
+/// The shortest DNS refresh rate. Envoy rejects a millisecond or less.
 const MIN_REFRESH_RATE: Duration = Duration::from_millis(2);
 
 /// The type of a cluster that lists its addresses.
@@ -29,7 +29,7 @@ pub(super) fn inline() -> ClusterDiscoveryType {
 pub(super) fn dns(options: &DnsOptions) -> ClusterDiscoveryType {
     // Each address is a host of its own. As one logical host they would get Happy Eyeballs, but no load balancing.
     let config = DnsCluster {
-        dns_lookup_family: lookup_family(options).0.into(),
+        dns_lookup_family: lookup_family(options).for_cluster.into(),
         respect_dns_ttl: !options.ignore_ttl,
         dns_refresh_rate: refresh_rate(options),
         ..DnsCluster::default()
@@ -54,12 +54,15 @@ pub(crate) fn dns_cache(options: &DnsOptions, scope: &UpstreamScope) -> DnsCache
     // Clients choose the hosts, so local addresses are blocked even where other backends may have any address.
     let restricted = UpstreamScope::Network { allowed: [].into(), unix: false };
     let scope = if matches!(scope, UpstreamScope::Anywhere) { &restricted } else { scope };
-    // A cache always uses the TTL, but not below a minimum, which must be a second or more.
-    let fixed_rate = options.refresh_rate.filter(|_| options.ignore_ttl);
+
+    // A cache always uses the TTL, but not below a minimum, which must be a second or more. So raising that minimum to the
+    // refresh rate is the closest that it comes to ignoring the TTL.
+    let fixed_rate = if options.ignore_ttl { options.refresh_rate } else { None };
+
     DnsCacheConfig {
         // Clusters and filters share the cache with this name, and Envoy rejects one whose settings differ.
         name: format!("portcullis_{}", names::digest(&(options, format!("{scope:?}")))),
-        dns_lookup_family: lookup_family(options).1.into(),
+        dns_lookup_family: lookup_family(options).for_cache.into(),
         dns_refresh_rate: refresh_rate(options),
         dns_min_refresh_rate: fixed_rate.map(|rate| duration(rate.max(Duration::from_secs(1)))),
         resolved_address_filter: blocked_addresses::matcher(scope),
@@ -67,6 +70,7 @@ pub(crate) fn dns_cache(options: &DnsOptions, scope: &UpstreamScope) -> DnsCache
     }
 }
 
+/// The type of a cluster that the extension with this name implements.
 fn custom(name: &str, config: Any) -> ClusterDiscoveryType {
     ClusterDiscoveryType::ClusterType(CustomClusterType { name: name.to_owned(), typed_config: Some(config) })
 }
@@ -75,13 +79,21 @@ fn refresh_rate(options: &DnsOptions) -> Option<protobuf::Duration> {
     options.refresh_rate.map(|rate| duration(rate.max(MIN_REFRESH_RATE)))
 }
 
-/// The family in both of Envoy's enumerations. Its own default prefers IPv6, which most pod networks lack.
-fn lookup_family(options: &DnsOptions) -> (DnsLookupFamily, cluster::DnsLookupFamily) {
-    match options.family.unwrap_or(DnsFamily::Ipv4Preferred) {
+/// An address family. Envoy has one enum for DNS clusters and another for DNS caches.
+struct LookupFamily {
+    for_cluster: DnsLookupFamily,
+    for_cache: cluster::DnsLookupFamily,
+}
+
+/// The address family to look up. The default prefers IPv4: Envoy's own default prefers IPv6, which most pod networks
+/// lack.
+fn lookup_family(options: &DnsOptions) -> LookupFamily {
+    let (for_cluster, for_cache) = match options.family.unwrap_or(DnsFamily::Ipv4Preferred) {
         DnsFamily::Ipv4 => (DnsLookupFamily::V4Only, cluster::DnsLookupFamily::V4Only),
         DnsFamily::Ipv6 => (DnsLookupFamily::V6Only, cluster::DnsLookupFamily::V6Only),
         DnsFamily::Ipv4Preferred => (DnsLookupFamily::V4Preferred, cluster::DnsLookupFamily::V4Preferred),
         DnsFamily::Ipv6Preferred => (DnsLookupFamily::Auto, cluster::DnsLookupFamily::Auto),
         DnsFamily::Both => (DnsLookupFamily::All, cluster::DnsLookupFamily::All),
-    }
+    };
+    LookupFamily { for_cluster, for_cache }
 }
