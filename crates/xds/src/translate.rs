@@ -213,7 +213,7 @@ impl Translator {
         // A cluster that uses EDS does not contain its endpoints, so it can be reused when only they change.
         let still_uses_eds =
             previous.filter(|previous| previous.assignment.is_some() && assignment.is_some());
-        let limits = shares.of(&used, endpoints.as_deref().filter(|_| assignment.is_none()));
+        let limits = shares.limits_for(&used, endpoints.as_deref().filter(|_| assignment.is_none()));
         let is_current =
             |previous: &&CachedCluster| previous.used.is_same(&used) && previous.limits == limits;
         let resource = match with_same_endpoints.or(still_uses_eds).filter(is_current) {

@@ -14,14 +14,15 @@ use serde::Serialize;
 use crate::filters::credential;
 use crate::values::{any, http_filter};
 
-/// The additions to a cluster. Its name has their digest, which does not depend on a credential's value.
+/// What a rule adds to a backend's cluster. The cluster's name includes a digest of this struct, which does not depend on
+/// a credential's value.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct ClusterExtension {
-    /// Injected by upstream filters, in this order.
+    /// The credentials that upstream filters inject, in this order.
     pub(crate) credentials: Vec<CredentialInjection>,
-    /// If set, the cluster has no endpoints of its own.
+    /// The clusters to choose among. If set, the cluster has no endpoints of its own.
     pub(crate) members: Option<ClusterMembers>,
-    /// Whether requests may go only to the endpoints that a picker lists.
+    /// Whether requests may go only to the endpoints that an InferencePool's endpoint picker lists.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_exclusive: bool,
 }
@@ -29,25 +30,25 @@ pub(crate) struct ClusterExtension {
 /// The names of the clusters whose endpoints a cluster uses.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) enum ClusterMembers {
-    /// Each gets the traffic that the earlier ones are not healthy enough for (an aggregate cluster).
+    /// Each cluster gets the traffic that the earlier ones are not healthy enough for (an aggregate cluster).
     ByHealth(Vec<String>),
-    /// One for each attempt (a composite cluster).
+    /// Each attempt of a request goes to the next cluster (a composite cluster).
     ByAttempt(Vec<String>),
 }
 
 impl ClusterExtension {
     /// The upstream filters that inject the credentials.
     pub(super) fn credential_injectors(&self) -> impl Iterator<Item = HttpFilter> {
-        let injector = |injection| {
+        self.credentials.iter().map(|injection| {
             http_filter("envoy.filters.http.credential_injector", &credential::injector(injection))
-        };
-        self.credentials.iter().map(injector)
+        })
     }
 }
 
 impl ClusterMembers {
-    /// The cluster of these members. It keeps the settings of `first` that Envoy's router reads, such as its retry
-    /// policy and hash key; connections, load balancing and health checks are each member's own.
+    /// The aggregate or composite cluster over these members. It takes from the `first` member the settings that Envoy's
+    /// router reads, such as the retry policy and hash key. Connections, load balancing and health checks are each member's
+    /// own.
     pub(super) fn cluster(&self, first: EnvoyCluster) -> EnvoyCluster {
         let (name, config) = match self {
             ClusterMembers::ByHealth(names) => {
@@ -59,6 +60,7 @@ impl ClusterMembers {
             }
         };
         let kind = CustomClusterType { name: name.to_owned(), typed_config: Some(config) };
+
         EnvoyCluster {
             name: first.name,
             cluster_discovery_type: Some(ClusterDiscoveryType::ClusterType(kind)),
@@ -66,7 +68,7 @@ impl ClusterMembers {
             connect_timeout: first.connect_timeout,
             circuit_breakers: first.circuit_breakers,
             typed_extension_protocol_options: first.typed_extension_protocol_options,
-            // Envoy rejects protocol options that rely on ALPN without it.
+            // Without a transport socket, Envoy rejects protocol options that rely on ALPN.
             transport_socket: first.transport_socket,
             ..EnvoyCluster::default()
         }

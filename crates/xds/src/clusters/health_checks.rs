@@ -1,7 +1,5 @@
 //! Active health checks.
 
-use std::sync::Arc;
-
 use envoy_types::pb::envoy::config::core::v3::health_check::{
     GrpcHealthCheck, HealthChecker, HttpHealthCheck, Payload, TcpHealthCheck, TlsOptions, payload,
 };
@@ -20,29 +18,24 @@ const SEARCHED_BODY_BYTES: u64 = 64 * 1024;
 
 /// The health check of a cluster's endpoints.
 pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealthCheck {
-    let (checker, alpn) = match &check.probe {
-        Probe::Http(probe) => {
-            let is_http2 = match probe.version {
-                Some(version) => version == ProbeVersion::Http2,
-                None => cluster.key.protocol == UpstreamProtocol::Http2,
-            };
-            let alpn = if is_http2 { "h2" } else { "http/1.1" };
-            (HealthChecker::HttpHealthCheck(http(probe, is_http2)), Some(alpn))
+    let (checker, alpn) = checker_and_alpn(&check.probe, cluster);
+
+    // A check has a fixed protocol, so the endpoint must not select another.
+    let tls_options = match alpn {
+        Some(protocol) if cluster.tls.is_some() => {
+            Some(TlsOptions { alpn_protocols: vec![protocol.to_owned()] })
         }
-        Probe::Tcp { send, receive } => {
-            let (send, receive) = (payload_of(send), payload_of(receive).into_iter().collect());
-            (
-                HealthChecker::TcpHealthCheck(TcpHealthCheck { send, receive, proxy_protocol_config: None }),
-                None,
-            )
-        }
-        Probe::Grpc { service, authority } => (grpc(service, authority.as_deref(), cluster), Some("h2")),
+        _ => None,
     };
+
+    let mut event_sinks = Vec::new();
+    if let Some(log) = &check.log {
+        for path in &log.files {
+            let config = HealthCheckEventFileSink { event_log_path: path.to_string() };
+            event_sinks.push(extension("envoy.health_check.event_sinks.file", &config));
+        }
+    }
     let logs = |event| check.log.as_ref().is_some_and(|log| log.events.contains(&event));
-    let sink = |path: &Arc<str>| {
-        let config = HealthCheckEventFileSink { event_log_path: path.to_string() };
-        extension("envoy.health_check.event_sinks.file", &config)
-    };
     EnvoyHealthCheck {
         timeout: Some(positive_duration(check.timeout)),
         interval: Some(positive_duration(check.interval)),
@@ -52,25 +45,46 @@ pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealt
         healthy_threshold: Some(number(check.healthy_threshold)),
         unhealthy_threshold: Some(number(check.unhealthy_threshold)),
         reuse_connection: check.closes_connections.then(|| boolean(false)),
-        event_logger: check.log.iter().flat_map(|log| &log.files).map(sink).collect(),
+        event_logger: event_sinks,
         always_log_health_check_failures: logs(HealthEvent::Failure),
         always_log_health_check_success: logs(HealthEvent::Success),
-        // A check has a fixed protocol, so the endpoint must not select another.
-        tls_options: alpn
-            .filter(|_| cluster.tls.is_some())
-            .map(|protocol| TlsOptions { alpn_protocols: vec![protocol.to_owned()] }),
+        tls_options,
         health_checker: Some(checker),
         ..EnvoyHealthCheck::default()
     }
 }
 
-fn http(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
-    let ranges = |statuses: &[u16]| {
-        statuses
-            .iter()
-            .map(|&status| Int64Range { start: status.into(), end: i64::from(status) + 1 })
-            .collect()
-    };
+/// Envoy's checker for a probe, and the ALPN protocol that it speaks. A TCP check has none.
+fn checker_and_alpn(probe: &Probe, cluster: &Cluster) -> (HealthChecker, Option<&'static str>) {
+    match probe {
+        Probe::Http(probe) => {
+            let is_http2 = match probe.version {
+                Some(version) => version == ProbeVersion::Http2,
+                None => cluster.key.protocol == UpstreamProtocol::Http2,
+            };
+            let alpn = if is_http2 { "h2" } else { "http/1.1" };
+            (HealthChecker::HttpHealthCheck(http_check(probe, is_http2)), Some(alpn))
+        }
+        Probe::Tcp { send, receive } => {
+            let tcp_check = TcpHealthCheck {
+                send: payload_of(send),
+                receive: payload_of(receive).into_iter().collect(),
+                proxy_protocol_config: None,
+            };
+            (HealthChecker::TcpHealthCheck(tcp_check), None)
+        }
+        Probe::Grpc { service, authority } => {
+            (grpc_checker(service, authority.as_deref(), cluster), Some("h2"))
+        }
+    }
+}
+
+/// Each status as a half-open range that contains only that status.
+fn status_ranges(statuses: &[u16]) -> Vec<Int64Range> {
+    statuses.iter().map(|&status| Int64Range { start: status.into(), end: i64::from(status) + 1 }).collect()
+}
+
+fn http_check(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
     HttpHealthCheck {
         // An endpoint's own name takes precedence, if its assignment has one.
         host: probe.host.as_ref().unwrap_or(&probe.default_host).to_string(),
@@ -79,21 +93,24 @@ fn http(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
         send: payload_of(&probe.body),
         receive: payload_of(&probe.expected_body).into_iter().collect(),
         response_buffer_size: Some(UInt64Value { value: SEARCHED_BODY_BYTES }),
-        expected_statuses: ranges(&probe.expected_statuses),
-        retriable_statuses: ranges(&probe.retriable_statuses),
+        expected_statuses: status_ranges(&probe.expected_statuses),
+        retriable_statuses: status_ranges(&probe.retriable_statuses),
         codec_client_type: if is_http2 { CodecClientType::Http2 } else { CodecClientType::Http1 }.into(),
         ..HttpHealthCheck::default()
     }
 }
 
-/// Envoy rejects its gRPC checker on a cluster that is not HTTP/2. There, an HTTP/2 check makes the same call.
-fn grpc(service: &str, authority: Option<&str>, cluster: &Cluster) -> HealthChecker {
+/// The checker for the gRPC health protocol. Envoy rejects its own gRPC checker on a cluster that is not HTTP/2, so there
+/// an HTTP/2 check makes the same call.
+fn grpc_checker(service: &str, authority: Option<&str>, cluster: &Cluster) -> HealthChecker {
     /// A `HealthCheckResponse` with the status SERVING.
     const SERVING: &[u8] = &[0x08, 0x01];
+
     // Envoy's default is the cluster's name, which is not a valid authority.
     let backend = &cluster.key.endpoints.origin;
     let authority =
         authority.map_or_else(|| format!("{}.{}", backend.name, backend.namespace), str::to_owned);
+
     if cluster.key.protocol == UpstreamProtocol::Http2 {
         let service_name = service.to_owned();
         return HealthChecker::GrpcHealthCheck(GrpcHealthCheck {
@@ -102,7 +119,8 @@ fn grpc(service: &str, authority: Option<&str>, cluster: &Cluster) -> HealthChec
             initial_metadata: Vec::new(),
         });
     }
-    // A `HealthCheckRequest` has the same one field.
+
+    // A `HealthCheckRequest` encodes like a `StringValue`: both have one string, as field 1.
     let request = StringValue { value: service.to_owned() }.encode_to_vec();
     let headers = [("content-type", "application/grpc"), ("te", "trailers")];
     HealthChecker::HttpHealthCheck(HttpHealthCheck {
@@ -119,11 +137,16 @@ fn grpc(service: &str, authority: Option<&str>, cluster: &Cluster) -> HealthChec
 
 /// An uncompressed, length-prefixed gRPC message.
 fn grpc_frame(message: &[u8]) -> Vec<u8> {
+    let is_compressed = [0];
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
-    [&[0][..], &length, message].concat()
+    [&is_compressed[..], &length, message].concat()
 }
 
-/// `None` if there are no bytes. It is in hex, because Envoy's TCP check does not send a binary payload.
+/// The payload that a check sends or expects. `None` if there are no bytes. It is in hex, because Envoy's TCP check does
+/// not send a binary payload.
 fn payload_of(bytes: &[u8]) -> Option<Payload> {
-    (!bytes.is_empty()).then(|| Payload { payload: Some(payload::Payload::Text(hex(bytes))) })
+    if bytes.is_empty() {
+        return None;
+    }
+    Some(Payload { payload: Some(payload::Payload::Text(hex(bytes))) })
 }

@@ -36,17 +36,19 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// endpoint's own limit, which RFC 9113 §6.5.2 recommends to be no lower.
 const MAX_STREAMS: u32 = 100;
 
-/// The options of a cluster with these TLS settings. `None` for L4. `address_filter` rejects blocked addresses, and
-/// is the first upstream filter.
+/// The HTTP options of a cluster with these TLS settings. `None` for a TCP, TLS or UDP backend. `address_filter` rejects
+/// blocked addresses, and is the first upstream filter.
 pub(super) fn options(
     used: &UsedCluster,
     tls: Option<&UpstreamTls>,
     address_filter: Option<HttpFilter>,
 ) -> Option<HttpProtocolOptions> {
-    let is_http = matches!(used.cluster.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2);
-    is_http.then(|| HttpProtocolOptions {
-        upstream_protocol_options: Some(protocol(used, tls)),
-        common_http_protocol_options: Some(common(used)),
+    if !matches!(used.cluster.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2) {
+        return None;
+    }
+    Some(HttpProtocolOptions {
+        upstream_protocol_options: Some(protocol_selection(used, tls)),
+        common_http_protocol_options: Some(common_options(used)),
         upstream_http_protocol_options: tls.and_then(names_from_request),
         hash_policy: load_balancing::http_hash_policy(&used.cluster.policy.load_balancer),
         retry_policy: (used.variant == ClusterVariant::Retries).then(|| default_retries(&used.cluster)),
@@ -55,16 +57,19 @@ pub(super) fn options(
     })
 }
 
-fn protocol(used: &UsedCluster, tls: Option<&UpstreamTls>) -> UpstreamProtocolOptions {
+/// How Envoy chooses the HTTP version towards the backend: the client's, a fixed one, or the one that ALPN negotiates.
+fn protocol_selection(used: &UsedCluster, tls: Option<&UpstreamTls>) -> UpstreamProtocolOptions {
     let policy = &used.cluster.policy;
     let is_http2 = used.cluster.key.protocol == UpstreamProtocol::Http2;
     let http1 = used.http1.overridden_by(policy.http1.unwrap_or_default()).protocol_options();
     let http2 = connection_options::http2(default_http2(is_http2), &policy.http2);
-    // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
+
+    // Envoy cannot omit ALPN. So for an empty ALPN list it gets a fixed protocol, and offers that one alone.
     let negotiates_alpn = tls.is_some_and(|tls| match &tls.alpn {
         Some(protocols) => !protocols.is_empty(),
         None => used.variant != ClusterVariant::TokenRequests,
     });
+
     let explicit = |config| {
         UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig { protocol_config: Some(config) })
     };
@@ -87,7 +92,8 @@ fn protocol(used: &UsedCluster, tls: Option<&UpstreamTls>) -> UpstreamProtocolOp
     }
 }
 
-/// Keepalive detects dead endpoints of gRPC calls, which have no idle timeout.
+/// The HTTP/2 options before a policy overrides them. Keepalive pings detect dead endpoints of gRPC calls, which have no
+/// idle timeout.
 fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
     let keepalive = KeepaliveSettings {
         interval: Some(duration(PING_INTERVAL)),
@@ -103,14 +109,17 @@ fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
     }
 }
 
-fn common(used: &UsedCluster) -> CommonOptions {
+/// The timeouts and limits of a cluster's connections, whatever their HTTP version.
+fn common_options(used: &UsedCluster) -> CommonOptions {
     let options = &used.cluster.policy.connection;
-    let idle = if used.cluster.key.protocol == UpstreamProtocol::Http1 { HTTP1_IDLE } else { HTTP2_IDLE };
+    let default_idle =
+        if used.cluster.key.protocol == UpstreamProtocol::Http1 { HTTP1_IDLE } else { HTTP2_IDLE };
     let is_single_use =
         matches!(used.variant, ClusterVariant::SingleUse | ClusterVariant::SingleUseForwardAuth);
     let max_requests = if is_single_use { Some(1) } else { options.max_requests };
+
     CommonOptions {
-        idle_timeout: Some(duration(options.idle_timeout.unwrap_or(idle))),
+        idle_timeout: Some(duration(options.idle_timeout.unwrap_or(default_idle))),
         max_connection_duration: options.max_duration.and_then(unless_zero),
         max_headers_count: Some(number(MAX_HEADER_FIELDS)),
         max_requests_per_connection: max_requests.map(number),
@@ -118,25 +127,38 @@ fn common(used: &UsedCluster) -> CommonOptions {
     }
 }
 
-/// Sends a request's host as the SNI, and expects it in the certificate unless other names are expected.
+/// The options that send a request's host as the SNI, and expect it in the certificate unless other names are expected.
+/// `None` if the server name does not come from the request.
 fn names_from_request(tls: &UpstreamTls) -> Option<UpstreamHttpProtocolOptions> {
-    (tls.server_name == UpstreamName::OfRequest).then(|| UpstreamHttpProtocolOptions {
+    if tls.server_name != UpstreamName::OfRequest {
+        return None;
+    }
+    Some(UpstreamHttpProtocolOptions {
         auto_sni: true,
         auto_san_validation: tls.names.is_empty() && tls.trust != Trust::Unchecked,
         ..UpstreamHttpProtocolOptions::default()
     })
 }
 
-/// A list that is not empty has to end with the codec.
+/// The upstream HTTP filters of a cluster, in the order in which they run.
 fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> Vec<HttpFilter> {
-    let admission = used.cluster.policy.admission_control.as_ref().and_then(overload::admission_filter);
-    let injectors = used.extension.iter().flat_map(|extension| extension.credential_injectors());
-    let mut filters: Vec<HttpFilter> = address_filter.into_iter().chain(admission).chain(injectors).collect();
+    let mut filters = Vec::from_iter(address_filter);
+    if let Some(control) = &used.cluster.policy.admission_control {
+        filters.extend(overload::admission_filter(control));
+    }
+    if let Some(extension) = &used.extension {
+        filters.extend(extension.credential_injectors());
+    }
     filters.extend(super::picked::upstream_filter(used));
-    filters.extend((used.variant == ClusterVariant::TokenRequests).then(oidc::upstream_filter));
+
+    if used.variant == ClusterVariant::TokenRequests {
+        filters.push(oidc::upstream_filter());
+    }
     if matches!(used.variant, ClusterVariant::ForwardAuth | ClusterVariant::SingleUseForwardAuth) {
         filters.push(external_auth::forward_auth_upstream_filter());
     }
+
+    // A list that is not empty has to end with the codec, which a mirror's filters include.
     if used.variant == ClusterVariant::Mirror {
         filters.extend(mirror::upstream_filters());
     } else if !filters.is_empty() {
@@ -149,5 +171,5 @@ fn upstream_filters(used: &UsedCluster, address_filter: Option<HttpFilter>) -> V
 pub(super) fn alpn_protocols(cluster: &Cluster) -> Vec<String> {
     let is_only_http2 =
         cluster.key.protocol == UpstreamProtocol::Http2 && !cluster.policy.use_client_protocol;
-    is_only_http2.then(|| "h2".to_owned()).into_iter().collect()
+    if is_only_http2 { vec!["h2".to_owned()] } else { Vec::new() }
 }

@@ -33,8 +33,8 @@ use prost::{Message, Name};
 use super::picked;
 use crate::values::{boolean, duration, extension, file};
 
-/// The balancer of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry the
-/// address that has just failed, unless round robin moves it on.
+/// The default balancer of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry
+/// the address that has just failed, unless round robin moves it on.
 pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
     match cluster.key.protocol {
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls => LbPolicy::RoundRobin,
@@ -46,17 +46,22 @@ pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
 /// If `has_weighted_groups`, it first selects a locality by weight.
 pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Option<LoadBalancingPolicy> {
     let TrafficPolicy { load_balancer, slow_start, zones, endpoint_override, is_picked, .. } = policy;
-    let is_default = *load_balancer == LoadBalancer::EngineDefault && slow_start.is_none();
-    if is_default && zones.is_none() && endpoint_override.is_empty() && !is_picked {
+    let has_default_algorithm = *load_balancer == LoadBalancer::EngineDefault && slow_start.is_none();
+    let restricts_endpoints = zones.is_some() || !endpoint_override.is_empty() || *is_picked;
+    if has_default_algorithm && !restricts_endpoints {
         return None;
     }
+
     let algorithm = algorithm(policy, has_weighted_groups.then_some(LocalityWeightedLbConfig {}));
+    // An InferencePool's endpoint picker chooses first.
     if *is_picked {
         return Some(picked::preferring_list(algorithm));
     }
     if endpoint_override.is_empty() {
         return Some(algorithm);
     }
+
+    // Request headers may name the endpoint. The algorithm serves the requests that name none.
     let source = |name: &HeaderName| OverrideHostSource { header: name.as_str().to_owned(), metadata: None };
     let config = OverrideHost {
         override_host_sources: endpoint_override.iter().map(source).collect(),
@@ -66,6 +71,7 @@ pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Optio
     Some(named("override_host", &config))
 }
 
+/// The policy's balancing algorithm. If `weighted` is set, it first selects a locality by weight.
 fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>) -> LoadBalancingPolicy {
     let slow_start_config = policy.slow_start.filter(|window| !window.is_zero()).map(|window| {
         SlowStartConfig { slow_start_window: Some(duration(window)), ..SlowStartConfig::default() }
@@ -73,6 +79,7 @@ fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>)
     let locality_lb_config = weighted.map(|config| LocalityLbConfig {
         locality_config_specifier: Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(config)),
     });
+
     match &policy.load_balancer {
         LoadBalancer::EngineDefault | LoadBalancer::LeastRequest => named(
             "least_request",
@@ -92,6 +99,8 @@ fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>)
         LoadBalancer::BackendUtilization(utilization) => {
             let config = ClientSideWeightedRoundRobin { slow_start_config, ..by_utilization(utilization) };
             let picker = named("client_side_weighted_round_robin", &config);
+
+            // This algorithm has no setting for locality weights, so a second policy wraps it.
             match weighted {
                 Some(_) => named("wrr_locality", &WrrLocality { endpoint_picking_policy: Some(picker) }),
                 None => picker,
@@ -101,6 +110,7 @@ fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>)
     }
 }
 
+/// A policy that consists of the extension `envoy.load_balancing_policies.NAME`.
 pub(super) fn named<M: Message + Name>(name: &str, config: &M) -> LoadBalancingPolicy {
     let config = extension(&format!("envoy.load_balancing_policies.{name}"), config);
     LoadBalancingPolicy {
@@ -108,6 +118,7 @@ pub(super) fn named<M: Message + Name>(name: &str, config: &M) -> LoadBalancingP
     }
 }
 
+/// Round robin with weights from the load that the endpoints report (ORCA).
 fn by_utilization(utilization: &BackendUtilization) -> ClientSideWeightedRoundRobin {
     let out_of_band = utilization.out_of_band.as_ref();
     ClientSideWeightedRoundRobin {
@@ -133,22 +144,24 @@ fn by_utilization(utilization: &BackendUtilization) -> ClientSideWeightedRoundRo
     }
 }
 
+/// A load balancer that a dynamic module implements.
 fn dynamic_module(module: &LoadBalancerModule) -> DynamicModulesLoadBalancerConfig {
-    let local = |path: &str| AsyncDataSource {
+    let local_file = |path: &str| AsyncDataSource {
         specifier: Some(async_data_source::Specifier::Local(file(path.as_ref()))),
     };
-    let string = |json: &str| Any {
+    let string_value = |json: &str| Any {
         type_url: "type.googleapis.com/google.protobuf.StringValue".to_owned(),
         value: StringValue { value: json.to_owned() }.encode_to_vec(),
     };
+
     DynamicModulesLoadBalancerConfig {
         dynamic_module_config: Some(DynamicModuleConfig {
             name: module.name.to_string(),
-            module: module.path.as_deref().map(local),
+            module: module.path.as_deref().map(local_file),
             ..DynamicModuleConfig::default()
         }),
         lb_policy_name: module.policy_name.to_string(),
-        lb_policy_config: module.config.as_deref().map(string),
+        lb_policy_config: module.config.as_deref().map(string_value),
     }
 }
 
@@ -173,8 +186,9 @@ fn hash_key(key: &HashKey) -> PolicySpecifier {
             PolicySpecifier::QueryParameter(QueryParameter { name: name.to_string() })
         }
         HashKey::Cookie(cookie) => {
-            let attributes = cookie.attributes.iter();
-            let attributes = attributes
+            let attributes = cookie
+                .attributes
+                .iter()
                 .map(|(name, value)| CookieAttribute { name: name.to_string(), value: value.to_string() });
             PolicySpecifier::Cookie(Cookie {
                 name: cookie.name.to_string(),

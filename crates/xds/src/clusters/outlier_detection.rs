@@ -10,8 +10,10 @@ const EJECTION_FAILURES: u32 = 5;
 /// The maximum percentage of a cluster's endpoints that may be ejected.
 const MAX_EJECTED_PERCENT: u32 = 50;
 
-/// Without a policy, only connection failures count, as in the native proxy, and never response codes.
+/// The outlier detection of a cluster without a policy. As in the native proxy, only connection failures count, and never
+/// response codes.
 pub(super) fn by_default() -> EnvoyOutlierDetection {
+    // An `enforcing_` value is the percentage of detections that lead to an ejection.
     let not_enforced = || Some(number(0));
     EnvoyOutlierDetection {
         split_external_local_origin_errors: true,
@@ -29,11 +31,12 @@ pub(super) fn by_default() -> EnvoyOutlierDetection {
     }
 }
 
-/// Enforces the policy's conditions, and no others.
+/// The outlier detection that enforces the policy's conditions, and no others. A count of 0 turns a condition off.
 pub(super) fn from_policy(policy: &OutlierDetection) -> EnvoyOutlierDetection {
     let threshold = |count: u32| (count > 0).then(|| number(count));
     let enforced_if = |is_enforced: bool| Some(number(if is_enforced { 100 } else { 0 }));
     let local_failures = policy.consecutive_local_failures.unwrap_or(0);
+
     EnvoyOutlierDetection {
         interval: Some(positive_duration(policy.interval)),
         base_ejection_time: Some(positive_duration(policy.base_ejection_time)),

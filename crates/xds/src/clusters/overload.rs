@@ -30,10 +30,11 @@ const DEFAULT_BREAKER: CircuitBreaker = CircuitBreaker {
     retries: RetryLimit::Fixed(MAX_CONCURRENT),
 };
 
-/// Envoy has one limit on retries, so a retry budget replaces that of the circuit breaker.
+/// A cluster's circuit breakers. Envoy has one limit on retries, so the policy's retry budget replaces the circuit
+/// breaker's limit.
 pub(super) fn circuit_breakers(policy: &TrafficPolicy) -> CircuitBreakers {
     let breaker = policy.circuit_breaker.unwrap_or(DEFAULT_BREAKER);
-    let (max_retries, proportional) = match breaker.retries {
+    let (max_retries, breaker_budget) = match breaker.retries {
         RetryLimit::Fixed(limit) => (Some(number(limit)), None),
         RetryLimit::Proportional { share, min_concurrency } => {
             let budget = thresholds::RetryBudget {
@@ -44,14 +45,16 @@ pub(super) fn circuit_breakers(policy: &TrafficPolicy) -> CircuitBreakers {
             (None, Some(budget))
         }
     };
+
     let thresholds = Thresholds {
         max_connections: Some(number(breaker.max_connections)),
         max_pending_requests: Some(number(breaker.max_pending_requests)),
         max_requests: Some(number(breaker.max_requests)),
         max_retries,
-        retry_budget: policy.retry_budget.map(retry_budget).or(proportional),
+        retry_budget: policy.retry_budget.map(retry_budget).or(breaker_budget),
         ..Thresholds::default()
     };
+
     let per_endpoint = |limit| Thresholds { max_connections: Some(number(limit)), ..Thresholds::default() };
     CircuitBreakers {
         thresholds: vec![thresholds],
@@ -59,7 +62,8 @@ pub(super) fn circuit_breakers(policy: &TrafficPolicy) -> CircuitBreakers {
     }
 }
 
-/// Envoy counts the requests of the interval, but only the active retries. So the minimum is a concurrency, not a rate.
+/// Envoy's form of a retry budget. Envoy counts the requests of the interval, but only the active retries. So the minimum
+/// is a concurrency, not a rate.
 fn retry_budget(budget: RetryBudget) -> thresholds::RetryBudget {
     thresholds::RetryBudget {
         budget_percent: Some(percent(budget.percent)),
@@ -70,6 +74,9 @@ fn retry_budget(budget: RetryBudget) -> thresholds::RetryBudget {
 
 /// The upstream filter for admission control. `None` if every success rate is enough, which Envoy does not accept.
 pub(super) fn admission_filter(control: &AdmissionControl) -> Option<HttpFilter> {
+    if control.min_success_percent == 0 {
+        return None;
+    }
     let percentage =
         |value: u8| RuntimePercent { default_value: Some(percent(value)), ..RuntimePercent::default() };
     let config = AdmissionFilter {
@@ -88,9 +95,10 @@ pub(super) fn admission_filter(control: &AdmissionControl) -> Option<HttpFilter>
         evaluation_criteria: Some(EvaluationCriteria::SuccessCriteria(success_criteria(control))),
         enabled: None,
     };
-    (control.min_success_percent > 0).then(|| http_filter("envoy.filters.http.admission_control", &config))
+    Some(http_filter("envoy.filters.http.admission_control", &config))
 }
 
+/// Which responses count as successes. An empty list is left out, so that Envoy's default applies.
 fn success_criteria(control: &AdmissionControl) -> SuccessCriteria {
     let range = |&status: &u16| Int32Range { start: status.into(), end: i32::from(status) + 1 };
     let http = HttpCriteria { http_success_status: control.http_successes.iter().map(range).collect() };

@@ -1,4 +1,6 @@
-//! The clusters of an InferencePool: the pool, whose endpoints a picker lists, and the picker's own.
+//! The clusters of an InferencePool: the pool's own, and that of its endpoint picker.
+//!
+//! The *picker* is an external processor. For each request it sets a header with a *list* of the pool's endpoints to try.
 
 use std::time::Duration;
 
@@ -26,19 +28,20 @@ use crate::values::{duration, http_filter, number, percent, text};
 
 const LOST_BODY: &str = include_str!("picked/lost_body.lua");
 
-/// How often retries can go through a list that they must not leave. The default policy has at most as many attempts.
+/// How many times retries can go through a list that they must not leave. The default retry policy has at most as many
+/// attempts.
 const LIST_ROUNDS: usize = 11;
 
-/// The interval of the checks of a picker that may fail open.
+/// The interval of the health checks of a picker that may fail open.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The picker's list first, and then the endpoints that `fallback` selects.
+/// A balancer that tries the picker's list first, and then the endpoints that `fallback` selects.
 pub(super) fn preferring_list(fallback: LoadBalancingPolicy) -> LoadBalancingPolicy {
     override_host(1, fallback)
 }
 
-/// Only the picker's list. Envoy uses each entry once, so the list is repeated.
+/// A balancer that tries only the picker's list. Envoy uses each entry once, so the list is repeated for retries.
 pub(super) fn only_list() -> LoadBalancingPolicy {
     // Envoy requires a fallback. This one selects nothing, because no endpoint has that label.
     let selector =
@@ -52,6 +55,7 @@ pub(super) fn only_list() -> LoadBalancingPolicy {
     override_host(LIST_ROUNDS, named("subset", &nothing))
 }
 
+/// A balancer that goes through the picker's list `rounds` times, and then uses `fallback`.
 fn override_host(rounds: usize, fallback: LoadBalancingPolicy) -> LoadBalancingPolicy {
     let list = OverrideHostSource { header: EndpointPicker::DESTINATION.to_owned(), metadata: None };
     let config = OverrideHost {
@@ -62,6 +66,7 @@ fn override_host(rounds: usize, fallback: LoadBalancingPolicy) -> LoadBalancingP
     named("override_host", &config)
 }
 
+/// The metadata key under which Envoy records the endpoint that it selected, for the picker to read.
 fn served_key() -> MetadataKey {
     let path = vec![PathSegment { segment: Some(Segment::Key(EndpointPicker::SERVED.to_owned())) }];
     MetadataKey { key: EndpointPicker::METADATA_NAMESPACE.to_owned(), path }
@@ -72,7 +77,8 @@ pub(super) fn is_exclusive(used: &UsedCluster) -> bool {
     used.extension.as_ref().is_some_and(|extension| extension.is_exclusive)
 }
 
-/// The upstream filter of a pool that is also sent requests without a list. It rejects those that have lost their body.
+/// The upstream filter that rejects requests that have lost their body. `None` unless the cluster is a pool that is also
+/// sent requests without a list.
 pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     if !used.cluster.policy.is_picked || is_exclusive(used) {
         return None;
@@ -81,8 +87,8 @@ pub(super) fn upstream_filter(used: &UsedCluster) -> Option<HttpFilter> {
     Some(http_filter("envoy.filters.http.lua", &Lua { default_source_code: Some(source), ..Lua::default() }))
 }
 
-/// Makes calls to an unreachable picker fail at once. Envoy fails open only until the body has arrived, and that is
-/// sooner than a connection fails.
+/// Gives a picker's cluster a health check, so that calls to an unreachable picker fail at once. Envoy fails open only
+/// until the request's body has arrived, and that is sooner than a connection fails.
 pub(super) fn check_picker(cluster: &mut EnvoyCluster) {
     if cluster.health_checks.is_empty() {
         cluster.health_checks.push(HealthCheck {
@@ -96,6 +102,8 @@ pub(super) fn check_picker(cluster: &mut EnvoyCluster) {
         });
         cluster.ignore_health_on_host_removal = true;
     }
+
+    // In panic mode, Envoy would call unhealthy pickers all the same.
     let never_panics =
         CommonLbConfig { healthy_panic_threshold: Some(percent(0)), ..CommonLbConfig::default() };
     cluster.common_lb_config = Some(never_panics);

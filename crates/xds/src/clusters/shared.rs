@@ -23,61 +23,86 @@ pub(crate) fn resource(
     model: &Model,
     locality: &Locality,
 ) -> Arc<Resource> {
-    let endpoints_of = |backend: &WeightedBackend| model.endpoints.get(&backend.cluster()?.endpoints);
     // A route's policy is the same for all its backends.
-    let first = backends.iter().find_map(|backend| model.clusters.get(backend.cluster()?));
-    let policy = first.map_or_else(TrafficPolicy::shared_default, |first| Arc::clone(&first.policy));
-    // Envoy needs distinct localities, so each backend's index serves as its zone.
-    let localities = backends.iter().enumerate().map(|(index, backend)| {
-        let groups = endpoints_of(backend).map(|all| EndpointLayout::of(&policy).groups(all, locality));
-        let mut lb_endpoints: Vec<_> = groups.into_iter().flatten().flat_map(weighted_members).collect();
-        if lb_endpoints.is_empty() {
-            lb_endpoints.push(endpoints::closed_port(policy.health_check.is_some()));
-        }
-        LocalityLbEndpoints {
+    let first_cluster = backends.iter().find_map(|backend| model.clusters.get(backend.cluster()?));
+    let policy = first_cluster.map_or_else(TrafficPolicy::shared_default, |first| Arc::clone(&first.policy));
+    let mut cluster = base_cluster(&name, &policy);
+    if let Some(first_cluster) = first_cluster {
+        cluster = with_health_check(cluster, first_cluster);
+    }
+
+    let mut localities = Vec::with_capacity(backends.len());
+    let mut has_dns_names = false;
+    for (index, backend) in backends.iter().enumerate() {
+        let backend_endpoints =
+            backend.cluster().and_then(|key| model.endpoints.get(&key.endpoints)).map(Arc::as_ref);
+        has_dns_names = has_dns_names || backend_endpoints.is_some_and(endpoints::has_dns_names);
+        localities.push(LocalityLbEndpoints {
+            // Envoy needs distinct localities, so each backend's index serves as its zone.
             locality: Some(EnvoyLocality { zone: index.to_string(), ..EnvoyLocality::default() }),
             load_balancing_weight: Some(number(backend.weight)),
-            lb_endpoints,
+            lb_endpoints: locality_members(backend_endpoints, &policy, locality),
             ..LocalityLbEndpoints::default()
-        }
-    });
-    let has_dns_names = |endpoints: &Arc<Endpoints>| endpoints::has_dns_names(endpoints);
-    let has_dns_names = backends.iter().filter_map(|backend| endpoints_of(backend)).any(has_dns_names);
-    let mut cluster = base_cluster(&name, &policy);
-    if let Some(first) = first {
-        cluster = with_health_check(cluster, first);
+        });
     }
     cluster.cluster_discovery_type =
         Some(if has_dns_names { discovery::dns(&policy.dns) } else { discovery::inline() });
     cluster.load_assignment = Some(ClusterLoadAssignment {
         cluster_name: name.to_string(),
-        endpoints: localities.collect(),
+        endpoints: localities,
         ..ClusterLoadAssignment::default()
     });
-    cluster.load_balancing_policy = load_balancing::policy(&policy, true);
+
+    // The balancer must respect the localities' weights. The default balancer has its own setting for that.
+    let has_weighted_groups = true;
+    cluster.load_balancing_policy = load_balancing::policy(&policy, has_weighted_groups);
     if cluster.load_balancing_policy.is_none() {
         cluster.common_lb_config.get_or_insert_default().locality_config_specifier =
             Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(LocalityWeightedLbConfig {}));
     }
-    let targets = backends.iter().map(|backend| backend.origin.clone());
-    let origins = std::iter::once(route.clone()).chain(targets).collect();
+
+    let mut origins = vec![route.clone()];
+    origins.extend(backends.iter().map(|backend| backend.origin.clone()));
     Arc::new(encode(name, &cluster, origins))
 }
 
+/// The members of the locality that stands for one backend. A backend without endpoints gets a closed port, so that its
+/// share of the traffic is dropped.
+fn locality_members(
+    backend_endpoints: Option<&Endpoints>,
+    policy: &TrafficPolicy,
+    proxy_locality: &Locality,
+) -> Vec<LbEndpoint> {
+    let mut members = Vec::new();
+    if let Some(backend_endpoints) = backend_endpoints {
+        for zone in EndpointLayout::of(policy).groups(backend_endpoints, proxy_locality) {
+            members.extend(weighted_members(zone));
+        }
+    }
+
+    if members.is_empty() {
+        members.push(endpoints::closed_port(policy.health_check.is_some()));
+    }
+    members
+}
+
 /// The endpoints of one zone, each with a share of the zone's weight: Envoy's localities stand for backends here, so
-/// they cannot carry it. Standby zones are left out.
-fn weighted_members(group: LocalityLbEndpoints) -> Vec<LbEndpoint> {
+/// they cannot carry it. Standby zones, which have a lower priority, are left out.
+fn weighted_members(zone: LocalityLbEndpoints) -> Vec<LbEndpoint> {
     /// Keeps the quotient of a small weight precise.
     const SCALE: u32 = 100;
-    if group.priority > 0 {
+
+    if zone.priority > 0 {
         return Vec::new();
     }
-    let size = u32::try_from(group.lb_endpoints.len()).unwrap_or(u32::MAX).max(1);
-    let weight =
-        group.load_balancing_weight.map(|zone| number((zone.value.saturating_mul(SCALE) / size).max(1)));
-    group
-        .lb_endpoints
+
+    let member_count = u32::try_from(zone.lb_endpoints.len()).unwrap_or(u32::MAX).max(1);
+    let member_weight = zone.load_balancing_weight.map(|zone_weight| {
+        let share = zone_weight.value.saturating_mul(SCALE) / member_count;
+        number(share.max(1))
+    });
+    zone.lb_endpoints
         .into_iter()
-        .map(|member| LbEndpoint { load_balancing_weight: weight, ..member })
+        .map(|member| LbEndpoint { load_balancing_weight: member_weight, ..member })
         .collect()
 }
