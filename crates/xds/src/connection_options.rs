@@ -15,8 +15,8 @@ use crate::values::{boolean, duration, extension, number, percent, positive_dura
 /// The time allowed for the reply to a PING, unless a policy or the base settings have one.
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The window of an HTTP/2 connection, in bytes: the largest there is. What a stalled stream has received counts against it,
-/// so a smaller one would let a few streams block all others. The streams' own windows bound the memory.
+/// The window of an HTTP/2 connection, in bytes: the largest there is. What a stalled stream has received counts against
+/// it, so a smaller one would let a few streams block all others. The streams' own windows bound the memory.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 
 /// The HTTP/1 settings of a listener that apply towards its backends too.
@@ -27,14 +27,14 @@ pub(crate) struct Http1Format {
 }
 
 impl Http1Format {
-    pub(crate) fn of(options: &Http1Options) -> Http1Format {
+    pub(crate) fn from_options(options: &Http1Options) -> Http1Format {
         Http1Format {
             preserves_case: options.preserve_header_case == Some(true),
             drops_trailers: options.trailers == Some(false),
         }
     }
 
-    /// A listener's format with the settings that a cluster has.
+    /// This format, which is a listener's, with the settings of a cluster's `options` taking precedence.
     pub(crate) fn overridden_by(self, options: portcullis_model::UpstreamHttp1Options) -> Http1Format {
         Http1Format {
             preserves_case: options.preserve_header_case.unwrap_or(self.preserves_case),
@@ -43,19 +43,21 @@ impl Http1Format {
     }
 
     pub(crate) fn protocol_options(self) -> Http1ProtocolOptions {
-        let preserve_case = || {
+        let mut header_key_format = None;
+        if self.preserves_case {
             let formatter = extension("preserve_case", &PreserveCaseFormatterConfig::default());
-            HeaderKeyFormat { header_format: Some(HeaderFormat::StatefulFormatter(formatter)) }
-        };
+            header_key_format =
+                Some(HeaderKeyFormat { header_format: Some(HeaderFormat::StatefulFormatter(formatter)) });
+        }
         Http1ProtocolOptions {
             enable_trailers: !self.drops_trailers,
-            header_key_format: self.preserves_case.then(preserve_case),
+            header_key_format,
             ..Http1ProtocolOptions::default()
         }
     }
 }
 
-/// `base` with the settings that `options` has.
+/// Envoy's HTTP/2 options: each setting from `options` if it is set there, and otherwise from `base`.
 pub(crate) fn http2(base: Http2ProtocolOptions, options: &Http2Options) -> Http2ProtocolOptions {
     let resets_stream = options.close_on_invalid_message.map(|closes| boolean(!closes));
     Http2ProtocolOptions {
@@ -76,6 +78,7 @@ pub(crate) fn http2(base: Http2ProtocolOptions, options: &Http2Options) -> Http2
     }
 }
 
+/// The `base` keepalive settings, overridden by those of a policy. An interval of zero turns the pings off.
 fn http2_keepalive(base: KeepaliveSettings, keepalive: &Http2Keepalive) -> KeepaliveSettings {
     KeepaliveSettings {
         interval: keepalive.interval.map_or(base.interval, unless_zero),
@@ -85,12 +88,12 @@ fn http2_keepalive(base: KeepaliveSettings, keepalive: &Http2Keepalive) -> Keepa
     }
 }
 
-/// For the limits that Envoy disables when they are unset, and rejects when they are zero.
+/// A duration for the limits that Envoy disables when they are unset, and rejects when they are zero. `None` for zero.
 pub(crate) fn unless_zero(limit: Duration) -> Option<envoy_types::pb::google::protobuf::Duration> {
-    (!limit.is_zero()).then(|| positive_duration(limit))
+    if limit.is_zero() { None } else { Some(positive_duration(limit)) }
 }
 
-/// The kernel counts in whole seconds, from 1.
+/// Envoy's TCP keepalive settings. The kernel counts in whole seconds, from 1.
 pub(crate) fn tcp_keepalive(keepalive: TcpKeepalive) -> v3::TcpKeepalive {
     let seconds = |time: Duration| number(u32::try_from(time.as_secs()).unwrap_or(u32::MAX).max(1));
     v3::TcpKeepalive {
@@ -100,15 +103,19 @@ pub(crate) fn tcp_keepalive(keepalive: TcpKeepalive) -> v3::TcpKeepalive {
     }
 }
 
-/// Sets a socket's send and receive buffers. Envoy takes only numbers for these options, and they are Linux's.
+/// The socket options that set the sizes of the send and receive buffers. Envoy takes only the numbers of options, so
+/// these are Linux's.
 pub(crate) fn socket_buffers(bytes: u32) -> Vec<SocketOption> {
     const SOL_SOCKET: i64 = 1;
-    let option = |(description, name): (&str, i64)| SocketOption {
+    const SO_SNDBUF: i64 = 7;
+    const SO_RCVBUF: i64 = 8;
+
+    let option = |description: &str, name: i64| SocketOption {
         description: description.to_owned(),
         level: SOL_SOCKET,
         name,
         value: Some(socket_option::Value::IntValue(i32::try_from(bytes).unwrap_or(i32::MAX).into())),
         ..SocketOption::default()
     };
-    [("SO_SNDBUF", 7), ("SO_RCVBUF", 8)].map(option).into()
+    vec![option("SO_SNDBUF", SO_SNDBUF), option("SO_RCVBUF", SO_RCVBUF)]
 }

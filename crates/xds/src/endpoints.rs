@@ -1,4 +1,6 @@
-//! Envoy ClusterLoadAssignments.
+//! Translates the endpoints of backends into Envoy ClusterLoadAssignments.
+//!
+//! A proxy's *locality* is its zone and node. Topology hints and zone-aware routing make the assignment depend on it.
 
 mod zones;
 
@@ -35,7 +37,7 @@ pub(crate) struct EndpointLayout<'p> {
 }
 
 impl<'p> EndpointLayout<'p> {
-    pub(crate) fn of(policy: &'p TrafficPolicy) -> EndpointLayout<'p> {
+    pub(crate) fn from_policy(policy: &'p TrafficPolicy) -> EndpointLayout<'p> {
         let check = policy.health_check.as_ref();
         EndpointLayout {
             zones: policy.zones.as_ref(),
@@ -45,58 +47,77 @@ impl<'p> EndpointLayout<'p> {
         }
     }
 
+    /// Whether this is the default layout, whose clusters share their backend's EDS resource.
     pub(crate) fn is_shared(self) -> bool {
         self == EndpointLayout::default()
     }
 
     /// Whether proxies in different localities may get different endpoints.
     pub(crate) fn depends_on_locality(self, endpoints: &Endpoints) -> bool {
-        let has_hints = |one: &Endpoint| !one.hints.zones.is_empty() || !one.hints.nodes.is_empty();
+        let has_hints =
+            |endpoint: &Endpoint| !endpoint.hints.zones.is_empty() || !endpoint.hints.nodes.is_empty();
         match self.zones {
             Some(zones) => matches!(zones, ZoneAwareness::PreferLocal { .. }),
             None => endpoints.endpoints.iter().any(has_hints),
         }
     }
 
-    /// The endpoints that a proxy in this locality uses: in one group, or in one for each zone.
+    /// The endpoints that a proxy in this locality uses: in one group, or with zone-aware routing in one for each zone.
     pub(crate) fn groups(self, all: &Endpoints, locality: &Locality) -> Vec<LocalityLbEndpoints> {
-        let group = |members: &[&Endpoint]| LocalityLbEndpoints {
-            lb_endpoints: members.iter().map(|one| self.lb_endpoint(one, all.key.transport)).collect(),
-            ..LocalityLbEndpoints::default()
-        };
+        let transport = all.key.transport;
         let Some(awareness) = self.zones else {
             let members = selected(all, locality);
-            return (!members.is_empty()).then(|| group(&members)).into_iter().collect();
+            return if members.is_empty() { Vec::new() } else { vec![self.group(&members, transport)] };
         };
-        // No hint applies to a proxy without a locality.
-        let zones =
-            zones::weighted(&selected(all, &Locality::default()), awareness, locality.zone.as_deref());
-        let zone_group = |zone: &zones::WeightedZone<'_>| LocalityLbEndpoints {
+
+        // Zone-aware routing replaces topology hints, and no hint applies to the empty locality.
+        let members = selected(all, &Locality::default());
+        let zones = zones::weighted(&members, awareness, locality.zone.as_deref());
+        let groups = zones.iter().map(|zone| LocalityLbEndpoints {
             locality: Some(EnvoyLocality { zone: zone.name.to_owned(), ..EnvoyLocality::default() }),
             load_balancing_weight: Some(number(zone.weight)),
             priority: zone.is_standby.into(),
-            ..group(&zone.endpoints)
-        };
-        zones.iter().map(zone_group).collect()
+            ..self.group(&zone.endpoints, transport)
+        });
+        groups.collect()
     }
 
+    /// A group of endpoints without a locality or weight.
+    fn group(self, members: &[&Endpoint], transport: Transport) -> LocalityLbEndpoints {
+        LocalityLbEndpoints {
+            lb_endpoints: members.iter().map(|member| self.lb_endpoint(member, transport)).collect(),
+            ..LocalityLbEndpoints::default()
+        }
+    }
+
+    /// One endpoint, with the health check settings that Envoy reads from it.
     fn lb_endpoint(self, endpoint: &Endpoint, transport: Transport) -> LbEndpoint {
-        let hostname = endpoint.hostname.as_ref().map(|name| name.as_str().to_owned());
-        let dns_name = || Some(endpoint.address.dns_name()?.0.trim_end_matches('.').to_owned());
-        let checked_name = self.checks_by_hostname.then(|| hostname.clone().or_else(dns_name)).flatten();
         let health_check = HealthCheckConfig {
             port_value: self.health_check_port.map_or(0, u32::from),
-            hostname: checked_name.unwrap_or_default(),
+            hostname: if self.checks_by_hostname { health_check_host(endpoint) } else { String::new() },
             ..HealthCheckConfig::default()
         };
         lb_endpoint(EnvoyEndpoint {
-            hostname: hostname.unwrap_or_default(),
+            hostname: endpoint.hostname.as_ref().map(|name| name.as_str().to_owned()).unwrap_or_default(),
             health_check_config: (health_check != HealthCheckConfig::default()).then_some(health_check),
-            ..at(&endpoint.address, transport)
+            ..endpoint_at(&endpoint.address, transport)
         })
     }
 }
 
+/// The Host of an endpoint's health checks: its hostname, or else the DNS name that is its address. Empty if it has
+/// neither.
+fn health_check_host(endpoint: &Endpoint) -> String {
+    if let Some(hostname) = &endpoint.hostname {
+        return hostname.as_str().to_owned();
+    }
+    match endpoint.address.dns_name() {
+        Some((dns_name, _port)) => dns_name.trim_end_matches('.').to_owned(),
+        None => String::new(),
+    }
+}
+
+/// The endpoints that a proxy in this locality sends traffic to.
 fn selected<'e>(all: &'e Endpoints, locality: &Locality) -> Vec<&'e Endpoint> {
     let selection = Selection::of(all, locality);
     all.endpoints.iter().filter(|endpoint| selection.includes(endpoint, locality)).collect()
@@ -106,22 +127,23 @@ fn selected<'e>(all: &'e Endpoints, locality: &Locality) -> Vec<&'e Endpoint> {
 pub(crate) fn assignment(cluster: &Cluster, all: &Endpoints, locality: &Locality) -> ClusterLoadAssignment {
     ClusterLoadAssignment {
         cluster_name: names::load_assignment(cluster).to_string(),
-        endpoints: EndpointLayout::of(&cluster.policy).groups(all, locality),
+        endpoints: EndpointLayout::from_policy(&cluster.policy).groups(all, locality),
         ..ClusterLoadAssignment::default()
     }
 }
 
-/// An endpoint at a closed UDP port, for traffic to drop. If its cluster `is_checked`, it is exempt from health checks.
+/// An endpoint at a closed UDP port, which drops the traffic that is sent to it. `is_checked` says that its cluster has
+/// health checks, from which this endpoint is then exempt.
 pub(crate) fn closed_port(is_checked: bool) -> LbEndpoint {
     let closed_address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let unchecked = HealthCheckConfig { disable_active_health_check: true, ..HealthCheckConfig::default() };
     lb_endpoint(EnvoyEndpoint {
         health_check_config: is_checked.then_some(unchecked),
-        ..at(&EndpointAddress::Socket(closed_address), Transport::Udp)
+        ..endpoint_at(&EndpointAddress::Socket(closed_address), Transport::Udp)
     })
 }
 
-fn at(address: &EndpointAddress, transport: Transport) -> EnvoyEndpoint {
+fn endpoint_at(address: &EndpointAddress, transport: Transport) -> EnvoyEndpoint {
     let protocol = match transport {
         Transport::Tcp => socket_address::Protocol::Tcp,
         Transport::Udp => socket_address::Protocol::Udp,

@@ -104,7 +104,7 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
 
 /// How one filter is configured in Envoy. A filter implements the methods that it needs.
 trait Translate {
-    /// The Envoy HTTP filters that implement it. `index` counts the rule's earlier filters of the same kind.
+    /// The Envoy HTTP filters that implement this filter. `index` counts the rule's earlier filters of the same kind.
     fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         Vec::new()
     }
@@ -115,7 +115,7 @@ trait Translate {
     /// Adds to the changes of request and response headers.
     fn modify_headers(&self, _headers: &mut HeaderSettings) {}
 
-    /// Replaces the finished routes of one match of the rule.
+    /// Given the finished routes of one match of the rule, returns the routes to use in their place.
     fn expand_routes(&self, routes: Vec<Route>) -> Vec<Route> {
         routes
     }
@@ -163,6 +163,7 @@ pub(crate) struct HeaderSettings {
     pub(crate) response: HeaderChanges,
     /// The Host that the backend receives, if it is not the client's. Envoy has a separate field for it.
     pub(crate) host: Option<String>,
+    /// Whether command operators such as `%REQ(name)%` in header values are expanded, rather than sent literally.
     expands_operators: bool,
 }
 
@@ -173,7 +174,9 @@ impl HeaderSettings {
         let mut headers = HeaderSettings { expands_operators, ..HeaderSettings::default() };
         for filter in router_filters(rule, backend_filters) {
             translator(filter).modify_headers(&mut headers);
-            headers.host = filter.host().map(str::to_owned).or(headers.host);
+            if let Some(host) = filter.host() {
+                headers.host = Some(host.to_owned());
+            }
         }
         headers.request.remove_host();
         headers
@@ -181,20 +184,26 @@ impl HeaderSettings {
 }
 
 /// The routes of one match of a rule, after its filters have added theirs.
-pub(crate) fn expand_routes(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
-    rule.filters.iter().fold(routes, |routes, filter| translator(filter).expand_routes(routes))
+pub(crate) fn expand_routes(rule: &Rule, mut routes: Vec<Route>) -> Vec<Route> {
+    for filter in &rule.filters {
+        routes = translator(filter).expand_routes(routes);
+    }
+    routes
 }
 
 /// Whether a backend with these filters needs a route of its own, because they change the route's action.
 pub(crate) fn needs_own_route(rule: &Rule, backend_filters: &[Filter]) -> bool {
-    let has_dynamic_host = || {
-        rule.filters
-            .iter()
-            .any(|filter| matches!(filter, Filter::DynamicRewrite(rewrite) if rewrite.host.is_some()))
-    };
     backend_filters.iter().any(|filter| match filter {
         Filter::Rewrite(rewrite) if rewrite.path.is_some() => true,
         Filter::DynamicRewrite(_) | Filter::EndpointPicker(_) => true,
-        filter => filter.host().is_some() && has_dynamic_host(),
+        // A weighted cluster can have a fixed Host, but the route's dynamic one would take precedence.
+        filter => filter.host().is_some() && has_dynamic_host(rule),
     })
+}
+
+/// Whether a rule rewrites the Host to a value that depends on the request.
+fn has_dynamic_host(rule: &Rule) -> bool {
+    rule.filters
+        .iter()
+        .any(|filter| matches!(filter, Filter::DynamicRewrite(rewrite) if rewrite.host.is_some()))
 }

@@ -101,7 +101,7 @@ pub(crate) fn cluster(
 /// The name of a cluster's ClusterLoadAssignment (EDS). The clusters of a backend share one, unless a policy has
 /// settings that Envoy reads from the endpoints, such as zone weights or a health check port.
 pub(crate) fn load_assignment(cluster: &Cluster) -> Arc<str> {
-    match EndpointLayout::of(&cluster.policy).is_shared() {
+    match EndpointLayout::from_policy(&cluster.policy).is_shared() {
         true => endpoints(&cluster.key.endpoints),
         false => cluster.key.to_string().into(),
     }

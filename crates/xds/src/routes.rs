@@ -309,7 +309,8 @@ impl<'m> UpstreamRecorder<'m> {
         let client_certificate = backend_certificate.or(listener.client_certificate.as_ref());
         let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
         let is_http = matches!(key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2);
-        let http1 = if is_http { Http1Format::of(&listener.client.http1) } else { Http1Format::default() };
+        let http1 =
+            if is_http { Http1Format::from_options(&listener.client.http1) } else { Http1Format::default() };
         let name = names::cluster(
             cluster,
             client_certificate.map(|certificate| &**certificate),

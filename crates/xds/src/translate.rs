@@ -205,7 +205,8 @@ impl Translator {
             Some(endpoints::resource(&used.cluster, eds_endpoints, &self.settings.locality))
         };
         let has_same_layout = |previous: &&CachedCluster| {
-            EndpointLayout::of(&previous.used.cluster.policy) == EndpointLayout::of(&used.cluster.policy)
+            EndpointLayout::from_policy(&previous.used.cluster.policy)
+                == EndpointLayout::from_policy(&used.cluster.policy)
         };
         let assignment = with_same_endpoints
             .filter(has_same_layout)

@@ -75,7 +75,7 @@ fn locality_members(
 ) -> Vec<LbEndpoint> {
     let mut members = Vec::new();
     if let Some(backend_endpoints) = backend_endpoints {
-        for zone in EndpointLayout::of(policy).groups(backend_endpoints, proxy_locality) {
+        for zone in EndpointLayout::from_policy(policy).groups(backend_endpoints, proxy_locality) {
             members.extend(weighted_members(zone));
         }
     }

@@ -10,13 +10,14 @@ use portcullis_model::{Endpoint, ZoneAwareness};
 /// The sum of the weights that shares of the traffic are scaled to.
 const TOTAL_WEIGHT: f64 = 10_000.0;
 
-/// The endpoints of one zone. Those without a zone have the empty name.
+/// The endpoints of one zone, with their share of the traffic.
 pub(super) struct WeightedZone<'e> {
+    /// Empty for the endpoints that have no zone.
     pub(super) name: &'e str,
     pub(super) endpoints: Vec<&'e Endpoint>,
-    /// At least 1.
+    /// The zone's locality weight, which is at least 1.
     pub(super) weight: u32,
-    /// Whether it gets requests only when the other zones lack healthy endpoints.
+    /// Whether the zone gets requests only when the other zones lack healthy endpoints.
     pub(super) is_standby: bool,
 }
 
@@ -32,6 +33,7 @@ pub(super) fn weighted<'e>(
     for endpoint in endpoints {
         zones.entry(endpoint.zone.as_deref().unwrap_or_default()).or_default().push(endpoint);
     }
+
     let weights: Vec<u32> = match awareness {
         ZoneAwareness::Weighted(weights) => {
             zones.retain(|name, _| weights.get(*name) != Some(&0));
@@ -39,45 +41,72 @@ pub(super) fn weighted<'e>(
         }
         ZoneAwareness::PreferLocal { min_endpoints, percent, force_from } => {
             let sizes: Vec<usize> = zones.values().map(Vec::len).collect();
-            let local = zones.keys().position(|name| Some(*name) == local);
-            let local = local.filter(|_| endpoints.len() as u64 >= *min_endpoints);
-            prefer_local(&sizes, local, f64::from(*percent) / 100.0, *force_from)
+            let has_enough_endpoints = endpoints.len() as u64 >= *min_endpoints;
+            let local_index =
+                if has_enough_endpoints { zones.keys().position(|name| Some(*name) == local) } else { None };
+            prefer_local(&sizes, local_index, f64::from(*percent) / 100.0, *force_from)
         }
     };
-    let zone = |((name, endpoints), weight): ((&'e str, Vec<&'e Endpoint>), u32)| {
+
+    let mut weighted_zones = Vec::with_capacity(zones.len());
+    for ((name, endpoints), weight) in zones.into_iter().zip(weights) {
+        // A zone without a share of the traffic is a standby. Among the standbys, its size is its weight.
+        let is_standby = weight == 0;
         let size = u32::try_from(endpoints.len()).unwrap_or(u32::MAX);
-        WeightedZone {
+        weighted_zones.push(WeightedZone {
             name,
             endpoints,
-            weight: if weight == 0 { size } else { weight },
-            is_standby: weight == 0,
-        }
-    };
-    zones.into_iter().zip(weights).map(zone).collect()
+            weight: if is_standby { size } else { weight },
+            is_standby,
+        });
+    }
+    weighted_zones
 }
 
-/// The weights of zones with these numbers of endpoints, if `fraction` of the requests prefer the zone at the index `local`.
+/// The weights of zones with these numbers of endpoints, if `fraction` of the requests prefer the zone at `local_index`.
+/// Without a local zone, each zone's weight follows its size.
 ///
-/// That zone gets as much as keeps the load of all endpoints even. The rest goes to the zones with spare capacity.
-fn prefer_local(sizes: &[usize], local: Option<usize>, fraction: f64, force_from: Option<u32>) -> Vec<u32> {
+/// Of those requests, the local zone gets as many as keeps the load of all endpoints even, or all of them if it has at
+/// least `force_from` endpoints. The rest goes to the zones with spare capacity.
+fn prefer_local(
+    sizes: &[usize],
+    local_index: Option<usize>,
+    fraction: f64,
+    force_from: Option<u32>,
+) -> Vec<u32> {
     let total = sizes.iter().sum::<usize>() as f64;
-    let even_shares = || sizes.iter().map(|size| *size as f64 / total);
-    let weight = |share: f64| (share * TOTAL_WEIGHT).round() as u32;
-    let Some((local, &local_size)) = local.and_then(|index| Some((index, sizes.get(index)?))) else {
-        return even_shares().map(weight).collect();
+    let endpoint_shares = sizes.iter().map(|size| *size as f64 / total);
+    let Some(&local_size) = local_index.and_then(|index| sizes.get(index)) else {
+        return endpoint_shares.map(to_weight).collect();
     };
-    // `proxy_share` is each zone's share of the proxies, and so of the requests. `kept` is the fraction of the local
-    // requests that stays in the zone. `spare` is how far a share of the endpoints exceeds `proxy_share`.
+
+    // Each zone has this share of the proxies, and so of the requests.
     let proxy_share = 1.0 / sizes.len() as f64;
+
+    // The fraction of the local requests that stays in the zone.
     let is_forced = force_from.is_some_and(|min| local_size as u64 >= u64::from(min));
-    let kept = if is_forced { 1.0 } else { (local_size as f64 / total / proxy_share).min(1.0) };
-    let spare = |share: f64| (share - proxy_share).max(0.0);
-    let all_spare = even_shares().map(spare).sum::<f64>().max(f64::EPSILON);
-    let mixed = |(index, even): (usize, f64)| {
-        let preferred = if index == local { kept } else { (1.0 - kept) * spare(even) / all_spare };
-        weight(fraction * preferred + (1.0 - fraction) * even)
-    };
-    even_shares().enumerate().map(mixed).collect()
+    let local_endpoint_share = local_size as f64 / total;
+    let kept = if is_forced { 1.0 } else { (local_endpoint_share / proxy_share).min(1.0) };
+
+    // A zone has spare capacity as far as its share of the endpoints exceeds its share of the requests.
+    let spare_capacity = |endpoint_share: f64| (endpoint_share - proxy_share).max(0.0);
+    let total_spare_capacity = endpoint_shares.clone().map(spare_capacity).sum::<f64>().max(f64::EPSILON);
+
+    let mut weights = Vec::with_capacity(sizes.len());
+    for (index, endpoint_share) in endpoint_shares.enumerate() {
+        let preferred_share = if Some(index) == local_index {
+            kept
+        } else {
+            (1.0 - kept) * spare_capacity(endpoint_share) / total_spare_capacity
+        };
+        weights.push(to_weight(fraction * preferred_share + (1.0 - fraction) * endpoint_share));
+    }
+    weights
+}
+
+/// Converts a share of the traffic, from 0 to 1, to a locality weight.
+fn to_weight(share: f64) -> u32 {
+    (share * TOTAL_WEIGHT).round() as u32
 }
 
 #[cfg(test)]

@@ -12,16 +12,18 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::any;
 
+/// The key that requests of unprotected routes are given, so that they pass the filter. No protected route accepts it.
 const PLACEHOLDER: &str = "none";
 const SANITIZE: &str = include_str!("api_key_auth/sanitize.lua");
 
 impl Translate for &ApiKeyAuthentication {
     fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // When Envoy's own filters remove a query parameter, they forward the others percent-decoded. Other cookies lose
-        // their quotes.
+        // When Envoy's own filters remove a query parameter, they forward the others percent-decoded. When they remove a cookie,
+        // the others lose their quotes. So a script removes keys that are not in a header.
         let needs_script =
             self.sanitize && self.sources.iter().any(|source| !matches!(source, ApiKeySource::Header(_)));
-        let header = self.client_id_header.as_ref().map_or("", |_| IDENTITY_HEADER).to_owned();
+
+        let header = if self.client_id_header.is_some() { IDENTITY_HEADER.to_owned() } else { String::new() };
         let settings = ApiKeyAuthPerRoute {
             credentials: self
                 .keys
@@ -32,6 +34,7 @@ impl Translate for &ApiKeyAuthentication {
             forwarding: Some(Forwarding { header, hide_credentials: self.sanitize && !needs_script }),
             ..ApiKeyAuthPerRoute::default()
         };
+
         let authentication = Authentication {
             kind: "api_key_auth",
             key: names::digest(&(&self.secrets, &self.sources, &self.client_id_header, self.sanitize)),
@@ -47,7 +50,8 @@ impl Translate for &ApiKeyAuthentication {
     }
 }
 
-/// The configuration for routes without settings. It accepts only the placeholder, and nothing if the route is final.
+/// The filter's configuration for routes that do not use it. It accepts only the placeholder. If requests cannot change
+/// their route, the filter never runs for such routes, and accepts nothing.
 fn idle(context: &RuleContext<'_>) -> ApiKeyAuth {
     if is_route_final(context) {
         return ApiKeyAuth::default();
@@ -75,19 +79,19 @@ fn key_source(source: &ApiKeySource) -> KeySource {
     }
 }
 
-/// The script that removes the sources from a request.
+/// The script that removes the key's sources from a request, preceded by the sets of their names.
 fn sanitizer(sources: &[ApiKeySource]) -> String {
-    let entries = sources.iter().map(|source| {
-        let (set, name) = match source {
-            ApiKeySource::Header(name) => ("HEADERS", name.as_str()),
-            ApiKeySource::Query(name) => ("PARAMETERS", &**name),
-            ApiKeySource::Cookie(name) => ("COOKIES", &**name),
-        };
-        // Quotes, backslashes and all other unprintable bytes get escapes that Lua reads too.
-        format!("{set}[\"{}\"] = true\n", name.as_bytes().escape_ascii())
-    });
-    format!(
-        "local HEADERS, PARAMETERS, COOKIES = {{}}, {{}}, {{}}\n{}{SANITIZE}",
-        entries.collect::<String>()
-    )
+    let entries: String = sources.iter().map(sanitizer_entry).collect();
+    format!("local HEADERS, PARAMETERS, COOKIES = {{}}, {{}}, {{}}\n{entries}{SANITIZE}")
+}
+
+/// The Lua statement that adds a source's name to the set for its kind.
+fn sanitizer_entry(source: &ApiKeySource) -> String {
+    let (set, name) = match source {
+        ApiKeySource::Header(name) => ("HEADERS", name.as_str()),
+        ApiKeySource::Query(name) => ("PARAMETERS", &**name),
+        ApiKeySource::Cookie(name) => ("COOKIES", &**name),
+    };
+    // Quotes, backslashes and all other unprintable bytes get escapes that Lua reads too.
+    format!("{set}[\"{}\"] = true\n", name.as_bytes().escape_ascii())
 }

@@ -25,11 +25,13 @@ pub(super) const IDENTITY_HEADER: &str = "x-portcullis-identity";
 
 /// One of Envoy's authentication filters, and what surrounds it.
 pub(super) struct Authentication<'a> {
+    /// The name of Envoy's filter, such as `basic_auth`.
     pub(super) kind: &'static str,
-    /// Identifies the settings.
+    /// A digest that tells these settings from those of other rules.
     pub(super) key: String,
     /// The filter's own configuration, which applies to routes without settings.
     pub(super) idle: Any,
+    /// The per-route configuration of the rule's routes.
     pub(super) settings: Any,
     /// The value of [`CREDENTIAL_HEADER`] that `idle` accepts where the route may change.
     pub(super) placeholder: &'static str,
@@ -44,42 +46,51 @@ pub(super) struct Authentication<'a> {
 }
 
 impl Authentication<'_> {
-    /// The filters. Their names sort in running order.
+    /// Envoy's filter, and the filters before and after it. Their names sort in running order.
     pub(super) fn filters(self, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let filter = |step: &str, idle, settings| {
+        let step_filter = |step: &str, idle, settings| {
             EnvoyFilter::with_settings(&format!("{}/{step}", self.kind), &self.key, idle, settings, context)
         };
-        let mutation = |step, always: Mutations, on_route: Mutations| {
+        // A header mutation filter, which applies `always` to every request, and `on_route` only on the rule's routes.
+        let mutation_filter = |step, always: Mutations, on_route: Mutations| {
             let idle = HeaderMutation { mutations: Some(always), ..HeaderMutation::default() };
-            filter(step, any(&idle), any(&HeaderMutationPerRoute { mutations: Some(on_route) }))
+            step_filter(step, any(&idle), any(&HeaderMutationPerRoute { mutations: Some(on_route) }))
         };
-        let mut filters = vec![filter("1-check", self.idle, self.settings)];
+
+        let mut filters = vec![step_filter("1-check", self.idle, self.settings)];
         if let Some(scheme) = self.scheme {
-            filters.push(mutation(
-                "0-normalize",
-                Mutations::default(),
-                request_mutations([normalize_scheme(scheme)]),
-            ));
+            let normalize = request_mutations([normalize_scheme(scheme)]);
+            filters.push(mutation_filter("0-normalize", Mutations::default(), normalize));
         }
         if let Some(script) = self.sanitizer {
-            filters.push(EnvoyFilter::script(
-                &format!("{}/2-sanitize", self.kind),
-                &self.key,
-                script,
-                context,
-            ));
+            let kind = format!("{}/2-sanitize", self.kind);
+            filters.push(EnvoyFilter::script(&kind, &self.key, script, context));
         }
         if let Some(name) = self.identity_header.map(HeaderName::as_str) {
-            let moved = [remove_trusted_header(name), copy(IDENTITY_HEADER, name), remove(IDENTITY_HEADER)];
-            filters.push(mutation("3-forward", Mutations::default(), request_mutations(moved)));
+            let move_identity =
+                [remove_trusted_header(name), copy(IDENTITY_HEADER, name), remove(IDENTITY_HEADER)];
+            filters.push(mutation_filter(
+                "3-forward",
+                Mutations::default(),
+                request_mutations(move_identity),
+            ));
         }
+
+        // If the route may change, every request gets the placeholder. The rule's routes replace it by the real credential.
         if !is_route_final(context) {
-            let placeholder = Action::Append(header_with_operators(CREDENTIAL_HEADER, self.placeholder));
-            let credential = self.credential_source.map(|source| copy(source, CREDENTIAL_HEADER));
-            let credential = request_mutations([remove(CREDENTIAL_HEADER)].into_iter().chain(credential));
-            filters.push(mutation("0-prepare", request_mutations([placeholder]), credential));
-            let private_headers = request_mutations([CREDENTIAL_HEADER, IDENTITY_HEADER].map(remove));
-            filters.push(mutation("4-clean", private_headers, Mutations::default()));
+            let add_placeholder = Action::Append(header_with_operators(CREDENTIAL_HEADER, self.placeholder));
+            let mut replace_placeholder = vec![remove(CREDENTIAL_HEADER)];
+            if let Some(source) = self.credential_source {
+                replace_placeholder.push(copy(source, CREDENTIAL_HEADER));
+            }
+            filters.push(mutation_filter(
+                "0-prepare",
+                request_mutations([add_placeholder]),
+                request_mutations(replace_placeholder),
+            ));
+
+            let remove_private_headers = request_mutations([CREDENTIAL_HEADER, IDENTITY_HEADER].map(remove));
+            filters.push(mutation_filter("4-clean", remove_private_headers, Mutations::default()));
         }
         filters
     }
@@ -107,7 +118,7 @@ fn remove(name: &str) -> Action {
     Action::Remove(name.to_owned())
 }
 
-/// Has no effect if the source is absent.
+/// Sets the request header `to` to the value of `from`. Has no effect if `from` is absent.
 fn copy(from: &str, to: &str) -> Action {
     Action::Append(header_with_operators(to, &format!("%REQ({from})%")))
 }

@@ -27,6 +27,7 @@ use crate::values::any;
 
 /// The name of the condition whose result selects the skipping routes.
 const CONDITION: &str = "skip_authentication";
+/// The script that makes Envoy match the routes again.
 const MATCH_AGAIN: &str = "function envoy_on_request(handle) handle:clearRouteCache() end";
 
 /// Whether the requests of a route skip its rule's skippable filters.
@@ -39,11 +40,12 @@ pub(crate) enum SkippableFilters {
 /// The requests that take the skipping routes of a rule.
 pub(crate) struct SkipCondition {
     clients: SkippingClients,
+    /// The paths that the rule may match and that are authenticated for every client.
     unskippable_paths: Vec<String>,
 }
 
 impl SkippableFilters {
-    /// What happens on the ordinary routes of a rule.
+    /// Whether the ordinary routes of a rule skip authentication. They do only if the rule has a skip, but no skipping routes.
     pub(super) fn on_ordinary_routes(rule: &Rule, context: &RuleContext<'_>) -> SkippableFilters {
         let extras = context.extras.get(rule);
         if extras.authentication_skip.is_some() && SkipCondition::new(rule, &extras).is_none() {
@@ -55,7 +57,8 @@ impl SkippableFilters {
 }
 
 impl SkipCondition {
-    /// `None` if the rule needs no skipping routes, because all of its requests are treated alike.
+    /// The condition for a rule's skipping routes. `None` if the rule needs none, because all of its requests are treated
+    /// alike.
     pub(crate) fn new(rule: &Rule, extras: &RuleExtras) -> Option<SkipCondition> {
         let clients = extras.authentication_skip.as_ref()?.clients().clone();
         let paths = rule.unskippable_paths();
@@ -90,20 +93,22 @@ impl SkipCondition {
         names::digest(&(self.clients.to_string(), &self.unskippable_paths))
     }
 
+    /// True for a request of a skipping client, unless its path is unskippable.
     fn predicate(&self, context: &RuleContext<'_>) -> Predicate {
         let mut skips = match &self.clients {
             SkippingClients::All => always(),
             SkippingClients::Networks(networks) => authorization::is_known_client_in(networks, context),
         };
         for path in &self.unskippable_paths {
+            let without_query = header_equals(":path", path, false);
             let with_query = header_starts_with(":path", &format!("{path}?"));
-            skips = both(skips, negated_if(true, either(header_equals(":path", path, false), with_query)));
+            skips = both(skips, negated_if(true, either(without_query, with_query)));
         }
         skips
     }
 }
 
-/// Errs on the side of true.
+/// Whether a rule may match `path`. If that cannot be decided here, as for a regular expression, it may.
 fn may_match(rule: &Rule, path: &str) -> bool {
     rule.matches.iter().any(|matched| match &matched.path {
         PathMatch::Exact(_) | PathMatch::Prefix(_) => matched.path.matches(path),
@@ -111,8 +116,8 @@ fn may_match(rule: &Rule, path: &str) -> bool {
     })
 }
 
-/// The filters that take the place of a skipped one. They remove what a backend trusts to come from it, and their names sort
-/// after those of a route's own filters of its kind.
+/// The filters that take the place of a skipped filter. They remove what a backend trusts to come from that filter. Their
+/// names sort after those of a route's own filters of the same kind.
 pub(super) fn removals(filter: &Filter, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let mut removals = Vec::new();
     let headers = filter.headers_removed_by_skip();
@@ -123,6 +128,7 @@ pub(super) fn removals(filter: &Filter, context: &RuleContext<'_>) -> Vec<EnvoyF
         let idle = any(&HeaderMutation::default());
         removals.push(EnvoyFilter::with_settings(&kind, &names::digest(&headers), idle, settings, context));
     }
+
     if let Filter::Oidc(config) = filter {
         removals.push(oidc::cookie_removal(config, context));
     }

@@ -53,7 +53,8 @@ impl Translate for AddressFilter<'_> {
     }
 }
 
-/// A protection that Envoy lacks. Resolution fails its rules, and this denies every request should one get here.
+/// A protection that only the native proxy has. A rule that needs it is normally failed before translation. Should one get
+/// here, this denies all its requests.
 pub(super) struct NativeOnly;
 
 impl Translate for NativeOnly {
@@ -62,6 +63,7 @@ impl Translate for NativeOnly {
     }
 }
 
+/// An RBAC filter with this name, which enforces `rules` on the rule's routes and nothing on others.
 pub(super) fn rbac_filter(name: &str, rules: &AuthorizationRules, context: &RuleContext<'_>) -> EnvoyFilter {
     let is_client_unknown = unknown_client::predicate(&context.listener.client.client_ip);
     let rbac =
@@ -71,7 +73,7 @@ pub(super) fn rbac_filter(name: &str, rules: &AuthorizationRules, context: &Rule
     EnvoyFilter { name: name.to_owned(), scope: Scope::VirtualHost, config }
 }
 
-/// True for a client whose address can be read, and is in these networks.
+/// A predicate for a client whose address can be read, and is in these networks.
 pub(super) fn is_known_client_in(networks: &ClientNetworks, context: &RuleContext<'_>) -> Predicate {
     let is_listed = predicate::client_in(networks.as_slice());
     match unknown_client::predicate(&context.listener.client.client_ip) {
@@ -80,26 +82,30 @@ pub(super) fn is_known_client_in(networks: &ClientNetworks, context: &RuleContex
     }
 }
 
-/// A matcher for the rules. `action` gives the configuration of an action, from the name of its rule.
-/// `is_client_unknown` is true for a client whose address cannot be read, if there can be one.
+/// A matcher in which the first matching rule decides, and otherwise the default action.
+///
+/// `is_client_unknown` is true for a client whose address cannot be read, if there can be one. `action_config` builds the
+/// configuration of an action from the name of its rule.
 pub(crate) fn matcher(
     config: &AuthorizationRules,
     is_client_unknown: Option<&Predicate>,
-    action: impl Fn(&str, AuthorizationAction) -> Any,
+    action_config: impl Fn(&str, AuthorizationAction) -> Any,
 ) -> Matcher {
     let entry = |rule: &AuthorizationRule| FieldMatcher {
-        predicate: Some(conditions(rule, is_client_unknown)),
-        on_match: Some(header_matcher::action(action(&rule.name, rule.action))),
+        predicate: Some(rule_predicate(rule, is_client_unknown)),
+        on_match: Some(header_matcher::action(action_config(&rule.name, rule.action))),
     };
     let matchers: Vec<FieldMatcher> = config.rules.iter().map(entry).collect();
+    let default_action = header_matcher::action(action_config("default", config.default_action));
+
     Matcher {
         matcher_type: (!matchers.is_empty()).then_some(MatcherType::MatcherList(MatcherList { matchers })),
-        on_no_match: Some(Box::new(header_matcher::action(action("default", config.default_action)))),
+        on_no_match: Some(Box::new(default_action)),
     }
 }
 
-/// Access logs show the name in `%RESPONSE_CODE_DETAILS%`. The prefix keeps it apart from those that local reply
-/// mappers look for.
+/// The action of the rule with this name. Access logs show the name in `%RESPONSE_CODE_DETAILS%`. The prefix keeps it
+/// apart from the names that local reply mappers look for.
 fn rbac_action(name: &str, action: AuthorizationAction) -> Any {
     let action = match action {
         AuthorizationAction::Allow => rbac::Action::Allow,
@@ -108,61 +114,81 @@ fn rbac_action(name: &str, action: AuthorizationAction) -> Any {
     any(&Action { name: format!("authorization/{name}"), action: action.into() })
 }
 
-fn conditions(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate>) -> Predicate {
-    let allows = rule.action == AuthorizationAction::Allow;
-    // For an unknown client, a condition on the address holds only in a Deny rule.
-    let on_client = |condition: Predicate| match is_client_unknown.cloned() {
-        Some(is_unknown) if allows => predicate::both(negated_if(true, is_unknown), condition),
-        Some(is_unknown) => predicate::either(is_unknown, condition),
-        None => condition,
-    };
-    let networks =
-        rule.client_networks.iter().map(|networks| on_client(predicate::client_in(networks.as_slice())));
-    let methods = any_of(rule.methods.iter().map(|method| header_equals(":method", method, true)));
-    let path = rule.restricted_paths().map(|paths| negated_if(allows, is_restricted(paths)));
-    let headers = rule.headers.iter().filter_map(|principal| has_header(principal, rule.action));
-    let pattern = rule.header_pattern.iter();
-    let headers = headers
-        .chain(pattern.map(|(name, pattern)| header_matches(name.as_str(), pattern.as_str().to_owned())));
-    let token = rule.jwt.iter().flat_map(|principal| token_conditions(principal, !allows));
-    let locations = geo_ip::is_in_any(&rule.locations).map(on_client);
-    let expression = rule.cel.iter().map(|expression| cel::predicate(expression.syntax(), rule.action));
-    let expression =
-        expression.map(|holds| if rule.has_client_expression() { on_client(holds) } else { holds });
-    let conditions = networks.chain(methods).chain(path).chain(headers).chain(token).chain(locations);
-    all(conditions.chain(expression)).unwrap_or_else(predicate::always)
+/// True for the requests that meet all conditions of a rule.
+fn rule_predicate(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate>) -> Predicate {
+    let on_client = |condition| client_condition(condition, rule.action, is_client_unknown);
+    let mut conditions = Vec::new();
+
+    if let Some(networks) = &rule.client_networks {
+        conditions.push(on_client(predicate::client_in(networks.as_slice())));
+    }
+    conditions.extend(any_of(rule.methods.iter().map(|method| header_equals(":method", method, true))));
+    // A Deny rule restricts the paths that it matches, and an Allow rule those that it does not match.
+    if let Some(paths) = rule.restricted_paths() {
+        conditions.push(negated_if(rule.action == AuthorizationAction::Allow, is_restricted(paths)));
+    }
+
+    conditions.extend(rule.headers.iter().filter_map(|principal| has_header(principal, rule.action)));
+    if let Some((name, pattern)) = &rule.header_pattern {
+        conditions.push(header_matches(name.as_str(), pattern.as_str().to_owned()));
+    }
+    if let Some(principal) = &rule.jwt {
+        conditions.extend(token_conditions(principal, rule.action));
+    }
+
+    if let Some(is_in_location) = geo_ip::is_in_any(&rule.locations) {
+        conditions.push(on_client(is_in_location));
+    }
+    if let Some(expression) = &rule.cel {
+        let holds = cel::predicate(expression.syntax(), rule.action);
+        conditions.push(if rule.has_client_expression() { on_client(holds) } else { holds });
+    }
+
+    all(conditions).unwrap_or_else(predicate::always)
 }
 
-/// Mirrors `HeaderPrincipal::matches`. Envoy joins repeated headers by commas, and only `\C` matches any byte.
-fn has_header(principal: &HeaderPrincipal, action: AuthorizationAction) -> Option<Predicate> {
-    let (name, values) = (header_name(&principal.name), principal.values.iter());
-    if action == AuthorizationAction::Allow {
-        return any_of(values.map(|value| header_equals(name, value, false)));
+/// Makes a `condition` on the client's address fail closed: if the address cannot be read, the condition holds in a Deny
+/// rule and fails in an Allow rule.
+fn client_condition(
+    condition: Predicate,
+    action: AuthorizationAction,
+    is_client_unknown: Option<&Predicate>,
+) -> Predicate {
+    let Some(is_unknown) = is_client_unknown.cloned() else { return condition };
+    match action {
+        AuthorizationAction::Allow => predicate::both(negated_if(true, is_unknown), condition),
+        AuthorizationAction::Deny => predicate::either(is_unknown, condition),
     }
-    let values = values.map(|value| regex_escape(value)).collect::<Vec<_>>().join("|");
+}
+
+/// True if a header has one of the principal's values, as in `HeaderPrincipal::matches`. An Allow rule compares the whole
+/// header. For a Deny rule it is enough that one item of a comma-separated list matches.
+fn has_header(principal: &HeaderPrincipal, action: AuthorizationAction) -> Option<Predicate> {
+    let name = header_name(&principal.name);
+    if action == AuthorizationAction::Allow {
+        return any_of(principal.values.iter().map(|value| header_equals(name, value, false)));
+    }
+
+    // Envoy joins repeated headers by commas. In RE2, only `\C` matches any byte.
+    let values = principal.values.iter().map(|value| regex_escape(value)).collect::<Vec<_>>().join("|");
     Some(header_matches(name, format!(r"(?:\C*,)?\s*(?:{values})\s*(?:,\C*)?")))
 }
 
-/// Whether `:path`, which includes the query, is among a rule's restricted paths.
+/// True if `:path`, which includes the query, is among a rule's restricted paths.
 fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
-    let is_exactly =
-        |path: &str| [header_equals(PATH, path, false), header_starts_with(PATH, &format!("{path}?"))];
     let alternatives: Vec<Predicate> = match paths.condition {
-        PathMatch::Exact(path) => is_exactly(&normalized_path(path)).into(),
-        PathMatch::Prefix(prefix) => match normalized_prefix(prefix) {
-            root if root.is_empty() => vec![predicate::always()],
-            path => {
-                is_exactly(&path).into_iter().chain([header_starts_with(PATH, &format!("{path}/"))]).collect()
-            }
-        },
+        PathMatch::Exact(path) => exact_path_alternatives(&normalized_path(path)),
+        PathMatch::Prefix(prefix) => prefix_alternatives(&normalized_prefix(prefix)),
         PathMatch::Regex(pattern) => {
             let on_target = header_matches(PATH, pattern.as_str().to_owned());
-            let Some(on_path) = path_regex(pattern.as_str()) else {
+            let Some(path_only_regex) = path_regex(pattern.as_str()) else {
                 // The expression cannot be kept from matching into the query, so any query is restricted.
                 let has_query = header_matches(PATH, r"\C*\?\C*".to_owned());
                 return predicate::either(has_query, negated_if(paths.invert, on_target));
             };
-            let on_path = header_matches(PATH, format!(r"{on_path}(?:\?\C*)?"));
+
+            // A match that needs the query may restrict a request, but may not exempt it.
+            let on_path = header_matches(PATH, format!(r"{path_only_regex}(?:\?\C*)?"));
             if paths.invert { vec![on_path] } else { vec![on_path, on_target] }
         }
         PathMatch::Call(_) => return predicate::always(), // authorization rules have none
@@ -170,20 +196,46 @@ fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
     negated_if(paths.invert, any_of(alternatives).unwrap_or_else(predicate::always))
 }
 
-fn token_conditions(principal: &JwtPrincipal, denies: bool) -> impl Iterator<Item = Predicate> {
-    let claim_has = |path: &[Arc<str>], value: &str, is_list| {
-        let path = std::iter::once(&principal.provider).chain(path);
+/// The predicates of which one holds if the path is exactly `path`, without or with a query.
+fn exact_path_alternatives(path: &str) -> Vec<Predicate> {
+    vec![header_equals(PATH, path, false), header_starts_with(PATH, &format!("{path}?"))]
+}
+
+/// The predicates of which one holds if the path is `prefix` or lies below it. The root is the empty prefix.
+fn prefix_alternatives(prefix: &str) -> Vec<Predicate> {
+    if prefix.is_empty() {
+        return vec![predicate::always()];
+    }
+    let mut alternatives = exact_path_alternatives(prefix);
+    alternatives.push(header_starts_with(PATH, &format!("{prefix}/")));
+    alternatives
+}
+
+/// The conditions on a verified JWT, all of which must hold: one for each scope and one for each claim.
+fn token_conditions(principal: &JwtPrincipal, action: AuthorizationAction) -> Vec<Predicate> {
+    // The JWT filter stores a token's claims in the metadata, under the name of its provider.
+    let claim_has = |claim_path: &[Arc<str>], value: &str, is_list: bool| {
+        let path = std::iter::once(&principal.provider).chain(claim_path);
         predicate::metadata_has(JWT_METADATA_NAMESPACE, path, value, is_list)
     };
-    let scopes = principal.scopes.iter().filter_map(move |scope| {
-        any_of(JwtPrincipal::SCOPE_CLAIMS.map(|claim| claim_has(&[claim.into()], scope, true)))
-    });
-    let claims =
-        principal.claims.iter().filter_map(move |claim| {
-            let types = [false, true].into_iter().filter(|is_list| denies || *is_list == claim.is_list);
-            any_of(types.flat_map(|is_list| {
-                claim.values.iter().map(move |value| claim_has(&claim.path, value, is_list))
-            }))
-        });
-    scopes.chain(claims)
+    let mut conditions = Vec::new();
+
+    for scope in &principal.scopes {
+        let is_list = true;
+        let in_each_claim =
+            JwtPrincipal::SCOPE_CLAIMS.map(|claim| claim_has(&[claim.into()], scope, is_list));
+        conditions.extend(any_of(in_each_claim));
+    }
+
+    for claim in &principal.claims {
+        let mut alternatives = Vec::new();
+        for is_list in [false, true] {
+            // A Deny rule matches whether the token has a string or a list. An Allow rule needs the declared type.
+            if action == AuthorizationAction::Deny || is_list == claim.is_list {
+                alternatives.extend(claim.values.iter().map(|value| claim_has(&claim.path, value, is_list)));
+            }
+        }
+        conditions.extend(any_of(alternatives));
+    }
+    conditions
 }

@@ -121,7 +121,7 @@ fn http1(options: &Http1Options) -> Http1ProtocolOptions {
             .as_ref()
             .map_or(NO_HOST, |host| host.as_str())
             .to_owned(),
-        ..Http1Format::of(options).protocol_options()
+        ..Http1Format::from_options(options).protocol_options()
     }
 }
 

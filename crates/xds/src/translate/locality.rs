@@ -81,7 +81,7 @@ impl Translator {
 
 impl CachedCluster {
     fn layout(&self) -> EndpointLayout<'_> {
-        EndpointLayout::of(&self.used.cluster.policy)
+        EndpointLayout::from_policy(&self.used.cluster.policy)
     }
 
     /// Its endpoints, if their selection depends on the locality.

@@ -26,19 +26,25 @@ struct AttributesInput {}
 
 encoded_as!(AttributesInput, "xds.type.matcher.v3", "HttpAttributesCelMatchInput");
 
-/// To Envoy, an expression that fails does not match. A Deny rule must, so it matches unless its negation is true.
+/// The predicate for the CEL expression of a rule with this action.
+///
+/// To Envoy, an expression that fails to evaluate does not match. A Deny rule must match then, so it is written to match
+/// unless the negated expression is true.
 pub(super) fn predicate(syntax: &SyntaxNode, action: AuthorizationAction) -> Predicate {
     let denies = action == AuthorizationAction::Deny;
-    let expression = if denies { encode(&syntax.clone().negated(), &mut 0) } else { encode(syntax, &mut 0) };
+    let mut last_id = 0;
+    let expression =
+        if denies { encode(&syntax.clone().negated(), &mut last_id) } else { encode(syntax, &mut last_id) };
     let cel_expr_parsed = Some(ParsedExpr { expr: Some(expression), source_info: None });
     let expr_match = Some(CelExpression { cel_expr_parsed, ..CelExpression::default() });
     negated_if(denies, custom(&AttributesInput {}, &CelMatcher { expr_match }))
 }
 
-/// Each node gets an ID of its own, counting on from `last_id`.
+/// Converts a syntax tree to CEL's protobuf form. Each node gets an ID of its own, counting on from `last_id`.
 fn encode(node: &SyntaxNode, last_id: &mut i64) -> Expr {
     *last_id += 1;
     let id = *last_id;
+
     let constant = |kind| ExprKind::ConstExpr(Constant { constant_kind: Some(kind) });
     let mut child = |node: &SyntaxNode| encode(node, last_id);
     let kind = match node {

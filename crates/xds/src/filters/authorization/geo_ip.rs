@@ -1,9 +1,9 @@
-//! Conditions on the client's location. Envoy's `geoip` filter writes the fields of its record to request headers, which
-//! the `rbac` filter then matches.
+//! Conditions on the client's location. Envoy's `geoip` filter writes the fields of the client's database record to
+//! request headers, which the `rbac` filter then matches.
 //!
-//! That filter keeps a client's header for any field that the record lacks, so the headers are removed before it. They
-//! are removed again before the request is forwarded. It has no per-route configuration, so all three filters run for
-//! the whole virtual host.
+//! For any field that the record lacks, the `geoip` filter keeps a header that the client sent. So the headers are removed
+//! before it runs, and again before the request is forwarded. The `geoip` filter has no per-route configuration, so it
+//! and both removals run for the whole virtual host.
 
 use envoy_types::pb::envoy::extensions::filters::http::geoip::v3::Geoip;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
@@ -19,19 +19,22 @@ use crate::listeners::header_mutations;
 use crate::names;
 use crate::values::{any, extension};
 
-/// The filters around the `rbac` filter. None without databases.
+/// The filters that run before and after the `rbac` filter, whose name begins with `2/`. Empty if there are no databases.
 pub(super) fn filters(databases: &GeoIpDatabases) -> Vec<EnvoyFilter> {
     if databases.is_empty() {
         return Vec::new();
     }
+
     let removals = GeoField::ALL.map(|field| header_mutations::remove(&header(field)));
     let mutations = Mutations { request_mutations: header_mutations::list(removals), ..Mutations::default() };
     let removal = any(&HeaderMutation { mutations: Some(mutations), ..HeaderMutation::default() });
+
     let filters = [
         ("0/geoip-remove".to_owned(), removal.clone()),
         (format!("1/geoip/{}", names::digest(databases)), any(&lookup(databases))),
         ("3/remove".to_owned(), removal),
     ];
+
     let filter = |(name, config)| EnvoyFilter {
         name: format!("rule/authorization/{name}"),
         scope: Scope::VirtualHost,
@@ -40,10 +43,12 @@ pub(super) fn filters(databases: &GeoIpDatabases) -> Vec<EnvoyFilter> {
     filters.map(filter).into()
 }
 
-/// Without settings for `X-Forwarded-For`, the filter takes the address that the connection manager has detected.
+/// The filter that looks up the client. It has no settings for `X-Forwarded-For`, so it takes the address that the
+/// connection manager has detected.
 fn lookup(databases: &GeoIpDatabases) -> Geoip {
     let path = |database| databases.get(&database).map(ToString::to_string).unwrap_or_default();
-    let key = |field: GeoField| field.source(databases).map(|_| header(field)).unwrap_or_default();
+    // A field that none of the databases has gets no header.
+    let key = |field: GeoField| if field.source(databases).is_some() { header(field) } else { String::new() };
     let keys = GeolocationFieldKeys {
         country: key(GeoField::Country),
         region: key(GeoField::Region),
@@ -57,6 +62,7 @@ fn lookup(databases: &GeoIpDatabases) -> Geoip {
         anon_proxy: key(GeoField::Proxy),
         ..GeolocationFieldKeys::default()
     };
+
     let common =
         CommonGeoipProviderConfig { geo_field_keys: Some(keys), ..CommonGeoipProviderConfig::default() };
     let provider = MaxMindConfig {
@@ -70,11 +76,12 @@ fn lookup(databases: &GeoIpDatabases) -> Geoip {
     Geoip { provider: Some(extension("envoy.geoip_providers.maxmind", &provider)), ..Geoip::default() }
 }
 
-/// The client is in one of these locations. `None` if there are none.
+/// A predicate for a client in one of these locations. `None` if there are none.
 pub(super) fn is_in_any(locations: &[GeoLocation]) -> Option<Predicate> {
     any_of(locations.iter().filter_map(|location| all(location.iter().map(holds))))
 }
 
+/// A predicate for one condition on the client's record.
 fn holds(condition: &GeoCondition) -> Predicate {
     match condition {
         GeoCondition::Equals(field, value) => header_equals(&header(*field), value, true),
@@ -84,6 +91,7 @@ fn holds(condition: &GeoCondition) -> Predicate {
     }
 }
 
+/// The private request header that holds a field of the client's record.
 fn header(field: GeoField) -> String {
     format!("x-portcullis-geoip-{field:?}").to_ascii_lowercase()
 }
