@@ -16,7 +16,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use portcullis_model::{Action, Filter, PathMatch, Rule, RuleExtras, SkippingClients};
 
 use super::authentication::{remove_trusted_header, request_mutations};
-use super::authorization::predicate::{always, both, either, header_equals, header_starts_with, negated_if};
+use super::authorization::predicate::{always, both, either, header_equals, header_starts_with, negated};
 use super::authorization::{self, shadow};
 use super::chain::EnvoyFilter;
 use super::{oidc, recompute};
@@ -100,9 +100,9 @@ impl SkipCondition {
             SkippingClients::Networks(networks) => authorization::is_known_client_in(networks, context),
         };
         for path in &self.unskippable_paths {
-            let without_query = header_equals(":path", path, false);
+            let without_query = header_equals(":path", path);
             let with_query = header_starts_with(":path", &format!("{path}?"));
-            skips = both(skips, negated_if(true, either(without_query, with_query)));
+            skips = both(skips, negated(either(without_query, with_query)));
         }
         skips
     }

@@ -19,7 +19,10 @@ use portcullis_model::{
     JWT_METADATA_NAMESPACE, JwtPrincipal, PathMatch, Rule,
 };
 
-use self::predicate::{all, any_of, header_equals, header_matches, header_starts_with, negated_if};
+use self::predicate::{
+    all, any_of, header_equals, header_equals_ignoring_case, header_matches, header_starts_with, negated,
+    negated_if,
+};
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
 use crate::header_matcher;
@@ -77,7 +80,7 @@ pub(super) fn rbac_filter(name: &str, rules: &AuthorizationRules, context: &Rule
 pub(super) fn is_known_client_in(networks: &ClientNetworks, context: &RuleContext<'_>) -> Predicate {
     let is_listed = predicate::client_in(networks.as_slice());
     match unknown_client::predicate(&context.listener.client.client_ip) {
-        Some(is_unknown) => predicate::both(negated_if(true, is_unknown), is_listed),
+        Some(is_unknown) => predicate::both(negated(is_unknown), is_listed),
         None => is_listed,
     }
 }
@@ -122,7 +125,8 @@ fn rule_predicate(rule: &AuthorizationRule, is_client_unknown: Option<&Predicate
     if let Some(networks) = &rule.client_networks {
         conditions.push(on_client(predicate::client_in(networks.as_slice())));
     }
-    conditions.extend(any_of(rule.methods.iter().map(|method| header_equals(":method", method, true))));
+    conditions
+        .extend(any_of(rule.methods.iter().map(|method| header_equals_ignoring_case(":method", method))));
     // A Deny rule restricts the paths that it matches, and an Allow rule those that it does not match.
     if let Some(paths) = rule.restricted_paths() {
         conditions.push(negated_if(rule.action == AuthorizationAction::Allow, is_restricted(paths)));
@@ -156,7 +160,7 @@ fn client_condition(
 ) -> Predicate {
     let Some(is_unknown) = is_client_unknown.cloned() else { return condition };
     match action {
-        AuthorizationAction::Allow => predicate::both(negated_if(true, is_unknown), condition),
+        AuthorizationAction::Allow => predicate::both(negated(is_unknown), condition),
         AuthorizationAction::Deny => predicate::either(is_unknown, condition),
     }
 }
@@ -166,7 +170,7 @@ fn client_condition(
 fn has_header(principal: &HeaderPrincipal, action: AuthorizationAction) -> Option<Predicate> {
     let name = header_name(&principal.name);
     if action == AuthorizationAction::Allow {
-        return any_of(principal.values.iter().map(|value| header_equals(name, value, false)));
+        return any_of(principal.values.iter().map(|value| header_equals(name, value)));
     }
 
     // Envoy joins repeated headers by commas. In RE2, only `\C` matches any byte.
@@ -198,7 +202,7 @@ fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
 
 /// The predicates of which one holds if the path is exactly `path`, without or with a query.
 fn exact_path_alternatives(path: &str) -> Vec<Predicate> {
-    vec![header_equals(PATH, path, false), header_starts_with(PATH, &format!("{path}?"))]
+    vec![header_equals(PATH, path), header_starts_with(PATH, &format!("{path}?"))]
 }
 
 /// The predicates of which one holds if the path is `prefix` or lies below it. The root is the empty prefix.

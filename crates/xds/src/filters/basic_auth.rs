@@ -13,11 +13,12 @@ use crate::values::{any, encoded_as, text};
 
 /// An htpasswd file without users. Envoy rejects an empty one.
 const NO_USERS: &str = "#\n";
-/// The placeholder credential, `none:password`, and its htpasswd entry.
+/// The placeholder credential, `none:password`. Requests of unprotected routes are given it, so that they pass the filter.
 const PLACEHOLDER: &str = "Basic bm9uZTpwYXNzd29yZA==";
+/// The htpasswd entry that accepts the placeholder.
 const PLACEHOLDER_USER: &str = "none:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 
-/// The generated type lacks `realm`.
+/// Envoy's `BasicAuthPerRoute`. It is declared here, because the generated type lacks `realm`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct BasicAuthPerRoute {
     #[prost(message, optional, tag = "1")]
@@ -30,24 +31,12 @@ encoded_as!(BasicAuthPerRoute, "envoy.extensions.filters.http.basic_auth.v3", "B
 
 impl Translate for &BasicAuthentication {
     fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        // Only `users` and `realm` can be set per route.
-        let (users, authentication_header, forward_username_header) = match &self.username_header {
-            _ if !is_route_final(context) => (PLACEHOLDER_USER, CREDENTIAL_HEADER, IDENTITY_HEADER),
-            Some(_) => (NO_USERS, "", IDENTITY_HEADER),
-            None => (NO_USERS, "", ""),
-        };
-        let idle = BasicAuth {
-            users: Some(text(users.to_owned())),
-            authentication_header: authentication_header.to_owned(),
-            forward_username_header: forward_username_header.to_owned(),
-            ..BasicAuth::default()
-        };
         let realm = self.challenge_realm(&context.extras.get(rule)).to_string();
         let authentication = Authentication {
             // A rule has two if both its Ingress and a policy ask for a password.
             kind: if index == 0 { "basic_auth" } else { "basic_auth_2" },
             key: names::digest(&(&self.secret, &self.username_header, &realm)),
-            idle: any(&idle),
+            idle: any(&idle(self, context)),
             settings: any(&BasicAuthPerRoute { users: Some(text(htpasswd(self))), realm }),
             placeholder: PLACEHOLDER,
             credential_source: Some("authorization"),
@@ -59,11 +48,35 @@ impl Translate for &BasicAuthentication {
     }
 }
 
-/// Resolution lets no other hash through for this engine.
+/// The filter's configuration for routes that do not use it. Only `users` and `realm` can be set per route, so this also
+/// names the headers for the routes that do.
+fn idle(config: &BasicAuthentication, context: &RuleContext<'_>) -> BasicAuth {
+    // If the route may change, the filter runs for every request, and must let the placeholder pass.
+    if !is_route_final(context) {
+        return BasicAuth {
+            users: Some(text(PLACEHOLDER_USER.to_owned())),
+            authentication_header: CREDENTIAL_HEADER.to_owned(),
+            forward_username_header: IDENTITY_HEADER.to_owned(),
+            ..BasicAuth::default()
+        };
+    }
+
+    let username_header = if config.username_header.is_some() { IDENTITY_HEADER } else { "" };
+    BasicAuth {
+        users: Some(text(NO_USERS.to_owned())),
+        forward_username_header: username_header.to_owned(),
+        ..BasicAuth::default()
+    }
+}
+
+/// The users as an htpasswd file. Envoy supports only SHA-1 hashes, and resolution lets no other hash through for it.
 fn htpasswd(config: &BasicAuthentication) -> String {
     let lines = config.users.iter().filter_map(|user| match &user.hash {
         PasswordHash::Sha1(hash) => Some(format!("{}:{{SHA}}{}\n", user.name.expose(), hash.expose())),
         PasswordHash::Bcrypt(_) | PasswordHash::Md5Crypt(_) | PasswordHash::ShaCrypt(_) => None,
     });
-    lines.fold(NO_USERS.to_owned(), |file, line| file + &line)
+
+    let mut file = NO_USERS.to_owned();
+    file.extend(lines);
+    file
 }

@@ -28,36 +28,42 @@ impl Translate for &RequestBuffer {
         let limit = self.limit.max(1); // Envoy rejects zero
         let size_limit = BodySizeLimit { max_request_bytes: Some(UInt64Value { value: limit.into() }) };
         let buffer = Buffer { max_request_bytes: Some(number(limit)) };
-        let filter = |(step, config)| EnvoyFilter {
+
+        let filter = |step: &str, config| EnvoyFilter {
             name: format!("rule/buffer/{step}"),
             scope: Scope::Route,
             config: SwitchedConfig { config, per_route: None, per_host: None },
         };
-        [("0-limit", any(&size_limit)), ("1-buffer", any(&buffer))].map(filter).into()
+        vec![filter("0-limit", any(&size_limit)), filter("1-buffer", any(&buffer))]
     }
 }
 
 impl Translate for &BodyLimit {
     fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let config = any(&BodySizeLimit { max_request_bytes: Some(UInt64Value { value: self.limit }) });
-        let config = SwitchedConfig { config, per_route: None, per_host: None };
+        let size_limit = BodySizeLimit { max_request_bytes: Some(UInt64Value { value: self.limit }) };
+        let config = SwitchedConfig { config: any(&size_limit), per_route: None, per_host: None };
         vec![EnvoyFilter { name: BODY_LIMIT_FILTER.to_owned(), scope: Scope::Route, config }]
     }
 }
 
-/// If a rule has a body limit, copies of its routes without it that match upgrades. Envoy would count a tunnel's data as the
-/// body. It holds that data back until the backend has switched protocols, so no upload gets past the limit this way.
+/// Copies of a rule's routes that match upgrade requests, and have no body limit. Empty if the rule has no body limit.
+///
+/// Envoy would count a tunnel's data as the body. It holds that data back until the backend has switched protocols, so no
+/// upload gets past the limit this way.
 pub(crate) fn upgrade_routes(rule: &Rule, routes: &[Route]) -> Vec<Route> {
     if !rule.filter_kinds().contains(FilterKind::BodyLimit) {
         return Vec::new();
     }
+
     // Every upgrade passes the connection manager as a WebSocket upgrade.
     let is_upgrade = header("upgrade", exact(WEBSOCKET));
     let has_length = header_regex("content-length", "0*[1-9][0-9]*".to_owned());
     let has_no_length =
         HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..has_length };
+
     let for_upgrades = |route: &Route| {
-        [&is_upgrade, &has_no_length].into_iter().fold(without_limit(route.clone()), with_header_match)
+        let upgrade_route = with_header_match(without_limit(route.clone()), &is_upgrade);
+        with_header_match(upgrade_route, &has_no_length)
     };
     routes.iter().map(for_upgrades).collect()
 }
@@ -74,23 +80,29 @@ impl Translate for &BandwidthLimit {
     /// One filter for each direction, because a filter has only one rate.
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let idle = BandwidthFilter { stat_prefix: STAT_PREFIX.to_owned(), ..BandwidthFilter::default() };
-        let filter = |kind: &str, mode: EnableMode, rate: Option<u64>, trailer_prefix: Option<&str>| {
+        let filter = |kind: &str, mode: EnableMode, rate: u64, trailer_prefix: Option<&str>| {
             let settings = BandwidthFilter {
                 enable_mode: mode.into(),
-                limit_kbps: Some(UInt64Value { value: rate? }),
+                limit_kbps: Some(UInt64Value { value: rate }),
                 enable_response_trailers: trailer_prefix.is_some(),
                 response_trailer_prefix: trailer_prefix.unwrap_or_default().to_owned(),
                 ..idle.clone()
             };
-            Some(EnvoyFilter::with_settings(kind, &rule_key(rule), any(&idle), any(&settings), context))
+            EnvoyFilter::with_settings(kind, &rule_key(rule), any(&idle), any(&settings), context)
         };
-        let request = filter("bandwidth_limit/request", EnableMode::Request, self.request, None);
-        let response = filter(
-            "bandwidth_limit/response",
-            EnableMode::Response,
-            self.response,
-            self.trailer_prefix.as_deref(),
-        );
-        request.into_iter().chain(response).collect()
+
+        let mut filters = Vec::new();
+        if let Some(rate) = self.request {
+            filters.push(filter("bandwidth_limit/request", EnableMode::Request, rate, None));
+        }
+        if let Some(rate) = self.response {
+            filters.push(filter(
+                "bandwidth_limit/response",
+                EnableMode::Response,
+                rate,
+                self.trailer_prefix.as_deref(),
+            ));
+        }
+        filters
     }
 }

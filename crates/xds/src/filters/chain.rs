@@ -46,9 +46,14 @@ const PLACEHOLDER: &str = "portcullis.external_auth";
 /// A `typed_per_filter_config` map, by filter name.
 pub(crate) type PerFilterConfig = BTreeMap<String, Any>;
 
+/// What filters are sorted by: the position in the model's filter order, and then the name.
+type OrderKey = (usize, String);
+
+/// Filters in the order in which they run. A filter that is added twice appears once.
+type OrderedFilters = BTreeMap<OrderKey, EnvoyFilter>;
 /// One Envoy HTTP filter.
 pub(super) struct EnvoyFilter {
-    /// Unique for its configuration. The filters of one kind run in the order of their names.
+    /// A name that is unique for the filter's configuration. The filters of one kind run in the order of their names.
     pub(super) name: String,
     pub(super) scope: Scope,
     pub(super) config: SwitchedConfig,
@@ -56,10 +61,11 @@ pub(super) struct EnvoyFilter {
 
 /// The configuration of an Envoy filter, and the per-route configurations that switch it.
 pub(super) struct SwitchedConfig {
+    /// The filter's own configuration, which applies unless a route or the virtual host overrides it.
     pub(super) config: Any,
-    /// On the rule's routes, where it enables the filter.
+    /// The configuration on the rule's routes, where it enables the filter.
     pub(super) per_route: Option<Any>,
-    /// On the virtual host, for the routes that have no configuration of their own.
+    /// The configuration on the virtual host, for the routes that have none of their own.
     pub(super) per_host: Option<Any>,
 }
 
@@ -102,11 +108,12 @@ impl EnvoyFilter {
         EnvoyFilter::with_settings(kind, key, any(&idle), any(&settings), context)
     }
 
-    /// This filter as an entry of [`filters_in_order`].
-    fn at(self, position: usize) -> ((usize, String), EnvoyFilter) {
+    /// This filter with the key that sorts it at `position`.
+    fn at(self, position: usize) -> (OrderKey, EnvoyFilter) {
         ((position, self.name.clone()), self)
     }
 
+    /// This filter as an entry of a chain.
     fn extension(&self) -> TypedExtensionConfig {
         TypedExtensionConfig { name: self.name.clone(), typed_config: Some(self.config.config.clone()) }
     }
@@ -142,46 +149,67 @@ pub(crate) fn for_virtual_host<'r>(
     let ListenerFilters::Ask(auths) = &context.listener.filters else {
         return with_chain(PerFilterConfig::new(), vec![secret_parameters::filter_for_all()]);
     };
-    let (mut chain, mut configs) = (Vec::new(), PerFilterConfig::new());
+    let mut chain = Vec::new();
+    let mut configs = PerFilterConfig::new();
+
     chain.extend(secret_parameters::filter(rules.clone()));
+
+    // The listener's filters apply to every route, so the virtual host gets the configuration that enables them.
     let checks = external_auth::for_listener(auths, context);
     for filter in https_login::around("listener", FilterKind::Auth, checks, context) {
         chain.push(filter.extension());
-        configs.extend(filter.config.per_route.map(|config| (filter.name, config)));
+        if let Some(config) = filter.config.per_route {
+            configs.insert(filter.name, config);
+        }
     }
-    let routing_filters: BTreeMap<_, _> =
+
+    let routing_filters: OrderedFilters =
         rules.clone().flat_map(|rule| routing_filters(rule, context)).collect();
     for filter in routing_filters.into_values() {
         chain.push(filter.extension());
-        configs.extend(filter.config.per_host.map(|config| (filter.name, config)));
+        if let Some(config) = filter.config.per_host {
+            configs.insert(filter.name, config);
+        }
     }
+
     if !is_route_final(context) && rules.clone().any(ambiguous_paths::is_needed_for) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
-    let mut rule_filters = BTreeMap::new();
-    for rule in rules {
-        rule_filters.extend(filters_in_order(
-            rule,
-            SkippableFilters::on_ordinary_routes(rule, context),
-            context,
-        ));
-        if SkipCondition::new(rule, &context.extras.get(rule)).is_some() {
-            rule_filters.extend(filters_in_order(rule, SkippableFilters::Skipped, context));
-        }
-    }
-    rule_filters.extend(implied_in_order(context.listener));
+
+    // If the filter order moves the late header changes into the chain, the connection manager must not repeat them.
     if context.listener.moves(ImpliedFilter::HeaderMutation) {
         configs.extend([disable(LATE_HEADERS_FALLBACK)]);
     }
-    for filter in rule_filters.into_values() {
+
+    for filter in filters_of_all_rules(rules, context).into_values() {
         if filter.name == route_guard::MARKER {
+            // The marker has to run before any filter that can change the route.
             chain.insert(0, filter.extension());
         } else if filter.scope == Scope::VirtualHost {
             chain.push(filter.extension());
         }
-        configs.extend(filter.config.per_host.map(|config| (filter.name, config)));
+        if let Some(config) = filter.config.per_host {
+            configs.insert(filter.name, config);
+        }
     }
     with_chain(configs, chain)
+}
+
+/// The filters that any route of these rules uses, and those that their listener implies.
+fn filters_of_all_rules<'r>(
+    rules: impl Iterator<Item = &'r Rule>,
+    context: &RuleContext<'_>,
+) -> OrderedFilters {
+    let mut filters = OrderedFilters::new();
+    for rule in rules {
+        filters.extend(filters_in_order(rule, SkippableFilters::on_ordinary_routes(rule, context), context));
+        let has_skipping_routes = SkipCondition::new(rule, &context.extras.get(rule)).is_some();
+        if has_skipping_routes {
+            filters.extend(filters_in_order(rule, SkippableFilters::Skipped, context));
+        }
+    }
+    filters.extend(implied_in_order(context.listener));
+    filters
 }
 
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
@@ -189,11 +217,12 @@ pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfi
     for_rule_with(rule, SkippableFilters::on_ordinary_routes(rule, context), context)
 }
 
-/// Like [`for_rule`], for the rule's skipping routes.
+/// Like [`for_rule`], for the rule's skipping routes, whose requests skip its authentication.
 pub(crate) fn for_skipping_routes(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
     for_rule_with(rule, SkippableFilters::Skipped, context)
 }
 
+/// The configuration of a rule's routes on which its skippable filters are run or skipped.
 fn for_rule_with(rule: &Rule, skippable: SkippableFilters, context: &RuleContext<'_>) -> PerFilterConfig {
     let routing_filters = routing_filters(rule, context).map(|(_, filter)| filter);
     let filters = routing_filters.chain(filters_in_order(rule, skippable, context).into_values());
@@ -202,29 +231,40 @@ fn for_rule_with(rule: &Rule, skippable: SkippableFilters, context: &RuleContext
     configs
 }
 
-/// The configuration of the routes that respond to CORS preflights for a rule. They have its filters that precede CORS.
+/// The configuration of the routes that respond to CORS preflights for a rule. They run only those of the rule's filters
+/// that precede CORS.
 pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
-    let order = FilterOrder::new(&context.listener.tuning.filter_order);
-    let cors = order.position(FilterKind::Cors);
-    // A preflight has the query of the request that it announces.
+    // A preflight has the query of the request that it announces, and so also its secret parameters.
     let mut configs: PerFilterConfig = secret_parameters::route_config(rule).into_iter().collect();
-    if rule.filters.iter().all(|filter| order.position(filter.kind()) >= cors) {
+
+    let order = FilterOrder::new(&context.listener.tuning.filter_order);
+    let cors_position = order.position(FilterKind::Cors);
+    if rule.filters.iter().all(|filter| order.position(filter.kind()) >= cors_position) {
         return configs;
     }
+
     let filters = filters_in_order(rule, SkippableFilters::on_ordinary_routes(rule, context), context);
-    let earlier = filters.into_iter().take_while(|((position, _), _)| *position < cors);
-    configs.extend(for_route(earlier.map(|(_, filter)| filter).collect(), context));
+    let before_cors = filters.into_iter().take_while(|((position, _), _)| *position < cors_position);
+    configs.extend(for_route(before_cors.map(|(_, filter)| filter).collect(), context));
     configs
 }
 
+/// The configuration of a route that uses these filters: what enables each of them, and the route's own chain.
 fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFilterConfig {
+    // The sort is stable, and only moves the guards to the end.
     filters.sort_by_key(route_guard::is_guard);
-    // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. Filters
-    // are not repeated if a listener filter may still change the route, because that could reorder another rule's filters.
-    let is_route_final = is_route_final(context);
-    let route_filters = filters.iter().skip_while(|filter| filter.scope != Scope::Route);
-    let route_filters = route_filters.filter(|filter| is_route_final || filter.scope == Scope::Route);
-    let chain = route_filters.map(EnvoyFilter::extension).collect();
+
+    // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. So to keep the
+    // order, the route's chain repeats the virtual host's filters that follow its first own one. It does not if a listener
+    // filter may still change the route, because that could reorder another rule's filters.
+    let repeats_host_filters = is_route_final(context);
+    let chain = filters
+        .iter()
+        .skip_while(|filter| filter.scope != Scope::Route)
+        .filter(|filter| repeats_host_filters || filter.scope == Scope::Route)
+        .map(EnvoyFilter::extension)
+        .collect();
+
     let configs = filters.into_iter().filter_map(|filter| Some((filter.name, filter.config.per_route?)));
     with_chain(configs.collect(), chain)
 }
@@ -236,6 +276,7 @@ pub(super) fn without(mut configs: PerFilterConfig, name: &str) -> PerFilterConf
     let Some(FilterChain { mut filters }) = decoded.and_then(|config| config.filter_chain) else {
         return configs;
     };
+
     filters.retain(|filter| filter.name != name);
     configs.remove(PLACEHOLDER);
     with_chain(configs, filters)
@@ -252,45 +293,20 @@ fn disable(name: &str) -> (String, Any) {
 }
 
 /// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has none.
-fn filters_in_order(
-    rule: &Rule,
-    skippable: SkippableFilters,
-    context: &RuleContext<'_>,
-) -> BTreeMap<(usize, String), EnvoyFilter> {
-    let mut filters_in_order = BTreeMap::new();
+fn filters_in_order(rule: &Rule, skippable: SkippableFilters, context: &RuleContext<'_>) -> OrderedFilters {
+    let mut ordered = OrderedFilters::new();
     let moves = &context.listener.tuning.filter_order;
-    let is_plain = rule.filter_kinds().is_empty() && moves.is_empty() && rule.proxying().is_none();
-    if is_plain || matches!(rule.action, Action::Fail(_)) {
-        return filters_in_order;
+    let needs_no_filters = rule.filter_kinds().is_empty() && moves.is_empty() && rule.proxying().is_none();
+    if needs_no_filters || matches!(rule.action, Action::Fail(_)) {
+        return ordered;
     }
-    filters_in_order.extend(forwarding::filter(rule, context).map(|filter| filter.at(0)));
+
     let order = FilterOrder::new(moves);
-    let (mut sorted, routing_oidc) = (order.sort(&rule.filters), recompute::routing_oidc(rule, &order));
-    sorted.retain(|filter| routing_oidc.is_none() || filter.kind() != FilterKind::Oidc);
-    for same_kind in sorted.chunk_by(|one, next| one.kind() == next.kind()) {
-        for (index, filter) in same_kind.iter().enumerate() {
-            let parts = if skippable == SkippableFilters::Skipped && rule.may_skip(filter) {
-                authentication_skip::removals(filter, context)
-            } else {
-                let parts = translator(filter).http_filters(index, rule, context);
-                https_login::around("rule", filter.kind(), parts, context)
-            };
-            for part in parts {
-                let position = match filter {
-                    Filter::Authorization(_) if is_geo_ip_lookup(&part) => {
-                        order.implied_position(ImpliedFilter::GeoIp)
-                    }
-                    Filter::Directives(_) if response_edits::edits_session_cookie(&part) => {
-                        order.position(FilterKind::Session)
-                    }
-                    _ => order.filter_position(filter),
-                };
-                filters_in_order.extend([part.at(position)]);
-            }
-            let guard = filter.recomputes_route().then(|| recompute::guard(filter.kind(), routing_oidc));
-            filters_in_order.extend(guard.map(|guard| guard.at(order.position(filter.kind()))));
-        }
+    if let Some(filter) = forwarding::filter(rule, context) {
+        insert_at(&mut ordered, 0, filter);
     }
+    add_rule_filters(&mut ordered, rule, skippable, &order, context);
+
     // These depend on the backends' filters, or on the rule's options.
     for (kind, filters) in [
         (FilterKind::ProxyHeaders, proxying::filters(rule, context)),
@@ -298,19 +314,75 @@ fn filters_in_order(
         (FilterKind::DynamicRewrite, dynamic_rewrite::check::filters(rule, context)),
     ] {
         let position = order.position(kind);
-        filters_in_order.extend(filters.into_iter().map(|filter| filter.at(position)));
+        ordered.extend(filters.into_iter().map(|filter| filter.at(position)));
     }
-    let position = order.implied_position(ImpliedFilter::DynamicForwardProxy);
-    filters_in_order.extend(implied::dynamic_forward_proxy(rule, context).map(|filter| filter.at(position)));
-    filters_in_order.extend(implied_in_order(context.listener));
-    filters_in_order
+
+    if let Some(filter) = implied::dynamic_forward_proxy(rule, context) {
+        insert_at(&mut ordered, order.implied_position(ImpliedFilter::DynamicForwardProxy), filter);
+    }
+    ordered.extend(implied_in_order(context.listener));
+    ordered
 }
 
-/// The filters that precede the recomputation of a rule's route, with keys like those of [`filters_in_order`].
+/// Adds the Envoy filters for each filter that the rule itself lists.
+fn add_rule_filters(
+    ordered: &mut OrderedFilters,
+    rule: &Rule,
+    skippable: SkippableFilters,
+    order: &FilterOrder,
+    context: &RuleContext<'_>,
+) {
+    let mut sorted = order.sort(&rule.filters);
+    let routing_oidc = recompute::routing_oidc(rule, order);
+    if routing_oidc.is_some() {
+        // This rule's OIDC filter is among its routing filters instead.
+        sorted.retain(|filter| filter.kind() != FilterKind::Oidc);
+    }
+
+    for same_kind in sorted.chunk_by(|previous, next| previous.kind() == next.kind()) {
+        for (index, filter) in same_kind.iter().enumerate() {
+            let parts = if skippable == SkippableFilters::Skipped && rule.may_skip(filter) {
+                authentication_skip::removals(filter, context)
+            } else {
+                let translated = translator(filter).http_filters(index, rule, context);
+                https_login::around("rule", filter.kind(), translated, context)
+            };
+            for part in parts {
+                insert_at(ordered, position_of_part(&part, filter, order), part);
+            }
+
+            if filter.recomputes_route() {
+                insert_at(
+                    ordered,
+                    order.position(filter.kind()),
+                    recompute::guard(filter.kind(), routing_oidc),
+                );
+            }
+        }
+    }
+}
+
+/// The position of `part`, which is one of the Envoy filters that implement `filter`. Most parts go where their filter goes.
+fn position_of_part(part: &EnvoyFilter, filter: &Filter, order: &FilterOrder) -> usize {
+    match filter {
+        Filter::Authorization(_) if is_geo_ip_lookup(part) => order.implied_position(ImpliedFilter::GeoIp),
+        Filter::Directives(_) if response_edits::edits_session_cookie(part) => {
+            order.position(FilterKind::Session)
+        }
+        _ => order.filter_position(filter),
+    }
+}
+
+fn insert_at(ordered: &mut OrderedFilters, position: usize, filter: EnvoyFilter) {
+    ordered.insert((position, filter.name.clone()), filter);
+}
+
+/// The *routing filters* of a rule: those that precede the recomputation of its route, and last those that move a request
+/// to its skipping routes. Their keys are like those of [`filters_in_order`].
 fn routing_filters(
     rule: &Rule,
     context: &RuleContext<'_>,
-) -> impl Iterator<Item = ((usize, String), EnvoyFilter)> + use<> {
+) -> impl Iterator<Item = (OrderKey, EnvoyFilter)> + use<> {
     let mut filters = recompute::routing_filters(rule, context);
     if let Some(condition) = SkipCondition::new(rule, &context.extras.get(rule)) {
         filters.extend(condition.routing_filters(context).map(|filter| (usize::MAX, filter)));
@@ -319,12 +391,13 @@ fn routing_filters(
 }
 
 /// The filters that a listener implies, with the keys of [`filters_in_order`].
-fn implied_in_order(listener: &Listener) -> impl Iterator<Item = ((usize, String), EnvoyFilter)> {
+fn implied_in_order(listener: &Listener) -> impl Iterator<Item = (OrderKey, EnvoyFilter)> {
     implied::for_listener(listener).map(|(implied, filter)| {
         filter.at(FilterOrder::new(&listener.tuning.filter_order).implied_position(implied))
     })
 }
 
+/// Adds to `configs` the entry that makes the connection manager's placeholder run these filters, unless there are none.
 pub(crate) fn with_chain(
     mut configs: PerFilterConfig,
     filters: Vec<TypedExtensionConfig>,

@@ -1,4 +1,4 @@
-//! mTLS for one host. Its filter chain accepts any client, and a fixed Lua script then checks each request.
+//! mTLS for one host. The host's filter chain accepts any client, and a fixed Lua script then checks each request.
 
 use envoy_types::pb::envoy::config::listener::v3::{Filter as NetworkFilter, filter};
 use envoy_types::pb::envoy::extensions::filters::network::set_filter_state::v3::Config as SetFilterState;
@@ -16,10 +16,11 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::any;
 
-/// The filter state that says whose CAs a connection was validated with.
+/// The key of the filter state that identifies the CAs with which a connection's client certificate was validated.
 const VALIDATED_WITH: &str = "portcullis.client_ca";
 
-/// The network filter that records a chain's CAs. A request may have come on any chain of its listener, also an older one.
+/// The network filter that records the CAs of a filter chain. The script needs them, because a request may have come on
+/// any chain of its listener, or on an older version of one.
 pub(crate) fn record_authorities(validation: &ClientValidation) -> NetworkFilter {
     let secrets: Vec<&Origin> = validation.authorities.origins().collect();
     let state = filter_state_value(VALIDATED_WITH, "envoy.string", &names::digest(&secrets));
@@ -43,19 +44,24 @@ impl Translate for &ClientCertificateCheck {
             },
             "passes_certificate": passes_certificate,
         });
+
         let check = scripted::filter(
             "client_certificate",
             include_str!("client_certificate.lua"),
             &settings,
             context,
         );
-        // Its name makes it follow the script, which sets the header.
-        let of_subject =
-            |pattern| rbac_filter("rule/client_certificate_subject", &allow_subject(pattern), context);
-        [check].into_iter().chain(subject.as_ref().map(of_subject)).collect()
+
+        let mut filters = vec![check];
+        if let Some(pattern) = subject {
+            // This name sorts after the script's, which sets the header with the subject.
+            filters.push(rbac_filter("rule/client_certificate_subject", &allow_subject(pattern), context));
+        }
+        filters
     }
 }
 
+/// Authorization rules that allow only a client certificate whose subject matches `pattern`.
 fn allow_subject(pattern: &Pattern) -> AuthorizationRules {
     let allow = |header| AuthorizationRule {
         name: "subject".into(),

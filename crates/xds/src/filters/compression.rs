@@ -25,34 +25,37 @@ use crate::values::{any, exact, number};
 impl Translate for &Compression {
     fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         // Each filter reads `Accept-Encoding`, so only the last may remove it.
-        let removing_rank = self
-            .compressors
-            .len()
-            .checked_sub(1)
-            .filter(|_| !rule.keeps_accept_encoding(&context.extras.get(rule)));
+        let keeps_header = rule.keeps_accept_encoding(&context.extras.get(rule));
+        let removing_rank = if keeps_header { None } else { self.compressors.len().checked_sub(1) };
         let digest = names::digest(&(self, removing_rank));
+
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {
             response_direction_config: Some(ResponseDirectionOverrides::default()),
             ..CompressorOverrides::default()
         };
-        let filter = |(rank, offer): (usize, &portcullis_model::Compressor)| EnvoyFilter {
-            name: format!("rule/compressor/{digest}/{rank}"),
-            // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
-            scope: Scope::Route,
-            config: SwitchedConfig {
-                config: any(&compressor(self, *offer, rank, removing_rank)),
-                per_route: Some(per_route(Override::Overrides(enabled.clone()))),
-                per_host: Some(per_route(Override::Disabled(true))),
-            },
-        };
-        self.compressors.iter().enumerate().map(filter).collect()
+
+        let mut filters = Vec::with_capacity(self.compressors.len());
+        for (rank, offer) in self.compressors.iter().enumerate() {
+            filters.push(EnvoyFilter {
+                name: format!("rule/compressor/{digest}/{rank}"),
+                // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
+                scope: Scope::Route,
+                config: SwitchedConfig {
+                    config: any(&compressor(self, *offer, rank, removing_rank)),
+                    per_route: Some(per_route(Override::Overrides(enabled.clone()))),
+                    per_host: Some(per_route(Override::Disabled(true))),
+                },
+            });
+        }
+        filters
     }
 }
 
-/// The filter at position `rank`, from 0, of a rule's compressors.
+/// The filter at position `rank`, from 0, of a rule's compressors. The filter at `removing_rank` removes `Accept-Encoding`
+/// from the request.
 fn compressor(
-    all: &Compression,
+    compression: &Compression,
     offer: portcullis_model::Compressor,
     rank: usize,
     removing_rank: Option<usize>,
@@ -63,17 +66,19 @@ fn compressor(
         ContentCoding::Brotli => ("brotli", any(&brotli_library(options))),
         ContentCoding::Zstd => ("zstd", any(&zstd_library(options))),
     };
+
     let in_any_case = |name: &str| StringMatcher { ignore_case: true, ..exact(name) };
-    let content_type_matcher = if all.media_types.is_empty() {
+    let content_type_matcher = if compression.media_types.is_empty() {
         Compression::default_media_types().map(in_any_case).collect()
     } else {
-        all.media_types.iter().map(|name| in_any_case(name)).collect()
+        compression.media_types.iter().map(|name| in_any_case(name)).collect()
     };
     let common = CommonDirectionConfig {
         min_content_length: Some(number(min_length)),
         content_type_matcher,
         ..CommonDirectionConfig::default()
     };
+
     Compressor {
         compressor_library: Some(TypedExtensionConfig {
             name: format!("envoy.compression.{name}.compressor"),
@@ -82,7 +87,7 @@ fn compressor(
         response_direction_config: Some(ResponseDirectionConfig {
             common_config: Some(common),
             remove_accept_encoding_header: removing_rank == Some(rank),
-            // Its Content-Range counts uncompressed bytes.
+            // The Content-Range of a 206 response counts uncompressed bytes.
             uncompressible_response_codes: vec![206],
             weaken_etag_on_compress: true,
             ..ResponseDirectionConfig::default()

@@ -9,7 +9,6 @@
 mod denials;
 
 use std::mem::take;
-use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{DirectResponseAction, HeaderMatcher, RouteMatch};
@@ -31,8 +30,10 @@ const GATEWAY_HEADERS: [&str; 3] =
     ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
 
 impl Translate for &Cors {
+    /// Only a rule that may deny requests and forwards to no backend needs a filter, for the headers of its denials.
     fn http_filters(&self, _index: usize, rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        if !rule.has_access_control() || rule.backends().iter().any(|backend| backend.weight > 0) {
+        let forwards_to_backend = rule.backends().iter().any(|backend| backend.weight > 0);
+        if !rule.has_access_control() || forwards_to_backend {
             return Vec::new();
         }
         vec![EnvoyFilter {
@@ -49,30 +50,45 @@ impl Translate for &Cors {
 
 /// The routes that respond to preflight requests for a match.
 pub(crate) fn preflights(cors: &Cors, conditions: &Match, name: &str) -> Vec<Route> {
-    let allowed_origin = allowed_origin(cors);
-    let responses = preflight_matches(conditions).into_iter().map(|conditions| Route {
-        name: name.to_owned(),
-        r#match: Some(conditions),
-        action: Some(Action::DirectResponse(DirectResponseAction { status: 200, ..Default::default() })),
-        ..Route::default()
-    });
-    let route_pairs = responses.flat_map(|denied| {
-        let mut allowed_route =
-            add_allow_headers(cors, allowed_origin.iter().fold(denied.clone(), with_header_match));
-        add_preflight_headers(cors, &mut allowed_route);
-        [allowed_route, add_vary(cors, denied)]
-    });
-    route_pairs.collect()
+    let origin_matchers = allowed_origin(cors);
+
+    let mut routes = Vec::new();
+    for preflight_match in preflight_matches(conditions) {
+        let response = Route {
+            name: name.to_owned(),
+            r#match: Some(preflight_match),
+            action: Some(Action::DirectResponse(DirectResponseAction { status: 200, ..Default::default() })),
+            ..Route::default()
+        };
+
+        let mut for_allowed_origins =
+            add_allow_headers(cors, restricted_to(response.clone(), &origin_matchers));
+        add_preflight_headers(cors, &mut for_allowed_origins);
+        routes.push(for_allowed_origins);
+
+        // Other origins get the response without CORS headers, which browsers take as a denial.
+        routes.push(add_vary(cors, response));
+    }
+    routes
 }
 
 /// A rule's own routes, first for allowed origins and then for all others.
 fn routes(cors: &Cors, rule_routes: Vec<Route>) -> Vec<Route> {
-    let allowed_origin = allowed_origin(cors);
-    let allowed_route = rule_routes.clone().into_iter().map(|route| {
-        add_allow_headers(cors, allowed_origin.iter().fold(strip_backend_headers(route), with_header_match))
+    let origin_matchers = allowed_origin(cors);
+    let for_allowed_origins = rule_routes.clone().into_iter().map(|route| {
+        let restricted = restricted_to(strip_backend_headers(route), &origin_matchers);
+        add_allow_headers(cors, restricted)
     });
-    let others = rule_routes.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
-    allowed_route.chain(others).map(apply_to_denials).collect()
+    let for_other_origins = rule_routes.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
+    for_allowed_origins.chain(for_other_origins).map(apply_to_denials).collect()
+}
+
+/// Makes a route match only the requests that also pass all of `matchers`.
+fn restricted_to(mut route: Route, matchers: &[HeaderMatcher]) -> Route {
+    for matcher in matchers {
+        route = with_header_match(route, matcher);
+    }
+    route
 }
 
 /// If the route has the [`denials`] filter, moves its response header changes there, so that they apply to
@@ -80,31 +96,31 @@ fn routes(cors: &Cors, rule_routes: Vec<Route>) -> Vec<Route> {
 fn apply_to_denials(mut route: Route) -> Route {
     if let Some(filter_config) = route.typed_per_filter_config.get_mut(denials::NAME) {
         let removed = take(&mut route.response_headers_to_remove);
-        *filter_config = denials::response_mutations(removed, take(&mut route.response_headers_to_add));
+        let added = take(&mut route.response_headers_to_add);
+        *filter_config = denials::response_mutations(removed, added);
     }
     route
 }
 
-/// Matches the preflights for a match. Its required headers may be listed in `Access-Control-Request-Headers`, or
-/// be present.
+/// The matches for the preflights of requests that meet `conditions`. A preflight may list the required headers in
+/// `Access-Control-Request-Headers`, or carry them itself.
 pub(crate) fn preflight_matches(conditions: &Match) -> Vec<RouteMatch> {
-    // The first result is for preflights that list the required headers, the second for those that carry them.
-    let preflight_match = preflight(&Match { headers: Vec::new(), ..conditions.clone() }, &conditions.method);
-    let names = conditions.headers.iter().map(|header_match| lists_request_header(&header_match.name));
-    let preflight_matches = RouteMatch {
-        headers: preflight_match.headers.iter().cloned().chain(names).collect(),
-        ..preflight_match
-    };
+    let mut listing_headers = preflight_match(&Match { headers: Vec::new(), ..conditions.clone() });
+    listing_headers
+        .headers
+        .extend(conditions.headers.iter().map(|required| lists_request_header(&required.name)));
     if conditions.headers.is_empty() {
-        vec![preflight_matches]
-    } else {
-        vec![preflight_matches, preflight(conditions, &conditions.method)]
+        return vec![listing_headers];
     }
+
+    let carrying_headers = preflight_match(conditions);
+    vec![listing_headers, carrying_headers]
 }
 
-fn preflight(conditions: &Match, method: &Option<Arc<str>>) -> RouteMatch {
+/// Matches a preflight that meets `conditions`. Their method is compared with the one that the preflight announces.
+fn preflight_match(conditions: &Match) -> RouteMatch {
     let mut preflight = route_match(&Match { method: None, ..conditions.clone() });
-    let requested = match method {
+    let requested = match &conditions.method {
         Some(method) => header(REQUEST_METHOD, exact(method)),
         None => is_present(REQUEST_METHOD),
     };
@@ -112,6 +128,7 @@ fn preflight(conditions: &Match, method: &Option<Arc<str>>) -> RouteMatch {
     preflight
 }
 
+/// Matches if `Access-Control-Request-Headers` has this name as an item, in any letter case.
 fn lists_request_header(name: &HeaderName) -> HeaderMatcher {
     let list = format!(r"(?i)(?:.*,)?\s*{}\s*(?:,.*)?", regex_escape(name.as_str()));
     header(REQUEST_HEADERS, matcher(MatchPattern::SafeRegex(regex(list))))
@@ -125,7 +142,7 @@ fn is_present(name: &str) -> HeaderMatcher {
     }
 }
 
-/// Together they match an allowed Origin. Repeated Origin headers are joined with commas and never match.
+/// The matchers that together accept an allowed Origin. Repeated Origin headers are joined with commas and never match.
 fn allowed_origin(cors: &Cors) -> Vec<HeaderMatcher> {
     let matching = |expression| header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(expression))));
     let mut matchers = vec![matching(origins_expression(&cors.origins))];
@@ -136,24 +153,28 @@ fn allowed_origin(cors: &Cors) -> Vec<HeaderMatcher> {
     matchers
 }
 
+/// A regular expression for the allowed origins.
 fn origins_expression(origins: &Origins) -> String {
     match origins {
         Origins::Any => "(?i)(?:[^,]*)".to_owned(),
         Origins::Matching(patterns) => {
-            format!("(?i)(?:{})", patterns.iter().map(expression).collect::<Vec<_>>().join("|"))
+            format!("(?i)(?:{})", alternation(patterns.iter().map(pattern_expression)))
         }
-        // An empty expression would match an empty Origin.
+        // An empty expression would match an empty Origin. This one matches nothing.
         Origins::Globs(globs) | Origins::LabelGlobs(globs) if globs.is_empty() => r"\b\B".to_owned(),
-        Origins::Globs(globs) => globs.iter().map(glob_expression).collect::<Vec<_>>().join("|"),
-        Origins::LabelGlobs(globs) => {
-            format!("(?i)(?:{})", globs.iter().map(label_expression).collect::<Vec<_>>().join("|"))
-        }
+        Origins::Globs(globs) => alternation(globs.iter().map(glob_expression)),
+        Origins::LabelGlobs(globs) => format!("(?i)(?:{})", alternation(globs.iter().map(label_expression))),
         Origins::GlobsAndRegexes { globs, regexes } => {
             // A group ends the flags that an expression sets.
             let groups = regexes.iter().map(|regex| format!("(?:{})", regex.as_str()));
-            globs.iter().map(glob_expression).chain(groups).collect::<Vec<_>>().join("|")
+            alternation(globs.iter().map(glob_expression).chain(groups))
         }
     }
+}
+
+/// Joins regular expressions by `|`.
+fn alternation(expressions: impl Iterator<Item = String>) -> String {
+    expressions.collect::<Vec<_>>().join("|")
 }
 
 /// An origin glob as a regular expression.
@@ -161,18 +182,19 @@ pub(super) fn glob_expression(glob: &OriginGlob) -> String {
     regex_escape(glob.as_str()).replacen(r"\*", "[^,]*", 1)
 }
 
-/// The same, where the wildcard stands for one DNS label.
+/// An origin glob whose wildcard stands for one DNS label, as a regular expression.
 fn label_expression(glob: &OriginGlob) -> String {
     regex_escape(glob.as_str()).replacen(r"\*", "[a-z0-9-]+", 1)
 }
 
 /// An origin pattern as a regular expression. The scheme's default port is optional.
-fn expression(pattern: &OriginPattern) -> String {
+fn pattern_expression(pattern: &OriginPattern) -> String {
     let text = pattern.to_string();
-    let (origin, port) = text.rsplit_once(':').unwrap_or((&text, ""));
-    let is_default_port =
-        matches!((origin.split_once("://"), port), (Some(("http", _)), "80") | (Some(("https", _)), "443"));
-    let origin = regex_escape(origin).replace(r"\*", "[^/@?#,]+");
+    let (scheme_and_host, port) = text.rsplit_once(':').unwrap_or((&text, ""));
+    let scheme = scheme_and_host.split_once("://").map(|(scheme, _)| scheme);
+    let is_default_port = matches!((scheme, port), (Some("http"), "80") | (Some("https"), "443"));
+
+    let origin = regex_escape(scheme_and_host).replace(r"\*", "[^/@?#,]+");
     if is_default_port { format!("{origin}(?::{port})?") } else { format!("{origin}:{port}") }
 }
 
@@ -184,7 +206,7 @@ fn strip_backend_headers(mut route: Route) -> Route {
 
 /// Adds `Vary: Origin`, so that caches do not serve one origin's response to another.
 fn add_vary(cors: &Cors, mut route: Route) -> Route {
-    if cors.origins != Origins::Any || cors.credentials {
+    if !allows_wildcard_origin(cors) {
         let mut vary = header_with_operators("vary", "Origin");
         vary.append_action = 0; // APPEND_IF_EXISTS_OR_ADD
         route.response_headers_to_add.push(vary);
@@ -192,28 +214,37 @@ fn add_vary(cors: &Cors, mut route: Route) -> Route {
     route
 }
 
+/// Whether responses can have `Access-Control-Allow-Origin: *`, and so be the same for every origin. Browsers do not accept
+/// that for requests with credentials.
+fn allows_wildcard_origin(cors: &Cors) -> bool {
+    cors.origins == Origins::Any && !cors.credentials
+}
+
 /// Adds the headers of every response to an allowed origin.
 fn add_allow_headers(cors: &Cors, route: Route) -> Route {
     let mut route = add_vary(cors, route);
-    let any = cors.origins == Origins::Any && !cors.credentials;
-    let add = &mut route.response_headers_to_add;
-    add.push(header_with_operators("access-control-allow-origin", if any { "*" } else { "%REQ(origin)%" }));
+    let added = &mut route.response_headers_to_add;
+
+    let origin = if allows_wildcard_origin(cors) { "*" } else { "%REQ(origin)%" };
+    added.push(header_with_operators("access-control-allow-origin", origin));
     if cors.credentials {
-        add.push(header_with_operators("access-control-allow-credentials", "true"));
+        added.push(header_with_operators("access-control-allow-credentials", "true"));
     }
+
     let exposed = match &cors.exposed_headers {
+        // With credentials, browsers would read `*` as the name of a header.
         ListOrWildcard::All if cors.credentials => String::new(),
         ListOrWildcard::All => "*".to_owned(),
         ListOrWildcard::Only(names) => joined(names, HeaderName::as_str),
     };
     if !exposed.is_empty() {
-        add.push(header_with_operators("access-control-expose-headers", &exposed));
+        added.push(header_with_operators("access-control-expose-headers", &exposed));
     }
+
+    // A header that the route sets is not also removed.
     route.response_headers_to_remove.retain(|name| {
-        !route
-            .response_headers_to_add
-            .iter()
-            .any(|added| added.header.as_ref().is_some_and(|header| header.key == *name))
+        let mut added_headers = added.iter().filter_map(|option| option.header.as_ref());
+        !added_headers.any(|header| header.key == *name)
     });
     route
 }
@@ -228,17 +259,17 @@ fn add_preflight_headers(cors: &Cors, route: &mut Route) {
         ListOrWildcard::All => format!("%REQ({REQUEST_HEADERS})%"),
         ListOrWildcard::Only(names) => joined(names, HeaderName::as_str),
     };
-    let add = &mut route.response_headers_to_add;
-    for (name, value) in
-        [("access-control-allow-methods", methods), ("access-control-allow-headers", headers)]
-    {
-        if !value.is_empty() {
-            add.push(header_with_operators(name, &value));
-        }
+
+    let added = &mut route.response_headers_to_add;
+    if !methods.is_empty() {
+        added.push(header_with_operators("access-control-allow-methods", &methods));
     }
-    add.extend(
-        cors.max_age.map(|seconds| header_with_operators("access-control-max-age", &seconds.to_string())),
-    );
+    if !headers.is_empty() {
+        added.push(header_with_operators("access-control-allow-headers", &headers));
+    }
+    if let Some(seconds) = cors.max_age {
+        added.push(header_with_operators("access-control-max-age", &seconds.to_string()));
+    }
 }
 
 /// A list as a header value. A token may contain `%`, which would start a command operator.

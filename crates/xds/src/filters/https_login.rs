@@ -11,7 +11,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use portcullis_model::{ClientIpSource, FilterKind};
 
 use super::authorization::predicate::{
-    both, client_in, client_port_is, either, header_equals, header_matches, negated_if,
+    both, client_in, client_port_is, either, header_equals_ignoring_case, header_matches, negated,
 };
 use super::authorization::shadow;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
@@ -56,8 +56,7 @@ pub(super) fn around(
 fn came_by_http(context: &RuleContext<'_>) -> Option<Predicate> {
     // Browsers send this header only to secure origins (Fetch Metadata §3). The proxy is then wrong, and a redirect would loop.
     let is_secure_origin = header_matches("sec-fetch-site", r"\C*".to_owned());
-    let says_http =
-        both(header_equals("x-forwarded-proto", "http", true), negated_if(true, is_secure_origin));
+    let says_http = both(header_equals_ignoring_case("x-forwarded-proto", "http"), negated(is_secure_origin));
 
     let client = &context.listener.client;
     match &client.client_ip.source {

@@ -13,7 +13,7 @@ use envoy_types::pb::envoy::extensions::geoip_providers::maxmind::v3::MaxMindCon
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use portcullis_model::{GeoCondition, GeoDatabase, GeoField, GeoIpDatabases, GeoLocation};
 
-use super::predicate::{all, any_of, header_equals, negated_if};
+use super::predicate::{all, any_of, header_equals, header_equals_ignoring_case, negated_if};
 use crate::filters::chain::{EnvoyFilter, Scope, SwitchedConfig};
 use crate::listeners::header_mutations;
 use crate::names;
@@ -84,10 +84,8 @@ pub(super) fn is_in_any(locations: &[GeoLocation]) -> Option<Predicate> {
 /// A predicate for one condition on the client's record.
 fn holds(condition: &GeoCondition) -> Predicate {
     match condition {
-        GeoCondition::Equals(field, value) => header_equals(&header(*field), value, true),
-        GeoCondition::Flag(field, is_set) => {
-            negated_if(!is_set, header_equals(&header(*field), "true", false))
-        }
+        GeoCondition::Equals(field, value) => header_equals_ignoring_case(&header(*field), value),
+        GeoCondition::Flag(field, is_set) => negated_if(!is_set, header_equals(&header(*field), "true")),
     }
 }
 

@@ -53,60 +53,73 @@ pub(crate) fn either(one: Predicate, other: Predicate) -> Predicate {
     Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate: vec![one, other] })) }
 }
 
-/// Envoy rejects a list of fewer than two.
-fn combined(mut predicate: Vec<Predicate>, operator: fn(PredicateList) -> MatchType) -> Option<Predicate> {
-    if predicate.len() < 2 {
-        return predicate.pop();
+/// Joins predicates by `operator`. Envoy rejects a list of fewer than two, so a single predicate is returned as it is.
+fn combined(mut predicates: Vec<Predicate>, operator: fn(PredicateList) -> MatchType) -> Option<Predicate> {
+    if predicates.len() < 2 {
+        return predicates.pop();
     }
-    Some(Predicate { match_type: Some(operator(PredicateList { predicate })) })
+    Some(Predicate { match_type: Some(operator(PredicateList { predicate: predicates })) })
+}
+
+pub(crate) fn negated(predicate: Predicate) -> Predicate {
+    Predicate { match_type: Some(MatchType::NotMatcher(Box::new(predicate))) }
 }
 
 pub(crate) fn negated_if(invert: bool, predicate: Predicate) -> Predicate {
-    if invert {
-        Predicate { match_type: Some(MatchType::NotMatcher(Box::new(predicate))) }
-    } else {
-        predicate
-    }
+    if invert { negated(predicate) } else { predicate }
 }
 
-pub(crate) fn header_equals(name: &str, value: &str, ignore_case: bool) -> Predicate {
-    header(name, MatchPattern::Exact(value.to_owned()), ignore_case)
+pub(crate) fn header_equals(name: &str, value: &str) -> Predicate {
+    header(name, case_sensitive(MatchPattern::Exact(value.to_owned())))
+}
+
+pub(crate) fn header_equals_ignoring_case(name: &str, value: &str) -> Predicate {
+    header(
+        name,
+        StringMatcher { match_pattern: Some(MatchPattern::Exact(value.to_owned())), ignore_case: true },
+    )
 }
 
 pub(crate) fn header_starts_with(name: &str, prefix: &str) -> Predicate {
-    header(name, MatchPattern::Prefix(prefix.to_owned()), false)
+    header(name, case_sensitive(MatchPattern::Prefix(prefix.to_owned())))
 }
 
-/// The whole value matches a regular expression.
+/// True if the whole value of a header matches a regular expression.
 pub(crate) fn header_matches(name: &str, regex: String) -> Predicate {
     let engine_type = Some(EngineType::GoogleRe2(GoogleRe2 {}));
-    header(name, MatchPattern::SafeRegex(RegexMatcher { regex, engine_type }), false)
+    header(name, case_sensitive(MatchPattern::SafeRegex(RegexMatcher { regex, engine_type })))
 }
 
-fn header(name: &str, pattern: MatchPattern, ignore_case: bool) -> Predicate {
+/// True if the value of a request header passes `matcher`.
+fn header(name: &str, matcher: StringMatcher) -> Predicate {
     let input = HttpRequestHeaderMatchInput { header_name: name.to_owned() };
-    single(&input, Matcher::ValueMatch(StringMatcher { match_pattern: Some(pattern), ignore_case }))
+    single(&input, Matcher::ValueMatch(matcher))
 }
 
-/// The client's address is in one of these networks. A trusted proxy may write an IPv4 address in its IPv6-mapped
-/// form, which Envoy does not convert.
+fn case_sensitive(pattern: MatchPattern) -> StringMatcher {
+    StringMatcher { match_pattern: Some(pattern), ignore_case: false }
+}
+
+/// True if the client's address is in one of these networks. A trusted proxy may write an IPv4 address in its IPv6-mapped
+/// form, which Envoy does not convert. So IPv4 networks are listed in that form too.
 pub(crate) fn client_in(networks: &[IpNet]) -> Predicate {
-    let mapped = networks.iter().filter_map(|network| {
-        let IpNet::V4(network) = network else { return None };
-        let address: Ipv6Addr = network.addr().to_ipv6_mapped();
-        Ipv6Net::new(address, network.prefix_len() + 96).ok().map(IpNet::V6)
-    });
+    let mapped = networks.iter().filter_map(ipv6_mapped);
     let cidr_ranges = networks.iter().copied().chain(mapped).map(|network| cidr_range(&network)).collect();
     custom(&SourceIpInput {}, &Ip { cidr_ranges, stat_prefix: "authorization".to_owned() })
 }
 
-pub(crate) fn client_port_is(port: u16) -> Predicate {
-    let matcher =
-        StringMatcher { match_pattern: Some(MatchPattern::Exact(port.to_string())), ignore_case: false };
-    single(&SourcePortInput {}, Matcher::ValueMatch(matcher))
+/// An IPv4 network as a part of `::ffff:0:0/96`. `None` for an IPv6 network.
+fn ipv6_mapped(network: &IpNet) -> Option<IpNet> {
+    let IpNet::V4(network) = network else { return None };
+    let address: Ipv6Addr = network.addr().to_ipv6_mapped();
+    Ipv6Net::new(address, network.prefix_len() + 96).ok().map(IpNet::V6)
 }
 
-/// An entry of the dynamic metadata is this string or, with `is_list`, a list that has it.
+pub(crate) fn client_port_is(port: u16) -> Predicate {
+    single(&SourcePortInput {}, Matcher::ValueMatch(case_sensitive(MatchPattern::Exact(port.to_string()))))
+}
+
+/// True if the entry at `path` in the dynamic metadata is the string `text` or, with `is_list`, a list that contains it.
 pub(super) fn metadata_has<'k>(
     namespace: &str,
     path: impl Iterator<Item = &'k Arc<str>>,
@@ -114,17 +127,19 @@ pub(super) fn metadata_has<'k>(
     is_list: bool,
 ) -> Predicate {
     let path = path.map(|key| PathSegment { segment: Some(Segment::Key(key.to_string())) }).collect();
+
     let mut value =
         ValueMatcher { match_pattern: Some(value_matcher::MatchPattern::StringMatch(exact(text))) };
     if is_list {
         let list = ListMatcher { match_pattern: Some(list_matcher::MatchPattern::OneOf(Box::new(value))) };
         value = ValueMatcher { match_pattern: Some(value_matcher::MatchPattern::ListMatch(Box::new(list))) };
     }
+
     let input = DynamicMetadataInput { filter: namespace.to_owned(), path };
     custom(&input, &Metadata { value: Some(value), invert: false })
 }
 
-/// An input, and the extension that matches it.
+/// A predicate that applies a `matcher` extension to an `input`.
 pub(super) fn custom(input: &impl Name, matcher: &impl Name) -> Predicate {
     single(input, Matcher::CustomMatch(extension(matcher)))
 }
@@ -134,7 +149,7 @@ fn single(input: &impl Name, matcher: Matcher) -> Predicate {
     Predicate { match_type: Some(MatchType::SinglePredicate(single)) }
 }
 
-/// Envoy finds the extension by its type, but requires a name.
+/// The configuration of an input or matcher extension. Envoy finds the extension by its type, but requires a name.
 fn extension<M: Name>(config: &M) -> TypedExtensionConfig {
     TypedExtensionConfig { name: M::NAME.to_owned(), typed_config: Some(any(config)) }
 }

@@ -16,13 +16,15 @@ use crate::values::{any, exact};
 /// The namespace of the results in the dynamic metadata.
 pub(in crate::filters) const NAMESPACE: &str = "envoy.filters.http.rbac";
 
-/// The filter with this name, which sets the [`key`] of `condition` to `result` if the predicate is true.
+/// The shadow filter with this `name`. If `predicate` is true for a request, it sets the metadata entry with the [`key`]
+/// of `condition` to `result`.
 pub(in crate::filters) fn filter(
     name: &str,
     condition: &str,
     predicate: Predicate,
     result: &str,
 ) -> EnvoyFilter {
+    // Envoy records the name of the action that matched.
     let action = any(&Action { name: result.to_owned(), action: rbac::Action::Allow.into() });
     let matchers =
         vec![FieldMatcher { predicate: Some(predicate), on_match: Some(header_matcher::action(action)) }];

@@ -3,31 +3,38 @@
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use portcullis_model::{ClientIpDetection, ClientIpSource};
 
-use super::predicate::{all, client_in, client_port_is, header_matches, negated_if};
+use super::predicate::{all, client_in, client_port_is, header_matches, negated};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
-/// RE2's limit. With more hops than this, a shorter header counts as unreadable.
+/// RE2's limit on a repetition count. With more trusted hops than this, a header that is too short counts as unreadable.
 const MAX_REPETITIONS: u32 = 1000;
+/// A regular expression for any value that is not empty. In RE2, only `\C` matches any byte.
+const NOT_EMPTY: &str = r"\C+";
 
-/// Mirrors `ClientIpSource::has_entry`, for a request whose address was not detected. `None` if the listener detects none.
+/// True for a request that has an entry for the client's address, from which Envoy detected no address. The test for the
+/// entry mirrors `ClientIpSource::has_entry`. `None` if the listener has no such requests.
 pub(super) fn predicate(detection: &ClientIpDetection) -> Option<Predicate> {
-    // By now the peer has been appended, unless the listener skips that.
-    let has_entries = |count: u32| {
-        let commas = count.saturating_sub(detection.skip_xff_append.into()).min(MAX_REPETITIONS);
-        header_matches(
-            FORWARDED_FOR,
-            if commas == 0 { r"\C+".to_owned() } else { format!(r"(?:\C*,){{{commas}}}\C*") },
-        )
-    };
     let has_entry = match &detection.source {
         ClientIpSource::Peer | ClientIpSource::TrustedHops(0) | ClientIpSource::TrustedHeader { .. } => {
             return None;
         }
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => return None,
-        ClientIpSource::TrustedHops(hops) => vec![has_entries(*hops)],
-        ClientIpSource::TrustedCidrs(networks) => vec![client_in(networks), has_entries(1)],
-        ClientIpSource::Header { name, .. } => vec![header_matches(name.as_str(), r"\C+".to_owned())],
+        ClientIpSource::TrustedHops(hops) => vec![has_forwarded_for_entries(*hops, detection)],
+        ClientIpSource::TrustedCidrs(networks) => {
+            vec![client_in(networks), has_forwarded_for_entries(1, detection)]
+        }
+        ClientIpSource::Header { name, .. } => vec![header_matches(name.as_str(), NOT_EMPTY.to_owned())],
     };
-    // A detected address has port 0. Otherwise Envoy keeps the peer's.
-    all([negated_if(true, client_port_is(0))].into_iter().chain(has_entry))
+
+    // A detected address has port 0. Otherwise Envoy keeps the peer's address and port.
+    let is_undetected = negated(client_port_is(0));
+    all([is_undetected].into_iter().chain(has_entry))
+}
+
+/// True if the request arrived with at least `count` entries in `X-Forwarded-For`.
+fn has_forwarded_for_entries(count: u32, detection: &ClientIpDetection) -> Predicate {
+    // By now Envoy has appended the peer, so there is one comma for each entry. If the listener skips that, there is one fewer.
+    let commas = count.saturating_sub(detection.skip_xff_append.into()).min(MAX_REPETITIONS);
+    let regex = if commas == 0 { NOT_EMPTY.to_owned() } else { format!(r"(?:\C*,){{{commas}}}\C*") };
+    header_matches(FORWARDED_FOR, regex)
 }
