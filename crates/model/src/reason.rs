@@ -1,5 +1,6 @@
 //! Reason codes: why a request, connection or flow ended. Access logs, metrics and the debug header report them.
 
+/// Defines the enum `Reason` from a list of variants with their codes, so that `ALL` and `as_str` cannot miss one.
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])* $variant:ident = $code:literal,)*) => {
         /// A reason code. Its text is stable, because users' alerts depend on it.
@@ -220,15 +221,15 @@ reasons! {
 
 impl From<crate::FailureReason> for Reason {
     fn from(reason: crate::FailureReason) -> Reason {
-        use crate::FailureReason as From;
+        use crate::FailureReason;
         match reason {
-            From::RuleInvalid => Reason::RuleInvalid,
-            From::FilterUnresolved => Reason::FilterUnresolved,
-            From::BackendInvalid => Reason::BackendInvalid,
-            From::BackendGuarded => Reason::BackendGuarded,
-            From::NoBackends => Reason::NoBackends,
-            From::ZeroWeight => Reason::ZeroWeight,
-            From::NoRule => Reason::NoRule,
+            FailureReason::RuleInvalid => Reason::RuleInvalid,
+            FailureReason::FilterUnresolved => Reason::FilterUnresolved,
+            FailureReason::BackendInvalid => Reason::BackendInvalid,
+            FailureReason::BackendGuarded => Reason::BackendGuarded,
+            FailureReason::NoBackends => Reason::NoBackends,
+            FailureReason::ZeroWeight => Reason::ZeroWeight,
+            FailureReason::NoRule => Reason::NoRule,
         }
     }
 }

@@ -29,18 +29,21 @@ pub struct Retry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RetryOptions {
-    /// The failures that are retried, besides the statuses in `codes`. They replace those that are otherwise always retried.
+    /// The failures that are retried, besides the statuses in `codes`. With `None`, connection failures and refused
+    /// requests are retried.
     pub triggers: Option<Vec<RetryTrigger>>,
-    /// The maximum backoff, if it is not ten times the base interval.
+    /// The maximum backoff. `None` means ten times the base interval.
     #[serde(with = "crate::serial::time::optional")]
     pub max_backoff: Option<Duration>,
-    /// After this many attempts, a request moves on to the fallback backends. Zero leaves that to their health.
+    /// After this many attempts, a request moves on to the fallback backends. With zero, only the health of the
+    /// endpoints decides that.
     pub attempts_per_priority: u32,
     /// Further retries, of requests that an endpoint may have processed.
     #[serde(skip_serializing_if = "is_default")]
     pub resend: Option<ResendPolicy>,
-    /// Whether [`Timeouts::backend_request`](crate::Timeouts::backend_request) runs only from the end of the request to the
-    /// response head, as Envoy's per-try timeout does. A proxy that lacks this field applies it to the whole attempt.
+    /// Whether [`Timeouts::backend_request`](crate::Timeouts::backend_request) runs only from the end of the request to
+    /// the response head, as Envoy's per-try timeout does. An older proxy that does not know this field applies the
+    /// timeout to the whole attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub times_only_response_head: bool,
 }
@@ -51,13 +54,13 @@ pub struct RetryOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ResendPolicy {
-    /// If the endpoint closes the connection, or resets the stream, without a response.
+    /// Whether to retry if the endpoint closes the connection, or resets the stream, without a response.
     pub after_reset: bool,
-    /// If a timeout of [`IngressProxying`](crate::IngressProxying) expires before the response.
+    /// Whether to retry if a timeout of [`IngressProxying`](crate::IngressProxying) expires before the response.
     pub after_timeout: bool,
-    /// If the response has one of these statuses.
+    /// The response statuses that are retried.
     pub codes: Vec<u16>,
-    /// Whether this applies to every method, and not only to the idempotent ones (RFC 9110 §9.2.2).
+    /// Whether these retries apply to every method, and not only to the idempotent ones (RFC 9110 §9.2.2).
     pub any_method: bool,
 }
 
@@ -73,7 +76,7 @@ pub enum RetryTrigger {
     GatewayError,
     /// No response: a disconnect, a reset or a timeout.
     Reset,
-    /// The same, but only before the request was sent.
+    /// A disconnect, a reset or a timeout, but only before the request was sent.
     ResetBeforeRequest,
     /// The connection could not be established.
     ConnectFailure,
@@ -99,9 +102,11 @@ impl Retry {
     pub fn pause(&self, number: u32, random: u64) -> Duration {
         let max_backoff =
             self.options.max_backoff.unwrap_or(self.backoff.saturating_mul(Retry::MAX_BACKOFF_FACTOR));
-        let doubled = self.backoff.saturating_mul(2u32.saturating_pow(number)).min(max_backoff);
-        let thousandths = u32::try_from(random % 501).unwrap_or(0);
-        doubled.saturating_add(doubled / 1000 * thousandths).min(max_backoff)
+        let exponential = self.backoff.saturating_mul(2u32.saturating_pow(number)).min(max_backoff);
+
+        let jitter_thousandths = u32::try_from(random % 501).unwrap_or(0);
+        let jitter = exponential / 1000 * jitter_thousandths;
+        exponential.saturating_add(jitter).min(max_backoff)
     }
 }
 

@@ -18,19 +18,23 @@ use crate::{
 pub struct Route {
     /// The route object.
     pub origin: Origin,
-    /// When it was created: the older of two equal matches wins.
+    /// When the route was created. Of two equal matches, that of the older route wins.
     pub age: Age,
     /// The route's own hostnames, never their intersection with a listener's; `[Any]` if it names none.
     pub hostnames: Vec<HostPattern>,
-    /// Its rules in order. Invalid ones are included, with [`Action::Fail`].
+    /// The route's rules, in order. Invalid ones are included, with [`Action::Fail`].
     pub rules: Vec<Arc<Rule>>,
 }
 
 impl Route {
-    /// Identifies it on its listener, whose routes are sorted by this. An Ingress is one route for each of its hosts.
+    /// The key that identifies the route on its listener, whose routes are sorted by it.
+    ///
+    /// An Ingress becomes one route for each of its hosts, so its key includes the host.
     #[must_use]
     pub fn key(&self) -> (&Origin, Option<&HostPattern>) {
-        (&self.origin, self.hostnames.first().filter(|_| &*self.origin.kind == "Ingress"))
+        let is_ingress = &*self.origin.kind == "Ingress";
+        let host = if is_ingress { self.hostnames.first() } else { None };
+        (&self.origin, host)
     }
 }
 
@@ -42,12 +46,12 @@ pub struct Rule {
     pub id: RuleId,
     /// The rule matches if any of these does. Never empty.
     pub matches: Vec<Match>,
-    /// Its filters as written. [`Listener::filter_chain`](crate::Listener::filter_chain) puts them in the order in
-    /// which they run.
+    /// The rule's filters, as written. [`Listener::filter_chain`](crate::Listener::filter_chain) puts them in the order
+    /// in which they run.
     pub filters: Vec<Filter>,
-    /// What it does with a request.
+    /// What the rule does with a request.
     pub action: Action,
-    /// Its timeouts.
+    /// The rule's timeouts.
     #[serde(default)]
     pub timeouts: Timeouts,
     /// The retry policy. Without one, a failed connection is retried once, on another endpoint.
@@ -58,14 +62,15 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Its precedence, if that is not the Gateway API's.
+    /// The rule's precedence by nginx's order of locations. `None` if the Gateway API's precedence applies.
     #[inline]
     #[must_use]
     pub fn path_rank(&self) -> Option<&PathRank> {
         self.options.as_ref()?.path_rank.as_ref()
     }
 
-    /// Its precedence against other namespaces, if that is not its own.
+    /// The rule's precedence against the rules of other namespaces, if it is a catch-all. `None` if it has the same
+    /// precedence against all rules.
     #[inline]
     #[must_use]
     pub fn catch_all(&self) -> Option<CatchAll> {
@@ -78,30 +83,31 @@ impl Rule {
         self.options.as_ref().is_some_and(|options| options.error_pages)
     }
 
-    /// Whether its timeout for each attempt ends with the response head.
+    /// Whether the timeout for each attempt ends with the response head, instead of with the whole response.
     #[must_use]
     pub fn times_only_response_head(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.options.times_only_response_head)
     }
 
-    /// How it forwards requests, if it is a rule of an Ingress.
+    /// How the rule forwards requests, if it is a rule of an Ingress.
     #[inline]
     #[must_use]
     pub fn proxying(&self) -> Option<&IngressProxying> {
         self.options.as_ref()?.proxying.as_ref()
     }
 
-    /// The kinds of its own filters and of its backends' filters.
+    /// The kinds of the rule's own filters and of its backends' filters.
     #[must_use]
     pub fn filter_kinds(&self) -> FilterKinds {
         self.all_filters().map(Filter::kind).collect()
     }
 
+    /// The rule's own filters, followed by those of its backends.
     fn all_filters(&self) -> impl Iterator<Item = &Filter> {
         self.filters.iter().chain(self.backends().iter().flat_map(|backend| &backend.filters))
     }
 
-    /// The request headers into which it or any of its backends injects a credential, possibly with duplicates.
+    /// The request headers into which the rule or any of its backends injects a credential, possibly with duplicates.
     pub fn injected_headers(&self) -> impl Iterator<Item = &str> {
         self.all_filters().filter_map(|filter| match filter {
             Filter::Credential(injection) => Some(injection.header.as_str()),
@@ -118,7 +124,7 @@ impl Rule {
         self.injected_headers().chain(tokens.flatten())
     }
 
-    /// Its backends. Empty unless it forwards requests.
+    /// The rule's backends. Empty unless it forwards requests.
     #[must_use]
     pub fn backends(&self) -> &[WeightedBackend] {
         match &self.action {
@@ -127,34 +133,41 @@ impl Rule {
         }
     }
 
-    /// Its ExternalAuth filters, in order.
+    /// The rule's ExternalAuth filters, in order.
     pub fn auths(&self) -> impl Iterator<Item = &ExternalAuth> {
-        self.filters
-            .iter()
-            .filter_map(|filter| if let Filter::Auth(auth) = filter { Some(auth) } else { None })
+        self.filters.iter().filter_map(|filter| match filter {
+            Filter::Auth(auth) => Some(auth),
+            _ => None,
+        })
     }
 
-    /// Its RequestMirror filters.
+    /// The rule's RequestMirror filters.
     pub fn mirrors(&self) -> impl Iterator<Item = &Mirror> {
-        self.filters
-            .iter()
-            .filter_map(|filter| if let Filter::Mirror(mirror) = filter { Some(mirror) } else { None })
+        self.filters.iter().filter_map(|filter| match filter {
+            Filter::Mirror(mirror) => Some(mirror),
+            _ => None,
+        })
     }
 
-    /// The clusters of its backends and filters, possibly with duplicates.
+    /// The clusters that the rule's backends and filters send requests to, possibly with duplicates.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
+        // A rule that fails every request runs no filter, and has no backends.
+        let running_filters: &[Filter] =
+            if matches!(self.action, Action::Fail(_)) { &[] } else { &self.filters };
         let backends = self.backends();
-        // A rule that fails every request neither authorizes nor mirrors.
-        let serves = !matches!(self.action, Action::Fail(_));
         let backend_filters = backends.iter().flat_map(|backend| &backend.filters);
-        let filter_clusters = self.filters.iter().chain(backend_filters).flat_map(Filter::clusters);
-        backends.iter().filter_map(WeightedBackend::cluster).chain(filter_clusters.filter(move |_| serves))
+
+        let filter_clusters = running_filters.iter().chain(backend_filters).flat_map(Filter::clusters);
+        backends.iter().filter_map(WeightedBackend::cluster).chain(filter_clusters)
     }
 
-    /// Its CORS filter, if any.
+    /// The rule's CORS filter, if any.
     #[must_use]
     pub fn cors(&self) -> Option<&Cors> {
-        self.filters.iter().find_map(|filter| if let Filter::Cors(cors) = filter { Some(cors) } else { None })
+        self.filters.iter().find_map(|filter| match filter {
+            Filter::Cors(cors) => Some(cors),
+            _ => None,
+        })
     }
 }
 
@@ -162,7 +175,7 @@ impl Rule {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Action {
-    /// Forwards it to one of these backends.
+    /// Forwards the request to one of these backends.
     Forward(Forward),
     /// Responds with a redirect.
     Redirect(Redirect),
@@ -176,7 +189,7 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Forward {
-    /// In the order of `backendRefs`; at least one has a weight above 0.
+    /// The backends, in the order of `backendRefs`. At least one has a weight above 0.
     pub backends: Vec<WeightedBackend>,
 }
 
@@ -184,44 +197,49 @@ pub struct Forward {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WeightedBackend {
-    /// The object that the reference names, whether or not it exists.
+    /// The object that the backend reference names, whether or not it exists.
     pub origin: Origin,
-    /// The port that the reference names.
+    /// The port that the backend reference names.
     pub port: Option<u16>,
-    /// Its weight, 0 to 1,000,000.
+    /// The backend's weight, 0 to 1,000,000.
     pub weight: u32,
-    /// Where its requests go.
+    /// Where the backend's requests go.
     pub target: Target,
     /// Filters for this backend only, applied after the rule's.
     pub filters: Vec<Filter>,
-    /// Whether it gets traffic only as the other backends lose healthy endpoints: none while at least 72 % of theirs are
-    /// healthy (Envoy's overprovisioning factor of 1.4), and then the missing share. Never true for all backends of a rule.
+    /// Whether the backend is a fallback, which gets traffic only as the *primary* backends lose healthy endpoints.
+    /// Never true for all backends of a rule.
+    ///
+    /// A fallback gets nothing while at least 72 % of the primaries' endpoints are healthy (Envoy's overprovisioning
+    /// factor of 1.4). Below that, it gets the missing share.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_fallback: bool,
-    /// Among fallbacks, the number of levels that precede its own. Each level relates to the next as the primaries do to
-    /// level 0.
+    /// For a fallback, its level from 0. Level 0 stands in for the primary backends, level 1 for level 0, and so on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fallback_level: u8,
 }
 
 impl WeightedBackend {
-    /// Its failover priority: 0 for a primary backend, and from 1 for fallbacks.
+    /// The backend's failover priority: 0 for a primary backend, and from 1 for fallbacks.
     #[must_use]
     pub fn priority(&self) -> u16 {
         if self.is_fallback { u16::from(self.fallback_level) + 1 } else { 0 }
     }
 
-    /// The backends that have a weight, with their positions, grouped by priority from the highest.
+    /// Groups the backends whose weight is not 0 by priority, beginning with the primary ones. Each comes with its index
+    /// in `backends`.
     #[must_use]
     pub fn levels(backends: &[WeightedBackend]) -> Vec<Vec<(u32, &WeightedBackend)>> {
         let mut levels = BTreeMap::<u16, Vec<_>>::new();
-        for (index, backend) in (0..).zip(backends).filter(|(_, backend)| backend.weight > 0) {
-            levels.entry(backend.priority()).or_default().push((index, backend));
+        for (index, backend) in (0..).zip(backends) {
+            if backend.weight > 0 {
+                levels.entry(backend.priority()).or_default().push((index, backend));
+            }
         }
         levels.into_values().collect()
     }
 
-    /// The endpoint picker of its InferencePool, which is always its last filter.
+    /// The endpoint picker, if the backend is an InferencePool. The picker is always the backend's last filter.
     #[must_use]
     pub fn picker(&self) -> Option<&EndpointPicker> {
         match self.filters.last() {
@@ -230,13 +248,14 @@ impl WeightedBackend {
         }
     }
 
-    /// Its endpoint picker, unless that fails open. Requests then go only where it says, and fail without it.
+    /// The backend's endpoint picker, unless it fails open. Requests go only where a required picker says, and fail
+    /// without it.
     #[must_use]
     pub fn required_picker(&self) -> Option<&EndpointPicker> {
         self.picker().filter(|picker| !picker.fail_open)
     }
 
-    /// The cluster that its requests go to.
+    /// The cluster that the backend's requests go to. `None` if they get an error response instead.
     #[must_use]
     pub fn cluster(&self) -> Option<&ClusterKey> {
         match &self.target {
@@ -252,7 +271,7 @@ impl WeightedBackend {
 pub enum Target {
     /// To an endpoint of this cluster. Without a usable endpoint the response is 503.
     Cluster(ClusterKey),
-    /// Nowhere: they get an error response.
+    /// Nowhere: the requests get this error response.
     Fail(Failure),
 }
 
@@ -310,10 +329,10 @@ impl FailureReason {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Timeouts {
-    /// All attempts together.
+    /// The time allowed for all attempts together.
     #[serde(with = "crate::serial::time::optional")]
     pub request: Option<Duration>,
-    /// Each attempt, or only its wait for the response head: see [`Rule::times_only_response_head`].
+    /// The time allowed for each attempt, or only for its response head: see [`Rule::times_only_response_head`].
     #[serde(with = "crate::serial::time::optional")]
     pub backend_request: Option<Duration>,
 }

@@ -35,38 +35,39 @@ pub struct RuleOptions {
     /// The prefix of the rule's own statistics.
     #[serde(skip_serializing_if = "is_default")]
     pub stat_name: Option<Arc<str>>,
-    /// Whether the values of its header modifiers, and of its backends', are read as [`HeaderModifier::format`](crate::HeaderModifier::format).
+    /// Whether the values of the rule's header modifiers, and of its backends', may have command operators: see
+    /// [`HeaderModifier::format`](crate::HeaderModifier::format).
     #[serde(skip_serializing_if = "is_default")]
     pub expands_header_operators: bool,
-    /// Whether its requests are left out of access logs.
+    /// Whether the rule's requests are left out of access logs.
     #[serde(skip_serializing_if = "is_default")]
     pub skips_access_log: bool,
     /// Whether browsers get a [`BrowserPage`](crate::BrowserPage) for the proxy's own errors.
     #[serde(skip_serializing_if = "is_default")]
     pub error_pages: bool,
-    /// Who serves the hostname of its redirect, if it has one and that is known.
+    /// Who serves the hostname that the rule redirects to. `None` if there is no such hostname, or that is unknown.
     #[serde(skip_serializing_if = "is_default")]
     pub redirect_host: Option<RedirectHost>,
-    /// Its use of the forwarding headers that the client sent. `None` leaves them as the listener has set them.
+    /// How the rule uses the forwarding headers that the client sent. `None` leaves them as the listener has set them.
     #[serde(skip_serializing_if = "is_default")]
     pub forwarding: Option<Forwarding>,
-    /// Set if its requests are counted in the `nginx_ingress_controller_*` metrics.
+    /// The rule's labels, if its requests are counted in the `nginx_ingress_controller_*` metrics.
     #[serde(skip_serializing_if = "is_default")]
     pub nginx_metrics: Option<Arc<NginxMetricLabels>>,
     /// The precedence of a rule of an Ingress.
     #[serde(skip_serializing_if = "is_default")]
     pub path_rank: Option<PathRank>,
-    /// Set if it ranks as `/` against the rules of other namespaces.
+    /// The rule's precedence against the rules of other namespaces, if it is a catch-all.
     #[serde(skip_serializing_if = "is_default")]
     pub catch_all: Option<CatchAll>,
-    /// Set if it is a rule of an Ingress, and forwards requests.
+    /// How the rule forwards requests, if it is a rule of an Ingress and does forward them.
     #[serde(skip_serializing_if = "is_default")]
     pub proxying: Option<IngressProxying>,
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
-    /// The same for its SecurityPolicy and its EnvoyExtensionPolicy, each of which only adds filters. It also holds the
-    /// [extras](Self::parse_extras).
+    /// Which SecurityPolicies and EnvoyExtensionPolicies the rule's filters came from. The list also has entries that
+    /// are no policies, and only store the rule's [extras](Self::parse_extras).
     #[serde(skip_serializing_if = "is_default")]
     pub filter_policies: Vec<Arc<EffectivePolicy>>,
 }
@@ -77,14 +78,14 @@ impl RuleOptions {
         self.policies_of_filters().chain(&self.effective_policy)
     }
 
-    /// Those of them that only add filters.
+    /// The policies in effect that only add filters. This leaves out the entries that merely store settings.
     pub fn policies_of_filters(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
         self.filter_policies.iter().filter(|policy| !encoding::encodes_extras(policy))
     }
 }
 
 impl Rule {
-    /// Its [`RuleOptions::forwarding`].
+    /// The rule's [`RuleOptions::forwarding`].
     #[inline]
     #[must_use]
     pub fn forwarding(&self) -> Option<Forwarding> {
@@ -94,19 +95,22 @@ impl Rule {
 
 /// How a rule forwards requests to backends that were written for nginx.
 ///
-/// A response with [`ACCEL_REDIRECT`](Self::ACCEL_REDIRECT) becomes a 502. nginx would follow it, which here could reach the
-/// paths of another namespace. Passed on, it would be an empty success in place of the content.
+/// A response with [`ACCEL_REDIRECT`](Self::ACCEL_REDIRECT) becomes a 502. nginx would follow that header, but here
+/// it could reach the paths of another namespace. Passing the response on would give the client an empty success in
+/// place of the content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct IngressProxying {
-    /// How long an attempt may wait for the next data of the response. It replaces the rule's idle timeout meanwhile.
+    /// How long an attempt may wait for the next data of the response. During that wait, it replaces the rule's idle
+    /// timeout.
     #[serde(with = "crate::serial::time")]
     pub read_timeout: Duration,
-    /// The same for an endpoint that does not read the request.
+    /// How long an attempt may wait for an endpoint that does not read the request. During that wait, it replaces the
+    /// rule's idle timeout.
     #[serde(with = "crate::serial::time")]
     pub send_timeout: Duration,
-    /// Whether a body of unknown length is buffered, so that the backend gets a Content-Length. That never applies to gRPC
-    /// calls or upgrades.
+    /// Whether a body of unknown length is buffered, so that the backend gets a Content-Length. gRPC calls and upgrades
+    /// are never buffered.
     pub buffers_bodies: bool,
     /// Whether mirrors get the request's body.
     pub mirrors_bodies: bool,
@@ -119,8 +123,11 @@ impl IngressProxying {
     pub const MAX_BUFFER_BYTES: u32 = 8 << 20;
 }
 
-/// Ranks a rule as nginx ranks a location, whatever the listener's [`RouteOrder`](crate::RouteOrder). A regular expression
-/// counts as a prefix, and other conditions do not count. A rule without a rank wins a tie.
+/// The precedence of an Ingress's rule, which ranks as nginx ranks a location, whatever the listener's
+/// [`RouteOrder`](crate::RouteOrder) is.
+///
+/// A regular expression counts as a prefix, and conditions on anything but the path do not count. A rule without a
+/// rank wins a tie.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PathRank {
@@ -130,34 +137,37 @@ pub struct PathRank {
     pub source: PathSource,
 }
 
-/// What a ranked rule comes from. The smaller wins.
+/// What part of an Ingress a rule comes from. Between rules with paths of equal length, the smaller source wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PathSource {
     /// A setting for the whole host.
     Host,
-    /// A path with this text.
+    /// A path with this text. The text that sorts last wins.
     Path(Reverse<Arc<str>>),
     /// The default backend.
     DefaultBackend,
-    /// Nothing that is written: the redirect that adds a slash, or the host's 404.
+    /// Nothing that is written in the Ingress: the redirect that adds a slash, or the host's 404.
     Implied,
 }
 
-/// The precedence of a catch-all against other namespaces. A catch-all is a rule that can match far more than the paths that
-/// its author named, such as `/(.*)`.
+/// The precedence of a catch-all against the rules of other namespaces. A *catch-all* is a rule that can match far more
+/// than the paths that its author named, such as `/(.*)`.
 ///
-/// Of the rules that match a request under one hostname, the first decides the *namespace*, with catch-alls at this
-/// precedence. The request then goes to the first matching rule of that namespace, with catch-alls at their own. So no
-/// namespace changes which of another's rules gets a request.
+/// Among the rules that match a request under one hostname, the choice takes two steps:
+///
+/// 1. The first rule decides the *namespace*. In this step, catch-alls have the precedence given here.
+/// 2. The request goes to the first matching rule of that namespace. In this step, catch-alls have their own precedence.
+///
+/// So no namespace changes which of another namespace's rules gets a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CatchAll {
-    /// That of the path `/` of an Ingress.
+    /// The precedence of the path `/` of an Ingress.
     Root,
-    /// After all paths and default backends. For the rules on an alias.
+    /// After all paths and default backends. This is for the rules on an alias of a host.
     Alias,
-    /// After those too, and before the 404 of an Ingress's host.
+    /// After the rules on aliases too, and before the 404 of an Ingress's host.
     Fallback,
 }
 
@@ -174,7 +184,7 @@ pub enum Upgrade {
     },
 }
 
-/// A rule's overrides of its listener's [`Tracing`](crate::Tracing). They have no effect if the listener has none.
+/// A rule's overrides of its listener's [`Tracing`](crate::Tracing). They have no effect if the listener does not trace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RuleTracing {

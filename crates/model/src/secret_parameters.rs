@@ -8,63 +8,84 @@ use crate::{Action, ApiKeySource, Filter, Rule, TokenLocation};
 /// The query parameters in which a rule's clients may send credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretParameters {
-    /// Those with these names, and those whose names have a percent-escape, since filters decode names.
+    /// The parameters with these names. Any name with a percent-escape counts too, because filters decode names.
     Named(BTreeSet<Arc<str>>),
-    /// Any, because their names are not known.
+    /// Every parameter, because the names of the secret ones are not known.
     All,
 }
 
 impl SecretParameters {
-    /// Those of a rule. `None` if it has none.
+    /// The secret parameters of a rule. `None` if it has none.
     #[must_use]
     pub fn of(rule: &Rule) -> Option<SecretParameters> {
-        // A rule that fails has lost the filters that would name them, but its clients still send credentials.
+        // A rule that fails has lost the filters that would name the parameters, but its clients still send credentials.
         if matches!(rule.action, Action::Fail(_)) {
             return Some(SecretParameters::All);
         }
+
         let mut names = BTreeSet::new();
         for filter in &rule.filters {
-            match filter {
-                Filter::Jwt(jwt) => {
-                    let locations = jwt.providers.iter().flat_map(|provider| &provider.locations);
-                    names.extend(locations.filter_map(|location| match location {
-                        TokenLocation::QueryParameter(name) => Some(Arc::clone(name)),
-                        TokenLocation::Header { .. } | TokenLocation::Cookie(_) => None,
-                    }));
-                }
-                Filter::ApiKeyAuth(auth) => {
-                    names.extend(auth.sources.iter().filter_map(|source| match source {
-                        ApiKeySource::Query(name) => Some(Arc::clone(name)),
-                        ApiKeySource::Header(_) | ApiKeySource::Cookie(_) => None,
-                    }));
-                }
-                // The authorization code of a callback (RFC 6749 §4.1.2).
-                Filter::Oidc(_) => names.extend([Arc::from("code")]),
-                _ => {}
-            }
+            add_secret_names(filter, &mut names);
         }
-        (!names.is_empty()).then_some(SecretParameters::Named(names))
+        if names.is_empty() { None } else { Some(SecretParameters::Named(names)) }
     }
 
     /// How many bytes of a path and query may be logged: all, or those before the first secret value.
     #[must_use]
     pub fn loggable_length(&self, target: &[u8]) -> usize {
         let SecretParameters::Named(names) = self else {
-            return target.iter().position(|byte| *byte == b'?').map_or(target.len(), |at| at + 1);
+            let question_mark = target.iter().position(|byte| *byte == b'?');
+            return question_mark.map_or(target.len(), |index| index + 1);
         };
-        let is_secret =
-            |name: &&[u8]| name.contains(&b'%') || names.iter().any(|one| one.as_bytes() == *name);
+
+        // The first part is the path, and each other is a parameter. Each includes the separator after it.
         let mut parts = target.split_inclusive(|byte| matches!(byte, b'?' | b'&'));
         let mut length = parts.next().map_or(0, <[u8]>::len);
-        for part in parts {
-            let name = part.iter().position(|byte| *byte == b'=').and_then(|at| part.get(..at));
-            match name.filter(is_secret) {
-                Some(name) => return length + name.len() + 1,
-                None => length += part.len(),
+        for parameter in parts {
+            if let Some(name) = parameter_name(parameter)
+                && is_secret(name, names)
+            {
+                return length + name.len() + "=".len();
             }
+            length += parameter.len();
         }
         length
     }
+}
+
+/// Adds the names of the query parameters from which a filter reads credentials.
+fn add_secret_names(filter: &Filter, names: &mut BTreeSet<Arc<str>>) {
+    match filter {
+        Filter::Jwt(jwt) => {
+            let locations = jwt.providers.iter().flat_map(|provider| &provider.locations);
+            names.extend(locations.filter_map(|location| match location {
+                TokenLocation::QueryParameter(name) => Some(Arc::clone(name)),
+                TokenLocation::Header { .. } | TokenLocation::Cookie(_) => None,
+            }));
+        }
+        Filter::ApiKeyAuth(auth) => {
+            names.extend(auth.sources.iter().filter_map(|source| match source {
+                ApiKeySource::Query(name) => Some(Arc::clone(name)),
+                ApiKeySource::Header(_) | ApiKeySource::Cookie(_) => None,
+            }));
+        }
+        Filter::Oidc(_) => {
+            // The authorization code of a callback (RFC 6749 §4.1.2).
+            names.insert(Arc::from("code"));
+        }
+        _ => {}
+    }
+}
+
+/// What precedes a parameter's `=`. `None` if the parameter has no value.
+fn parameter_name(parameter: &[u8]) -> Option<&[u8]> {
+    let equals_sign = parameter.iter().position(|byte| *byte == b'=')?;
+    parameter.get(..equals_sign)
+}
+
+/// Whether a name is one of `secret_names`, or might be once its escapes are decoded.
+fn is_secret(name: &[u8], secret_names: &BTreeSet<Arc<str>>) -> bool {
+    name.contains(&b'%') || secret_names.iter().any(|secret| secret.as_bytes() == name)
 }
 
 #[cfg(test)]

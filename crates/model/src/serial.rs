@@ -1,5 +1,8 @@
-//! Serialization of the model: names and addresses become strings, and private keys are redacted. A few types have
-//! a different form for programs than for people (`is_human_readable`). Deserialization is in [`read`].
+//! Serialization of the model: names and addresses become strings, and private keys are redacted. Deserialization is
+//! in [`read`].
+//!
+//! A few types have two forms. People get the one for which the serializer `is_human_readable`, such as the JSON of
+//! `translate`. Programs, such as remote proxies, get the other.
 
 mod read;
 pub(crate) mod time;
@@ -24,14 +27,17 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// For `serialize_with`: a request target whose query people must not see.
+/// For `serialize_with`: writes a request target, and redacts its query in the form for people.
 pub(crate) fn with_secret_query<S: Serializer>(target: &str, to: S) -> Result<S::Ok, S::Error> {
-    match target.split_once('?').filter(|_| to.is_human_readable()) {
-        Some((path, _)) => to.collect_str(&format_args!("{path}?{REDACTED}")),
-        None => to.serialize_str(target),
+    if to.is_human_readable()
+        && let Some((path, _query)) = target.split_once('?')
+    {
+        return to.collect_str(&format_args!("{path}?{REDACTED}"));
     }
+    to.serialize_str(target)
 }
 
+/// Serializes each of these types as the text of its `Display`.
 macro_rules! as_displayed {
     ($($kind:ty),*) => {$(
         impl Serialize for $kind {
@@ -44,7 +50,8 @@ macro_rules! as_displayed {
 
 as_displayed!(HostPattern, OriginPattern, ListenerId, EndpointsKey, Transport, LogSubject);
 
-/// Text in a newtype with the type's name. Formats omit that name; `diff` recognizes the names of objects by it.
+/// Serializes each of these types as the text of its `Display`, wrapped in a newtype that has the type's name. Data
+/// formats omit that wrapper, but `diff` recognizes the names of objects by it.
 macro_rules! as_named_text {
     ($($kind:ident),*) => {$(
         impl Serialize for $kind {
@@ -57,6 +64,7 @@ macro_rules! as_named_text {
 
 as_named_text!(Origin, ClusterKey);
 
+/// Serializes each of these types as the text of its `as_str`.
 macro_rules! as_text {
     ($($kind:ty),*) => {$(
         impl Serialize for $kind {
@@ -88,7 +96,7 @@ impl Serialize for EndpointAddress {
 }
 
 impl Serialize for Age {
-    /// Seconds since the epoch, or null.
+    /// Writes the seconds since the epoch, or null.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         self.seconds().serialize(to)
     }
@@ -102,6 +110,7 @@ impl Serialize for Certificate {
             let chain: Vec<&[u8]> = key.cert.iter().map(AsRef::as_ref).collect();
             return (self.origin(), chain, &key.ocsp).serialize(to);
         }
+
         let mut fields = to.serialize_struct("Certificate", 4)?;
         fields.serialize_field("origin", self.origin())?;
         fields.serialize_field("names", self.names())?;
@@ -112,7 +121,7 @@ impl Serialize for Certificate {
 }
 
 impl Serialize for CaBundle {
-    /// The object that the certificates come from. The form for programs has them too.
+    /// Writes the object that the certificates come from. The form for programs has the certificates too.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if to.is_human_readable() {
             return self.origin().serialize(to);
@@ -130,24 +139,31 @@ impl Serialize for CaSet {
 
 impl Serialize for Model {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let fleets: BTreeMap<_, _> =
+            self.fleets.iter().map(|(fleet, ports)| (fleet.to_string(), by_address(ports))).collect();
+        let clusters: Vec<_> = self.clusters.values().collect();
+        let endpoints: Vec<_> = self.endpoints.values().collect();
+
         let mut fields = to.serialize_struct("Model", 4)?;
         fields.serialize_field("ports", &by_address(&self.ports))?;
-        let fleets = self.fleets.iter().map(|(fleet, ports)| (fleet.to_string(), by_address(ports)));
-        fields.serialize_field("fleets", &fleets.collect::<BTreeMap<_, _>>())?;
-        fields.serialize_field("clusters", &self.clusters.values().collect::<Vec<_>>())?;
-        fields.serialize_field("endpoints", &self.endpoints.values().collect::<Vec<_>>())?;
+        fields.serialize_field("fleets", &fleets)?;
+        fields.serialize_field("clusters", &clusters)?;
+        fields.serialize_field("endpoints", &endpoints)?;
         fields.end()
     }
 }
 
+/// The ports as they are serialized: keyed by a text such as `0.0.0.0:80/tcp`.
 fn by_address(ports: &Ports) -> BTreeMap<String, Arc<Port>> {
-    let name = |address: &BindAddress| {
-        format!("{}/{}", std::net::SocketAddr::new(address.ip, address.port), address.transport)
-    };
-    ports.iter().map(|(address, port)| (name(address), with_consumers_as_hostnames(port))).collect()
+    ports.iter().map(|(address, port)| (address_text(address), with_consumers_as_hostnames(port))).collect()
 }
 
-/// A port as it is written: see [`Listener::hostname_or_consumer`].
+fn address_text(address: &BindAddress) -> String {
+    format!("{}/{}", std::net::SocketAddr::new(address.ip, address.port), address.transport)
+}
+
+/// The port with each consumer namespace copied to its listener's `hostname`, where older readers expect it: see
+/// [`Listener::hostname_or_consumer`].
 fn with_consumers_as_hostnames(port: &Arc<Port>) -> Arc<Port> {
     if port.listeners.iter().all(|listener| listener.consumer_namespace.is_none()) {
         return Arc::clone(port);

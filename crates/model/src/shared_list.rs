@@ -3,7 +3,8 @@
 //! It is a B-tree with path copying. Comparing two versions skips the nodes that they share, so the changes between two
 //! configurations are found without visiting the whole list.
 //!
-//! It is implemented here because [`SharedList::since`] needs to see which nodes two versions share.
+//! The tree is implemented here, and not taken from a library, because [`SharedList::since`] needs to see which nodes
+//! two versions share.
 
 mod difference;
 mod iter;
@@ -23,7 +24,7 @@ use node::Node;
 
 /// A persistent list of shared items. Cloning is O(1); making a change, and finding it again, is O(log n).
 pub struct SharedList<T> {
-    /// No node is empty.
+    /// The root of the tree. `None` for an empty list, because no node is ever empty.
     root: Option<Arc<Node<T>>>,
 }
 
@@ -40,7 +41,7 @@ impl<T> SharedList<T> {
         self.root.as_ref().map_or(0, |root| root.len())
     }
 
-    /// Whether there are none.
+    /// Whether the list has no items.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.root.is_none()
@@ -64,10 +65,10 @@ impl<T> SharedList<T> {
         self.root.as_ref()?.leaf_items_from(index).first()
     }
 
-    /// The index of an item in a sorted list, like [`slice::binary_search_by`].
+    /// Finds the index of an item in a sorted list, like [`slice::binary_search_by`].
     ///
     /// # Errors
-    /// The index at which it would be inserted.
+    /// When there is no such item. The error is the index at which it would be inserted.
     pub fn search(&self, order: impl Fn(&T) -> Ordering) -> Result<usize, usize> {
         self.root.as_ref().map_or(Err(0), |root| root.search(&order))
     }
@@ -78,8 +79,10 @@ impl<T> SharedList<T> {
             self.root = Some(Arc::new(Node::Leaf(vec![item])));
             return;
         };
-        if let Some(half) = Arc::make_mut(root).insert(index, item) {
-            *root = Arc::new(Node::branch(vec![Arc::clone(root), Arc::new(half)]));
+
+        // If the root had to be split, its halves get a new root, and the tree grows by one level.
+        if let Some(second_half) = Arc::make_mut(root).insert(index, item) {
+            *root = Arc::new(Node::branch(vec![Arc::clone(root), Arc::new(second_half)]));
         }
     }
 
@@ -92,15 +95,23 @@ impl<T> SharedList<T> {
 
     /// Removes the item at an index, if there is one.
     pub fn remove(&mut self, index: usize) {
-        let Some(root) = self.root.as_mut().filter(|root| index < root.len()) else { return };
-        Arc::make_mut(root).remove(index);
-        while let [only] = root.children() {
-            *root = Arc::clone(only);
+        let Some(root) = &mut self.root else { return };
+        if index >= root.len() {
+            return;
         }
-        self.root.take_if(|root| root.len() == 0);
+        Arc::make_mut(root).remove(index);
+
+        // A root with a single child is a needless level.
+        while let [only_child] = root.children() {
+            *root = Arc::clone(only_child);
+        }
+        if root.len() == 0 {
+            self.root = None;
+        }
     }
 
-    /// Inserts, replaces or removes the item at a result of [`SharedList::search`].
+    /// Puts `item` at a `position` that [`SharedList::search`] has returned, by inserting or replacing. With `None`,
+    /// removes the item that was found, if any.
     pub fn set(&mut self, position: Result<usize, usize>, item: Option<Arc<T>>) {
         match (position, item) {
             (Ok(index), Some(item)) => self.replace(index, item),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::{Difference, SharedList};
 
-/// An ordered map with the costs of a [`SharedList`].
+/// An ordered map, stored as a [`SharedList`] of entries that is sorted by key. It has the same costs as that list.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SharedMap<K, V>(SharedList<(K, V)>);
 
@@ -18,7 +18,7 @@ impl<K, V> SharedMap<K, V> {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Whether the map has no entries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -39,11 +39,12 @@ impl<K, V> SharedMap<K, V> {
         self.0.iter().map(|entry| &entry.1)
     }
 
-    /// The entries for whose keys `order` returns `Equal`. It must be consistent with the order of the keys.
+    /// The entries for whose keys `order` returns `Equal`. `order` must be consistent with the order of the keys.
     pub fn equal_range(&self, order: impl Fn(&K) -> Ordering) -> impl Iterator<Item = (&K, &V)> {
-        let (Ok(first) | Err(first)) = self.0.search(|(key, _)| order(key).then(Ordering::Greater));
-        let entries = (first..).map_while(|index| self.0.get(index));
-        entries.map(|entry| (&entry.0, &entry.1)).take_while(move |(key, _)| order(key).is_eq())
+        // With `Equal` turned into `Greater`, the search ends before the first equal key, instead of at any of them.
+        let (Ok(start) | Err(start)) = self.0.search(|(key, _)| order(key).then(Ordering::Greater));
+        let entries_from_start = (start..).map_while(|index| self.0.get(index));
+        entries_from_start.map(|entry| (&entry.0, &entry.1)).take_while(move |(key, _)| order(key).is_eq())
     }
 
     /// The entries removed and added since an earlier map, at the cost of [`SharedList::since`].
@@ -54,17 +55,18 @@ impl<K, V> SharedMap<K, V> {
 }
 
 impl<K: Ord, V> SharedMap<K, V> {
+    /// The index of a key's entry or, as an error, the index at which it would be inserted.
     fn position(&self, key: &K) -> Result<usize, usize> {
         self.0.search(|(other, _)| other.cmp(key))
     }
 
-    fn at(&self, position: Result<usize, usize>) -> Option<&V> {
+    fn value_at(&self, position: Result<usize, usize>) -> Option<&V> {
         self.0.get(position.ok()?).map(|entry| &entry.1)
     }
 
     /// The value of a key.
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.at(self.position(key))
+        self.value_at(self.position(key))
     }
 
     /// Whether a key has a value.
@@ -80,25 +82,40 @@ impl<K: Ord, V> SharedMap<K, V> {
     /// Computes a key's new value from its current one. `None` removes the key.
     pub fn update(&mut self, key: K, make: impl FnOnce(Option<&V>) -> Option<V>) {
         let position = self.position(&key);
-        let entry = make(self.at(position)).map(|value| Arc::new((key, value)));
+        let entry = make(self.value_at(position)).map(|value| Arc::new((key, value)));
         self.0.set(position, entry);
     }
 }
 
 impl<K: Ord, V> SharedMap<K, Arc<V>> {
-    /// The entries that an earlier map does not have, or has with another allocation.
+    /// The entries whose keys an earlier map does not have, or whose values are another allocation there.
     #[must_use]
     pub fn changed_since(&self, earlier: &Self) -> Vec<Arc<(K, Arc<V>)>> {
-        let Difference { gone, mut new } = self.0.since(&earlier.0);
-        // Both lists are sorted by key, so walk them together. Drop entries that were put back with the same value.
+        let Difference { gone, new: mut changed } = self.0.since(&earlier.0);
+
+        // An entry that was put back with the same value is both gone and new, but has not changed. Both lists are sorted
+        // by key, so one pass over them finds such entries.
         let mut gone = gone.iter().peekable();
-        new.retain(|entry| {
-            let same = |old: &&Arc<(K, Arc<V>)>| Arc::ptr_eq(&old.1, &entry.1) && old.0 == entry.0;
-            while gone.next_if(|old| !same(old) && old.0 < entry.0).is_some() {}
-            gone.next_if(same).is_none()
+        changed.retain(|entry| {
+            while let Some(old) = gone.peek() {
+                if is_same_entry(old, entry) {
+                    gone.next();
+                    return false;
+                }
+                if old.0 >= entry.0 {
+                    break;
+                }
+                gone.next();
+            }
+            true
         });
-        new
+        changed
     }
+}
+
+/// Whether two entries have equal keys and the same allocation as their value.
+fn is_same_entry<K: Eq, V>(one: &(K, Arc<V>), other: &(K, Arc<V>)) -> bool {
+    Arc::ptr_eq(&one.1, &other.1) && one.0 == other.0
 }
 
 impl<K, V> Default for SharedMap<K, V> {
@@ -121,7 +138,9 @@ impl<K: Ord, V> FromIterator<(K, V)> for SharedMap<K, V> {
 
 impl<K: Ord, V> Extend<(K, V)> for SharedMap<K, V> {
     fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, entries: I) {
-        entries.into_iter().for_each(|(key, value)| self.insert(key, value));
+        for (key, value) in entries {
+            self.insert(key, value);
+        }
     }
 }
 

@@ -15,7 +15,7 @@ pub struct Template(pub Vec<TemplatePart>);
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TemplatePart {
-    /// This text, which has no control characters unless it is a body.
+    /// Literal text. It has no control characters, unless the template is for a body.
     Text(Arc<str>),
     /// A request header. Empty if it is absent.
     Header(HeaderName),
@@ -27,33 +27,35 @@ pub enum TemplatePart {
     Method,
     /// The path and query, before any directive has changed them.
     Target,
-    /// The same, percent-encoded as the value of a query parameter.
+    /// The same path and query as `Target`, percent-encoded as the value of a query parameter.
     EscapedTarget,
     /// The client's IP address.
     ClientIp,
-    /// The path as nginx reads it: decoded, without repeated slashes and dot segments. Only `%`, `?`, `#` and bytes that are
-    /// not printable ASCII are encoded.
+    /// The path as nginx reads it: decoded, without repeated slashes and dot segments. Only `%`, `?`, `#` and bytes that
+    /// are not printable ASCII are encoded.
     Path,
     /// The query.
     Query,
-    /// `?` if there is a query.
+    /// `?` if there is a query, and otherwise nothing.
     QuerySeparator,
-    /// A query parameter, as it was sent. The case of its name does not count.
+    /// A query parameter, as it was sent. Its name matches in any letter case.
     Parameter(Arc<str>),
-    /// A cookie. The case of its name does not count.
+    /// A cookie. Its name matches in any letter case.
     Cookie(Arc<str>),
-    /// What a directive has set, or a group of a regular expression.
+    /// A variable that a directive has set, or a group of a regular expression.
     Variable(Arc<str>),
 }
 
 impl Template {
-    /// Its text, if it has no variables.
+    /// The template's text. `None` if it has variables.
     #[must_use]
     pub fn to_text(&self) -> Option<String> {
-        self.0.iter().all(|part| matches!(part, TemplatePart::Text(_))).then(|| self.to_string())
+        let is_literal = self.0.iter().all(|part| matches!(part, TemplatePart::Text(_)));
+        is_literal.then(|| self.to_string())
     }
 
-    /// Whether its variables are only headers, the request line and the client's address, which both engines can expand.
+    /// Whether both engines can expand the template: its variables are only headers, the request line and the client's
+    /// address.
     #[must_use]
     pub fn is_basic(&self) -> bool {
         use TemplatePart::{Authority, ClientIp, EscapedTarget, Header, Host, Method, Target, Text};
@@ -65,32 +67,39 @@ impl Template {
         })
     }
 
-    /// The same with command operators, where the host keeps its port. `None` if a part has no operator.
+    /// The template as a format string with Envoy's command operators. `None` if a variable has no operator.
+    ///
+    /// `Host` becomes the authority, and so keeps its port.
     #[must_use]
     pub fn to_format(&self) -> Option<FormatString> {
-        let operator = |part: &TemplatePart| {
-            Some(match part {
-                TemplatePart::Text(text) => text.replace('%', "%%"),
-                TemplatePart::Header(name) => format!("%REQ({})%", name.as_str()),
-                TemplatePart::Authority | TemplatePart::Host => "%REQ(:authority)%".to_owned(),
-                TemplatePart::Method => "%REQ(:method)%".to_owned(),
-                TemplatePart::Target => "%REQ(:path)%".to_owned(),
-                TemplatePart::ClientIp => "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(),
-                TemplatePart::EscapedTarget
-                | TemplatePart::Path
-                | TemplatePart::Query
-                | TemplatePart::QuerySeparator
-                | TemplatePart::Parameter(_)
-                | TemplatePart::Cookie(_)
-                | TemplatePart::Variable(_) => return None,
-            })
-        };
-        FormatString::new(&self.0.iter().map(operator).collect::<Option<String>>()?).ok()
+        let text: String = self.0.iter().map(TemplatePart::to_format_text).collect::<Option<_>>()?;
+        FormatString::new(&text).ok()
+    }
+}
+
+impl TemplatePart {
+    /// The part as it is written in a format string. `None` if there is no operator for it.
+    fn to_format_text(&self) -> Option<String> {
+        Some(match self {
+            TemplatePart::Text(text) => text.replace('%', "%%"),
+            TemplatePart::Header(name) => format!("%REQ({})%", name.as_str()),
+            TemplatePart::Authority | TemplatePart::Host => "%REQ(:authority)%".to_owned(),
+            TemplatePart::Method => "%REQ(:method)%".to_owned(),
+            TemplatePart::Target => "%REQ(:path)%".to_owned(),
+            TemplatePart::ClientIp => "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(),
+            TemplatePart::EscapedTarget
+            | TemplatePart::Path
+            | TemplatePart::Query
+            | TemplatePart::QuerySeparator
+            | TemplatePart::Parameter(_)
+            | TemplatePart::Cookie(_)
+            | TemplatePart::Variable(_) => return None,
+        })
     }
 }
 
 impl fmt::Display for Template {
-    /// With nginx's names for the variables.
+    /// Writes the template with nginx's names for the variables.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|part| match part {
             TemplatePart::Text(text) => f.write_str(text),

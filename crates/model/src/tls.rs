@@ -1,4 +1,4 @@
-//! Downstream TLS.
+//! How a listener terminates its clients' TLS, and the TLS options that connections to backends have too.
 
 mod certificate_checks;
 mod names;
@@ -14,14 +14,16 @@ pub use names::NamedTlsValue;
 use crate::serial::is_default;
 use crate::{CaSet, Certificate, HostPattern};
 
-/// The settings of one server name of a listener.
+/// The TLS settings for one server name (SNI) of a listener, which come from an Ingress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HostTls {
-    /// It is presented only for that name, whatever other names it has.
+    /// The certificate. It is presented only for this server name, whatever other names it has.
     pub certificate: Option<Arc<Certificate>>,
-    /// Used unless the listener validates clients itself. Only a [`ClientCertificateCheck`](crate::ClientCertificateCheck)
-    /// sees the result, since other hosts must not trust these CAs.
+    /// The validation of client certificates, which applies unless the listener validates clients itself.
+    ///
+    /// Only a [`ClientCertificateCheck`](crate::ClientCertificateCheck) sees the result, since other hosts must not
+    /// trust these CAs.
     pub clients: Option<Arc<ClientValidation>>,
 }
 
@@ -29,42 +31,44 @@ pub struct HostTls {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsServer {
-    /// In the order of `certificateRefs`; chosen by [the closest name](Certificate::rank_for) that the client can verify,
-    /// then by order. Empty only in a model that is not served, for an automatic certificate that was not ordered.
+    /// The certificates, in the order of `certificateRefs`. A client gets the one with
+    /// [the closest name](Certificate::rank_for) among those that it can verify, and the order breaks ties.
+    ///
+    /// Empty only in a model that is not served, for an automatic certificate that was not ordered.
     pub certificates: Vec<Arc<Certificate>>,
     /// Versions, ciphers and ALPN.
     pub options: TlsOptions,
     /// Client certificate validation (mTLS). `None` accepts all clients.
     pub clients: Option<Arc<ClientValidation>>,
-    /// The settings of Ingresses. Their certificates take precedence over `certificates`.
+    /// The settings of Ingresses, by server name. Their certificates take precedence over `certificates`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub by_host: Arc<BTreeMap<HostPattern, HostTls>>,
 }
 
 impl TlsServer {
-    /// All certificates that it may present, possibly with duplicates.
+    /// All certificates that the listener may present, possibly with duplicates.
     pub fn all_certificates(&self) -> impl Iterator<Item = &Arc<Certificate>> {
         self.certificates.iter().chain(self.host_certificates().map(|(_, certificate)| certificate))
     }
 
-    /// The server names that have a certificate of their own.
+    /// The server names that have a certificate of their own, each with that certificate.
     pub fn host_certificates(&self) -> impl Iterator<Item = (&HostPattern, &Arc<Certificate>)> {
         self.by_host.iter().filter_map(|(host, tls)| Some((host, tls.certificate.as_ref()?)))
     }
 
-    /// The certificate of the most specific of those server names that covers all of `hosts`.
+    /// The certificate for all of `hosts`: that of the most specific server name which covers them and has one.
     #[must_use]
     pub fn host_certificate(&self, hosts: &HostPattern) -> Option<&Arc<Certificate>> {
         hosts.covering().find_map(|pattern| self.by_host.get(&pattern)?.certificate.as_ref())
     }
 
-    /// The client validation of the most specific of those server names that covers all of `hosts`, and has any.
+    /// The client validation for all of `hosts`: that of the most specific server name which covers them and has one.
     #[must_use]
     pub fn host_validation(&self, hosts: &HostPattern) -> Option<&Arc<ClientValidation>> {
         hosts.covering().find_map(|pattern| self.by_host.get(&pattern)?.clients.as_ref())
     }
 
-    /// The server names that ask for client certificates.
+    /// The server names that ask for client certificates, each with its validation.
     pub fn host_validations(&self) -> impl Iterator<Item = (&HostPattern, &Arc<ClientValidation>)> {
         self.by_host.iter().filter_map(|(host, tls)| Some((host, tls.clients.as_ref()?)))
     }
@@ -74,7 +78,7 @@ impl TlsServer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientValidation {
-    /// What happens to clients without a valid one.
+    /// What happens to clients without a valid certificate.
     pub mode: ClientMode,
     /// The trusted CAs. Only modes that accept untrusted certificates may have none.
     pub authorities: Arc<CaSet>,
@@ -87,13 +91,13 @@ pub struct ClientValidation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ClientMode {
-    /// They are rejected.
+    /// Clients without a valid certificate are rejected.
     AllowValidOnly,
-    /// They are served, and the backend decides. Only valid certificates are forwarded to it.
+    /// All clients are served, and the backend decides. Only valid certificates are forwarded to it.
     AllowInsecureFallback,
-    /// Those without any certificate are served, and those with an invalid one are rejected.
+    /// Clients without any certificate are served, and those with an invalid one are rejected.
     VerifyIfGiven,
-    /// Those without any certificate are rejected, and those with an invalid one are served.
+    /// Clients without any certificate are rejected, and those with an invalid one are served.
     RequireAny,
 }
 
@@ -206,18 +210,19 @@ pub enum CipherSuite {
 }
 
 impl CipherSuite {
-    /// Whether it encrypts with CBC. Only such suites exist below TLS 1.2 (RFC 5288 §4, RFC 7905 §2).
+    /// Whether the suite encrypts with CBC. Only such suites exist below TLS 1.2 (RFC 5288 §4, RFC 7905 §2).
     #[must_use]
     pub fn is_cbc(self) -> bool {
+        // OpenSSL's names do not mention CBC. Here, exactly the suites with a SHA-1 MAC use it.
         self.as_str().ends_with("-SHA")
     }
 
-    /// Whether it needs an RSA certificate. The others need an ECDSA or Ed25519 certificate.
+    /// Whether the suite needs an RSA certificate. The other suites need an ECDSA or Ed25519 certificate.
     pub(crate) fn needs_rsa_key(self) -> bool {
         !self.as_str().starts_with("ECDHE-ECDSA-")
     }
 
-    /// Whether it has RSA key exchange, in which the server signs nothing.
+    /// Whether the suite has RSA key exchange, in which the server signs nothing.
     pub(crate) fn has_rsa_key_exchange(self) -> bool {
         !self.as_str().starts_with("ECDHE-")
     }

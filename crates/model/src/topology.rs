@@ -9,9 +9,9 @@ use crate::{Endpoint, EndpointState, Endpoints};
 /// Where a proxy runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Locality {
-    /// The zone, as nodes are labelled with it (`topology.kubernetes.io/zone`); none if it is not known.
+    /// The zone, as in a node's label `topology.kubernetes.io/zone`. `None` if it is not known.
     pub zone: Option<Arc<str>>,
-    /// The name of the node; none if it is not known.
+    /// The name of the node. `None` if it is not known.
     pub node: Option<Arc<str>>,
 }
 
@@ -19,64 +19,75 @@ pub struct Locality {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Hints {
-    /// Zones whose proxies should use it; empty if there is no such hint.
+    /// The zones whose proxies should use the endpoint. Empty if there is no such hint.
     pub zones: Vec<Arc<str>>,
-    /// Nodes whose proxies should use it; empty if there is no such hint.
+    /// The nodes whose proxies should use the endpoint. Empty if there is no such hint.
     pub nodes: Vec<Arc<str>>,
 }
 
 /// Which of a backend's endpoints a proxy uses.
 ///
-/// Source: `EndpointConditions` and `EndpointHints` field documentation, KEP-1669, KEP-2433, KEP-3015; what kube-proxy
-/// does.
+/// Source: `EndpointConditions` and `EndpointHints` field documentation, KEP-1669, KEP-2433, KEP-3015. kube-proxy does
+/// the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
-    /// The ready endpoints hinted for its node. Requires node hints on all ready endpoints.
+    /// The ready endpoints that are hinted for the proxy's node. This requires node hints on all ready endpoints.
     SameNode,
-    /// The ready endpoints hinted for its zone. Requires zone hints on all ready endpoints.
+    /// The ready endpoints that are hinted for the proxy's zone. This requires zone hints on all ready endpoints.
     SameZone,
     /// All ready endpoints.
     Ready,
-    /// None is ready, so those that are terminating but still serving.
+    /// The endpoints that are terminating but still serving, because none is ready.
     Draining,
 }
 
 impl Selection {
-    /// The selection for a proxy in this locality. Hints of one kind are ignored if an endpoint lacks them or none
-    /// matches. Otherwise a few endpoints could get all traffic just because the others have no hints.
+    /// The selection for a proxy in this locality.
+    ///
+    /// Hints of one kind are ignored if none matches the locality, or if a ready endpoint lacks them. Otherwise a few
+    /// endpoints could get all traffic just because the others have no hints.
     #[must_use]
     pub fn of(endpoints: &Endpoints, locality: &Locality) -> Selection {
-        let ready = || endpoints.endpoints.iter().filter(|endpoint| endpoint.state == EndpointState::Ready);
-        if ready().next().is_none() {
+        if ready_endpoints(endpoints).next().is_none() {
             return Selection::Draining;
         }
-        let is_usable = |selection: Selection, hints: fn(&Hints) -> &[Arc<str>]| {
-            ready().all(|endpoint| !hints(&endpoint.hints).is_empty())
-                && ready().any(|endpoint| selection.includes(endpoint, locality))
-        };
-        if is_usable(Selection::SameNode, |hints| &hints.nodes) {
-            Selection::SameNode
-        } else if is_usable(Selection::SameZone, |hints| &hints.zones) {
-            Selection::SameZone
-        } else {
-            Selection::Ready
+
+        let all_have_node_hints = ready_endpoints(endpoints).all(|endpoint| !endpoint.hints.nodes.is_empty());
+        if all_have_node_hints && Selection::SameNode.includes_any(endpoints, locality) {
+            return Selection::SameNode;
+        }
+
+        let all_have_zone_hints = ready_endpoints(endpoints).all(|endpoint| !endpoint.hints.zones.is_empty());
+        if all_have_zone_hints && Selection::SameZone.includes_any(endpoints, locality) {
+            return Selection::SameZone;
+        }
+        Selection::Ready
+    }
+
+    /// Whether a proxy in this locality uses an endpoint.
+    #[must_use]
+    pub fn includes(self, endpoint: &Endpoint, locality: &Locality) -> bool {
+        let is_ready = endpoint.state == EndpointState::Ready;
+        let hints = &endpoint.hints;
+        match self {
+            Selection::Draining => endpoint.state == EndpointState::Draining,
+            Selection::Ready => is_ready,
+            Selection::SameNode => {
+                is_ready && locality.node.as_ref().is_some_and(|node| hints.nodes.contains(node))
+            }
+            Selection::SameZone => {
+                is_ready && locality.zone.as_ref().is_some_and(|zone| hints.zones.contains(zone))
+            }
         }
     }
 
-    /// Whether an endpoint is selected.
-    #[must_use]
-    pub fn includes(self, endpoint: &Endpoint, locality: &Locality) -> bool {
-        let names = |hints: &[Arc<str>], place: &Option<Arc<str>>| {
-            place.as_ref().is_some_and(|place| hints.contains(place))
-        };
-        match self {
-            Selection::Draining => endpoint.state == EndpointState::Draining,
-            _ if endpoint.state != EndpointState::Ready => false,
-            Selection::Ready => true,
-            Selection::SameNode => names(&endpoint.hints.nodes, &locality.node),
-            Selection::SameZone => names(&endpoint.hints.zones, &locality.zone),
-        }
+    fn includes_any(self, endpoints: &Endpoints, locality: &Locality) -> bool {
+        endpoints.endpoints.iter().any(|endpoint| self.includes(endpoint, locality))
     }
+}
+
+fn ready_endpoints(endpoints: &Endpoints) -> impl Iterator<Item = &Endpoint> {
+    endpoints.endpoints.iter().filter(|endpoint| endpoint.state == EndpointState::Ready)
 }
 
 #[cfg(test)]

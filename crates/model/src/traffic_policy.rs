@@ -44,10 +44,12 @@ pub struct TrafficPolicy {
     /// How traffic is divided among zones. It replaces the endpoints' topology hints.
     #[serde(skip_serializing_if = "is_default")]
     pub zones: Option<ZoneAwareness>,
-    /// Request headers that may name the endpoint, as `IP:port[,IP:port]`. Only the cluster's own endpoints can be named.
+    /// Request headers that may name the endpoint, as `IP:port[,IP:port]`. Only the cluster's own endpoints can be
+    /// named.
     #[serde(skip_serializing_if = "is_default")]
     pub endpoint_override: Vec<HeaderName>,
-    /// Whether the backend's [`EndpointPicker`](crate::EndpointPicker) lists the endpoints for each request, in order of preference.
+    /// Whether the backend's [`EndpointPicker`](crate::EndpointPicker) lists the endpoints for each request, in order of
+    /// preference.
     #[serde(skip_serializing_if = "is_default")]
     pub is_picked: bool,
     /// Active health checks.
@@ -56,10 +58,10 @@ pub struct TrafficPolicy {
     /// Passive health checks.
     #[serde(skip_serializing_if = "is_default")]
     pub outlier_detection: Option<OutlierDetection>,
-    /// If less than this percentage of the endpoints is healthy, all are used. Zero disables that.
+    /// If less than this percentage of the endpoints is healthy, all endpoints are used. Zero turns this off.
     #[serde(skip_serializing_if = "is_default")]
     pub panic_threshold: Option<u8>,
-    /// Whether requests fail below that threshold instead.
+    /// Whether requests fail below the `panic_threshold`, instead of going to all endpoints.
     #[serde(skip_serializing_if = "is_default")]
     pub fails_on_panic: bool,
     /// Limits on concurrency.
@@ -74,7 +76,8 @@ pub struct TrafficPolicy {
     /// Settings of connections to endpoints.
     #[serde(skip_serializing_if = "is_default")]
     pub connection: UpstreamConnectionOptions,
-    /// HTTP/1 settings. A cluster that has them offers only HTTP/1.1 by ALPN, unless its protocol is HTTP/2 or the client's.
+    /// HTTP/1 settings. A cluster that has them offers only HTTP/1.1 by ALPN, unless its protocol is HTTP/2 or
+    /// `use_client_protocol` is set.
     #[serde(skip_serializing_if = "is_default")]
     pub http1: Option<UpstreamHttp1Options>,
     /// HTTP/2 settings.

@@ -1,4 +1,4 @@
-//! Deserialization of the model. Every value is validated again.
+//! Deserialization of the model. Every value is validated again, so that a decoded model is as valid as a resolved one.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -51,17 +51,18 @@ from_text! {
 const SUBJECTS: [LogSubject; 4] =
     [LogSubject::Everything, LogSubject::Connections, LogSubject::Requests, LogSubject::Attempts];
 
+/// The error message for a text that does not parse.
 fn invalid(what: &str, text: &str) -> String {
     format!("{text:?} is not a valid {what}")
 }
 
-/// The value that is displayed as `text`.
-fn one_of<T: Copy + fmt::Display>(all: &[T], text: &str) -> Option<T> {
-    all.iter().copied().find(|one| one.to_string() == text)
+/// The one among `candidates` that is displayed as `text`.
+fn one_of<T: Copy + fmt::Display>(candidates: &[T], text: &str) -> Option<T> {
+    candidates.iter().copied().find(|candidate| candidate.to_string() == text)
 }
 
 impl Origin {
-    /// The object that a text such as `HTTPRoute/default/web` names, or `GatewayClass/web`.
+    /// Parses `KIND/NAMESPACE/NAME`, or `KIND/NAME` for an object without a namespace.
     fn parse(text: &str) -> Option<Origin> {
         let (kind, rest) = text.split_once('/')?;
         let (namespace, name) = rest.split_once('/').unwrap_or(("", rest));
@@ -70,39 +71,45 @@ impl Origin {
 }
 
 impl EndpointsKey {
+    /// Parses `ORIGIN[:PORT][/udp]`, as `Display` writes it.
     fn parse(text: &str) -> Option<EndpointsKey> {
-        let (text, transport) = match text.strip_suffix("/udp") {
-            Some(text) => (text, Transport::Udp),
+        let (origin_and_port, transport) = match text.strip_suffix("/udp") {
+            Some(rest) => (rest, Transport::Udp),
             None => (text, Transport::Tcp),
         };
-        let (origin, port) = match text.rsplit_once(':') {
+        let (origin, port) = match origin_and_port.rsplit_once(':') {
             Some((origin, port)) => (origin, port.parse().ok()?),
-            None => (text, 0),
+            None => (origin_and_port, 0),
         };
         Some(EndpointsKey { origin: Origin::parse(origin)?, port, transport })
     }
 }
 
 impl ClusterKey {
+    /// Parses `PROTOCOL:ENDPOINTS[@VARIANT]`, as `Display` writes it.
     fn parse(text: &str) -> Option<ClusterKey> {
-        let (text, variant) =
-            text.split_once('@').map_or((text, None), |(text, variant)| (text, Some(variant.into())));
-        let (protocol, endpoints) = text.split_once(':')?;
-        let protocol = UpstreamProtocol::ALL.into_iter().find(|known| known.as_str() == protocol)?;
+        let (plain_key, variant) = match text.split_once('@') {
+            Some((plain_key, variant)) => (plain_key, Some(variant.into())),
+            None => (text, None),
+        };
+        let (protocol_name, endpoints) = plain_key.split_once(':')?;
+        let protocol =
+            UpstreamProtocol::ALL.into_iter().find(|protocol| protocol.as_str() == protocol_name)?;
         Some(ClusterKey { endpoints: EndpointsKey::parse(endpoints)?, protocol, variant })
     }
 }
 
 impl<'de> Deserialize<'de> for Age {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Age, D::Error> {
-        Ok(Option::deserialize(from)?.map_or(Age::UNKNOWN, Age::created_at))
+        let seconds = Option::<i64>::deserialize(from)?;
+        Ok(seconds.map_or(Age::UNKNOWN, Age::created_at))
     }
 }
 
 impl<'de> Deserialize<'de> for HeaderValue {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<HeaderValue, D::Error> {
-        struct Bytes;
-        impl Visitor<'_> for Bytes {
+        struct HeaderValueVisitor;
+        impl Visitor<'_> for HeaderValueVisitor {
             type Value = HeaderValue;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -113,7 +120,8 @@ impl<'de> Deserialize<'de> for HeaderValue {
                 HeaderValue::new(bytes).ok_or_else(|| E::custom("a header's value holds control characters"))
             }
         }
-        from.deserialize_byte_buf(Bytes)
+
+        from.deserialize_byte_buf(HeaderValueVisitor)
     }
 }
 

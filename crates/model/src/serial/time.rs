@@ -1,4 +1,5 @@
-//! Durations in milliseconds, as the Gateway API writes them.
+//! Serialization of durations as milliseconds, such as `1500ms`, which is how the Gateway API writes them. Fields use
+//! this module with `#[serde(with = "crate::serial::time")]`.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,7 +18,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration
     Milliseconds::deserialize(from).map(|Milliseconds(duration)| duration)
 }
 
-/// The same for an optional duration.
+/// Serialization of an `Option<Duration>` as milliseconds or null.
 pub(crate) mod optional {
     use super::*;
 
@@ -26,8 +27,8 @@ pub(crate) mod optional {
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-        let read = Option::<Milliseconds>::deserialize(from)?;
-        Ok(read.map(|Milliseconds(duration)| duration))
+        let milliseconds = Option::<Milliseconds>::deserialize(from)?;
+        Ok(milliseconds.map(|Milliseconds(duration)| duration))
     }
 }
 
@@ -46,8 +47,9 @@ impl Serialize for Milliseconds {
 impl<'de> Deserialize<'de> for Milliseconds {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Milliseconds, D::Error> {
         let text = String::deserialize(from)?;
-        let number = text.strip_suffix("ms").and_then(|number| number.parse().ok());
-        let duration = number.map(|number| Milliseconds(Duration::from_millis(number)));
-        duration.ok_or_else(|| de::Error::custom(format_args!("{text:?} is not a number of milliseconds")))
+        match text.strip_suffix("ms").and_then(|number| number.parse().ok()) {
+            Some(millis) => Ok(Milliseconds(Duration::from_millis(millis))),
+            None => Err(de::Error::custom(format_args!("{text:?} is not a number of milliseconds"))),
+        }
     }
 }

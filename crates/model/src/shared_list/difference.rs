@@ -6,53 +6,74 @@ use std::sync::Arc;
 use super::node::Node;
 use super::{Items, SharedList};
 
-/// The allocations that only one of two lists has, each in the order of its list.
+/// The items that only one of two lists has, each in the order of its list. Items are compared by pointer, so a changed
+/// item is both gone and new.
 #[derive(Debug)]
 pub struct Difference<T> {
-    /// Only in the earlier list.
+    /// The items that only the earlier list has.
     pub gone: Vec<Arc<T>>,
-    /// Only in the later list.
+    /// The items that only the later list has.
     pub new: Vec<Arc<T>>,
 }
 
 impl<T> SharedList<T> {
-    /// The items removed and added since an earlier list. Neither list may contain an allocation twice. If one was
-    /// derived from the other, the cost is proportional to the changes; otherwise it is one pointer comparison per
-    /// item.
+    /// The items removed and added since an earlier list. Neither list may contain the same allocation twice.
+    ///
+    /// If one list was derived from the other, the cost is proportional to the changes. Otherwise it is one pointer
+    /// comparison for each item.
     #[must_use]
     pub fn since(&self, earlier: &SharedList<T>) -> Difference<T> {
-        let height = |list: &SharedList<T>| list.root.as_ref().map_or(0, |root| root.height());
-        diff_levels((earlier.root.as_slice(), height(earlier)), (self.root.as_slice(), height(self)))
+        diff_levels(&Level::root(earlier), &Level::root(self))
     }
 }
 
-/// Nodes of one height, and that height.
-type Level<'l, T> = (&'l [Arc<Node<T>>], usize);
+/// Nodes of one tree that have the same height, in order. Leaves have the height 0.
+struct Level<'l, T> {
+    nodes: Cow<'l, [Arc<Node<T>>]>,
+    height: usize,
+}
 
-/// Descends both trees one level at a time, dropping the nodes that they share.
-fn diff_levels<T>((old, old_height): Level<'_, T>, (new, new_height): Level<'_, T>) -> Difference<T> {
-    if old_height > new_height {
-        return diff_levels((&flatten_parts(old, Node::children), old_height - 1), (new, new_height));
+impl<'l, T> Level<'l, T> {
+    /// The top level of a list, which has no node if the list is empty.
+    fn root(list: &'l SharedList<T>) -> Level<'l, T> {
+        let height = list.root.as_ref().map_or(0, |root| root.height());
+        Level { nodes: Cow::Borrowed(list.root.as_slice()), height }
     }
-    if new_height > old_height {
-        return diff_levels((old, old_height), (&flatten_parts(new, Node::children), new_height - 1));
+
+    /// The children of all these nodes, which must not be leaves.
+    fn below(&self) -> Level<'_, T> {
+        Level { nodes: flatten_parts(&self.nodes, Node::children), height: self.height - 1 }
     }
-    let [old, new] = unshared(old, new);
-    if old.is_empty() && new.is_empty() {
+}
+
+/// Descends both trees one level at a time, dropping the nodes that they share, and compares the items that remain.
+fn diff_levels<T>(old: &Level<'_, T>, new: &Level<'_, T>) -> Difference<T> {
+    // Only nodes of the same height can be shared, so the taller tree descends alone first.
+    if old.height > new.height {
+        return diff_levels(&old.below(), new);
+    }
+    if new.height > old.height {
+        return diff_levels(old, &new.below());
+    }
+    let height = old.height;
+
+    let [old_nodes, new_nodes] = unshared(&old.nodes, &new.nodes);
+    if old_nodes.is_empty() && new_nodes.is_empty() {
         return Difference { gone: Vec::new(), new: Vec::new() };
     }
-    if let Some(child_height) = old_height.checked_sub(1) {
-        return diff_levels(
-            (&flatten_parts(&old, Node::children), child_height),
-            (&flatten_parts(&new, Node::children), child_height),
-        );
+    if height > 0 {
+        let old_unshared = Level { nodes: old_nodes, height };
+        let new_unshared = Level { nodes: new_nodes, height };
+        return diff_levels(&old_unshared.below(), &new_unshared.below());
     }
-    let [gone, new] =
-        unshared(&flatten_parts(&old, Node::items), &flatten_parts(&new, Node::items)).map(Cow::into_owned);
-    Difference { gone, new }
+
+    let old_items = flatten_parts(&old_nodes, Node::items);
+    let new_items = flatten_parts(&new_nodes, Node::items);
+    let [gone, added] = unshared(&old_items, &new_items);
+    Difference { gone: gone.into_owned(), new: added.into_owned() }
 }
 
-/// The children or items (`parts`) of all these nodes, in order.
+/// The children or items (`parts`) of all these nodes, in order. Those of a single node are borrowed.
 fn flatten_parts<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -> &[P]) -> Cow<'_, [P]> {
     match nodes {
         [only] => Cow::Borrowed(parts(only)),
@@ -60,41 +81,63 @@ fn flatten_parts<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -
     }
 }
 
-/// Each slice without the pointers that the other one has too.
+/// Returns `old` and `new`, each without the pointers that the other one has too.
 fn unshared<'l, P>(old: &'l [Arc<P>], new: &'l [Arc<P>]) -> [Cow<'l, [Arc<P>]>; 2] {
-    let same = |pair: &(&Arc<P>, &Arc<P>)| Arc::ptr_eq(pair.0, pair.1);
-    let head = old.iter().zip(new).take_while(same).count();
-    let [old, new] = [old, new].map(|parts| parts.get(head..).unwrap_or_default());
-    let tail = old.iter().rev().zip(new.iter().rev()).take_while(same).count();
-    let [old, new] = [old, new].map(|parts| parts.get(..parts.len() - tail).unwrap_or_default());
-    if old.is_empty() || new.is_empty() || (old.len(), new.len()) == (1, 1) {
+    // After a single change, trimming the common ends leaves nothing else to do, and allocates nothing.
+    let [old, new] = without_common_ends(old, new);
+    let is_single_replacement = old.len() == 1 && new.len() == 1;
+    if old.is_empty() || new.is_empty() || is_single_replacement {
         return [Cow::Borrowed(old), Cow::Borrowed(new)];
     }
-    [(old, new), (new, old)].map(|(parts, others)| {
-        let mut others: Vec<*const P> = others.iter().map(Arc::as_ptr).collect();
-        others.sort_unstable();
-        parts.iter().filter(|part| others.binary_search(&Arc::as_ptr(part)).is_err()).cloned().collect()
-    })
+    [Cow::Owned(without_pointers(old, new)), Cow::Owned(without_pointers(new, old))]
+}
+
+/// Returns `old` and `new` without the pointers that they have in common at the start and at the end.
+fn without_common_ends<'l, P>(old: &'l [Arc<P>], new: &'l [Arc<P>]) -> [&'l [Arc<P>]; 2] {
+    let common_start = old.iter().zip(new).take_while(|(one, other)| Arc::ptr_eq(one, other)).count();
+    let old_rest = old.get(common_start..).unwrap_or_default();
+    let new_rest = new.get(common_start..).unwrap_or_default();
+
+    let pairs_from_end = old_rest.iter().rev().zip(new_rest.iter().rev());
+    let common_end = pairs_from_end.take_while(|(one, other)| Arc::ptr_eq(one, other)).count();
+    [old_rest, new_rest].map(|rest| rest.get(..rest.len() - common_end).unwrap_or_default())
+}
+
+/// The `parts` whose pointers are not among `excluded`.
+fn without_pointers<P>(parts: &[Arc<P>], excluded: &[Arc<P>]) -> Vec<Arc<P>> {
+    let mut pointers: Vec<*const P> = excluded.iter().map(Arc::as_ptr).collect();
+    pointers.sort_unstable();
+    parts.iter().filter(|part| pointers.binary_search(&Arc::as_ptr(part)).is_err()).cloned().collect()
 }
 
 impl<T: PartialEq> PartialEq for SharedList<T> {
     fn eq(&self, other: &Self) -> bool {
-        self.len() == other.len() && self.root.iter().zip(&other.root).all(equal)
+        if self.len() != other.len() {
+            return false;
+        }
+        match (&self.root, &other.root) {
+            (Some(root), Some(other_root)) => have_equal_items(root, other_root),
+            // Both lists are empty.
+            _ => true,
+        }
     }
 }
 
 impl<T: Eq> Eq for SharedList<T> {}
 
-/// Compares nodes of equal length.
-fn equal<T: PartialEq>((one, other): (&Arc<Node<T>>, &Arc<Node<T>>)) -> bool {
+/// Whether two nodes, which must have the same number of items, have equal items.
+fn have_equal_items<T: PartialEq>(one: &Arc<Node<T>>, other: &Arc<Node<T>>) -> bool {
     if Arc::ptr_eq(one, other) {
         return true;
     }
-    let pairs = || one.children().iter().zip(other.children());
-    if pairs().next().is_some() && pairs().all(|(one, other)| one.len() == other.len()) {
-        return pairs().all(equal);
+
+    // If the children divide the items in the same way, they can be compared in pairs, which skips the shared ones.
+    let are_branches = !one.children().is_empty() && !other.children().is_empty();
+    let mut child_pairs = one.children().iter().zip(other.children());
+    if are_branches && child_pairs.clone().all(|(one, other)| one.len() == other.len()) {
+        return child_pairs.all(|(one, other)| have_equal_items(one, other));
     }
-    Items::new(Some(one))
-        .zip(Items::new(Some(other)))
-        .all(|(one, other)| Arc::ptr_eq(one, other) || one == other)
+
+    let mut item_pairs = Items::new(Some(one)).zip(Items::new(Some(other)));
+    item_pairs.all(|(one, other)| Arc::ptr_eq(one, other) || one == other)
 }

@@ -11,12 +11,12 @@ pub struct Items<'l, T> {
     /// The rest of the current leaf. When it runs out, the next leaf is looked up from the root.
     leaf: std::slice::Iter<'l, Arc<T>>,
     /// The index of the first item after that leaf.
-    next: usize,
+    next_leaf_start: usize,
 }
 
 impl<'l, T> Items<'l, T> {
     pub(super) fn new(root: Option<&'l Node<T>>) -> Self {
-        Items { root, leaf: [].iter(), next: 0 }
+        Items { root, leaf: [].iter(), next_leaf_start: 0 }
     }
 }
 
@@ -30,15 +30,16 @@ impl<'l, T> Iterator for Items<'l, T> {
     type Item = &'l Arc<T>;
 
     fn next(&mut self) -> Option<&'l Arc<T>> {
-        self.leaf.next().or_else(|| {
-            self.leaf = self.root?.leaf_items_from(self.next).iter();
-            self.next += self.leaf.len();
-            self.leaf.next()
-        })
+        if let Some(item) = self.leaf.next() {
+            return Some(item);
+        }
+        self.leaf = self.root?.leaf_items_from(self.next_leaf_start).iter();
+        self.next_leaf_start += self.leaf.len();
+        self.leaf.next()
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let remaining = self.root.map_or(0, Node::len) - self.next + self.leaf.len();
+        let remaining = self.root.map_or(0, Node::len) - self.next_leaf_start + self.leaf.len();
         (remaining, Some(remaining))
     }
 }
@@ -54,6 +55,7 @@ impl<'l, T> IntoIterator for &'l SharedList<T> {
 
 impl<T> FromIterator<Arc<T>> for SharedList<T> {
     fn from_iter<I: IntoIterator<Item = Arc<T>>>(items: I) -> Self {
+        // The tree is built from the leaves up, until one node holds everything.
         let mut level = group_into_nodes(items, Node::Leaf);
         while level.len() > 1 {
             level = group_into_nodes(level, Node::branch);
@@ -68,14 +70,16 @@ impl<T> From<Vec<Arc<T>>> for SharedList<T> {
     }
 }
 
-/// Builds one level of the tree: a node for every `WIDTH` parts.
+/// Builds one level of the tree: a node for every `WIDTH` parts, which are either items or children.
 fn group_into_nodes<P, T>(
     parts: impl IntoIterator<Item = P>,
-    node: fn(Vec<P>) -> Node<T>,
+    make_node: fn(Vec<P>) -> Node<T>,
 ) -> Vec<Arc<Node<T>>> {
-    let (mut parts, mut nodes) = (parts.into_iter().peekable(), Vec::new());
+    let mut parts = parts.into_iter().peekable();
+    let mut nodes = Vec::new();
     while parts.peek().is_some() {
-        nodes.push(Arc::new(node(parts.by_ref().take(WIDTH).collect())));
+        let group = parts.by_ref().take(WIDTH).collect();
+        nodes.push(Arc::new(make_node(group)));
     }
     nodes
 }

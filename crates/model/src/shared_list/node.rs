@@ -9,12 +9,15 @@ use std::sync::Arc;
 /// deeper.
 pub(super) const WIDTH: usize = 16;
 
+/// A subtree. An index that is passed to a node counts from the node's own first item.
 pub(super) enum Node<T> {
+    /// The items themselves.
     Leaf(Vec<Arc<T>>),
     /// The children, and the total number of items below them.
     Branch(Vec<Arc<Node<T>>>, usize),
 }
 
+// A derived implementation would require `T: Clone`, although only pointers are copied.
 impl<T> Clone for Node<T> {
     fn clone(&self) -> Self {
         match self {
@@ -30,6 +33,7 @@ impl<T> Node<T> {
         Node::Branch(children, len)
     }
 
+    /// The number of items in the subtree.
     pub(super) fn len(&self) -> usize {
         match self {
             Node::Leaf(items) => items.len(),
@@ -37,14 +41,17 @@ impl<T> Node<T> {
         }
     }
 
+    /// The children of a branch. Empty for a leaf.
     pub(super) fn children(&self) -> &[Arc<Node<T>>] {
         if let Node::Branch(children, _) = self { children } else { &[] }
     }
 
+    /// The items of a leaf. Empty for a branch.
     pub(super) fn items(&self) -> &[Arc<T>] {
         if let Node::Leaf(items) = self { items } else { &[] }
     }
 
+    /// The number of levels below this node: 0 for a leaf.
     pub(super) fn height(&self) -> usize {
         self.children().first().map_or(0, |child| child.height() + 1)
     }
@@ -56,85 +63,112 @@ impl<T> Node<T> {
         }
     }
 
-    /// The items from an index to the end of its leaf.
+    /// The items from an index to the end of its leaf. Empty if the index is out of range.
     pub(super) fn leaf_items_from(&self, index: usize) -> &[Arc<T>] {
-        let (at, index) = locate(self.children(), index);
-        match self.children().get(at) {
-            Some(child) => child.leaf_items_from(index),
-            None => self.items().get(index..).unwrap_or_default(),
+        match self {
+            Node::Leaf(items) => items.get(index..).unwrap_or_default(),
+            Node::Branch(children, _) => {
+                let (child_index, index_in_child) = locate(children, index);
+                children.get(child_index).map_or(&[], |child| child.leaf_items_from(index_in_child))
+            }
         }
     }
 
-    /// Binary search; the index is within this subtree. Descends into the last child that does not start after the
-    /// target.
+    /// Searches a sorted subtree, like `slice::binary_search_by`.
     pub(super) fn search(&self, order: &impl Fn(&T) -> Ordering) -> Result<usize, usize> {
+        // The target belongs to the last child that does not start after it, or else to the first child.
         let children = self.children();
-        let later = children.get(1..).unwrap_or_default();
-        let at = later.partition_point(|child| child.first().is_some_and(|first| order(first).is_le()));
-        let Some(child) = children.get(at) else { return self.items().binary_search_by(|item| order(item)) };
-        let before: usize = children.iter().take(at).map(|child| child.len()).sum();
-        child.search(order).map(|index| before + index).map_err(|index| before + index)
+        let after_first = children.get(1..).unwrap_or_default();
+        let child_index =
+            after_first.partition_point(|child| child.first().is_some_and(|first| order(first).is_le()));
+        let Some(child) = children.get(child_index) else {
+            // This node is a leaf.
+            return self.items().binary_search_by(|item| order(item));
+        };
+
+        let items_before: usize = children.iter().take(child_index).map(|child| child.len()).sum();
+        match child.search(order) {
+            Ok(index) => Ok(items_before + index),
+            Err(index) => Err(items_before + index),
+        }
     }
 
-    /// Returns the node's second half if it had to be split.
+    /// Inserts an item. If the node becomes too wide, it keeps its first half and returns the second, which the caller
+    /// must put beside it.
     pub(super) fn insert(&mut self, index: usize, item: Arc<T>) -> Option<Node<T>> {
         match self {
             Node::Leaf(items) => insert_or_split(items, index, item).map(Node::Leaf),
             Node::Branch(children, len) => {
                 *len += 1;
-                let (at, index) = locate(children, index);
-                let split = Arc::make_mut(children.get_mut(at)?).insert(index, item)?;
-                let half = Node::branch(insert_or_split(children, at + 1, Arc::new(split))?);
-                *len -= half.len();
-                Some(half)
+                let (child_index, index_in_child) = locate(children, index);
+                let child = Arc::make_mut(children.get_mut(child_index)?);
+
+                // Each `?` ends the insertion where no further split is needed.
+                let new_sibling = child.insert(index_in_child, item)?;
+                let moved_children = insert_or_split(children, child_index + 1, Arc::new(new_sibling))?;
+
+                let second_half = Node::branch(moved_children);
+                *len -= second_half.len();
+                Some(second_half)
             }
         }
     }
 
+    /// Replaces the item at an index, and returns the old one. `None` if the index is out of range.
     pub(super) fn replace(&mut self, index: usize, item: Arc<T>) -> Option<Arc<T>> {
         match self {
             Node::Leaf(items) => Some(std::mem::replace(items.get_mut(index)?, item)),
             Node::Branch(children, _) => {
-                let (at, index) = locate(children, index);
-                Arc::make_mut(children.get_mut(at)?).replace(index, item)
+                let (child_index, index_in_child) = locate(children, index);
+                Arc::make_mut(children.get_mut(child_index)?).replace(index_in_child, item)
             }
         }
     }
 
-    /// Removes an existing item. Empty nodes are removed, but nodes are never merged: at worst each item has its
-    /// own path, which is small compared to the item.
+    /// Removes the item at an index, which must be in range.
+    ///
+    /// Empty nodes are removed, but nodes are never merged. At worst each item has its own path from the root, which is
+    /// small compared to the item.
     pub(super) fn remove(&mut self, index: usize) {
         match self {
-            Node::Leaf(items) => drop(items.remove(index)),
+            Node::Leaf(items) => {
+                items.remove(index);
+            }
             Node::Branch(children, len) => {
                 *len -= 1;
-                let (at, index) = locate(children, index);
-                match children.get_mut(at).filter(|child| child.len() > 1) {
-                    Some(child) => Arc::make_mut(child).remove(index),
-                    None => drop(children.remove(at)),
+                let (child_index, index_in_child) = locate(children, index);
+                if let Some(child) = children.get_mut(child_index)
+                    && child.len() > 1
+                {
+                    Arc::make_mut(child).remove(index_in_child);
+                } else {
+                    // The child holds nothing but this item.
+                    children.remove(child_index);
                 }
             }
         }
     }
 }
 
-/// The child that contains an index, and the index within it. Indexes out of range belong to the last child.
+/// Finds the child that contains an index. Returns the child's position, and the index within that child. Indexes out
+/// of range belong to the last child.
 fn locate<T>(children: &[Arc<Node<T>>], mut index: usize) -> (usize, usize) {
     let last = children.len().saturating_sub(1);
-    for (at, child) in children.iter().take(last).enumerate() {
-        match index.checked_sub(child.len()) {
-            Some(rest) => index = rest,
-            None => return (at, index),
+    for (child_index, child) in children.iter().take(last).enumerate() {
+        if index < child.len() {
+            return (child_index, index);
         }
+        index -= child.len();
     }
     (last, index)
 }
 
-/// Inserts a part, and splits off the second half if there are too many.
-fn insert_or_split<P>(parts: &mut Vec<P>, at: usize, part: P) -> Option<Vec<P>> {
+/// Inserts an item or child into a node's `parts`. If there are then too many, splits off the second half and returns it.
+fn insert_or_split<P>(parts: &mut Vec<P>, index: usize, part: P) -> Option<Vec<P>> {
+    // A node keeps no spare capacity, which would add up over all the nodes of a large list.
     parts.reserve_exact(1);
-    parts.insert(at.min(parts.len()), part);
-    let half = (parts.len() > WIDTH).then(|| parts.split_off(WIDTH / 2));
+    parts.insert(index.min(parts.len()), part);
+    let second_half = if parts.len() > WIDTH { Some(parts.split_off(WIDTH / 2)) } else { None };
     parts.shrink_to_fit();
-    half
+    second_half
 }

@@ -13,10 +13,10 @@ use crate::serial::is_default;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CertificateChecks {
-    /// One of its subject alternative names must match one of these.
+    /// Conditions on names. One of the certificate's subject alternative names must match one of them.
     #[serde(skip_serializing_if = "is_default")]
     pub subject_alt_names: Vec<SanMatch>,
-    /// SHA-256 hashes of DER certificates. It must match one of these or of `spki_hashes`.
+    /// SHA-256 hashes of DER certificates. The client's certificate must match one of these, or one of `spki_hashes`.
     #[serde(skip_serializing_if = "is_default")]
     pub certificate_hashes: Vec<[u8; 32]>,
     /// SHA-256 hashes of DER SubjectPublicKeyInfos.
@@ -39,7 +39,7 @@ pub struct CertificateChecks {
 pub struct SanMatch {
     /// The type of name.
     pub kind: SanKind,
-    /// The condition on its text.
+    /// The condition on the name's text.
     pub value: StringMatch,
 }
 

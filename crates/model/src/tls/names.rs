@@ -2,18 +2,19 @@
 
 use super::{Alpn, CipherSuite, Curve, SignatureScheme};
 
-/// Values that have names: those of RFC 7301 and RFC 8446, of OpenSSL for suites, of BoringSSL for groups.
+/// A TLS setting's value that has a name. The names are those of RFC 7301 and RFC 8446, of OpenSSL for cipher suites,
+/// and of BoringSSL for groups.
 pub trait NamedTlsValue: Copy + PartialEq + 'static {
     /// Every value with its name.
     const NAMES: &'static [(&'static str, Self)];
 
-    /// The value of this name.
+    /// The value that has this name, if there is one.
     #[must_use]
     fn parse(name: &str) -> Option<Self> {
-        Self::NAMES.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
+        Self::NAMES.iter().find(|(listed, _)| *listed == name).map(|(_, value)| *value)
     }
 
-    /// Its name.
+    /// The value's name.
     #[must_use]
     fn as_str(self) -> &'static str {
         Self::NAMES.iter().find(|(_, value)| *value == self).map_or("", |(name, _)| name)

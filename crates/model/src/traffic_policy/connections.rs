@@ -17,7 +17,7 @@ pub struct UpstreamConnectionOptions {
     /// The age after which an HTTP connection gets no new requests. Zero is unlimited.
     #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub max_duration: Option<Duration>,
-    /// The requests after which a connection is closed. Zero is unlimited.
+    /// The number of requests after which a connection is closed. Zero is unlimited.
     #[serde(skip_serializing_if = "is_default")]
     pub max_requests: Option<u32>,
     /// The size of a connection's buffers in the proxy, in bytes.
@@ -37,7 +37,7 @@ pub struct UpstreamConnectionOptions {
     pub proxy_protocol: Option<ProxyProtocolVersion>,
 }
 
-/// HTTP/1 settings towards endpoints. Whatever is unset is as the listener has it.
+/// HTTP/1 settings towards endpoints. An unset value is taken from the listener.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UpstreamHttp1Options {
@@ -53,10 +53,10 @@ pub struct UpstreamHttp1Options {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Preconnect {
-    /// For each endpoint.
+    /// The percentage for each endpoint.
     #[serde(skip_serializing_if = "is_default")]
     pub per_endpoint_percent: Option<u32>,
-    /// For the cluster, to the endpoints that will be selected next.
+    /// The percentage for the whole cluster. The further connections go to the endpoints that will be selected next.
     #[serde(skip_serializing_if = "is_default")]
     pub predictive_percent: Option<u32>,
 }

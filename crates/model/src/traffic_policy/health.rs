@@ -24,7 +24,8 @@ pub struct HealthCheck {
     pub initial_jitter: Option<Duration>,
     /// The consecutive successes that make an endpoint healthy.
     pub healthy_threshold: u32,
-    /// The consecutive failures that make it unhealthy. An unexpected HTTP status does so at once, unless it is retriable.
+    /// The consecutive failures that make an endpoint unhealthy. An unexpected HTTP status does so at once, unless it is
+    /// retriable.
     pub unhealthy_threshold: u32,
     /// The port to check, if it is not the endpoint's.
     pub port: Option<u16>,
@@ -133,10 +134,11 @@ pub struct OutlierDetection {
     pub always_eject_one: bool,
     /// The consecutive 5xx responses that eject an endpoint.
     pub consecutive_5xx: u32,
-    /// The consecutive 502, 503 and 504 responses that eject it.
+    /// The consecutive 502, 503 and 504 responses that eject an endpoint.
     pub consecutive_gateway_errors: u32,
-    /// If set, failed connections, resets and timeouts do not count as 503, and this many consecutive ones eject it.
+    /// The consecutive failed connections, resets and timeouts that eject an endpoint. With `None`, each of them counts
+    /// as a 503 instead.
     pub consecutive_local_failures: Option<u32>,
-    /// The percentage of failed requests in one interval that ejects it.
+    /// The percentage of failed requests in one interval that ejects an endpoint.
     pub failure_percentage: Option<u8>,
 }

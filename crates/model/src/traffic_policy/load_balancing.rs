@@ -33,7 +33,7 @@ pub enum LoadBalancer {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConsistentHash {
-    /// What is hashed. Those that a request has are combined.
+    /// What is hashed. The keys that a request has are combined into one hash.
     pub keys: Vec<HashKey>,
     /// The size of Maglev's lookup table, a prime.
     pub table_size: u32,
@@ -68,7 +68,7 @@ pub enum HashKey {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HashCookie {
-    /// Its name.
+    /// The cookie's name.
     pub name: Arc<str>,
     /// If set, a client without the cookie is given one with this `Max-Age`; zero makes it a session cookie.
     #[serde(with = "crate::serial::time::optional")]
@@ -123,7 +123,7 @@ pub struct LoadBalancerModule {
     pub path: Option<Arc<str>>,
     /// The name of the load balancer within the module.
     pub policy_name: Arc<str>,
-    /// Its configuration, as JSON.
+    /// The load balancer's configuration, as JSON.
     pub config: Option<Arc<str>>,
 }
 
@@ -133,11 +133,12 @@ pub struct LoadBalancerModule {
 pub enum ZoneAwareness {
     /// Prefers the proxy's own zone.
     PreferLocal {
-        /// With fewer endpoints in all zones together, zones are ignored.
+        /// The fewest endpoints that all zones must have together. With fewer, zones are ignored.
         min_endpoints: u64,
         /// The percentage of requests that this applies to.
         percent: u8,
-        /// If the proxy's zone has at least this many healthy endpoints, it gets all requests, however uneven the load.
+        /// If the proxy's zone has at least this many healthy endpoints, that zone gets all requests, however uneven the
+        /// load is.
         force_from: Option<u32>,
     },
     /// In proportion to these weights. Other zones have weight 1.
