@@ -1,6 +1,7 @@
 //! Trusted CA certificates, parsed and checked once.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use rustls::RootCertStore;
@@ -21,10 +22,10 @@ pub struct CaBundle {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CaCertificate {
     der: CertificateDer<'static>,
-    /// Whether it may sign other certificates (RFC 5280 §4.2.1.9). If not, it is only trusted as a pinned leaf.
+    /// Whether the certificate may sign others (RFC 5280 §4.2.1.9). If not, it is only trusted as a pinned leaf.
     is_ca: bool,
-    /// `notBefore` and `notAfter`, in seconds since the Unix epoch.
-    validity_period: (i64, i64),
+    /// From `notBefore` to `notAfter`, in seconds since the Unix epoch.
+    validity_period: RangeInclusive<i64>,
 }
 
 /// Why an object's CA certificates cannot be used.
@@ -46,7 +47,7 @@ impl CaBundle {
     /// trust is unknown.
     ///
     /// # Errors
-    /// When there is none, or one is malformed.
+    /// When there is no certificate, or one is malformed.
     pub fn parse(origin: Origin, pem: &[u8]) -> Result<CaBundle, CaError> {
         let certificates = pem::certificates(pem).map_err(CaError::Malformed)?;
         if certificates.is_empty() {
@@ -55,25 +56,28 @@ impl CaBundle {
         CaBundle::from_der(origin, certificates)
     }
 
-    /// The same from DER.
+    /// Parses certificates in DER, as a remote proxy receives them.
     ///
     /// # Errors
-    /// When there is none, or one is malformed.
+    /// When there is no certificate, or one is malformed.
     pub fn from_der(origin: Origin, certificates: Vec<CertificateDer<'static>>) -> Result<CaBundle, CaError> {
         if certificates.is_empty() {
             return Err(CaError::NoCertificate);
         }
-        let parse = |(index, der)| CaCertificate::parse(der).ok_or(CaError::Malformed(index));
-        let certificates = certificates.into_iter().enumerate().map(parse).collect::<Result<_, _>>()?;
-        Ok(CaBundle { origin, certificates })
+
+        let mut parsed = Vec::with_capacity(certificates.len());
+        for (index, der) in certificates.into_iter().enumerate() {
+            parsed.push(CaCertificate::parse(der).ok_or(CaError::Malformed(index))?);
+        }
+        Ok(CaBundle { origin, certificates: parsed })
     }
 
-    /// Its certificates, in order.
+    /// The bundle's certificates, in order.
     pub fn certificates(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
         self.certificates.iter().map(|ca| &ca.der)
     }
 
-    /// The object it came from.
+    /// The object that the bundle came from.
     #[must_use]
     pub fn origin(&self) -> &Origin {
         &self.origin
@@ -81,18 +85,22 @@ impl CaBundle {
 }
 
 impl CaCertificate {
+    /// Parses one certificate. `None` if it is malformed, or is a CA that rustls cannot use.
     fn parse(der: CertificateDer<'static>) -> Option<CaCertificate> {
         let (rest, parsed) = X509Certificate::from_der(&der).ok()?;
         if !rest.is_empty() {
             return None;
         }
         let validity = parsed.validity();
-        let validity_period = (validity.not_before.timestamp(), validity.not_after.timestamp());
-        let constraints = parsed.basic_constraints().ok()?;
-        // X.509 v1 certificates have no extensions, and some old CAs still use them.
-        let is_ca =
-            constraints.map_or(parsed.version() == X509Version::V1, |constraints| constraints.value.ca);
+        let validity_period = validity.not_before.timestamp()..=validity.not_after.timestamp();
+
+        let is_ca = match parsed.basic_constraints().ok()? {
+            Some(constraints) => constraints.value.ca,
+            // X.509 v1 certificates have no extensions, and some old CAs still use them.
+            None => parsed.version() == X509Version::V1,
+        };
         if is_ca {
+            // A trial with a throwaway store, because `CaSet` would silently skip a CA that rustls rejects.
             RootCertStore::empty().add(der.clone()).ok()?;
         }
         Some(CaCertificate { der, is_ca, validity_period })
@@ -109,6 +117,7 @@ impl fmt::Debug for CaBundle {
 #[derive(Clone)]
 pub struct CaSet {
     bundles: Vec<Arc<CaBundle>>,
+    /// The CAs among the bundles' certificates, as rustls needs them.
     roots: Arc<RootCertStore>,
 }
 
@@ -131,13 +140,13 @@ impl CaSet {
         CaSet { bundles: Vec::new(), roots: Arc::new(RootCertStore::empty()) }
     }
 
-    /// The bundles that it was built from.
+    /// The bundles that the set was built from.
     #[must_use]
     pub fn bundles(&self) -> &[Arc<CaBundle>] {
         &self.bundles
     }
 
-    /// The objects that it came from.
+    /// The objects that the certificates came from.
     pub fn origins(&self) -> impl Iterator<Item = &Origin> {
         self.bundles.iter().map(|bundle| bundle.origin())
     }
@@ -158,12 +167,12 @@ impl CaSet {
         self.certificates().map(|ca| &ca.der)
     }
 
-    /// Whether a certificate is byte for byte one of these and valid at `now`, in seconds since the Unix epoch. It
-    /// is then trusted regardless of its issuer.
+    /// Whether `leaf` is byte for byte one of the set's certificates, and is valid at `now`, in seconds since the Unix
+    /// epoch. Such a certificate is trusted regardless of its issuer.
     #[must_use]
     pub fn is_pinned(&self, leaf: &[u8], now: i64) -> bool {
-        let same = self.certificates().find(|ca| *ca.der == *leaf);
-        same.is_some_and(|ca| (ca.validity_period.0..=ca.validity_period.1).contains(&now))
+        let identical = self.certificates().find(|listed| *listed.der == *leaf);
+        identical.is_some_and(|listed| listed.validity_period.contains(&now))
     }
 
     fn certificates(&self) -> impl Iterator<Item = &CaCertificate> {

@@ -7,9 +7,9 @@ use ipnet::IpNet;
 
 /// The addresses that backends may have.
 ///
-/// Files are trusted and may name any address. In a cluster, a user who can write a `Backend` or an EndpointSlice
-/// must not gain access to what only this machine can reach: its loopback, its Unix sockets, its cloud's metadata
-/// service (as in CVE-2021-25740).
+/// Configuration from files is trusted and may name any address. In a cluster, a user who can write a `Backend` or an
+/// EndpointSlice must not gain access to what only the proxy's machine can reach: its loopback, its Unix sockets and
+/// its cloud's metadata service (as in CVE-2021-25740).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum UpstreamScope {
     /// Any address.
@@ -41,9 +41,10 @@ impl UpstreamScope {
     #[must_use]
     pub fn admits_every_address(&self) -> bool {
         let Self::Network { allowed, .. } = self else { return true };
-        let covers_family =
-            |any: IpAddr| allowed.iter().any(|net| net.prefix_len() == 0 && net.contains(&any));
-        covers_family(Ipv4Addr::UNSPECIFIED.into()) && covers_family(Ipv6Addr::UNSPECIFIED.into())
+        let allows_whole_family = |member: IpAddr| {
+            allowed.iter().any(|network| network.prefix_len() == 0 && network.contains(&member))
+        };
+        allows_whole_family(Ipv4Addr::UNSPECIFIED.into()) && allows_whole_family(Ipv6Addr::UNSPECIFIED.into())
     }
 
     /// Whether a backend may be a Unix socket.
@@ -56,13 +57,19 @@ impl UpstreamScope {
     }
 }
 
-/// Whether an address is loopback, link-local, or not that of a single host.
+/// Whether an address is blocked by default: it is loopback, link-local, or not that of a single host.
 fn is_local(address: IpAddr) -> bool {
-    let link = match address {
-        IpAddr::V4(address) => address.is_link_local() || address.is_broadcast() || address.octets()[0] == 0,
+    if address.is_loopback() || address.is_unspecified() || address.is_multicast() {
+        return true;
+    }
+    match address {
+        IpAddr::V4(address) => {
+            // `0.0.0.0/8` stands for "this network" (RFC 1122 §3.2.1.3).
+            let is_this_network = address.octets()[0] == 0;
+            address.is_link_local() || address.is_broadcast() || is_this_network
+        }
         IpAddr::V6(address) => address.is_unicast_link_local() || address == METADATA_V6,
-    };
-    link || address.is_loopback() || address.is_unspecified() || address.is_multicast()
+    }
 }
 
 #[cfg(test)]

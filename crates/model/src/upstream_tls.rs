@@ -1,4 +1,4 @@
-//! Upstream TLS.
+//! TLS to backends: what the proxy offers, and how it verifies a backend's certificate.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,16 +15,16 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UpstreamTls {
-    /// The object that configures it.
+    /// The object that these settings come from.
     pub origin: Origin,
     /// The SNI. The certificate must have this name unless `names` is set.
     pub server_name: UpstreamName,
-    /// If not empty, the certificate must have one of these subject alternative names instead. The common name is
-    /// ignored.
+    /// If not empty, the certificate must have one of these subject alternative names instead of the SNI. The common
+    /// name is ignored.
     pub names: Vec<SubjectName>,
     /// The trusted CAs.
     pub trust: Trust,
-    /// Versions, cipher suites, curves and signature schemes. Its `alpn` is unused.
+    /// Versions, cipher suites, curves and signature schemes. `options.alpn` is unused.
     pub options: TlsOptions,
     /// Which options are inherited from a Gateway's defaults. Engines use [`UpstreamTls::with_defaults`].
     pub inherits: InheritedTls,
@@ -55,7 +55,7 @@ pub enum Trust {
     System,
     /// These CAs.
     Given(Arc<CaSet>),
-    /// Neither the certificate nor its names are verified. Only on explicit request.
+    /// Neither the certificate nor its names are verified. A user has to ask for this explicitly.
     Unchecked,
 }
 
@@ -70,7 +70,7 @@ pub enum SubjectName {
 }
 
 impl SubjectName {
-    /// Whether this is a subject alternative name of a DER certificate. False if that does not parse.
+    /// Whether a DER certificate has this subject alternative name. False if the certificate does not parse.
     #[must_use]
     pub fn is_of(&self, certificate: &[u8]) -> bool {
         let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
@@ -86,14 +86,14 @@ impl SubjectName {
 /// Whether a certificate's DNS name matches an expected one. A wildcard in a certificate covers only the leftmost
 /// label (RFC 9525 §6.3).
 fn dns_name_matches(name: &str, expected: &HostPattern) -> bool {
-    let name = HostPattern::parse(name);
-    match (&name, expected) {
+    let pattern = HostPattern::parse(name);
+    match (&pattern, expected) {
         (HostPattern::Any, _) | (_, HostPattern::Any) => false,
-        (HostPattern::Exact(name), expected) => expected.matches(name.as_str()),
+        (HostPattern::Exact(exact), _) => expected.matches(exact.as_str()),
         (HostPattern::Suffix(suffix), HostPattern::Exact(host)) => {
             host.as_str().split_once('.').is_some_and(|(_, parent)| parent == suffix.as_str())
         }
-        (HostPattern::Suffix(_), HostPattern::Suffix(_)) => name == *expected,
+        (HostPattern::Suffix(_), HostPattern::Suffix(_)) => pattern == *expected,
     }
 }
 

@@ -10,15 +10,15 @@ use crate::SamplingFraction;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CircuitBreaker {
-    /// The connections to all endpoints. Further requests wait for one.
+    /// The most connections to all endpoints together. Further requests wait for a connection.
     pub max_connections: u32,
-    /// The connections to one endpoint.
+    /// The most connections to one endpoint.
     pub max_connections_per_endpoint: Option<u32>,
-    /// The requests that wait for a connection.
+    /// The most requests that wait for a connection.
     pub max_pending_requests: u32,
-    /// The active requests.
+    /// The most active requests.
     pub max_requests: u32,
-    /// The active retries.
+    /// The limit on active retries.
     pub retries: RetryLimit,
 }
 
@@ -26,13 +26,13 @@ pub struct CircuitBreaker {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum RetryLimit {
-    /// This many.
+    /// A fixed number of retries.
     Fixed(u32),
     /// A share of the active and pending requests.
     Proportional {
         /// The share.
         share: SamplingFraction,
-        /// This many are always allowed.
+        /// The number of concurrent retries that are always allowed.
         min_concurrency: u32,
     },
 }
@@ -45,7 +45,7 @@ pub enum RetryLimit {
 pub struct RetryBudget {
     /// The percentage of requests that may be retries.
     pub percent: u8,
-    /// The period over which they are counted.
+    /// The period over which requests and retries are counted.
     #[serde(with = "crate::serial::time")]
     pub interval: Duration,
     /// This many retries per `min_interval` are always allowed.
@@ -64,7 +64,7 @@ pub struct AdmissionControl {
     pub window: Duration,
     /// At this success rate or above, in percent, no request is rejected.
     pub min_success_percent: u8,
-    /// The steepness of the rise; 1 is linear.
+    /// How steeply the probability of rejection rises. With 1 it rises linearly.
     pub aggression: u32,
     /// Below this many requests per second, no request is rejected.
     pub min_request_rate: u32,
