@@ -1,5 +1,6 @@
-//! A resolved route together with its attachments. [`variants`] applies each policy kind to it, and [`listener_routes`]
-//! collects the routes of each listener.
+//! A resolved route together with its *attachments*: one for each `parentRef`, with the listeners that take the route.
+//!
+//! [`variants`] applies each kind of policy to the route, and [`listener_routes`] collects the routes of each listener.
 
 mod enforcement;
 pub(crate) mod header_operators;
@@ -25,17 +26,20 @@ use variants::RouteVariants;
 
 pub(crate) use listener_routes::{IngressCertificates, ListenerRoutes, RouteCount, RoutedListeners};
 
-/// Query: the input of both the route's status and its listeners' route lists.
+/// Query: a route with its attachments and policies. Both the route's status and its listeners' lists of routes are
+/// made from this.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AttachedRouteOf {
     pub(crate) route: ObjectKey,
 }
 
+/// A route, where it attaches, and what is served there.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct AttachedRoute {
+    /// The route before any policy applies.
     pub(crate) resolved_route: Arc<Option<ResolvedRoute>>,
     pub(crate) attachments: Arc<[Attachment]>,
-    /// What each listener serves in place of the resolved route, if a policy governs it on any.
+    /// What each listener serves in place of the resolved route. `None` if all serve the resolved route as it is.
     pub(crate) variants: Option<Box<RouteVariants>>,
 }
 
@@ -50,9 +54,9 @@ impl Query for AttachedRouteOf {
             attachments: intern(Attachments { route: self.route.clone() }.compute(view)),
             variants: None,
         };
-        attached.variants = attached
-            .served()
-            .and_then(|route| RouteVariants::of(view, &self.route, route, &attached.attachments));
+        if let Some(route) = attached.served() {
+            attached.variants = RouteVariants::compute(view, &self.route, route, &attached.attachments);
+        }
         attached
     }
 
@@ -63,7 +67,7 @@ impl Query for AttachedRouteOf {
     }
 }
 
-/// The routes of one parent mostly attach in the same way.
+/// Shares the allocation of a recent list that is equal, because the routes of one parent mostly attach in the same way.
 fn intern(attachments: Vec<Attachment>) -> Arc<[Attachment]> {
     thread_local! {
         static RECENT: Recent<[Attachment]> = const { Recent::new() };
@@ -72,39 +76,51 @@ fn intern(attachments: Vec<Attachment>) -> Arc<[Attachment]> {
 }
 
 impl AttachedRoute {
-    /// Whether the route counts in `attachedRoutes`.
-    fn is_accepted(&self) -> bool {
-        self.resolved_route.as_ref().as_ref().is_some_and(ResolvedRoute::is_accepted)
+    fn resolved(&self) -> Option<&ResolvedRoute> {
+        Option::as_ref(&self.resolved_route)
     }
 
-    /// The route, if it is attached to any listener. An invalid route is served too, unless it has no rule left: it
-    /// keeps its matches, so that its requests do not fall through to a broader route.
+    /// Whether the route counts in `attachedRoutes`.
+    fn is_accepted(&self) -> bool {
+        self.resolved().is_some_and(ResolvedRoute::is_accepted)
+    }
+
+    /// The route as it is served. `None` if it is attached to no listener, or is invalid and has no rule left.
+    ///
+    /// Any other invalid route is served too. It keeps its matches, so that its requests do not fall through to a
+    /// broader route.
     pub(crate) fn served(&self) -> Option<&ServedRoute> {
-        let resolved_route = self.resolved_route.as_ref().as_ref()?;
+        let resolved_route = self.resolved()?;
         if let ServedRoute::Http(route) | ServedRoute::Grpc(route) = &resolved_route.route
             && route.rules.is_empty()
             && !resolved_route.is_accepted()
         {
             return None;
         }
-        self.attachments
-            .iter()
-            .any(|attachment| attachment.listeners.is_ok())
-            .then_some(&resolved_route.route)
+
+        let is_attached = self.attachments.iter().any(|attachment| attachment.listeners.is_ok());
+        is_attached.then_some(&resolved_route.route)
     }
 
-    /// Why restrictions block its rules on the listeners of one attachment.
+    /// Why restrictions, such as required protections, block the route's rules on the listeners of one attachment.
     pub(crate) fn violations<'a>(
         &'a self,
         attachment: &'a Attachment,
     ) -> impl Iterator<Item = &'a Finding> + Clone {
-        let all = self.variants.iter().flat_map(|variants| &variants.violations);
-        all.filter(|(index, _)| *index == attachment.index).map(|(_, finding)| finding)
+        let violations = self.variants.as_ref().map(|variants| &*variants.violations).unwrap_or_default();
+        violations
+            .iter()
+            .filter(|violation| violation.attachment_index == attachment.index)
+            .map(|violation| &violation.finding)
     }
 
-    /// Those of all attachments, and a mistake in its own annotation, which need not block anything yet.
+    /// The `violations` of all attachments, without duplicates. They are preceded by any mistake in the route's own
+    /// `require` annotation, which is reported even if it blocks nothing yet.
     pub(crate) fn restriction_findings(&self, view: &View<'_>, key: &ObjectKey) -> Vec<Finding> {
-        let mut findings = Vec::from_iter(restrictions::requirements(view, key).and_then(Result::err));
+        let mut findings = Vec::new();
+        if let Some(Err(invalid_annotation)) = restrictions::requirements(view, key) {
+            findings.push(invalid_annotation);
+        }
         for finding in self.attachments.iter().flat_map(|attachment| self.violations(attachment)) {
             if !findings.contains(finding) {
                 findings.push(finding.clone());
@@ -113,23 +129,27 @@ impl AttachedRoute {
         findings
     }
 
-    /// The listeners of `parent` that serve the route. May contain duplicates.
+    /// The names of the listeners of `parent` that serve the route, possibly with duplicates.
     fn listeners(&self, parent: &ObjectKey) -> impl Iterator<Item = &Arc<str>> {
-        let attachments = self.served().map_or(&[][..], |_| &self.attachments);
-        let to_parent = attachments.iter().filter(move |attachment| attachment.parent.key() == parent);
-        to_parent.flat_map(|attachment| attachment.listeners.iter().flatten())
+        let attachments: &[Attachment] = if self.served().is_some() { &self.attachments } else { &[] };
+        attachments
+            .iter()
+            .filter(move |attachment| attachment.parent.key() == parent)
+            .filter_map(|attachment| attachment.listeners.as_ref().ok())
+            .flatten()
     }
 }
 
-/// The clusters that a route uses, if it is attached to any listener.
+/// The clusters that a route uses, sorted by key. Empty if the route is attached to no listener.
 pub(crate) fn clusters(view: &View<'_>, route: &ObjectKey) -> Box<[Arc<Cluster>]> {
     let attached_route = view.get(&AttachedRouteOf { route: route.clone() });
     if let Some(variants) = &attached_route.variants {
         return variants.clusters.clone();
     }
+
     let Some(served) = attached_route.served() else { return Box::default() };
-    let mut clusters = served.clusters();
-    clusters.sort();
-    clusters.dedup();
-    clusters.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()
+    let mut keys = served.clusters();
+    keys.sort();
+    keys.dedup();
+    keys.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()
 }

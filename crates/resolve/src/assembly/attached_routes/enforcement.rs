@@ -1,6 +1,8 @@
-//! Blocks the rules that lack a required protection, or reach addresses that their namespace may not name.
+//! Blocks the rules that violate a *restriction*: they lack a protection that the route or its parent requires, or they
+//! reach addresses that their namespace may not name.
 //!
-//! It runs after all policies, on what would be served. A blocked rule is an ordinary one that fails, which proxies of every release serve.
+//! This runs after all policies, on what would be served. A blocked rule becomes an ordinary rule that fails, which
+//! proxies of every release can serve.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,43 +25,47 @@ use crate::base::finding::Finding;
 use crate::policy_kinds::client_traffic::client_policy;
 use crate::policy_kinds::route_place::RoutePlace;
 use crate::references::backends::{ClusterOf, is_url_host};
-use crate::references::policy_targets::sections;
 
-/// Checks a route on one listener.
+/// Enforces the restrictions on a route on one listener.
 pub(super) struct Enforcer<'a> {
     place: &'a RoutePlace<'a>,
-    of_route: Option<&'a Result<Requirements, Finding>>,
-    of_parent: &'a Restrictions,
+    /// What the route's own annotation requires, or why it is invalid. `None` without the annotation.
+    route_requirements: Option<&'a Result<Requirements, Finding>>,
+    parent_restrictions: &'a Restrictions,
     /// The clusters that have settings from a policy or an annotation.
-    variants: &'a BTreeMap<ClusterKey, Arc<Cluster>>,
+    cluster_variants: &'a BTreeMap<ClusterKey, Arc<Cluster>>,
     listener: ListenerFacts,
 }
 
+/// What the checks need to know about the listener.
 struct ListenerFacts {
     hostname: HostPattern,
     is_passthrough: bool,
+    /// The protections that the listener itself gives to all its routes.
     guards: ListenerGuards,
 }
 
-/// The requests of a rule, or the connections of an L4 route.
+/// What is checked against requirements: the requests of a rule, or the connections of an L4 route.
 struct Traffic<'t> {
     route: &'t Origin,
     hostnames: &'t [HostPattern],
     rule_name: Option<&'t str>,
-    /// What messages call it.
+    /// What messages call the rule, such as `rule 0`.
     description: String,
+    /// The field that findings point to.
     path: &'t FieldPath,
+    /// The categories of protection that the traffic is guaranteed to pass.
     categories: BTreeSet<ProtectionCategory>,
 }
 
 impl ListenerFacts {
-    fn of(place: &RoutePlace<'_>) -> ListenerFacts {
+    fn new(place: &RoutePlace<'_>) -> ListenerFacts {
         let RoutePlace { view, parent, .. } = place;
         let listeners = parent.listeners(view);
-        let found =
+        let declared =
             listeners.iter().enumerate().find(|(_, listener)| listener.name.as_str() == &**place.listener);
-        // A Service declares none.
-        let Some((index, listener)) = found else {
+        let Some((index, listener)) = declared else {
+            // The parent is a Service, which declares no listeners.
             return ListenerFacts {
                 hostname: HostPattern::Any,
                 is_passthrough: false,
@@ -67,64 +73,70 @@ impl ListenerFacts {
             };
         };
 
-        let clients = match required_validation(view, parent.key(), listener) {
+        let configured_validation = match required_validation(view, parent.key(), listener) {
             Some(required) => required.validation,
             None => client_policy(view, parent.key(), index).and_then(|policy| policy.clients.clone()),
         };
+        // Client certificates protect nothing on a listener without TLS.
+        let validation = if listener.tls.is_some() { configured_validation.as_deref() } else { None };
+
         let filters = view.get(&FiltersOf { owner: parent.key().clone(), index });
         ListenerFacts {
             hostname: listener.hostname.clone(),
             is_passthrough: listener.is_passthrough(),
-            guards: ListenerGuards::new(
-                &filters.filters,
-                clients.as_deref().filter(|_| listener.tls.is_some()),
-            ),
+            guards: ListenerGuards::new(&filters.filters, validation),
         }
     }
 }
 
 impl<'a> Enforcer<'a> {
-    /// `None` if there is nothing to enforce.
+    /// The enforcer for a route on one listener. `None` if there is nothing to enforce.
     pub(super) fn new(
         place: &'a RoutePlace<'a>,
-        of_route: Option<&'a Result<Requirements, Finding>>,
-        of_parent: &'a Restrictions,
-        variants: &'a BTreeMap<ClusterKey, Arc<Cluster>>,
+        route_requirements: Option<&'a Result<Requirements, Finding>>,
+        parent_restrictions: &'a Restrictions,
+        cluster_variants: &'a BTreeMap<ClusterKey, Arc<Cluster>>,
     ) -> Option<Enforcer<'a>> {
-        if of_route.is_none() && of_parent.is_empty() {
+        if route_requirements.is_none() && parent_restrictions.is_empty() {
             return None;
         }
-        Some(Enforcer { place, of_route, of_parent, variants, listener: ListenerFacts::of(place) })
+        let listener = ListenerFacts::new(place);
+        Some(Enforcer { place, route_requirements, parent_restrictions, cluster_variants, listener })
     }
 
-    /// Returns why each rule that it has blocked is so.
+    /// Blocks the rules that violate a restriction. Returns a finding for each of them.
     pub(super) fn enforce(&self, served: &mut ServedRoute) -> Vec<Finding> {
         let mut findings = Vec::new();
         match served {
-            ServedRoute::Http(route) | ServedRoute::Grpc(route) => self.http_route(route, &mut findings),
+            ServedRoute::Http(route) | ServedRoute::Grpc(route) => self.enforce_on_http(route, &mut findings),
             ServedRoute::Tls { passthrough, .. } if self.listener.is_passthrough => {
-                findings.extend(self.l4_route(passthrough));
+                findings.extend(self.enforce_on_l4(passthrough));
             }
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => {
-                findings.extend(self.l4_route(route));
+                findings.extend(self.enforce_on_l4(route));
             }
             ServedRoute::Ingress(ingress) => {
                 let ingress = Arc::make_mut(ingress);
                 for host in &mut ingress.hosts {
-                    self.http_route(&mut host.route, &mut findings);
+                    self.enforce_on_http(&mut host.route, &mut findings);
                 }
-                findings.extend(ingress.passthrough.as_mut().and_then(|route| self.l4_route(route)));
+                if let Some(route) = &mut ingress.passthrough {
+                    findings.extend(self.enforce_on_l4(route));
+                }
             }
         }
         findings
     }
 
-    fn http_route(&self, route: &mut Arc<Route>, findings: &mut Vec<Finding>) {
+    /// Makes each rule that violates a restriction fail, and adds its finding.
+    fn enforce_on_http(&self, route: &mut Arc<Route>, findings: &mut Vec<Finding>) {
+        // All rules are checked first, so that a route without violations stays shared.
         let errors: Vec<Option<Finding>> =
             route.rules.iter().map(|rule| self.check_rule(route, rule)).collect();
         if errors.iter().all(Option::is_none) {
             return;
         }
+
         for (rule, error) in Arc::make_mut(route).rules.iter_mut().zip(errors) {
             let Some(error) = error else { continue };
             let rule = Arc::make_mut(rule);
@@ -134,42 +146,50 @@ impl<'a> Enforcer<'a> {
         }
     }
 
+    /// Why a rule must be blocked. `None` if it violates nothing.
     fn check_rule(&self, route: &Route, rule: &Rule) -> Option<Finding> {
-        let (description, path) = self.locate(rule.id.index, rule.id.name.as_deref(), &route.hostnames);
+        let (description, path) =
+            self.describe_rule(rule.id.index, rule.id.name.as_deref(), &route.hostnames);
         if let Some(error) = self.check_addresses(rule.clusters(), destinations(rule), &path) {
             return Some(error);
         }
+
+        // A rule without backends has nothing to protect.
         if rule.backends().is_empty() || is_for_challenges(rule) {
             return None;
         }
+        let guaranteed = rule.guaranteed_categories(&self.listener.guards);
         self.check_protections(&Traffic {
             route: &route.origin,
             hostnames: &route.hostnames,
             rule_name: rule.id.name.as_deref(),
             description,
             path: &path,
-            categories: self
-                .with_backend_tls(rule.guaranteed_categories(&self.listener.guards), rule.backends()),
+            categories: self.with_backend_tls(guaranteed, rule.backends()),
         })
     }
 
-    /// Only the first rule of an L4 route is served.
-    fn l4_route(&self, route: &mut Arc<L4Route>) -> Option<Finding> {
-        // Otherwise it reaches nothing, and something else says why.
-        route.clusters().next()?;
+    /// Makes all backends of an L4 route fail if it violates a restriction, and returns the finding.
+    fn enforce_on_l4(&self, route: &mut Arc<L4Route>) -> Option<Finding> {
+        // A route without a usable backend reaches nothing, and another finding already says why.
+        let has_usable_backend = route.clusters().next().is_some();
+        if !has_usable_backend {
+            return None;
+        }
 
-        let object = self.place.view.object(self.place.route);
-        let rule_name = object.and_then(|object| sections(object).into_iter().next().flatten());
-        let (description, path) = self.locate(0, rule_name.as_deref(), &route.hostnames);
+        // Only the first rule of an L4 route is served.
+        let rule_name = self.place.first_rule_name();
+        let (description, path) = self.describe_rule(0, rule_name.as_deref(), &route.hostnames);
+        let guaranteed = route.guaranteed_categories(&self.listener.guards);
         let traffic = Traffic {
             route: &route.origin,
             hostnames: &route.hostnames,
             rule_name: rule_name.as_deref(),
             description,
             path: &path,
-            categories: self
-                .with_backend_tls(route.guaranteed_categories(&self.listener.guards), &route.backends),
+            categories: self.with_backend_tls(guaranteed, &route.backends),
         };
+
         let error = self
             .check_addresses(route.clusters(), route.clusters(), &path)
             .or_else(|| self.check_protections(&traffic))?;
@@ -179,10 +199,16 @@ impl<'a> Enforcer<'a> {
         Some(error)
     }
 
-    /// What a message calls a rule, and its field. The rules of an Ingress are not those that its author wrote.
-    fn locate(&self, index: usize, name: Option<&str>, hostnames: &[HostPattern]) -> (String, FieldPath) {
+    /// What a message calls a rule, and the field that it points to.
+    fn describe_rule(
+        &self,
+        index: usize,
+        name: Option<&str>,
+        hostnames: &[HostPattern],
+    ) -> (String, FieldPath) {
         let rules = FieldPath::of("spec").field("rules");
         match (self.place.route.kind, name) {
+            // The model's rules for an Ingress are not those that its author wrote, so their index would mislead.
             (Kind::Ingress, _) => {
                 (format!("a path of the host {}", hostnames.first().unwrap_or(&HostPattern::Any)), rules)
             }
@@ -191,7 +217,10 @@ impl<'a> Enforcer<'a> {
         }
     }
 
-    /// A URL counts only among the `destinations`, which get requests. Others, such as those of identity providers, stay usable.
+    /// Finds the first of a rule's `clusters` whose address the route's namespace may not name.
+    ///
+    /// The host of a URL counts only if it is among the `destinations`, which get the clients' requests. Other URLs, such
+    /// as those of identity providers, stay usable.
     fn check_addresses<'k>(
         &self,
         mut clusters: impl Iterator<Item = &'k ClusterKey>,
@@ -199,7 +228,7 @@ impl<'a> Enforcer<'a> {
         path: &FieldPath,
     ) -> Option<Finding> {
         let namespace = &self.place.route.namespace;
-        if !self.of_parent.allows_addresses(namespace)
+        if !self.parent_restrictions.allows_addresses(namespace)
             && let Some(url) = destinations.find(|cluster| is_url_host(cluster))
         {
             let host = &url.endpoints.origin.name;
@@ -208,28 +237,39 @@ impl<'a> Enforcer<'a> {
             );
             return Some(Finding::new(&ADDRESS_NOT_PERMITTED, path.clone(), message));
         }
-        clusters.find_map(|cluster| self.of_parent.check_addresses(self.place.view, cluster, path))
+        clusters.find_map(|cluster| self.parent_restrictions.check_addresses(self.place.view, cluster, path))
     }
 
+    /// Finds the first requirement that the traffic does not meet: the route's own, and then those of its parents.
     fn check_protections(&self, traffic: &Traffic<'_>) -> Option<Finding> {
-        let own_error = self.of_route.and_then(|read| match read {
-            Ok(required) => traffic.check(required.of_section(traffic.rule_name), self.place.route.kind),
-            Err(invalid) => Some(invalid.clone()),
-        });
-        own_error.or_else(|| {
-            self.of_parent.requirements.iter().find_map(|parent| self.check_for_parent(traffic, parent))
-        })
+        let route_error = match self.route_requirements {
+            Some(Ok(required)) => {
+                traffic.check(required.of_section(traffic.rule_name), self.place.route.kind)
+            }
+            // What an invalid annotation was meant to require is unknown, so it blocks.
+            Some(Err(invalid)) => Some(invalid.clone()),
+            None => None,
+        };
+        if route_error.is_some() {
+            return route_error;
+        }
+        self.parent_restrictions.requirements.iter().find_map(|parent| self.check_for_parent(traffic, parent))
     }
 
+    /// Checks the traffic against the requirements of one parent, unless that parent exempts it.
     fn check_for_parent(&self, traffic: &Traffic<'_>, parent: &ParentRequirements) -> Option<Finding> {
         let ParentRequirements { kind, required, exemptions } = parent;
-        let served = traffic.hostnames.iter().filter_map(|own| own.meet(&self.listener.hostname));
-        let (exempt, others): (Vec<_>, Vec<_>) = served.partition(|hosts| exemptions.has_hosts(hosts));
-        if exemptions.has_route(traffic.route) || (!exempt.is_empty() && others.is_empty()) {
+        let served_hosts =
+            traffic.hostnames.iter().filter_map(|hostname| hostname.meet(&self.listener.hostname));
+        let (exempt_hosts, other_hosts): (Vec<_>, Vec<_>) =
+            served_hosts.partition(|hosts| exemptions.has_hosts(hosts));
+        let are_all_hosts_exempt = !exempt_hosts.is_empty() && other_hosts.is_empty();
+        if exemptions.has_route(traffic.route) || are_all_hosts_exempt {
             return None;
         }
 
-        if required.is_none() {
+        let is_annotation_invalid = required.is_none();
+        if is_annotation_invalid {
             let message = format!(
                 "{} is blocked, because the {kind}'s {REQUIRE_ANNOTATION} is invalid",
                 traffic.description
@@ -240,36 +280,42 @@ impl<'a> Enforcer<'a> {
                 ..Finding::new(&PROTECTION_MISSING, traffic.path.clone(), message)
             });
         }
-        let mut error =
-            traffic.check(parent.on_listener(self.place.parent.key().kind, self.place.listener), *kind)?;
-        if let Some((exempt, other)) = exempt.first().zip(others.first()) {
+
+        let requirements = parent.on_listener(self.place.parent.key().kind, self.place.listener);
+        let mut error = traffic.check(requirements, *kind)?;
+        if let (Some(exempt), Some(other)) = (exempt_hosts.first(), other_hosts.first()) {
             error.message = format!("{} ({exempt} is exempt, but {other} is not)", error.message).into();
             error.hint = Some("exempt all its hosts, or give the public ones a route of their own".into());
         }
         Some(error)
     }
 
-    /// Adds backend TLS if every backend's certificate is verified. With passthrough, the client does that.
+    /// Adds backend TLS to `categories` if every backend's certificate is verified. With TLS passthrough, the client
+    /// verifies it.
     fn with_backend_tls(
         &self,
         mut categories: BTreeSet<ProtectionCategory>,
         backends: &[WeightedBackend],
     ) -> BTreeSet<ProtectionCategory> {
-        let is_verified = |key: &ClusterKey| {
-            let plain = || Arc::clone(&*self.place.view.get(&ClusterOf { key: key.clone() }));
-            let cluster = self.variants.get(key).cloned().unwrap_or_else(plain);
-            Encryption::of(cluster.tls.as_deref()) == Encryption::Verified
-        };
-        if self.listener.is_passthrough
-            || backends.iter().filter_map(WeightedBackend::cluster).all(is_verified)
-        {
+        let mut clusters = backends.iter().filter_map(WeightedBackend::cluster);
+        if self.listener.is_passthrough || clusters.all(|key| self.verifies_certificate(key)) {
             categories.insert(ProtectionCategory::BackendTls);
         }
         categories
     }
+
+    fn verifies_certificate(&self, key: &ClusterKey) -> bool {
+        let cluster = match self.cluster_variants.get(key) {
+            Some(variant) => Arc::clone(variant),
+            None => Arc::clone(&*self.place.view.get(&ClusterOf { key: key.clone() })),
+        };
+        Encryption::of(cluster.tls.as_deref()) == Encryption::Verified
+    }
 }
 
 impl Traffic<'_> {
+    /// A finding that lists the requirements which the traffic does not meet. `owner` is the kind of the object that
+    /// has these requirements. `None` if all are met.
     fn check<'r>(&self, required: impl Iterator<Item = &'r Requirement>, owner: Kind) -> Option<Finding> {
         let unmet = required.filter(|requirement| !requirement.is_met_by(&self.categories));
         let names: Vec<String> = unmet.map(ToString::to_string).collect();
@@ -287,29 +333,36 @@ impl Traffic<'_> {
 
 /// The clusters that get a rule's requests, or whose responses its clients get.
 fn destinations(rule: &Rule) -> impl Iterator<Item = &ClusterKey> {
-    let forwarding =
+    let relaying_filters =
         rule.filters.iter().filter(|filter| matches!(filter, Filter::Mirror(_) | Filter::ErrorPages(_)));
-    rule.backends().iter().filter_map(WeightedBackend::cluster).chain(forwarding.flat_map(Filter::clusters))
+    let backend_clusters = rule.backends().iter().filter_map(WeightedBackend::cluster);
+    backend_clusters.chain(relaying_filters.flat_map(Filter::clusters))
 }
 
-/// Whether it takes only HTTP-01 challenges, as the routes of cert-manager do. A CA has no credentials.
+/// Whether a rule takes only ACME HTTP-01 challenges, as the routes of cert-manager do. Such a rule needs no
+/// protection, because the CA that fetches a challenge has no credentials.
 fn is_for_challenges(rule: &Rule) -> bool {
     // A rewrite could lead to any path of the backend.
-    let mut filters = rule.filters.iter().chain(rule.backends().iter().flat_map(|backend| &backend.filters));
-    if filters.any(|filter| {
-        matches!(filter, Filter::Rewrite(RewriteUrl { path: Some(_), .. }) | Filter::DynamicRewrite(_))
-    }) {
+    let backend_filters = rule.backends().iter().flat_map(|backend| &backend.filters);
+    if rule.filters.iter().chain(backend_filters).any(may_rewrite_path) {
         return false;
     }
+
+    // For a rule of an Ingress, the rank has the path as it was written.
     if let Some(rank) = rule.path_rank() {
         return matches!(&rank.source, PathSource::Path(Reverse(path)) if is_challenge_path(path));
     }
-    let mut paths = rule.matches.iter().map(|one| &one.path);
-    paths.all(
-        |path| matches!(path, PathMatch::Exact(path) | PathMatch::Prefix(path) if is_challenge_path(path)),
-    )
+    rule.matches.iter().all(|condition| match &condition.path {
+        PathMatch::Exact(path) | PathMatch::Prefix(path) => is_challenge_path(path),
+        PathMatch::Regex(_) | PathMatch::Call(_) => false,
+    })
 }
 
+fn may_rewrite_path(filter: &Filter) -> bool {
+    matches!(filter, Filter::Rewrite(RewriteUrl { path: Some(_), .. }) | Filter::DynamicRewrite(_))
+}
+
+/// The response of a rule that is blocked for this reason.
 fn failure(error: &Finding) -> Failure {
     Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::clone(&error.message) }
 }

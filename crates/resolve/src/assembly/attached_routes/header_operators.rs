@@ -1,4 +1,7 @@
-//! `%OPERATOR%` in header modifiers. The Gateway API has only text there, but Envoy Gateway passes the values to Envoy.
+//! Envoy's command operators, such as `%REQ(x-id)%`, in the values of header modifiers.
+//!
+//! The Gateway API has only literal text there, but Envoy Gateway passes the values on to Envoy, which expands them. So
+//! operators are expanded only under a parent whose class names Envoy Gateway's controller.
 
 use std::sync::Arc;
 
@@ -14,49 +17,61 @@ use crate::base::engine::{ENVOY_GATEWAY_CONTROLLER, Engine};
 use crate::base::finding::Finding;
 use crate::base::validator::envoy_only_operators;
 
-/// Whether a route has operators, and this parent expands them.
+/// Whether a route has operators, and the parent of this attachment expands them.
 pub(super) fn are_expanded(route: &ServedRoute, attachment: &Attachment) -> bool {
-    is_envoy_gateway(attachment) && rules(route).iter().any(|rule| has_format(rule))
+    is_envoy_gateway(attachment) && rules(route).iter().any(|rule| has_expandable_value(rule))
 }
 
-/// Marks the rules that have operators.
+/// Turns on the expansion of operators in the rules that have any.
 pub(super) fn enable(route: &mut ServedRoute) {
     let (ServedRoute::Http(route) | ServedRoute::Grpc(route)) = route else { return };
-    for rule in Arc::make_mut(route).rules.iter_mut().filter(|rule| has_format(rule)) {
-        Arc::make_mut(Arc::make_mut(rule).options.get_or_insert_default()).expands_header_operators = true;
+    for rule in &mut Arc::make_mut(route).rules {
+        if has_expandable_value(rule) {
+            let options = Arc::make_mut(rule).options.get_or_insert_default();
+            Arc::make_mut(options).expands_header_operators = true;
+        }
     }
 }
 
 /// A warning for each value with an operator that some parent does not expand. Values may be secret, and are not shown.
 pub(crate) fn findings(route: &ServedRoute, attachments: &[Attachment], engine: &Engine) -> Vec<Finding> {
-    let problem = |value| match HeaderModifier::format(value) {
-        _ if attachments.is_empty() || !has_operator(value) => None,
-        _ if !attachments.iter().all(is_envoy_gateway) => {
-            Some("is sent as text, as the Gateway API defines".to_owned())
+    let mut findings = Vec::new();
+    for rule in rules(route) {
+        for (name, value) in values_with_percent(rule) {
+            let Some(problem) = expansion_problem(value, attachments, engine) else { continue };
+            let path = FieldPath::of("spec").field("rules").index(rule.id.index);
+            let message = format!("the value of header {} {problem}", name.as_str());
+            findings.push(Finding::new(&HEADER_OPERATOR_NOT_EXPANDED, path, message));
         }
-        None => Some("is sent as text: an operator is unknown, or not about the request".to_owned()),
-        Some(_) if engine.capabilities.envoy_log_operators => None,
-        Some(format) => {
-            envoy_only_operators(&format).first().map(|name| format!("lacks %{name}%, which only Envoy has"))
-        }
-    };
-    let all = rules(route).iter().flat_map(|rule| values(rule).map(|entry| (rule.id.index, entry)));
-    all.filter_map(|(index, (name, value))| {
-        let message = format!("the value of header {} {}", name.as_str(), problem(value)?);
-        Some(Finding::new(
-            &HEADER_OPERATOR_NOT_EXPANDED,
-            FieldPath::of("spec").field("rules").index(index),
-            message,
-        ))
-    })
-    .collect()
+    }
+    findings
 }
 
-/// Percent-encoded text such as `%C3%A9` has none.
-fn has_operator(value: &HeaderValue) -> bool {
+/// The end of a message that says why a value's operators are not all expanded. `None` if there is nothing to report.
+fn expansion_problem(value: &HeaderValue, attachments: &[Attachment], engine: &Engine) -> Option<String> {
+    if attachments.is_empty() || !seems_to_have_operator(value) {
+        return None;
+    }
+    if !attachments.iter().all(is_envoy_gateway) {
+        return Some("is sent as text, as the Gateway API defines".to_owned());
+    }
+    let Some(format) = HeaderModifier::format(value) else {
+        return Some("is sent as text: an operator is unknown, or not about the request".to_owned());
+    };
+
+    if engine.capabilities.envoy_log_operators {
+        return None;
+    }
+    envoy_only_operators(&format).first().map(|name| format!("lacks %{name}%, which only Envoy has"))
+}
+
+/// Whether the author probably meant a value to have an operator, even an invalid one. Percent-encoded text such as
+/// `%C3%A9` does not count.
+fn seems_to_have_operator(value: &HeaderValue) -> bool {
     let text = String::from_utf8_lossy(value.as_bytes());
     match FormatString::new(&text) {
         Ok(format) => format.parts().iter().any(|part| matches!(part, Part::Operator { .. })),
+        // Percent-encoded text causes these two errors too. An underscore or an argument tells an operator from it.
         Err(FormatError::Unknown(name)) => name.contains('_') || text.contains(&format!("%{name}(")),
         Err(FormatError::Malformed(_)) => text.contains(")%"),
         Err(_) => true,
@@ -67,22 +82,23 @@ fn is_envoy_gateway(attachment: &Attachment) -> bool {
     attachment.controller.as_str() == ENVOY_GATEWAY_CONTROLLER
 }
 
+/// The rules of an HTTPRoute or GRPCRoute. Empty for other kinds.
 fn rules(route: &ServedRoute) -> &[Arc<Rule>] {
     if let ServedRoute::Http(route) | ServedRoute::Grpc(route) = route { &route.rules } else { &[] }
 }
 
-fn has_format(rule: &Rule) -> bool {
-    values(rule).any(|(_, value)| HeaderModifier::format(value).is_some())
+/// Whether one of a rule's header values is a format string that may be expanded.
+fn has_expandable_value(rule: &Rule) -> bool {
+    values_with_percent(rule).any(|(_, value)| HeaderModifier::format(value).is_some())
 }
 
 /// The headers that a rule or its backends set or add, if their value has a `%`.
-fn values(rule: &Rule) -> impl Iterator<Item = &(HeaderName, HeaderValue)> {
+fn values_with_percent(rule: &Rule) -> impl Iterator<Item = &(HeaderName, HeaderValue)> {
     let filters = rule.filters.iter().chain(rule.backends().iter().flat_map(|backend| &backend.filters));
-    let entries = filters.filter_map(|filter| match filter {
-        Filter::RequestHeaders(modifier) | Filter::ResponseHeaders(modifier) => {
-            Some(modifier.set.iter().chain(&modifier.add))
-        }
+    let modifiers = filters.filter_map(|filter| match filter {
+        Filter::RequestHeaders(modifier) | Filter::ResponseHeaders(modifier) => Some(modifier),
         _ => None,
     });
-    entries.flatten().filter(|(_, value)| value.as_bytes().contains(&b'%'))
+    let headers = modifiers.flat_map(|modifier| modifier.set.iter().chain(&modifier.add));
+    headers.filter(|(_, value)| value.as_bytes().contains(&b'%'))
 }

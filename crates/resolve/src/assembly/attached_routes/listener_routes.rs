@@ -1,4 +1,5 @@
-//! The routes attached to each listener.
+//! The routes attached to each listener. The lists are updated route by route, so that a change of one route does not
+//! visit the others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use crate::base::engine::Engine;
 use crate::base::memo::Query;
 use crate::base::view::View;
 
+/// The TLS settings of Ingresses, by host and Ingress.
 pub(crate) type IngressCertificates = SharedMap<(HostPattern, Origin), HostTls>;
 
 /// The routes of a listener, by protocol and sorted by name.
@@ -24,20 +26,38 @@ pub(crate) type IngressCertificates = SharedMap<(HostPattern, Origin), HostTls>;
 pub(crate) struct AttachedRoutes {
     pub(crate) http: SharedList<Route>,
     pub(crate) grpc: SharedList<Route>,
+    /// The L4 routes, and the Ingresses that have TLS passthrough.
     l4: SharedMap<Origin, ServedRoute>,
     /// The certificates and client validation that each Ingress has for its hosts.
     pub(crate) certificates: IngressCertificates,
-    /// Routes that are not accepted. They keep their matches and respond with an error.
+    /// The routes that are not accepted. They are in the lists too: they keep their matches and respond with an error.
     invalid: SharedMap<Origin, ()>,
 }
 
+/// What happens to a route in a listener's lists.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Edit {
+    /// The route is added, or replaces its earlier version.
+    Insert,
+    Remove,
+}
+
+impl Edit {
+    /// The new entry for a list or map, in which `None` removes the old one.
+    fn entry<T>(self, make: impl FnOnce() -> T) -> Option<T> {
+        match self {
+            Edit::Insert => Some(make()),
+            Edit::Remove => None,
+        }
+    }
+}
 impl AttachedRoutes {
     /// The L4 routes that `select` picks.
     pub(crate) fn l4(&self, select: impl Fn(&ServedRoute) -> Option<&Arc<L4Route>>) -> Vec<Arc<L4Route>> {
         self.l4.values().filter_map(select).cloned().collect()
     }
 
-    /// One of the routes, if there is any.
+    /// Any one of the routes. `None` if there are none.
     pub(crate) fn any_origin(&self) -> Option<&Origin> {
         let http_or_grpc = self.http.first().or(self.grpc.first()).map(|route| &route.origin);
         http_or_grpc.or_else(|| self.l4.values().next().map(ServedRoute::origin))
@@ -47,46 +67,61 @@ impl AttachedRoutes {
         self.http.len() + self.grpc.len() + self.l4.len()
     }
 
-    /// Inserts or replaces the route if `is_attached` is true, and removes it otherwise.
-    fn set(&mut self, served: &ServedRoute, is_attached: bool) {
-        let (list, route) = match served {
-            ServedRoute::Http(route) => (&mut self.http, route),
-            ServedRoute::Grpc(route) => (&mut self.grpc, route),
+    /// Inserts, replaces or removes a route in the list for its kind.
+    fn edit(&mut self, served: &ServedRoute, edit: Edit) {
+        match served {
+            ServedRoute::Http(route) => edit_list(&mut self.http, route, edit),
+            ServedRoute::Grpc(route) => edit_list(&mut self.grpc, route, edit),
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => {
-                return self.l4.update(route.origin.clone(), |_| is_attached.then(|| served.clone()));
+                self.l4.update(route.origin.clone(), |_| edit.entry(|| served.clone()));
             }
             ServedRoute::Ingress(ingress) => {
                 if ingress.passthrough.is_some() {
-                    self.l4.update(ingress.origin.clone(), |_| is_attached.then(|| served.clone()));
+                    self.l4.update(ingress.origin.clone(), |_| edit.entry(|| served.clone()));
                 }
-                return ingress.hosts.iter().for_each(|host| self.set_host(host, is_attached));
-            }
-        };
-        list.set(
-            list.search(|other| other.origin.cmp(&route.origin)),
-            is_attached.then(|| Arc::clone(route)),
-        );
-    }
-
-    fn set_host(&mut self, HostRoute { route, tls, .. }: &HostRoute, is_attached: bool) {
-        let position = self.http.search(|other| other.key().cmp(&route.key()));
-        self.http.set(position, is_attached.then(|| Arc::clone(route)));
-        for host in &route.hostnames {
-            let certificate = tls.certificate.clone().filter(|certificate| is_valid_for(certificate, host));
-            let tls = HostTls { certificate, clients: tls.clients.clone() };
-            if tls != HostTls::default() {
-                self.certificates
-                    .update((host.clone(), route.origin.clone()), |_| is_attached.then_some(tls));
+                for host in &ingress.hosts {
+                    self.edit_ingress_host(host, edit);
+                }
             }
         }
     }
+
+    /// Inserts, replaces or removes the route for one host of an Ingress, and the host's TLS settings.
+    fn edit_ingress_host(&mut self, HostRoute { route, tls, .. }: &HostRoute, edit: Edit) {
+        let position = self.http.search(|other| other.key().cmp(&route.key()));
+        self.http.set(position, edit.entry(|| Arc::clone(route)));
+
+        for host in &route.hostnames {
+            let certificate = tls.certificate.clone().filter(|certificate| is_valid_for(certificate, host));
+            let host_tls = HostTls { certificate, clients: tls.clients.clone() };
+            if host_tls != HostTls::default() {
+                self.certificates.update((host.clone(), route.origin.clone()), |_| edit.entry(|| host_tls));
+            }
+        }
+    }
+
+    /// Records whether a route is in the lists although it is not accepted.
+    fn set_invalid(&mut self, route: &Origin, is_invalid: bool) {
+        if is_invalid {
+            self.invalid.insert(route.clone(), ());
+        } else if !self.invalid.is_empty() {
+            self.invalid.update(route.clone(), |_| None);
+        }
+    }
+}
+
+/// Inserts, replaces or removes a route in a list that is sorted by origin.
+fn edit_list(list: &mut SharedList<Route>, route: &Arc<Route>, edit: Edit) {
+    let position = list.search(|other| other.origin.cmp(&route.origin));
+    list.set(position, edit.entry(|| Arc::clone(route)));
 }
 
 /// The routes of a Gateway's or ListenerSet's own listeners, by listener name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RoutesOf {
     parent: ObjectKey,
-    /// The keys that its routes are indexed under: its own, its IngressClasses, and that of all default Gateways if it is one.
+    /// The keys under which the store indexes the parent's routes: its own, those of its IngressClasses, and, if it is
+    /// a default Gateway, the key that stands for all of those.
     indexed_under: SmallVec<[ObjectKey; 1]>,
 }
 
@@ -116,31 +151,41 @@ impl Aggregate for RoutesOf {
         old: Option<&AttachedRoute>,
         new: Option<&AttachedRoute>,
     ) {
-        // Remove the route from the listeners that it has left, then insert or replace it on its current ones.
-        let stays_attached =
-            |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
-        for (attached_route, is_attached) in [(old, false), (new, true)] {
-            let Some((attached_route, route)) =
-                attached_route.zip(attached_route.and_then(AttachedRoute::served))
-            else {
-                continue;
-            };
-            // An Ingress may stay with fewer hosts.
-            let is_replaced = |name| stays_attached(name) && !matches!(route, ServedRoute::Ingress(_));
-            for name in
-                attached_route.listeners(&self.parent).filter(|name| is_attached || !is_replaced(*name))
-            {
-                let attached = combined.entry(Arc::clone(name)).or_default();
-                let variant =
-                    attached_route.variants.as_ref().and_then(|variants| variants.on(&self.parent, name));
-                attached.set(variant.unwrap_or(route), is_attached);
-                let is_invalid = is_attached && !attached_route.is_accepted();
-                if is_invalid || !attached.invalid.is_empty() {
-                    attached.invalid.update(route.origin().clone(), |_| is_invalid.then_some(()));
+        if let Some(old) = old
+            && let Some(route) = old.served()
+        {
+            // Where the route stays attached, its new version replaces the old one below. An Ingress is always removed
+            // first, because it may stay with fewer hosts.
+            let is_ingress = matches!(route, ServedRoute::Ingress(_));
+            for name in old.listeners(&self.parent) {
+                let stays_attached =
+                    new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
+                if is_ingress || !stays_attached {
+                    let routes = combined.entry(Arc::clone(name)).or_default();
+                    routes.edit(self.variant(old, name).unwrap_or(route), Edit::Remove);
+                    routes.set_invalid(route.origin(), false);
                 }
             }
         }
-        combined.retain(|_, attached| attached.len() > 0);
+
+        if let Some(new) = new
+            && let Some(route) = new.served()
+        {
+            for name in new.listeners(&self.parent) {
+                let routes = combined.entry(Arc::clone(name)).or_default();
+                routes.edit(self.variant(new, name).unwrap_or(route), Edit::Insert);
+                routes.set_invalid(route.origin(), !new.is_accepted());
+            }
+        }
+
+        combined.retain(|_, routes| routes.len() > 0);
+    }
+}
+
+impl RoutesOf {
+    /// The route as its policies change it on one of the parent's listeners. `None` if it is served as it is.
+    fn variant<'r>(&self, route: &'r AttachedRoute, listener: &str) -> Option<&'r ServedRoute> {
+        route.variants.as_ref()?.on(&self.parent, listener)
     }
 }
 
@@ -155,20 +200,18 @@ impl Query for ListenerRoutes {
     type Value = AttachedRoutes;
 
     fn compute(&self, view: &View<'_>) -> AttachedRoutes {
-        let as_default = is_default_gateway(view, &self.owner).then(any_default_gateway);
-        let indexed_under = std::iter::once(self.owner.clone())
-            .chain(as_default)
-            .chain(class_keys(view, &self.owner))
-            .collect();
-        view.get(&AggregateOf(RoutesOf { parent: self.owner.clone(), indexed_under }))
-            .combined
-            .get(&self.name)
-            .cloned()
-            .unwrap_or_default()
+        let mut indexed_under = SmallVec::from([self.owner.clone()]);
+        if is_default_gateway(view, &self.owner) {
+            indexed_under.push(any_default_gateway());
+        }
+        indexed_under.extend(class_keys(view, &self.owner));
+
+        let by_listener = view.get(&AggregateOf(RoutesOf { parent: self.owner.clone(), indexed_under }));
+        by_listener.combined.get(&self.name).cloned().unwrap_or_default()
     }
 }
 
-/// Query: the names of a Service's listeners, which exist as long as they have routes.
+/// Query: the names of a Service's listeners in the mesh. Such a listener exists as long as it has routes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RoutedListeners {
     pub(crate) service: ObjectKey,

@@ -1,7 +1,7 @@
-//! What becomes of a route under a Service parent.
+//! What becomes of a route in the service mesh, where its parent is a Service.
 //!
-//! The proxy acts for the client, which can also dial a pod's address, so nothing that protects can be enforced. Such a rule
-//! responds with 500 there, and stays as it is on Gateways.
+//! The mesh's proxy acts for the client, which could also dial a pod's address directly. So no protection can be
+//! enforced. A rule that has one responds with 500 in the mesh, and stays as it is on Gateways.
 
 use std::sync::Arc;
 
@@ -19,43 +19,55 @@ use crate::policy_kinds::route_place::PolicyEffects;
 use crate::references::backends::{ClusterOf, Routing};
 use crate::references::endpoints::with_routing;
 
-/// Adapts a route whose policies have been applied.
+/// Adapts a route to the mesh, after its policies have been applied.
 pub(super) struct MeshAdapter<'a> {
     pub(super) view: &'a View<'a>,
     pub(super) effects: &'a mut PolicyEffects,
 }
 
+/// What a route passes on to its backends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Traffic {
+    Requests,
+    Connections,
+}
+
 impl MeshAdapter<'_> {
-    pub(super) fn route(&mut self, served: &mut ServedRoute) {
+    /// Adapts a route of any kind. Its hostnames are dropped, because the Service's address selects the route.
+    pub(super) fn adapt_route(&mut self, served: &mut ServedRoute) {
         match served {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => {
                 let route = Arc::make_mut(route);
                 route.hostnames = vec![HostPattern::Any];
-                route.rules.iter_mut().for_each(|rule| self.rule(Arc::make_mut(rule)));
+                for rule in &mut route.rules {
+                    self.adapt_rule(Arc::make_mut(rule));
+                }
             }
-            ServedRoute::L4(route) => self.l4_route(Arc::make_mut(route)),
+            ServedRoute::L4(route) => self.adapt_l4_route(Arc::make_mut(route)),
+            // The mesh terminates no TLS, so a TLSRoute is served as a plain L4 route.
             ServedRoute::Tls { passthrough, .. } => {
                 *served = ServedRoute::L4(Arc::clone(passthrough));
-                self.route(served);
+                self.adapt_route(served);
             }
             ServedRoute::Ingress(_) => {}
         }
     }
 
-    /// Reports a policy that cannot be enforced, and returns the response of the rule with this index.
-    pub(super) fn refuse(&mut self, index: usize, protection: impl std::fmt::Display) -> Failure {
+    /// Reports that a rule's protection cannot be enforced, and returns the response that the rule gives instead.
+    pub(super) fn refuse(&mut self, rule_index: usize, protection: impl std::fmt::Display) -> Failure {
         let message = format!("{protection} cannot be enforced for a Service parent");
-        self.fail(&MESH_PROTECTION_REFUSED, index, FailureReason::FilterUnresolved, message)
+        self.fail(&MESH_PROTECTION_REFUSED, rule_index, FailureReason::FilterUnresolved, message)
     }
 
+    /// Reports a finding about a rule, only once, and returns an error response with the same message.
     fn fail(
         &mut self,
         cause: &'static Cause,
-        index: usize,
+        rule_index: usize,
         reason: FailureReason,
         message: String,
     ) -> Failure {
-        let finding = Finding::new(cause, FieldPath::of("spec").field("rules").index(index), message);
+        let finding = Finding::new(cause, FieldPath::of("spec").field("rules").index(rule_index), message);
         let failure = Failure { status: 500, reason, message: Arc::clone(&finding.message) };
         if !self.effects.mesh_findings.contains(&finding) {
             self.effects.mesh_findings.push(finding);
@@ -63,88 +75,121 @@ impl MeshAdapter<'_> {
         failure
     }
 
-    fn rule(&mut self, rule: &mut Rule) {
-        let index = rule.id.index;
-        let filters = rule.filters.iter().chain(rule.backends().iter().flat_map(|backend| &backend.filters));
-        let refused = filters.into_iter().find_map(|filter| match filter {
+    /// Makes a rule fail if it has a filter that the mesh must refuse, and otherwise adapts its filters and backends.
+    fn adapt_rule(&mut self, rule: &mut Rule) {
+        let rule_index = rule.id.index;
+        let backend_filters = rule.backends().iter().flat_map(|backend| &backend.filters);
+        let refused = rule.filters.iter().chain(backend_filters).find_map(|filter| match filter {
             Filter::Auth(_) => Some("an ExternalAuth filter"),
             Filter::Credential(_) => Some("credential injection"),
             _ => None,
         });
         if let Some(protection) = refused {
-            (rule.filters, rule.action) = (Vec::new(), Action::Fail(self.refuse(index, protection)));
+            rule.filters = Vec::new();
+            rule.action = Action::Fail(self.refuse(rule_index, protection));
             return;
         }
-        self.filters(&mut rule.filters, index);
+
+        self.adapt_filters(&mut rule.filters, rule_index);
         if let Action::Forward(forward) = &mut rule.action {
-            forward.backends.iter_mut().for_each(|backend| self.backend(backend, index, true));
+            for backend in &mut forward.backends {
+                self.adapt_backend(backend, rule_index, Traffic::Requests);
+            }
         }
     }
 
-    fn filters(&mut self, filters: &mut Vec<Filter>, index: usize) {
+    /// Drops the filters that the mesh does not run, and the mirrors whose backends it cannot reach.
+    fn adapt_filters(&mut self, filters: &mut Vec<Filter>, rule_index: usize) {
         filters.retain_mut(|filter| match filter {
             Filter::GlobalRateLimit(_) | Filter::EndpointPicker(_) => false,
             Filter::Mirror(mirror) => {
-                let cluster = self.cluster(&mirror.origin, &mirror.cluster, index, true);
-                cluster.map(|cluster| mirror.cluster = cluster).is_ok()
+                let adapted =
+                    self.adapt_cluster(&mirror.origin, &mirror.cluster, rule_index, Traffic::Requests);
+                let Ok(cluster) = adapted else { return false };
+                mirror.cluster = cluster;
+                true
             }
             _ => true,
         });
     }
 
-    fn l4_route(&mut self, route: &mut L4Route) {
+    fn adapt_l4_route(&mut self, route: &mut L4Route) {
         route.hostnames = vec![HostPattern::Any];
-        route.backends.iter_mut().for_each(|backend| self.backend(backend, 0, false));
-    }
-
-    fn backend(&mut self, backend: &mut WeightedBackend, index: usize, is_http: bool) {
-        self.filters(&mut backend.filters, index);
-        if let Target::Cluster(key) = &backend.target {
-            backend.target =
-                self.cluster(&backend.origin, key, index, is_http).map_or_else(Target::Fail, Target::Cluster);
+        // Only the first rule of an L4 route is served.
+        for backend in &mut route.backends {
+            self.adapt_backend(backend, 0, Traffic::Connections);
         }
     }
 
-    /// A backend's cluster without active health checks, which no pod would make, and for connections without TLS, which
-    /// their clients bring themselves.
-    fn cluster(
+    fn adapt_backend(&mut self, backend: &mut WeightedBackend, rule_index: usize, traffic: Traffic) {
+        self.adapt_filters(&mut backend.filters, rule_index);
+        if let Target::Cluster(key) = &backend.target {
+            backend.target = match self.adapt_cluster(&backend.origin, key, rule_index, traffic) {
+                Ok(adapted) => Target::Cluster(adapted),
+                Err(failure) => Target::Fail(failure),
+            };
+        }
+    }
+
+    /// Derives the cluster by which the mesh reaches a backend, and returns its key. The error is the response for a
+    /// backend that is no Service.
+    ///
+    /// That cluster has no active health checks, which no pod would make. For connections it has no TLS either, because
+    /// their clients bring their own.
+    fn adapt_cluster(
         &mut self,
         backend: &Origin,
         key: &ClusterKey,
-        index: usize,
-        is_http: bool,
+        rule_index: usize,
+        traffic: Traffic,
     ) -> Result<ClusterKey, Failure> {
         if *backend.kind != *Kind::Service.as_str() {
             let message =
                 format!("{backend} is not a Service, so calls through a Service parent cannot reach it");
-            return Err(self.fail(&MESH_BACKEND_UNSUPPORTED, index, FailureReason::BackendInvalid, message));
+            return Err(self.fail(
+                &MESH_BACKEND_UNSUPPORTED,
+                rule_index,
+                FailureReason::BackendInvalid,
+                message,
+            ));
         }
-        let variant = self.effects.clusters.get(key).cloned();
-        let mut cluster = Cluster::clone(
-            &variant.unwrap_or_else(|| Arc::clone(&self.view.get(&ClusterOf { key: key.clone() }))),
-        );
+
+        let mut cluster = match self.effects.clusters.get(key) {
+            Some(variant) => Cluster::clone(variant),
+            None => Cluster::clone(&self.view.get(&ClusterOf { key: key.clone() })),
+        };
         cluster.key.endpoints = with_routing(self.view, &key.endpoints, self.routing(backend));
-        let had_tls = cluster.tls.take_if(|_| !is_http).is_some();
-        if had_tls || cluster.policy.health_check.is_some() {
+
+        // A cluster with other settings needs another key, so that Gateways keep the original.
+        let drops_tls = traffic == Traffic::Connections && cluster.tls.is_some();
+        if drops_tls {
+            cluster.tls = None;
+        }
+        if drops_tls || cluster.policy.health_check.is_some() {
             Arc::make_mut(&mut cluster.policy).health_check = None;
             cluster.key.variant = Some(format!("{};mesh", key.variant.as_deref().unwrap_or_default()).into());
         }
-        let adapted = cluster.key.clone();
-        if adapted != *key {
-            self.effects.clusters.insert(adapted.clone(), Arc::new(cluster));
+
+        let adapted_key = cluster.key.clone();
+        if adapted_key != *key {
+            self.effects.clusters.insert(adapted_key.clone(), Arc::new(cluster));
         }
-        Ok(adapted)
+        Ok(adapted_key)
     }
 
-    /// The proxy's connections leave from the client's pod, so at the cluster IP kube-proxy applies these two settings itself.
+    /// Whether the mesh connects to a Service's cluster IP, or to its endpoints.
+    ///
+    /// It uses the cluster IP for a node-local traffic policy or affinity by client address. The proxy's connections leave
+    /// from the client's pod, so kube-proxy then applies these two settings itself.
     fn routing(&self, backend: &Origin) -> Routing {
-        let service =
-            self.view.service(&ObjectKey::new(Kind::Service, &backend.namespace, Arc::clone(&backend.name)));
-        let needs_kube_proxy =
-            service.as_ref().and_then(|service| service.spec.as_ref()).is_some_and(|spec| {
-                spec.internal_traffic_policy.as_deref() == Some("Local")
-                    || spec.session_affinity.as_deref() == Some("ClientIP")
-            });
+        let key = ObjectKey::new(Kind::Service, &backend.namespace, Arc::clone(&backend.name));
+        let service = self.view.service(&key);
+        let Some(spec) = service.as_ref().and_then(|service| service.spec.as_ref()) else {
+            return Routing::EndpointSlice;
+        };
+
+        let needs_kube_proxy = spec.internal_traffic_policy.as_deref() == Some("Local")
+            || spec.session_affinity.as_deref() == Some("ClientIP");
         if needs_kube_proxy { Routing::ClusterIp } else { Routing::EndpointSlice }
     }
 }

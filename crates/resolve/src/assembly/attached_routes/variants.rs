@@ -1,7 +1,7 @@
 //! A route as its policies change it.
 //!
 //! A route inherits policies from the listener and Gateway that it attaches to, so the result can differ from listener
-//! to listener.
+//! to listener. What one listener serves is a *variant* of the route.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,23 +30,38 @@ use crate::policy_kinds::route_place::{BackendPolicyUse, PolicyEffects, RoutePla
 use crate::references::backends::ClusterOf;
 use crate::references::policy_targets::sections;
 
-/// A route as each of its listeners serves it, if a policy governs it on any.
+/// The variant of a route on each of its listeners, and what applying the policies has shown.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RouteVariants {
-    /// By the owner and the name of the listener.
-    by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)>,
-    /// The clusters that they use, sorted by key.
+    by_listener: Vec<Variant>,
+    /// The clusters that the variants use, sorted by key.
     pub(crate) clusters: Box<[Arc<Cluster>]>,
-    /// The policies whose active health check is left out for one of its backends.
+    /// The policies whose active health check is left out for one of the route's backends.
     pub(crate) skipped_checks: BTreeSet<ObjectKey>,
+    /// The route's backends that have a BackendTrafficPolicy of their own.
     pub(crate) backend_policies: BTreeSet<BackendPolicyUse>,
-    /// What its Service parents cannot serve.
+    /// What the route's Service parents cannot serve.
     pub(crate) mesh_findings: Box<[Finding]>,
-    /// The settings of its policies that give way to an endpoint picker.
+    /// The settings of the route's policies that give way to an endpoint picker.
     pub(crate) picker_findings: Box<[Finding]>,
     pub(crate) policy_failures: Box<[PolicyFailure]>,
-    /// Why restrictions block its rules, each with the index of the attachment.
-    pub(super) violations: Box<[(usize, Finding)]>,
+    pub(super) violations: Box<[Violation]>,
+}
+
+/// A route as one listener serves it.
+#[derive(Debug, PartialEq, Eq)]
+struct Variant {
+    /// The object that defines the listener.
+    owner: ObjectKey,
+    listener: Arc<str>,
+    route: ServedRoute,
+}
+
+/// Why a restriction blocks a rule on the listeners of one attachment.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Violation {
+    pub(super) attachment_index: usize,
+    pub(super) finding: Finding,
 }
 
 /// A policy that cannot be enforced, and fails traffic of the route on one listener.
@@ -66,9 +81,10 @@ impl PolicyFailure {
 }
 
 impl RouteVariants {
-    /// `None` if no policy or restriction governs the route, it has no operators to expand and no Service parent, and it is no Ingress.
-    /// That is the common case.
-    pub(crate) fn of(
+    /// Applies policies, the mesh's rules and restrictions to a route, on each of its listeners.
+    ///
+    /// `None` if every listener serves the route as it is, which is the common case.
+    pub(crate) fn compute(
         view: &View<'_>,
         key: &ObjectKey,
         route: &ServedRoute,
@@ -76,46 +92,53 @@ impl RouteVariants {
     ) -> Option<Box<RouteVariants>> {
         let kinds = view.get(&RoutePolicyKinds);
         let required = restrictions::requirements(view, key);
-        let restrictions_of =
-            |attachment: &Attachment| view.get(&RestrictionsOf { parent: attachment.parent.key().clone() });
-        let depends_on_parent = matches!(route, ServedRoute::Ingress(_))
+        let varies_without_policies = matches!(route, ServedRoute::Ingress(_))
             || required.is_some()
-            || attachments.iter().any(|attachment| {
-                attachment.parent.is_service()
-                    || header_operators::are_expanded(route, attachment)
-                    || !restrictions_of(attachment).is_empty()
-            });
-        if kinds.is_empty() && !depends_on_parent {
+            || attachments.iter().any(|attachment| parent_changes_route(view, route, attachment));
+        if kinds.is_empty() && !varies_without_policies {
             return None;
         }
-        let mut effects = PolicyEffects { has_applied: depends_on_parent, ..PolicyEffects::default() };
-        let mut by_listener: Vec<(ObjectKey, Arc<str>, ServedRoute)> = Vec::new();
+
+        let mut effects = PolicyEffects { has_applied: varies_without_policies, ..PolicyEffects::default() };
+        let mut by_listener: Vec<Variant> = Vec::new();
         let mut policy_failures = Vec::new();
         let mut violations = Vec::new();
-        for attachment @ Attachment { parent, listeners, .. } in attachments {
-            let of_parent = restrictions_of(attachment);
-            for name in listeners.iter().flatten() {
+
+        for attachment in attachments {
+            let parent = &attachment.parent;
+            let restrictions = view.get(&RestrictionsOf { parent: parent.key().clone() });
+            let Ok(listeners) = &attachment.listeners else { continue };
+            for name in listeners {
                 let gateway = parent.gateway(view)?;
                 let place = RoutePlace { view, route: key, gateway, parent, listener: name, served: route };
-                let mut served = place.apply(&kinds, &mut effects);
+                let mut served = place.apply_policies(&kinds, &mut effects);
                 policy_failures.extend(PolicyFailure::take_all(&mut effects, parent.key(), name));
+
                 if header_operators::are_expanded(route, attachment) {
                     header_operators::enable(&mut served);
                 }
                 if parent.is_service() {
-                    MeshAdapter { view, effects: &mut effects }.route(&mut served);
+                    MeshAdapter { view, effects: &mut effects }.adapt_route(&mut served);
                 }
+
+                // Restrictions come last, because they check what would really be served.
                 if let Some(enforcer) =
-                    Enforcer::new(&place, required.as_ref(), &of_parent, &effects.clusters)
+                    Enforcer::new(&place, required.as_ref(), &restrictions, &effects.clusters)
                 {
-                    violations.extend(
-                        enforcer.enforce(&mut served).into_iter().map(|error| (attachment.index, error)),
-                    );
+                    for finding in enforcer.enforce(&mut served) {
+                        violations.push(Violation { attachment_index: attachment.index, finding });
+                    }
                 }
-                if let Some((_, _, same)) = by_listener.iter().find(|(_, _, other)| *other == served) {
-                    served.clone_from(same);
+
+                // Equal variants share one allocation.
+                if let Some(equal) = by_listener.iter().find(|variant| variant.route == served) {
+                    served.clone_from(&equal.route);
                 }
-                by_listener.push((parent.key().clone(), Arc::clone(name), served));
+                by_listener.push(Variant {
+                    owner: parent.key().clone(),
+                    listener: Arc::clone(name),
+                    route: served,
+                });
             }
         }
         if !effects.has_applied {
@@ -125,7 +148,7 @@ impl RouteVariants {
         by_listener.shrink_to_fit();
         violations.dedup();
         Some(Box::new(RouteVariants {
-            clusters: used_clusters(view, by_listener.iter().map(|(_, _, route)| route), &effects),
+            clusters: used_clusters(view, &by_listener, &effects),
             by_listener,
             skipped_checks: effects.skipped_checks,
             backend_policies: effects.backend_policies,
@@ -136,38 +159,45 @@ impl RouteVariants {
         }))
     }
 
-    /// The route on one of its listeners.
+    /// The route as the listener `name` of `owner` serves it. `None` if the route is not attached there.
     pub(crate) fn on(&self, owner: &ObjectKey, name: &str) -> Option<&ServedRoute> {
-        let mut listeners = self.by_listener.iter();
-        listeners
-            .find(|(other, other_name, _)| other == owner && **other_name == *name)
-            .map(|(_, _, route)| route)
+        let variant =
+            self.by_listener.iter().find(|variant| variant.owner == *owner && *variant.listener == *name)?;
+        Some(&variant.route)
     }
 
     /// Shares the allocations of the routes and rules that equal those of an earlier result.
     pub(crate) fn reuse(&mut self, old: &RouteVariants) {
-        for (owner, name, route) in &mut self.by_listener {
-            old.on(owner, name).into_iter().for_each(|old| route.reuse(old));
+        for variant in &mut self.by_listener {
+            if let Some(old_route) = old.on(&variant.owner, &variant.listener) {
+                variant.route.reuse(old_route);
+            }
         }
     }
 }
 
-/// The clusters of these routes, sorted by key.
-fn used_clusters<'r>(
-    view: &View<'_>,
-    routes: impl Iterator<Item = &'r ServedRoute>,
-    effects: &PolicyEffects,
-) -> Box<[Arc<Cluster>]> {
-    let mut keys: Vec<ClusterKey> = routes.flat_map(ServedRoute::clusters).collect();
-    keys.sort();
-    keys.dedup();
-    let cluster = |key| {
-        effects.clusters.get(&key).cloned().unwrap_or_else(|| Arc::clone(&*view.get(&ClusterOf { key })))
-    };
-    keys.into_iter().map(cluster).collect()
+/// Whether the parent of an attachment may change a route even without any policy.
+fn parent_changes_route(view: &View<'_>, route: &ServedRoute, attachment: &Attachment) -> bool {
+    attachment.parent.is_service()
+        || header_operators::are_expanded(route, attachment)
+        || !view.get(&RestrictionsOf { parent: attachment.parent.key().clone() }).is_empty()
 }
 
-/// Query: those of [`ROUTE_POLICY_KINDS`] of which a policy exists. It is all that a route reads while none does.
+/// The clusters of these variants, sorted by key. Those with settings from a policy are taken from `effects`.
+fn used_clusters(view: &View<'_>, variants: &[Variant], effects: &PolicyEffects) -> Box<[Arc<Cluster>]> {
+    let mut keys: Vec<ClusterKey> = variants.iter().flat_map(|variant| variant.route.clusters()).collect();
+    keys.sort();
+    keys.dedup();
+
+    let clusters = keys.into_iter().map(|key| match effects.clusters.get(&key) {
+        Some(cluster) => Arc::clone(cluster),
+        None => Arc::clone(&*view.get(&ClusterOf { key })),
+    });
+    clusters.collect()
+}
+
+/// Query: the kinds among [`ROUTE_POLICY_KINDS`] of which a policy exists. While there is no policy, a route reads only
+/// this query, and not the policies of each kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RoutePolicyKinds;
 
@@ -183,18 +213,7 @@ impl Query for RoutePolicyKinds {
     }
 }
 
-/// Gives `options`, which come from policies, the extras that the route or Ingress sets itself.
-fn merge_extras(route_options: &RuleOptions, options: &mut RuleOptions) -> Result<(), ExtrasError> {
-    let policy_extras = options.parse_extras()?;
-    let mut extras = route_options.parse_extras()?;
-
-    extras.checks_as_forward_auth = policy_extras.checks_as_forward_auth;
-    extras.authentication_skip = policy_extras.authentication_skip;
-    options.set_extras(&extras);
-    Ok(())
-}
-
-/// The rules under the same policies share their options.
+/// Shares the allocation of recent options that are equal, as those of the rules under the same policies are.
 fn intern_options(options: Arc<RuleOptions>) -> Arc<RuleOptions> {
     thread_local! {
         static RECENT: Recent<RuleOptions> = const { Recent::new() };
@@ -203,106 +222,114 @@ fn intern_options(options: Arc<RuleOptions>) -> Arc<RuleOptions> {
 }
 
 impl RoutePlace<'_> {
-    fn apply(&self, kinds: &[Kind], effects: &mut PolicyEffects) -> ServedRoute {
+    /// The route with its policies of these `kinds` applied, as this listener serves it.
+    fn apply_policies(&self, kinds: &[Kind], effects: &mut PolicyEffects) -> ServedRoute {
         match self.served {
-            ServedRoute::Http(route) => ServedRoute::Http(self.http_route(route, kinds, effects)),
-            ServedRoute::Grpc(route) => ServedRoute::Grpc(self.http_route(route, kinds, effects)),
-            ServedRoute::Ingress(ingress) => ServedRoute::Ingress(self.ingress(ingress, kinds, effects)),
-            ServedRoute::L4(route) => ServedRoute::L4(self.l4_route(route, kinds, effects)),
+            ServedRoute::Http(route) => ServedRoute::Http(self.apply_to_http(route, kinds, effects)),
+            ServedRoute::Grpc(route) => ServedRoute::Grpc(self.apply_to_http(route, kinds, effects)),
+            ServedRoute::Ingress(ingress) => {
+                ServedRoute::Ingress(self.apply_to_ingress(ingress, kinds, effects))
+            }
+            ServedRoute::L4(route) => ServedRoute::L4(self.apply_to_l4(route, kinds, effects)),
             ServedRoute::Tls { terminated, passthrough } => ServedRoute::Tls {
-                terminated: self.l4_route(terminated, kinds, effects),
-                passthrough: self.l4_route(passthrough, kinds, effects),
+                terminated: self.apply_to_l4(terminated, kinds, effects),
+                passthrough: self.apply_to_l4(passthrough, kinds, effects),
             },
         }
     }
 
-    /// The hosts that this listener serves.
-    fn ingress(
+    /// The parts of an Ingress that this listener serves, with their policies applied.
+    fn apply_to_ingress(
         &self,
         ingress: &IngressRoutes,
         kinds: &[Kind],
         effects: &mut PolicyEffects,
     ) -> Arc<IngressRoutes> {
-        effects
-            .clusters
-            .extend(ingress.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster))));
+        for cluster in &ingress.clusters {
+            effects.clusters.insert(cluster.key.clone(), Arc::clone(cluster));
+        }
         let listeners = self.parent.listeners(self.view);
         let listener = listeners.iter().find(|listener| listener.name.as_str() == &**self.listener);
-        let hosts =
-            ingress.hosts.iter().filter(|host| listener.is_some_and(|listener| host.is_for(listener)));
-        let with_policies = |host: &HostRoute| {
-            let served = &ServedRoute::Http(Arc::clone(&host.route));
-            let place = RoutePlace { served, gateway: self.gateway.clone(), ..*self };
-            HostRoute { route: place.http_route(&host.route, kinds, effects), ..host.clone() }
+
+        let mut hosts = Vec::new();
+        for host in &ingress.hosts {
+            if listener.is_some_and(|listener| host.is_for(listener)) {
+                // Policies see each host as an HTTP route of its own.
+                let served = &ServedRoute::Http(Arc::clone(&host.route));
+                let place = RoutePlace { served, gateway: self.gateway.clone(), ..*self };
+                hosts.push(HostRoute {
+                    route: place.apply_to_http(&host.route, kinds, effects),
+                    ..host.clone()
+                });
+            }
+        }
+
+        let passthrough = match &ingress.passthrough {
+            Some(route) if listener.is_some_and(DeclaredListener::is_passthrough) => {
+                Some(self.apply_to_l4(route, kinds, effects))
+            }
+            _ => None,
         };
-        let hosts = hosts.map(with_policies).collect();
-        let passthrough =
-            ingress.passthrough.as_ref().filter(|_| listener.is_some_and(DeclaredListener::is_passthrough));
-        let passthrough = passthrough.map(|route| self.l4_route(route, kinds, effects));
         Arc::new(IngressRoutes { origin: ingress.origin.clone(), hosts, passthrough, clusters: Vec::new() })
     }
 
-    fn http_route(&self, route: &Arc<Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Route> {
-        let rules: Vec<Arc<Rule>> = route.rules.iter().map(|rule| self.rule(rule, kinds, effects)).collect();
+    /// An HTTP or gRPC route with its policies applied. It is the same allocation if no policy covers any rule.
+    fn apply_to_http(&self, route: &Arc<Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Route> {
+        let rules: Vec<Arc<Rule>> =
+            route.rules.iter().map(|rule| self.apply_to_rule(rule, kinds, effects)).collect();
         if rules.iter().zip(&route.rules).all(|(new, old)| Arc::ptr_eq(new, old)) {
             return Arc::clone(route);
         }
         Arc::new(Route { rules, ..Route::clone(route) })
     }
 
-    /// The BackendTrafficPolicy comes last, so that it can override the response of a rule that another policy fails.
-    fn rule(&self, rule: &Arc<Rule>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Rule> {
-        let applied = |kind: &Kind| self.policies(*kind, rule.id.name.as_ref()).applied(self.view);
-        let mut policies: Vec<AppliedPolicy> = kinds.iter().filter_map(applied).collect();
-        let mut of_backends = self.backend_policies(kinds, rule.backends());
-        if policies.is_empty() && of_backends.is_none() {
-            return Arc::clone(rule);
+    /// A rule with its policies applied, and those of its backends. It is the same allocation if it has none.
+    fn apply_to_rule(&self, original: &Arc<Rule>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<Rule> {
+        let rule_name = original.id.name.as_ref();
+        let mut policies: Vec<AppliedPolicy> =
+            kinds.iter().filter_map(|kind| self.policies(*kind, rule_name).applied(self.view)).collect();
+        let mut backend_applier = self.backend_policies(kinds, original.backends());
+        if policies.is_empty() && backend_applier.is_none() {
+            return Arc::clone(original);
         }
         effects.has_applied = true;
-        let traffic = policies.pop_if(|last| last.policy.kind == Kind::BackendTrafficPolicy);
-        let own_options = rule.options.as_ref();
-        let mut rule = Rule::clone(rule);
-        match policies.first() {
-            None => {}
-            Some(AppliedPolicy { policy, .. }) if self.parent.is_service() => {
-                let failure = MeshAdapter { view: self.view, effects }.refuse(rule.id.index, policy);
-                (rule.filters, rule.action) = (Vec::new(), Action::Fail(failure));
+
+        // The BackendTrafficPolicy comes last, so that it can override the response of a rule that another policy fails.
+        // The other policies add filters.
+        let traffic_policy = policies.pop_if(|last| last.policy.kind == Kind::BackendTrafficPolicy);
+        let mut rule = Rule::clone(original);
+        if let Some(first) = policies.first() {
+            if self.parent.is_service() {
+                let failure = MeshAdapter { view: self.view, effects }.refuse(rule.id.index, &first.policy);
+                rule.filters = Vec::new();
+                rule.action = Action::Fail(failure);
+            } else {
+                FilterApplier { place: self, effects }.rule(&mut rule, &policies);
             }
-            Some(_) => FilterApplier { place: self, effects }.rule(&mut rule, &policies),
         }
-        if let Some(of_backends) = &mut of_backends {
-            of_backends.rule(&mut rule, traffic.as_ref(), effects);
+
+        if let Some(backend_applier) = &mut backend_applier {
+            backend_applier.rule(&mut rule, traffic_policy.as_ref(), effects);
         }
-        if let Some(applied) = traffic {
+        if let Some(applied) = traffic_policy {
             rule = TrafficApplier { place: self, effects }.rule(rule, applied);
         }
-        if let Some(of_backends) = of_backends {
-            of_backends.record(&mut Arc::make_mut(rule.options.get_or_insert_default()).effective_policy);
+        if let Some(backend_applier) = backend_applier {
+            backend_applier.record(&mut Arc::make_mut(rule.options.get_or_insert_default()).effective_policy);
         }
-        // These come from the route or the Ingress itself.
-        if let Some((own, options)) = own_options.zip(rule.options.as_mut()) {
-            let options = Arc::make_mut(options);
-            options.skips_access_log = own.skips_access_log;
-            options.error_pages = own.error_pages;
-            options.redirect_host = own.redirect_host;
-            options.nginx_metrics.clone_from(&own.nginx_metrics);
-            options.tracing = options.tracing.take().or_else(|| own.tracing.clone());
-            options.path_rank.clone_from(&own.path_rank);
-            options.forwarding = own.forwarding;
-            options.catch_all = own.catch_all;
-            options.proxying = own.proxying;
-            if let Err(error) = merge_extras(own, options) {
-                let message = error.to_string().into();
-                rule.action =
-                    Action::Fail(Failure { status: 500, reason: FailureReason::RuleInvalid, message });
-            }
-            options.stream_idle_timeout = own.stream_idle_timeout.or(options.stream_idle_timeout);
+
+        if let (Some(route_options), Some(options)) = (&original.options, &mut rule.options)
+            && let Err(error) = restore_route_options(Arc::make_mut(options), route_options)
+        {
+            let message = error.to_string().into();
+            rule.action = Action::Fail(Failure { status: 500, reason: FailureReason::RuleInvalid, message });
         }
         rule.options = rule.options.map(intern_options);
         rule.filters.shrink_to_fit();
         Arc::new(rule)
     }
 
+    /// The applier for the BackendTrafficPolicies that target these backends themselves. `None` if there are none.
     fn backend_policies(
         &self,
         kinds: &[Kind],
@@ -315,38 +342,71 @@ impl RoutePlace<'_> {
         }
     }
 
-    /// Only the first rule of an L4 route is served.
-    fn l4_route(&self, route: &Arc<L4Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<L4Route> {
-        let rule =
-            self.view.object(self.route).and_then(|route| sections(route).into_iter().next().flatten());
+    /// The name of the route's first rule, if it has one. Of an L4 route, only that rule is served.
+    pub(super) fn first_rule_name(&self) -> Option<Arc<str>> {
+        let route = self.view.object(self.route)?;
+        sections(route).into_iter().next()?
+    }
+
+    /// An L4 route with its policies applied, and those of its backends.
+    fn apply_to_l4(&self, route: &Arc<L4Route>, kinds: &[Kind], effects: &mut PolicyEffects) -> Arc<L4Route> {
+        let rule_name = self.first_rule_name();
         let mut route = Arc::clone(route);
-        let mut of_backends = self.backend_policies(kinds, &route.backends);
-        if let Some(of_backends) = &mut of_backends {
-            let of_rule = self.policies(Kind::BackendTrafficPolicy, rule.as_ref()).applied(self.view);
-            of_backends.l4_route(Arc::make_mut(&mut route), of_rule.as_ref(), effects);
+
+        let mut backend_applier = self.backend_policies(kinds, &route.backends);
+        if let Some(backend_applier) = &mut backend_applier {
+            let traffic_policy =
+                self.policies(Kind::BackendTrafficPolicy, rule_name.as_ref()).applied(self.view);
+            backend_applier.l4_route(Arc::make_mut(&mut route), traffic_policy.as_ref(), effects);
         }
+
         for kind in kinds {
-            let policies = self.policies(*kind, rule.as_ref());
+            let policies = self.policies(*kind, rule_name.as_ref());
             let Some(applied) = policies.applied(self.view) else { continue };
             effects.has_applied = true;
+
             let route = Arc::make_mut(&mut route);
-            match kind {
-                Kind::BackendTrafficPolicy => {
-                    TrafficApplier { place: self, effects }.l4_route(route, applied);
+            if *kind == Kind::BackendTrafficPolicy {
+                TrafficApplier { place: self, effects }.l4_route(route, applied);
+            } else if self.parent.is_service() {
+                let failure = MeshAdapter { view: self.view, effects }.refuse(0, &applied.policy);
+                for backend in &mut route.backends {
+                    backend.target = Target::Fail(failure.clone());
                 }
-                _ if self.parent.is_service() => {
-                    let failure = MeshAdapter { view: self.view, effects }.refuse(0, &applied.policy);
-                    route
-                        .backends
-                        .iter_mut()
-                        .for_each(|backend| backend.target = Target::Fail(failure.clone()));
-                }
-                _ => FilterApplier { place: self, effects }.l4_route(route, &applied, &policies),
+            } else {
+                FilterApplier { place: self, effects }.l4_route(route, &applied, &policies);
             }
         }
-        if let Some(of_backends) = of_backends {
-            of_backends.record(&mut Arc::make_mut(&mut route).effective_policy);
+
+        if let Some(backend_applier) = backend_applier {
+            backend_applier.record(&mut Arc::make_mut(&mut route).effective_policy);
         }
         route
     }
+}
+
+/// Puts back the options that come from the route or the Ingress itself, which applying policies may have replaced.
+fn restore_route_options(options: &mut RuleOptions, from_route: &RuleOptions) -> Result<(), ExtrasError> {
+    options.skips_access_log = from_route.skips_access_log;
+    options.error_pages = from_route.error_pages;
+    options.redirect_host = from_route.redirect_host;
+    options.nginx_metrics.clone_from(&from_route.nginx_metrics);
+    options.path_rank.clone_from(&from_route.path_rank);
+    options.forwarding = from_route.forwarding;
+    options.catch_all = from_route.catch_all;
+    options.proxying = from_route.proxying;
+
+    // For tracing the policy's setting wins, and for the idle timeout the route's.
+    if options.tracing.is_none() {
+        options.tracing.clone_from(&from_route.tracing);
+    }
+    options.stream_idle_timeout = from_route.stream_idle_timeout.or(options.stream_idle_timeout);
+
+    // Of the extras, only these two come from a policy.
+    let from_policies = options.parse_extras()?;
+    let mut extras = from_route.parse_extras()?;
+    extras.checks_as_forward_auth = from_policies.checks_as_forward_auth;
+    extras.authentication_skip = from_policies.authentication_skip;
+    options.set_extras(&extras);
+    Ok(())
 }
