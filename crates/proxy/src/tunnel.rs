@@ -83,8 +83,8 @@ pub(crate) struct TunnelStart {
 }
 
 /// What may end an upgraded connection besides its timeouts.
-/// The route's overload permits, which limit what the tunnel may buffer.
 pub(crate) struct TunnelTerms {
+    /// The route's overload permits, which limit what the tunnel may buffer.
     pub(crate) admission: Option<Admission>,
     /// Completes when the client has lost access.
     pub(crate) revoked: Option<LocalBoxFuture<'static, ()>>,

@@ -11,14 +11,15 @@ use std::time::Instant;
 
 use portcullis_filters::budget::{CpuScheduler, CpuShare, FilterBudgets};
 
-/// No namespace can have these names.
+/// The names under which transfers and handshakes are scheduled. No namespace can have these names.
 const TRANSFERS: &str = "(transfers)";
 const HANDSHAKES: &str = "(handshakes)";
 
 /// A transfer takes turns once it has moved this many bytes, so that an ordinary page never waits.
 const MIN_TRANSFER_BYTES: u64 = 256 << 10;
 
-/// After it has run out of data, it may move this much without a turn, so that the messages of a long stream never wait.
+/// After a transfer has run out of data, it may move this much without a turn, so that the messages of a long stream
+/// never wait.
 const MESSAGE_BYTES: u64 = 16 << 10;
 
 /// The bytes that count as one time slice. Counting them is cheaper than reading the clock.
@@ -33,7 +34,7 @@ impl Turns {
         Turns(Rc::clone(budgets))
     }
 
-    /// For transfers that are too short to take turns.
+    /// A scheduler for tests whose transfers are too short to take turns.
     #[cfg(test)]
     pub(crate) fn unlimited() -> Turns {
         let unlimited = || portcullis_filters::budget::SharedBudget::new(usize::MAX);
@@ -60,7 +61,7 @@ impl Turns {
     }
 }
 
-/// One transfer's place among the worker's. It has none until it turns out to be large.
+/// The scheduling state of one transfer. It is empty until the transfer turns out to be large.
 #[derive(Default)]
 pub(crate) struct TransferTurn(Option<Box<LargeTransfer>>);
 
@@ -70,6 +71,7 @@ struct LargeTransfer {
     counted: u64,
     /// The transfer's bytes when it last ran out of data.
     idle_at: u64,
+    /// The transfer waits for its turn.
     is_waiting: bool,
 }
 
@@ -85,19 +87,20 @@ impl TransferTurn {
 
     #[inline(never)]
     fn poll_large(&mut self, cx: &mut Context<'_>, turns: &Turns, moved: u64) -> Poll<()> {
-        let start = || {
+        let transfer = self.0.get_or_insert_with(|| {
             Box::new(LargeTransfer {
                 share: turns.0.cpu.share(TRANSFERS),
                 counted: moved,
                 idle_at: 0,
                 is_waiting: false,
             })
-        };
-        let transfer = self.0.get_or_insert_with(start);
+        });
 
+        // The bytes since the last call are charged as time, at most one slice.
         let bytes = moved.saturating_sub(transfer.counted).min(BYTES_PER_SLICE.into()) as u32;
         transfer.counted = moved;
         transfer.share.count(CpuScheduler::TIME_SLICE * bytes / BYTES_PER_SLICE);
+
         if moved.saturating_sub(transfer.idle_at) < MESSAGE_BYTES {
             return Poll::Ready(());
         }

@@ -27,7 +27,7 @@ const VERSION_3: [u8; 5] = [0xa0, 3, INTEGER, 1, 2];
 pub(crate) struct V1Certificate {
     /// The `TBSCertificate` that the issuer signed.
     signed: Vec<u8>,
-    /// That `TBSCertificate` with the version field added.
+    /// The `TBSCertificate` with the version field added.
     signed_as_v3: Vec<u8>,
     /// The whole certificate with the version field added.
     as_v3: CertificateDer<'static>,

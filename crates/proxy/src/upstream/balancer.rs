@@ -30,9 +30,9 @@ const LEAST_REQUEST_CHOICES: usize = 8;
 /// The algorithm of a rule whose cluster sets none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DefaultAlgorithm {
-    /// That of routes, as on Envoy.
+    /// The default of Gateway API routes, as on Envoy.
     LeastRequest,
-    /// That of nginx.
+    /// The default of nginx.
     RoundRobin,
 }
 
@@ -54,13 +54,14 @@ pub(super) struct Balancer {
     zones: Option<Zones>,
 }
 
-/// All endpoints that take a cluster's requests, or those of one zone.
+/// All endpoints that take a cluster's requests, or those of one zone. An endpoint's *position* is its index in the
+/// group's parallel vectors.
 #[derive(Debug, Default)]
 struct EndpointGroup {
     healths: Vec<Arc<Health>>,
-    /// The index of each among the cluster's targets.
+    /// The index of each endpoint among the cluster's targets.
     indexes: Vec<usize>,
-    /// The hash of each one's address.
+    /// The hash of each endpoint's address.
     hashes: Vec<u64>,
     hash_cache: HashCache,
     weights: WeightCache,
@@ -83,15 +84,19 @@ pub(super) struct PickContext<'a> {
 impl Balancer {
     pub(super) fn new(policy: &TrafficPolicy, targets: &[Arc<Target>], local_zone: Option<&str>) -> Balancer {
         let mut all = EndpointGroup::with_capacity(targets.len());
-        targets.iter().enumerate().for_each(|(index, target)| all.push(index, target));
+        for (index, target) in targets.iter().enumerate() {
+            all.push(index, target);
+        }
         Balancer { all, zones: policy.zones.as_ref().map(|config| Zones::new(config, targets, local_zone)) }
     }
 
-    /// The index of a target. `None` if none is healthy and panic mode is disabled, or if panic mode fails requests.
+    /// Selects an endpoint, and returns its index among the cluster's targets. `None` if none is healthy and panic mode
+    /// is disabled, or if panic mode fails requests.
     pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<usize> {
         if ctx.policy.fails_on_panic && self.is_panicking(ctx.policy, ctx.has_fallback, ctx.clock.now()) {
             return None;
         }
+
         let group = self.zones.as_ref().and_then(|zones| zones.pick(ctx)).unwrap_or(&self.all);
         let position = match (ctx.default_algorithm.unless_set(&ctx.policy.load_balancer), ctx.key) {
             (LoadBalancer::ConsistentHash(_), Some(key)) => self.by_hash(group, key, ctx),
@@ -111,11 +116,13 @@ impl Balancer {
         group.indexes.get(position?).copied()
     }
 
-    /// Panic mode: so few endpoints are healthy that all are used, lest those few be overloaded too.
+    /// Whether the cluster is in panic mode: so few endpoints are healthy that all are used, lest those few be
+    /// overloaded too. With fallback backends, that is only so if none is healthy.
     fn is_panicking(&self, policy: &TrafficPolicy, has_fallback: bool, now: u64) -> bool {
         let threshold = usize::from(policy.panic_threshold.unwrap_or(DEFAULT_PANIC_THRESHOLD));
         let available = self.all.available(now);
-        available * 100 < threshold * self.all.healths.len() && (available == 0 || !has_fallback)
+        let is_below_threshold = available * 100 < threshold * self.all.healths.len();
+        is_below_threshold && (available == 0 || !has_fallback)
     }
 
     /// A test of whether an endpoint may be selected.
@@ -125,7 +132,7 @@ impl Balancer {
         move |health| is_panicking || health.is_available(now)
     }
 
-    /// Round robin. It looks at other endpoints only if the one whose turn it is is not healthy.
+    /// Selects a position by round robin. Other endpoints are only looked at if the one whose turn it is is not healthy.
     fn by_turn(&self, group: &EndpointGroup, turn: usize, ctx: &PickContext<'_>) -> Option<usize> {
         let position = turn.checked_rem(group.healths.len())?;
         if group.healths.get(position)?.is_healthy()
@@ -133,15 +140,18 @@ impl Balancer {
         {
             return Some(position);
         }
+
         let round_robin = RoundRobin { endpoints: &group.healths, clock: ctx.clock };
         round_robin.pick(turn).filter(|position| !round_robin.is_unavailable(*position, ctx.clock.now()))
     }
 
+    /// Selects a position by least request, starting from the endpoint whose turn it is.
     fn by_least_request(&self, group: &EndpointGroup, ctx: &PickContext<'_>) -> Option<usize> {
-        least_request(&group.healths, self.by_turn(group, ctx.turn, ctx)?, ctx.random, || self.usable(ctx))
+        let first = self.by_turn(group, ctx.turn, ctx)?;
+        least_request(&group.healths, first, ctx.random, || self.usable(ctx))
     }
 
-    /// Slow start does not apply, because it would move keys back and forth.
+    /// Selects a position by consistent hashing. Slow start does not apply, because it would move keys back and forth.
     fn by_hash(&self, group: &EndpointGroup, key: u64, ctx: &PickContext<'_>) -> Option<usize> {
         let best = group.hash_cache.best(key, &group.hashes)?;
         let health = group.healths.get(best)?;
@@ -152,7 +162,7 @@ impl Balancer {
         // Only now does the health of the others matter.
         let is_usable = self.usable(ctx);
         hash::pick(key, &group.hashes, |position| {
-            group.healths.get(position).is_some_and(|one| is_usable(one))
+            group.healths.get(position).is_some_and(|health| is_usable(health))
         })
     }
 }
@@ -180,8 +190,10 @@ impl EndpointGroup {
     }
 }
 
-/// The endpoint `first`, whose turn it is, unless one of its [`least_request_rivals`] has fewer active requests. So idle
-/// endpoints share evenly. `usable` makes the test for rivals, if `first` itself is not healthy.
+/// Least request balancing: returns the position `first`, whose turn it is, unless one of its
+/// [`least_request_rivals`] has fewer active requests. So idle endpoints share evenly.
+///
+/// If `first` itself is not healthy, `usable` is called to make the test that rivals must pass.
 ///
 /// Ties are broken randomly, so that workers that read the same counts do not all pick the same endpoint.
 pub(super) fn least_request<H: Deref<Target: AsRef<Health>>, U: Fn(&Health) -> bool>(
@@ -197,19 +209,30 @@ pub(super) fn least_request<H: Deref<Target: AsRef<Health>>, U: Fn(&Health) -> b
         return Some(first);
     }
 
-    // An endpoint in slow start is nearly idle, so it would win far more than its share against healthy ones. So would one
-    // that fails at once.
-    let is_usable = (!health.is_healthy()).then(usable);
-    let rivals = least_request_rivals(first, endpoints.len(), random).filter_map(|position| {
-        let rival = health_at(position)?;
-        let is_eligible = is_usable
-            .as_ref()
-            .map_or_else(|| rival.is_healthy() && !rival.is_failing(), |is_usable| is_usable(rival));
-        is_eligible.then(|| (rival.active.get(), position))
-    });
-    let less_busy = rivals.filter(|(rival_active, _)| *rival_active < active);
-    let least_busy = less_busy.min_by_key(|(active, _)| (*active, random.next()));
-    Some(least_busy.map_or(first, |(_, position)| position))
+    // Against a healthy endpoint, only healthy ones compete. One in slow start is nearly idle, so it would win far more
+    // than its share, and so would one that fails at once.
+    let is_usable = if health.is_healthy() { None } else { Some(usable()) };
+    let may_compete = |rival: &Health| match &is_usable {
+        Some(is_usable) => is_usable(rival),
+        None => rival.is_healthy() && !rival.is_failing(),
+    };
+
+    let mut least_busy = first;
+    let mut best_score = None;
+    for position in least_request_rivals(first, endpoints.len(), random) {
+        let Some(rival) = health_at(position).filter(|rival| may_compete(rival)) else { continue };
+        let rival_active = rival.active.get();
+        if rival_active >= active {
+            continue;
+        }
+
+        let score = (rival_active, random.next());
+        if best_score.is_none_or(|best_score| score < best_score) {
+            best_score = Some(score);
+            least_busy = position;
+        }
+    }
+    Some(least_busy)
 }
 
 /// The positions to compare with `first`: all others in a small group, and random ones in a large group.
@@ -228,7 +251,8 @@ pub(crate) fn pick_weighted(weights: impl Iterator<Item = f64> + Clone, position
         if remaining < weight {
             return Some(index);
         }
-        (remaining, last) = (remaining - weight, Some(index));
+        remaining -= weight;
+        last = Some(index);
     }
     last // only by rounding, or if health changed between the two passes
 }

@@ -31,12 +31,12 @@ const OVERPROVISIONING_FACTOR: f64 = 1.4;
 /// A backend with its protocol and TLS settings, shared by all rules that use it.
 pub(crate) struct Cluster {
     pub(crate) key: ClusterKey,
-    /// Unique within the process.
+    /// Identifies the cluster within the process.
     pub(crate) id: u64,
     /// Incremented when `targets` changes.
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
-    /// How often a worker has started its round robin.
+    /// How many times a worker has started a round robin over this cluster.
     starts: AtomicU64,
     pub(super) failures: FailureLog,
     backend_hash: OnceLock<u64>,
@@ -93,11 +93,11 @@ pub(crate) struct Target {
     pub(crate) label: String,
     /// The endpoint's health, shared across protocols.
     pub(crate) health: Arc<Health>,
-    /// Unique within the process. It is the key of the connection pool.
+    /// Identifies the target within the process. It is the key of the connection pool.
     pub(crate) id: u64,
-    /// `None` is plaintext.
+    /// The TLS settings, or `None` for plaintext.
     pub(super) tls: Option<Arc<TlsClient>>,
-    /// `None` is the defaults.
+    /// The connection settings, or `None` for the defaults.
     pub(crate) settings: Option<Arc<ConnectionSettings>>,
     /// The endpoint's own name, or else the DNS name that is its address.
     pub(crate) hostname: Option<Hostname>,
@@ -106,7 +106,9 @@ pub(crate) struct Target {
     pub(super) zone: Option<Arc<str>>,
     address_hash: u64,
     chooses_http1: AtomicBool,
+    /// The idle connections of each worker, from which other workers may borrow.
     pub(super) idle_lists: IdleLists,
+    /// The requests that wait for a connection at a circuit breaker's limit.
     pub(super) queue: ConnectionQueue,
 }
 
@@ -131,7 +133,6 @@ impl Target {
             hostname: dns_hostname(&health.address).cloned(),
             requested_host: None,
             zone: None,
-
             chooses_http1: AtomicBool::new(false),
             idle_lists: IdleLists::default(),
             queue: ConnectionQueue::default(),
@@ -142,7 +143,8 @@ impl Target {
         TargetTemplate { protocol: self.protocol, tls: self.tls.clone(), settings: self.settings.clone() }
     }
 
-    /// The target for requests to a host: that host for a dynamic resolver, and else this endpoint with it as the SNI.
+    /// The target for requests to `host`. For a dynamic resolver, that is the host itself. Otherwise it is this
+    /// endpoint, with the host as the SNI.
     pub(super) fn for_host(&self, host: &EndpointAddress) -> Target {
         if self.is_dynamic_resolver() {
             return Target::new(&Health::standalone(host), &self.template());
@@ -150,22 +152,23 @@ impl Target {
         Target { requested_host: Some(host.clone()), ..self.at_port(None) }
     }
 
-    /// The same endpoint, reached at another port if one is given.
+    /// A new target for the same endpoint, which is reached at another port if one is given.
     pub(super) fn at_port(&self, other_port: Option<u16>) -> Target {
         let mut target =
             Target { hostname: self.hostname.clone(), ..Target::new(&self.health, &self.template()) };
-        match (&mut target.address, other_port) {
-            (EndpointAddress::Socket(address), Some(other)) => address.set_port(other),
-            (
-                EndpointAddress::Name { port, .. } | EndpointAddress::AbsoluteName { port, .. },
-                Some(other),
-            ) => *port = other,
-            (EndpointAddress::Unix(_), _) | (_, None) => {}
+        if let Some(other_port) = other_port {
+            match &mut target.address {
+                EndpointAddress::Socket(address) => address.set_port(other_port),
+                EndpointAddress::Name { port, .. } | EndpointAddress::AbsoluteName { port, .. } => {
+                    *port = other_port;
+                }
+                EndpointAddress::Unix(_) => {}
+            }
         }
         target
     }
 
-    /// Whether clients choose the address.
+    /// Whether this is the placeholder of a dynamic resolver, or derived from it, so that clients choose the address.
     pub(crate) fn is_dynamic_resolver(&self) -> bool {
         self.settings.as_ref().is_some_and(|settings| settings.is_dynamic_resolver)
     }
@@ -196,7 +199,9 @@ impl Target {
 
     /// The cause of the last failed connect, if it failed for this reason.
     pub(super) fn connect_error(&self, reason: Reason) -> Option<String> {
-        self.health.last_error.load().as_ref().filter(|last| last.0 == reason).and_then(|last| last.1.clone())
+        let last_error = self.health.last_error.load();
+        let (last_reason, cause) = &**last_error.as_ref()?;
+        if *last_reason == reason { cause.clone() } else { None }
     }
 }
 
@@ -214,6 +219,7 @@ fn dns_hostname(address: &EndpointAddress) -> Option<&Hostname> {
     }
 }
 
+/// A new ID for a cluster, a target or their settings, unique within the process.
 pub(super) fn next_id() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     NEXT.fetch_add(1, Ordering::Relaxed)
@@ -260,14 +266,16 @@ impl Cluster {
 
     /// How many of the endpoints that take requests are healthy, and how many there are.
     pub(crate) fn availability(&self) -> (usize, usize) {
-        let (targets, now) = (self.targets.load(), self.clock.now());
-        (targets.used.iter().filter(|target| target.health.is_available(now)).count(), targets.used.len())
+        let targets = self.targets.load();
+        let now = self.clock.now();
+        let available = targets.used.iter().filter(|target| target.health.is_available(now)).count();
+        (available, targets.used.len())
     }
 
     /// Whether a target still belongs to this cluster, even if it takes no new requests.
     pub(crate) fn contains_target(&self, target: u64) -> bool {
         let targets = self.targets.load();
-        targets.used.iter().chain(&targets.kept).any(|known| known.id == target)
+        targets.used.iter().chain(&targets.kept).any(|member| member.id == target)
     }
 }
 
@@ -280,20 +288,27 @@ impl fmt::Debug for Cluster {
 /// Interns targets, so that an endpoint keeps its connections across updates.
 #[derive(Default)]
 pub(crate) struct Targets {
-    known: HashMap<TargetKey, Weak<Target>, foldhash::fast::RandomState>,
+    interned: HashMap<TargetKey, Weak<Target>, foldhash::fast::RandomState>,
     /// The number of entries after the last sweep. The next is due at twice as many, for amortized constant cost.
     swept: usize,
 }
 
-/// The endpoint's id, and those of the TLS and connection settings, if any.
-type TargetKey = (u64, UpstreamProtocol, Option<u64>, Option<u64>);
+/// What distinguishes targets: the ID of the endpoint, the protocol, and the IDs of any TLS and connection settings.
+#[derive(PartialEq, Eq, Hash)]
+struct TargetKey {
+    endpoint: u64,
+    protocol: UpstreamProtocol,
+    tls: Option<u64>,
+    settings: Option<u64>,
+}
 
 impl Targets {
     /// The targets of a backend's endpoints.
     pub(crate) fn intern(&mut self, set: &EndpointSet, template: &TargetTemplate) -> ClusterTargets {
-        if self.known.len() > 2 * self.swept {
+        if self.interned.len() > 2 * self.swept {
             self.sweep();
         }
+
         let mut used = Vec::new();
         let mut kept = Vec::new();
         for member in set.members() {
@@ -303,13 +318,21 @@ impl Targets {
         ClusterTargets { used: used.into(), kept, ..ClusterTargets::default() }
     }
 
+    /// The interned target of an endpoint. It is replaced if the endpoint's hostname or zone has changed.
     fn target(&mut self, member: Member, template: &TargetTemplate) -> Arc<Target> {
-        let (Member { health, hostname, zone, .. }, TargetTemplate { protocol, tls, settings }) =
-            (member, template);
+        let Member { health, hostname, zone, .. } = member;
         let hostname = hostname.or_else(|| dns_hostname(&health.address).cloned());
-        let key = (health.id, *protocol, tls.as_ref().map(|tls| tls.id), settings.as_ref().map(|one| one.id));
-        let slot = self.known.entry(key).or_default();
-        if let Some(target) = slot.upgrade().filter(|known| known.hostname == hostname && known.zone == zone)
+        let key = TargetKey {
+            endpoint: health.id,
+            protocol: template.protocol,
+            tls: template.tls.as_ref().map(|tls| tls.id),
+            settings: template.settings.as_ref().map(|settings| settings.id),
+        };
+
+        let slot = self.interned.entry(key).or_default();
+        if let Some(target) = slot.upgrade()
+            && target.hostname == hostname
+            && target.zone == zone
         {
             return target;
         }
@@ -320,8 +343,8 @@ impl Targets {
 
     /// Removes unused targets.
     fn sweep(&mut self) {
-        self.known.retain(|_, target| target.strong_count() > 0);
-        self.swept = self.known.len();
+        self.interned.retain(|_, target| target.strong_count() > 0);
+        self.swept = self.interned.len();
     }
 }
 
@@ -361,6 +384,6 @@ mod tests {
         assert_eq!(over_http2[0].health.id, after[0].health.id);
         drop((before, after, over_http2));
         targets.sweep();
-        assert!(targets.known.is_empty());
+        assert!(targets.interned.is_empty());
     }
 }

@@ -44,12 +44,12 @@ pub(crate) struct AddressPolicy {
 /// The network namespace of upstream sockets.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum SocketSource {
-    /// The proxy's own.
+    /// The proxy's own namespace.
     #[default]
     Process,
-    /// That of a client pod, in mesh mode.
+    /// The namespace of a client pod, in mesh mode.
     Pod(Arc<PodNetwork>),
-    /// None: in mesh mode, what no pod has caused cannot connect.
+    /// No namespace: in mesh mode, a connection that no pod has caused is not allowed.
     Forbidden,
 }
 
@@ -71,8 +71,8 @@ impl AddressPolicy {
         }
     }
 
-    /// Clients choose a dynamic resolver's addresses, so local ones need an explicit allowance even where other backends
-    /// may have any address.
+    /// The policy for a dynamic resolver. Clients choose its addresses, so local ones need an explicit allowance even
+    /// where other backends may have any address.
     pub(super) fn for_dynamic_resolver(&self) -> AddressPolicy {
         let scope = match &self.scope {
             UpstreamScope::Anywhere => UpstreamScope::Network { allowed: Arc::default(), unix: false },
@@ -81,7 +81,8 @@ impl AddressPolicy {
         AddressPolicy { scope, ..self.clone() }
     }
 
-    /// Whether a connection to this address must be checked once it is established.
+    /// Whether a connection to this address may reach the admin endpoint, and so must be checked with `is_admin` once
+    /// it is established.
     fn needs_check(&self, address: SocketAddr) -> bool {
         self.admin.is_some_and(|admin| admin.port() == address.port())
     }
@@ -90,7 +91,8 @@ impl AddressPolicy {
     /// host that connects to one of its own addresses uses it as the source too.
     pub(crate) fn is_admin(&self, peer: SocketAddr, local: SocketAddr) -> bool {
         let Some(admin) = self.admin else { return false };
-        let (peer_ip, local_ip) = (peer.ip().to_canonical(), local.ip().to_canonical());
+        let peer_ip = peer.ip().to_canonical();
+        let local_ip = local.ip().to_canonical();
         let is_this_host =
             peer_ip.is_loopback() || peer_ip == local_ip || peer_ip == admin.ip().to_canonical();
         peer.port() == admin.port() && is_this_host
@@ -113,11 +115,9 @@ impl From<Reason> for ConnectError {
 
 impl From<io::Error> for ConnectError {
     fn from(error: io::Error) -> ConnectError {
-        // Not the endpoint's fault, so it must not be ejected for it.
-        if matches!(
-            Errno::from_io_error(&error),
-            Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM)
-        ) {
+        // The proxy is out of descriptors or memory. That is not the endpoint's fault, so it must not be ejected for it.
+        let errno = Errno::from_io_error(&error);
+        if matches!(errno, Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM)) {
             return ConnectError { reason: Reason::Overloaded, cause: Some(error) };
         }
         match error.kind() {
@@ -155,6 +155,7 @@ pub(super) async fn connect(
         target.note_connect_error(error.reason, error.cause.map(|cause| portcullis_io::error_text(&cause)));
         failed(error.reason)
     };
+
     let requirement = request.requirement;
     let socket = match &target.settings {
         None => socket(&target.address, None, request.receive_buffer, dns, policy).await,
@@ -162,13 +163,15 @@ pub(super) async fn connect(
         Some(settings) => Box::pin(managed_socket(target, settings, request, dns, policy)).await,
     };
     let socket = socket.map_err(record_error)?;
+
     let Some(tls) = &target.tls else { return Ok(UpstreamStream::Plaintext(socket)) };
     let host = target.requested_host.as_ref().unwrap_or(&target.health.address);
     // Boxed, so that plaintext connections do not pay for the size of this future.
     Box::pin(tls.connect(socket, host, requirement)).await.map(UpstreamStream::Tls).map_err(record_error)
 }
 
-/// A socket under a cluster's connection settings. It holds the permit, and has sent the PROXY header if one is due.
+/// Opens a socket under a cluster's connection settings. It holds the permit, and has sent the PROXY header if one is
+/// due.
 async fn managed_socket(
     target: &Target,
     settings: &Arc<ConnectionSettings>,
@@ -176,15 +179,10 @@ async fn managed_socket(
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
-    let restricted = settings.is_dynamic_resolver.then(|| policy.for_dynamic_resolver());
-    let socket = socket(
-        &target.address,
-        Some(settings),
-        request.receive_buffer,
-        dns,
-        restricted.as_ref().unwrap_or(policy),
-    )
-    .await?;
+    let restricted_policy = settings.is_dynamic_resolver.then(|| policy.for_dynamic_resolver());
+    let policy = restricted_policy.as_ref().unwrap_or(policy);
+    let socket = socket(&target.address, Some(settings), request.receive_buffer, dns, policy).await?;
+
     let mut socket = socket.managed(settings, request.permit)?;
     if let Some(version) = settings.options.proxy_protocol {
         socket.write_all(&proxy_header::encode(version, request.client.copied())).await?;
@@ -192,6 +190,8 @@ async fn managed_socket(
     Ok(socket)
 }
 
+/// Opens a socket to an IP address, a DNS name or a Unix socket.
+///
 /// `buffer` applies only to an IP address. A name may be of a distant host, which needs a large window.
 async fn socket(
     address: &EndpointAddress,
@@ -214,7 +214,8 @@ async fn socket(
     }
 }
 
-/// The addresses of an endpoint's name that are in scope, in the order to try them. Never empty.
+/// Resolves an endpoint's name. Returns its addresses that are in scope, in the order to try them, and its entry in the
+/// DNS cache. Fails rather than returning no address.
 async fn resolve(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,
@@ -223,17 +224,20 @@ async fn resolve(
 ) -> Result<(Vec<SocketAddr>, CachedName), ConnectError> {
     policy.require_own_namespace()?;
     let (name, port) = address.dns_name().ok_or(Reason::ResolveFailed)?;
-    let (mut addresses, name) = dns.resolve(&name, port, LookupOptions::new(settings)).await?;
+    let (mut addresses, cached_name) = dns.resolve(&name, port, LookupOptions::new(settings)).await?;
+
     if let Some(family) = settings.and_then(|settings| settings.dns.family) {
         keep_family(&mut addresses, family);
         if addresses.is_empty() {
             return Err(LookupError::NotFound.into());
         }
     }
+
     addresses.retain(|address| policy.scope.admits(address.ip()));
-    if addresses.is_empty() { Err(Reason::EndpointForbidden.into()) } else { Ok((addresses, name)) }
+    if addresses.is_empty() { Err(Reason::EndpointForbidden.into()) } else { Ok((addresses, cached_name)) }
 }
 
+/// Keeps only the addresses of the configured IP family. A preferred family gives way if it has no address.
 fn keep_family(addresses: &mut Vec<SocketAddr>, family: DnsFamily) {
     let wants_ipv4 = match family {
         DnsFamily::Both => return,
@@ -245,6 +249,7 @@ fn keep_family(addresses: &mut Vec<SocketAddr>, family: DnsFamily) {
     addresses.retain(|address| address.is_ipv4() == wants_ipv4);
 }
 
+/// Connects to a DNS name. If its cached addresses fail or stay silent, looks the name up again, and tries any new ones.
 async fn tcp_by_name(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,
@@ -256,7 +261,7 @@ async fn tcp_by_name(
     let failure = match tokio::time::timeout(SILENT_CONNECT_TIME, &mut connecting).await {
         Ok(Ok(socket)) => return Ok(socket),
         Ok(Err(error)) => Some(error),
-        Err(_) => None,
+        Err(_) => None, // still connecting
     };
 
     // The host may have moved, as a container does that is created again.
@@ -278,7 +283,8 @@ async fn tcp_to_any(
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
     let attempt = |address| async move {
-        Ok::<_, ConnectError>(tcp(address, ReceiveBuffer::Default, policy).await?.leased(name.lease(address)))
+        let socket = tcp(address, ReceiveBuffer::Default, policy).await?;
+        Ok::<_, ConnectError>(socket.leased(name.lease(address)))
     };
     let record = |address, is_reachable| name.record(address, is_reachable);
     let connected = happy_eyeballs::connect(addresses, attempt, record).await;
@@ -286,6 +292,7 @@ async fn tcp_to_any(
     connected.map_err(|errors| errors.into_iter().next().unwrap_or(Reason::ResolveFailed.into()))
 }
 
+/// Opens a TCP connection to an IP address, if the policy allows it, from the policy's network namespace.
 pub(super) async fn tcp(
     address: SocketAddr,
     buffer: ReceiveBuffer,
@@ -294,6 +301,7 @@ pub(super) async fn tcp(
     if !policy.scope.admits(address.ip()) {
         return Err(Reason::EndpointForbidden.into());
     }
+
     let mut counted = CountedSocket::reserve().await.ok_or(Reason::Overloaded)?;
     let stream = match &policy.source {
         SocketSource::Process => {
@@ -302,10 +310,12 @@ pub(super) async fn tcp(
         }
         // Boxed, so that a Gateway's connections do not pay for the size of this future.
         SocketSource::Pod(pod) => {
-            return Ok(Socket::Pod(Box::new(Box::pin(pod.connect(address)).await?), counted));
+            let stream = Box::pin(pod.connect(address)).await?;
+            return Ok(Socket::Pod(Box::new(stream), counted));
         }
         SocketSource::Forbidden => return Err(Reason::EndpointForbidden.into()),
     };
+
     if policy.needs_check(address) {
         let local = stream.local_addr()?;
         let peer = stream.peer_addr()?;
@@ -366,6 +376,7 @@ pub(super) async fn datagrams(
     opened.map_err(|error| failed(error.reason))
 }
 
+/// Opens a UDP socket to the first address of a name that has a route, and keeps the rest as alternatives.
 async fn udp_by_name(
     address: &EndpointAddress,
     settings: Option<&ConnectionSettings>,
@@ -376,8 +387,8 @@ async fn udp_by_name(
     let mut remaining = addresses.into_iter();
     while let Some(first) = remaining.next() {
         if let Ok(socket) = udp(first).await {
-            let alternatives =
-                (remaining.len() > 0).then(|| Box::new(Alternatives { name, first, remaining }));
+            let has_more = remaining.len() > 0;
+            let alternatives = has_more.then(|| Box::new(Alternatives { name, first, remaining }));
             return Ok(DatagramSocket { socket, alternatives });
         }
     }
@@ -391,6 +402,7 @@ async fn udp(to: SocketAddr) -> Result<UdpSocket, ConnectError> {
     Ok(socket)
 }
 
+/// The error of an exchange that could not connect, and so has sent nothing.
 pub(super) fn failed(reason: Reason) -> ProxyError {
     ProxyError::upstream(Stage::Connect, Replay::NothingSent, reason)
 }

@@ -21,9 +21,9 @@ use crate::tunnel::TunnelStream;
 /// A connection in use.
 pub(crate) struct Upstream {
     pub(crate) stream: UpstreamStream,
-    /// It has served a request before, so the endpoint may be about to close it.
+    /// The connection has served a request before, so the endpoint may be about to close it.
     pub(crate) reused: bool,
-    /// It belongs to one client connection, and must never be pooled.
+    /// The connection belongs to one client connection, and must never be pooled.
     pub(crate) pinned: bool,
 }
 
@@ -44,14 +44,16 @@ pub(crate) enum UpstreamStream {
 }
 
 impl UpstreamStream {
-    /// Whether it has neither data nor a close. Checks with the kernel, unless the reactor has just done so.
+    /// Whether the connection has neither unread data nor a close from the endpoint. Checks with the kernel, unless
+    /// `polled` proves that the reactor has just done so.
     pub(crate) fn is_idle(&mut self, polled: Option<IoPolled>) -> bool {
         match self {
             UpstreamStream::Plaintext(socket) => {
                 let peek = || Ok(socket.recv(&mut [0u8; 1], RecvFlags::PEEK)?);
-                let received = match polled.and(socket.tcp()) {
-                    Some(stream) => stream.try_io(Interest::READABLE, peek),
-                    None => peek(),
+                let received = match socket.tcp() {
+                    // `try_io` makes no system call unless the reactor has seen the socket become readable.
+                    Some(stream) if polled.is_some() => stream.try_io(Interest::READABLE, peek),
+                    _ => peek(),
                 };
                 received.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
             }
@@ -60,7 +62,7 @@ impl UpstreamStream {
         }
     }
 
-    /// Whether it has data to read, or else has not been closed. Checks with the kernel.
+    /// Whether the connection has data to read, or else has not been closed. Checks with the kernel.
     pub(super) fn is_open(&self) -> bool {
         let socket = match self {
             UpstreamStream::Plaintext(socket) => socket,
@@ -92,7 +94,7 @@ impl UpstreamStream {
         }
     }
 
-    /// The size of its socket's receive buffer.
+    /// The size of the socket's receive buffer.
     pub(crate) fn receive_buffer(&self) -> ReceiveBuffer {
         match self {
             UpstreamStream::Plaintext(socket) => socket.receive_buffer(),
@@ -109,7 +111,7 @@ impl UpstreamStream {
         }
     }
 
-    /// Its socket, if that leads to a DNS name or its cluster has connection settings.
+    /// The connection's socket, if it leads to a DNS name or its cluster has connection settings.
     pub(super) fn managed(&mut self) -> Option<&mut ManagedSocket> {
         let socket = match self {
             UpstreamStream::Plaintext(socket) => socket,
@@ -127,7 +129,7 @@ impl UpstreamStream {
         }
     }
 
-    /// Whether it uses TLS. If so, it is unknown how much of a failed write was sent.
+    /// Whether the connection uses TLS. If so, it is unknown how much of a failed write was sent.
     pub(crate) fn is_tls(&self) -> bool {
         matches!(self, UpstreamStream::Tls(_))
     }

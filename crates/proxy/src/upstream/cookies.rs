@@ -7,7 +7,8 @@ pub(crate) fn cookie_values<'f>(headers: &'f Fields, name: &'f str) -> impl Iter
     let pairs = headers.get_all(b"cookie").flat_map(|list| list.split(|byte| *byte == b';'));
     pairs.filter_map(move |pair| {
         let value = pair.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"=")?;
-        Some(value.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\"")).unwrap_or(value))
+        let unquoted = value.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\""));
+        Some(unquoted.unwrap_or(value))
     })
 }
 

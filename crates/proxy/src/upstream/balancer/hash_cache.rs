@@ -24,10 +24,11 @@ impl HashCache {
             return score_all();
         }
 
-        let slots = self
-            .0
-            .get_or_init(|| (0..endpoints.len() * SLOTS_PER_ENDPOINT).map(|_| AtomicU64::new(0)).collect());
+        let slot_count = endpoints.len() * SLOTS_PER_ENDPOINT;
+        let slots = self.0.get_or_init(|| (0..slot_count).map(|_| AtomicU64::new(0)).collect());
         let slot = slots.get((key % slots.len() as u64) as usize)?;
+
+        // The slot is a hit if it has this key's upper bits, and is not empty.
         let tag = key & !POSITION_MASK;
         let cached = slot.load(Ordering::Relaxed);
         if cached & !POSITION_MASK == tag

@@ -39,12 +39,12 @@ impl Random {
     }
 }
 
-/// Scales a number to the range from 0 to below 1.
+/// Scales a number to the range from 0 to below 1, using the 53 bits that an `f64` can hold.
 pub(super) fn fraction(number: u64) -> f64 {
     (number >> 11) as f64 / (1u64 << 53) as f64
 }
 
-/// The position of the `number`th in a series that is evenly spread over `0..len`, however long the series gets.
+/// The element at index `number` of a series that is evenly spread over `0..len`, however long the series gets.
 pub(in crate::upstream) fn spread(number: u64, len: usize) -> usize {
     (fraction(number.wrapping_mul(GOLDEN)) * len as f64) as usize
 }

@@ -17,7 +17,7 @@ pub(super) struct WeightCache(ArcSwap<WeightTable>);
 #[derive(Debug, Default)]
 struct WeightTable {
     weights: Vec<f64>,
-    /// In the clock's milliseconds.
+    /// When the weights must be recalculated, in the clock's milliseconds.
     valid_until: u64,
 }
 
@@ -34,10 +34,10 @@ impl WeightCache {
         if self.0.load().valid_until <= now {
             self.0.store(Arc::new(WeightTable::new(endpoints, config, now)));
         }
+
         let table = self.0.load();
-        let weights = endpoints.iter().zip(&table.weights).map(|(health, weight)| match is_usable(health) {
-            true => weight * health.slow_start_factor(now),
-            false => 0.0,
+        let weights = endpoints.iter().zip(&table.weights).map(|(health, weight)| {
+            if is_usable(health) { weight * health.slow_start_factor(now) } else { 0.0 }
         });
         // Successive turns land evenly over the weights, so no schedule has to be stored.
         pick_weighted(weights, fraction((turn as u64).wrapping_mul(GOLDEN)))
@@ -45,13 +45,15 @@ impl WeightCache {
 }
 
 impl WeightTable {
-    /// An endpoint without a valid report gets the mean weight of the others.
+    /// Calculates the weights from the endpoints' reports. An endpoint without a valid report gets the mean weight of
+    /// the others.
     fn new(endpoints: &[Arc<Health>], config: &BackendUtilization, now: u64) -> WeightTable {
-        let reported: Vec<Option<f64>> = endpoints.iter().map(|one| one.load.weight(config, now)).collect();
-        let known = reported.iter().flatten();
-        let mean = match known.clone().count() {
+        let reported: Vec<Option<f64>> =
+            endpoints.iter().map(|health| health.load.weight(config, now)).collect();
+        let valid = reported.iter().flatten();
+        let mean = match valid.clone().count() {
             0 => 1.0,
-            count => known.sum::<f64>() / count as f64,
+            count => valid.sum::<f64>() / count as f64,
         };
         WeightTable {
             weights: reported.iter().map(|weight| weight.unwrap_or(mean)).collect(),

@@ -18,7 +18,7 @@ pub(super) struct Zones(Vec<Zone>);
 struct Zone {
     endpoints: EndpointGroup,
     weight: u32,
-    /// The proxy runs in it.
+    /// The proxy runs in this zone.
     is_local: bool,
 }
 
@@ -28,28 +28,38 @@ impl Zones {
         for (index, target) in targets.iter().enumerate() {
             groups.entry(target.zone.as_deref()).or_default().push(index, target);
         }
-        let zones = groups.into_iter().map(|(name, endpoints)| {
-            let weight = match config {
+
+        let mut zones = Vec::with_capacity(groups.len());
+        for (name, endpoints) in groups {
+            let configured_weight = match config {
                 ZoneAwareness::Weighted(weights) => name.and_then(|name| weights.get(name)).copied(),
                 ZoneAwareness::PreferLocal { .. } => None,
             };
-            Zone { endpoints, weight: weight.unwrap_or(1), is_local: name.is_some() && name == local_zone }
-        });
-        Zones(zones.collect())
+            let is_local = name.is_some() && name == local_zone;
+            zones.push(Zone { endpoints, weight: configured_weight.unwrap_or(1), is_local });
+        }
+        Zones(zones)
     }
 
     /// The endpoints of one zone. `None` if zones are ignored for this request.
     pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<&EndpointGroup> {
         // A hashed request must reach the same zone each time.
-        let number = ctx.key.map_or_else(|| ctx.random.next(), mix);
+        let number = match ctx.key {
+            Some(key) => mix(key),
+            None => ctx.random.next(),
+        };
         let now = ctx.clock.now();
+
         let index = match *ctx.policy.zones.as_ref()? {
             ZoneAwareness::Weighted(_) => {
+                // A zone's weight shrinks with the share of its endpoints that are unavailable.
                 let weight = |Zone { endpoints, weight, .. }: &Zone| {
                     f64::from(*weight) * capacity(endpoints.available(now), endpoints.healths.len())
                 };
                 pick_weighted(self.0.iter().map(weight), fraction(number))
             }
+
+            // Only `percent` of the requests are routed by zone.
             ZoneAwareness::PreferLocal { percent, .. } if number % 100 >= u64::from(percent) => None,
             ZoneAwareness::PreferLocal { min_endpoints, force_from, .. } => {
                 self.prefer_local(min_endpoints, force_from, fraction(number), now)
@@ -72,15 +82,19 @@ impl Zones {
     ) -> Option<usize> {
         let available = || self.0.iter().map(move |zone| zone.endpoints.available(now));
         let local_index = self.0.iter().position(|zone| zone.is_local)?;
-        let (local, total) = (available().nth(local_index)?, available().sum::<usize>());
+        let local = available().nth(local_index)?;
+        let total: usize = available().sum();
         if local == 0 || (total as u64) < min_endpoints {
             return None;
         }
+
         let equal_share = total as f64 / self.0.len() as f64;
         let local_share = local as f64 / equal_share;
         if position < local_share || force_from.is_some_and(|minimum| local >= minimum as usize) {
             return Some(local_index);
         }
+
+        // The rest of the range of positions is rescaled, and divided among the zones with a surplus.
         let surplus = available().map(move |count| (count as f64 - equal_share).max(0.0));
         pick_weighted(surplus, (position - local_share) / (1.0 - local_share))
     }
