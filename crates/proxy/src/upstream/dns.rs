@@ -31,10 +31,10 @@ const FORGET_AFTER: Duration = Duration::from_secs(300);
 
 /// The number of cached names beyond which those that clients choose are looked up without being cached.
 const MAX_ON_DEMAND_NAMES: usize = 4096;
-/// The longest time between two lookups, unless a policy sets it. The same as Envoy Gateway's. Docker's TTL is ten
-/// minutes, however soon a container is replaced.
+/// The longest time between two lookups, unless a policy sets it. It is the same as Envoy Gateway's. The TTL alone is
+/// not enough: Docker's is ten minutes, however soon a container is replaced.
 const DEFAULT_REFRESH_RATE: Duration = Duration::from_secs(30);
-/// How long a failed connect waits for a new answer. It fails quickly even if DNS is down too.
+/// How long a failed connect waits for a new answer. It is short, so that the connect fails quickly if DNS is down too.
 const REFRESH_WAIT: Duration = Duration::from_millis(250);
 
 /// How a name is cached. Clusters share an entry only if they agree on this.
@@ -51,11 +51,12 @@ type NameKey = (Arc<str>, LookupOptions);
 
 impl LookupOptions {
     pub(super) fn new(settings: Option<&ConnectionSettings>) -> LookupOptions {
-        settings.map_or_else(LookupOptions::default, |settings| LookupOptions {
+        let Some(settings) = settings else { return LookupOptions::default() };
+        LookupOptions {
             refresh_rate: settings.dns.refresh_rate,
             ignore_ttl: settings.dns.ignore_ttl,
             is_on_demand: settings.is_dynamic_resolver,
-        })
+        }
     }
 
     /// When an answer is to be refreshed, given the end of its TTL.
@@ -78,6 +79,7 @@ pub(crate) struct Dns {
 pub(crate) struct CachedName {
     name: Arc<str>,
     options: LookupOptions,
+    /// A channel, so that connections can wait for a lookup to finish.
     entry: watch::Sender<Entry>,
 }
 
@@ -93,8 +95,10 @@ impl Dns {
         let cached = self.get_or_insert((name.into(), options));
         cached.update(|entry| entry.last_used = Instant::now());
         self.refresh_if_due(&cached, Instant::now());
-        // This cannot fail: `cached` holds the sender.
+
+        // Wait for the lookup only if there is no usable answer. This cannot fail: `cached` holds the sender.
         drop(cached.entry.subscribe().wait_for(|entry| !entry.is_pending(Instant::now())).await);
+
         let mut addresses = Err(LookupError::NotFound);
         cached.update(|entry| addresses = entry.addresses(port, Instant::now()));
         Ok((addresses?, cached))
@@ -120,39 +124,53 @@ impl Dns {
     pub(crate) fn sweep(&self, now: Instant) {
         let mut names = self.names();
         names.retain(|_, cached| now < cached.entry.borrow().last_used + FORGET_AFTER);
-        let configured = names.values().filter(|cached| !cached.options.is_on_demand);
-        configured.for_each(|cached| self.refresh_if_due(cached, now));
+        for cached in names.values() {
+            if !cached.options.is_on_demand {
+                self.refresh_if_due(cached, now);
+            }
+        }
     }
 
     fn names(&self) -> MutexGuard<'_, Map<NameKey, CachedName>> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The cache entry of a name, which is created if it is missing. A name that a client chose is not kept if the cache
+    /// is full.
     fn get_or_insert(&self, key: NameKey) -> CachedName {
         let mut names = self.names();
-        names.get(&key).cloned().unwrap_or_else(|| {
-            let ((name, options), entry) = (key.clone(), watch::Sender::new(Entry::new(Instant::now())));
-            let cached = CachedName { name, options, entry };
-            if !options.is_on_demand || names.len() < MAX_ON_DEMAND_NAMES {
-                names.insert(key, cached.clone());
-            }
-            cached
-        })
+        if let Some(cached) = names.get(&key) {
+            return cached.clone();
+        }
+
+        let (name, options) = key.clone();
+        let cached = CachedName { name, options, entry: watch::Sender::new(Entry::new(Instant::now())) };
+        if !options.is_on_demand || names.len() < MAX_ON_DEMAND_NAMES {
+            names.insert(key, cached.clone());
+        }
+        cached
     }
 
-    /// Starts the lookup as its own task, so that it outlives a connection that gives up.
+    /// Starts a lookup if one is due. It runs as a task of its own, so that it outlives a connection that gives up.
     fn refresh_if_due(&self, cached: &CachedName, now: Instant) {
-        if !cached.entry.send_if_modified(|entry| entry.start_lookup(now)) {
+        let is_due = cached.entry.send_if_modified(|entry| entry.start_lookup(now));
+        if !is_due {
             return;
         }
+
         let load = || RetriedLoad::start(Operation::ReadDnsConfiguration, system_resolver);
         match self.resolver.get_or_init(load).get() {
-            Ok(resolver) => drop(tokio::spawn(cached.clone().refresh(resolver))),
-            Err(error) => cached.entry.send_modify(|entry| _ = entry.finish_lookup(Err(error), now)),
+            Ok(resolver) => {
+                tokio::spawn(cached.clone().refresh(resolver));
+            }
+            Err(error) => cached.entry.send_modify(|entry| {
+                entry.finish_lookup(Err(error), now);
+            }),
         }
     }
 }
 
+/// Builds a resolver from the system's DNS configuration, and reports any error in reading that.
 fn system_resolver() -> LoadAttempt<SharedResolver> {
     let settings = Settings::system();
     let value = Resolver::new(&settings.value).map(Arc::new);
@@ -161,7 +179,7 @@ fn system_resolver() -> LoadAttempt<SharedResolver> {
 }
 
 impl CachedName {
-    /// For a new connection to one of its addresses.
+    /// The lease for a new connection to one of the name's addresses.
     pub(super) fn lease(&self, address: SocketAddr) -> AddressLease {
         let mut lease = AddressLease::default();
         self.update(|entry| lease = entry.lease(address.ip(), Instant::now()));
@@ -194,6 +212,7 @@ impl CachedName {
         });
     }
 
+    /// Looks the name up and stores the result, which wakes the connections that wait for it.
     async fn refresh(self, resolver: Arc<Resolver>) {
         let previous = self.entry.borrow().absolute_name(Instant::now());
         let on_partial = |answer| self.entry.send_modify(|entry| entry.store_partial(answer, Instant::now()));
@@ -201,9 +220,11 @@ impl CachedName {
         if let Ok(answer) = &mut result {
             answer.valid_until = self.options.valid_until(answer.valid_until, Instant::now());
         }
-        let (error, mut became_stale) = (result.as_ref().err().cloned(), false);
+
+        let error = result.as_ref().err().cloned();
+        let mut became_stale = false;
         self.entry.send_modify(|entry| became_stale = entry.finish_lookup(result, Instant::now()));
-        if let Some(cause) = error.filter(|_| became_stale) {
+        if became_stale && let Some(cause) = error {
             tracing::warn!(name = &*self.name, %cause, "DNS lookup failed, using the previous addresses");
         }
     }

@@ -22,14 +22,21 @@ pub(crate) struct FailureLog {
 }
 
 impl FailureLog {
-    /// Whether to log a failure, and if so how many were suppressed since the last line. Times are in milliseconds.
+    /// Decides whether to log a failure. Returns how many were suppressed since the last line, or `None` if this one is
+    /// suppressed too. Times are in milliseconds.
     pub(crate) fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
+        // The worker that starts a new interval forgets the reasons of the old one.
         let renew = |until| (now >= until).then(|| now.saturating_add(interval));
         if self.until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
-            self.logged.iter().for_each(|word| word.store(0, Ordering::Relaxed));
+            for word in &self.logged {
+                word.store(0, Ordering::Relaxed);
+            }
         }
-        let (word, bit) = (self.logged.get(reason as usize / WORD_BITS)?, 1 << (reason as usize % WORD_BITS));
-        if word.fetch_or(bit, Ordering::Relaxed) & bit != 0 {
+
+        let word = self.logged.get(reason as usize / WORD_BITS)?;
+        let bit = 1 << (reason as usize % WORD_BITS);
+        let was_logged = word.fetch_or(bit, Ordering::Relaxed) & bit != 0;
+        if was_logged {
             self.suppressed.fetch_add(1, Ordering::Relaxed);
             return None;
         }

@@ -10,30 +10,36 @@ use tokio::time::timeout;
 /// How long an attempt runs before the next one starts beside it. The value that RFC 8305 recommends.
 pub(crate) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
-/// The first connection that succeeds, or else every error, in the order of the addresses. `record` learns which
-/// addresses were reachable; one that is still silent when the next attempt starts counts as unreachable.
+/// Starts an `attempt` for each address in turn, and returns the first connection that succeeds, or else every error,
+/// in the order of the addresses.
+///
+/// `record` is told whether each address was reachable. One that is still silent when the next attempt starts counts as
+/// unreachable.
 pub(super) async fn connect<T, E, F: Future<Output = Result<T, E>>>(
     addresses: &[SocketAddr],
     attempt: impl Fn(SocketAddr) -> F,
     record: impl Fn(SocketAddr, bool),
 ) -> Result<T, Vec<E>> {
     let mut remaining = addresses.iter().copied().enumerate();
-    let (mut attempts, mut errors) = (FuturesUnordered::new(), Vec::new());
+    let mut attempts = FuturesUnordered::new();
+    let mut errors = Vec::new();
     loop {
         let started = remaining.next();
         if let Some((index, address)) = started {
             let connecting = attempt(address);
             attempts.push(async move { (index, address, connecting.await) });
         }
-        let finished = match started.filter(|_| remaining.len() > 0) {
-            Some((_, address)) => match timeout(ATTEMPT_DELAY, attempts.next()).await {
-                Ok(finished) => finished,
-                Err(_) => {
+
+        // While addresses are left, the wait for a result is limited, so that the next attempt can start.
+        let finished = match started {
+            Some((_, address)) if remaining.len() > 0 => {
+                let Ok(finished) = timeout(ATTEMPT_DELAY, attempts.next()).await else {
                     record(address, false);
                     continue;
-                }
-            },
-            None => attempts.next().await,
+                };
+                finished
+            }
+            _ => attempts.next().await,
         };
         let Some((index, address, result)) = finished else { break };
         record(address, result.is_ok());
@@ -42,6 +48,7 @@ pub(super) async fn connect<T, E, F: Future<Output = Result<T, E>>>(
             Err(error) => errors.push((index, error)),
         }
     }
+
     errors.sort_by_key(|(index, _)| *index);
     Err(errors.into_iter().map(|(_, error)| error).collect())
 }

@@ -29,7 +29,7 @@ pub(crate) struct BalancerInput<'r> {
 }
 
 impl BalancerInput<'_> {
-    /// That of a connection or UDP flow.
+    /// The input for an L4 connection or a UDP flow, which has only its source address.
     pub(crate) fn l4(source: &SocketAddr) -> BalancerInput<'_> {
         let default_algorithm = DefaultAlgorithm::LeastRequest;
         BalancerInput { source, request: None, picked: None, has_fallback: false, default_algorithm }
@@ -46,7 +46,7 @@ pub(super) struct RequestHash {
 }
 
 impl RequestHash {
-    /// Combines those of the keys that the input has.
+    /// Hashes the values that the input has for the policy's `keys`, in their order.
     pub(super) fn new(keys: &[HashKey], input: BalancerInput<'_>, random: &Random) -> RequestHash {
         let mut hashed = RequestHash::default();
         for key in keys {
@@ -57,10 +57,14 @@ impl RequestHash {
                     IpAddr::V6(address) => hashed.add(&address.octets()),
                 },
                 (HashKey::Header(name), Some(request)) => {
-                    request.fields.get_all(name.as_str().as_bytes()).for_each(|value| hashed.add(value));
+                    for value in request.fields.get_all(name.as_str().as_bytes()) {
+                        hashed.add(value);
+                    }
                 }
                 (HashKey::QueryParameter(name), Some(request)) => {
-                    query_parameter(request, name).iter().for_each(|value| hashed.add(value));
+                    if let Some(value) = query_parameter(request, name) {
+                        hashed.add(&value);
+                    }
                 }
                 (HashKey::Cookie(cookie), Some(request)) => hashed.add_cookie(cookie, request, random),
                 (_, None) => {}
@@ -73,30 +77,42 @@ impl RequestHash {
         self.key = Some(hash(self.key.unwrap_or(0), bytes));
     }
 
+    /// Hashes a cookie's value. If the request has none and the cookie has a TTL, generates one.
     fn add_cookie(&mut self, cookie: &HashCookie, request: &RequestHead, random: &Random) {
         if let Some(value) = cookie_values(&request.fields, &cookie.name).find(|value| !value.is_empty()) {
             return self.add(value);
         }
+
         let Some(ttl) = cookie.ttl else { return };
         let value = format!("{:016x}", random.next());
         self.add(value.as_bytes());
+
         let mut parts = vec![format!("{}=\"{value}\"", cookie.name)];
-        parts.extend((!ttl.is_zero()).then(|| format!("Max-Age={}", ttl.as_secs())));
+        if !ttl.is_zero() {
+            parts.push(format!("Max-Age={}", ttl.as_secs()));
+        }
         parts.extend(cookie.attributes.iter().map(|(name, value)| match &**value {
             "" => name.to_string(),
             value => format!("{name}={value}"),
         }));
         parts.push("HttpOnly".into());
+
         // A line break in a setting would start another header.
-        self.set_cookie = Some(parts.join("; ")).filter(|cookie| !cookie.contains(char::is_control));
+        let set_cookie = parts.join("; ");
+        self.set_cookie = if set_cookie.contains(char::is_control) { None } else { Some(set_cookie) };
     }
 }
 
 /// The decoded value of the first parameter with this name.
 fn query_parameter(request: &RequestHead, name: &str) -> Option<Vec<u8>> {
-    let parameters = std::str::from_utf8(request.query()?).ok()?.split('&');
-    let mut pairs = parameters.map(|parameter| parameter.split_once('=').unwrap_or((parameter, "")));
-    pairs.find(|(raw, _)| decoded(raw).eq(name.bytes())).map(|(_, value)| decoded(value).collect())
+    let query = std::str::from_utf8(request.query()?).ok()?;
+    for parameter in query.split('&') {
+        let (raw_name, raw_value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        if decoded(raw_name).eq(name.bytes()) {
+            return Some(decoded(raw_value).collect());
+        }
+    }
+    None
 }
 
 /// The index of the best available endpoint for a key, given the hash of each one's address.
@@ -104,7 +120,7 @@ pub(super) fn pick(key: u64, endpoints: &[u64], is_available: impl Fn(usize) -> 
     let mut best = None;
     for (index, endpoint) in endpoints.iter().enumerate() {
         let score = mix(key ^ endpoint);
-        if best.is_none_or(|(best, _)| score > best) && is_available(index) {
+        if best.is_none_or(|(best_score, _)| score > best_score) && is_available(index) {
             best = Some((score, index));
         }
     }
@@ -113,8 +129,14 @@ pub(super) fn pick(key: u64, endpoints: &[u64], is_available: impl Fn(usize) -> 
 
 /// 64-bit FNV-1a, continued from `state`, with a final mix.
 pub(super) fn hash(state: u64, bytes: &[u8]) -> u64 {
-    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-    mix(bytes.iter().fold(state ^ 0xcbf2_9ce4_8422_2325, step))
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01b3;
+
+    let mut hash = state ^ OFFSET_BASIS;
+    for byte in bytes {
+        hash = (hash ^ u64::from(*byte)).wrapping_mul(PRIME);
+    }
+    mix(hash)
 }
 
 /// The finalizer of SplitMix64.

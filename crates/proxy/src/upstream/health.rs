@@ -62,7 +62,7 @@ impl HealthPolicy {
     }
 }
 
-/// A gauge that every request writes, on a cache line of its own. Its neighbours are read by every request.
+/// A gauge that every request writes. It has a cache line of its own, because every request reads the fields beside it.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 pub(super) struct ContendedGauge(Gauge);
@@ -78,18 +78,18 @@ impl std::ops::Deref for ContendedGauge {
 /// The health of an endpoint.
 #[derive(Debug)]
 pub(crate) struct Health {
-    /// Unique within the process.
+    /// Identifies the endpoint within the process.
     pub(super) id: u64,
     pub(super) address: EndpointAddress,
-    /// A [`HealthState`].
+    /// A packed [`HealthState`].
     state: AtomicU64,
     /// Consecutive failures that count toward the next ejection.
     failures: AtomicU32,
-    /// Failures since its last response. Unlike `failures`, it does not restart at the ejection threshold.
+    /// Failures since the endpoint's last response. Unlike `failures`, this does not restart at the ejection threshold.
     failure_streak: AtomicU64,
-    /// When the last of those was, in the clock's milliseconds.
+    /// When the endpoint last failed, in the clock's milliseconds.
     failed_at: AtomicU64,
-    /// It fails its active health check, or is new and waits for its first.
+    /// The endpoint fails its active health check, or is new and waits for its first.
     is_unhealthy: AtomicBool,
     policy: HealthPolicy,
     /// The duration of slow start in milliseconds: the traffic policy's, or else the process-wide one.
@@ -97,16 +97,17 @@ pub(crate) struct Health {
     /// Set if a traffic policy replaces the default outlier detection.
     detection: ArcSwapOption<OutlierDetection>,
     outliers: OutlierCounters,
-    /// Its requests on all workers, if anything reads that.
+    /// The requests in flight to the endpoint, on all workers. Counted only if a feature needs the number.
     pub(super) active: ContendedGauge,
-    /// Its connections on all workers, if a circuit breaker counts them.
+    /// The connections to the endpoint, on all workers. Counted only if a circuit breaker needs the number.
     pub(super) connections: Gauge,
     pub(super) load: ReportedLoad,
     pub(crate) durations: RecentDurations,
     /// Why the last attempt failed, with the error of the system or of TLS if that was while connecting.
     pub(super) last_error: ArcSwapOption<(Reason, Option<String>)>,
-    /// No request reads this, and a mutex is cheaper to drop than an `ArcSwap`.
+    /// Why the last active health check failed. No request reads this, and a mutex is cheaper to drop than an `ArcSwap`.
     check_error: Mutex<Option<String>>,
+    /// The backend that the endpoint belongs to, which decides on ejections.
     set: Weak<EndpointSet>,
 }
 
@@ -149,7 +150,7 @@ impl Health {
         Arc::new(Health::new(address, state, HealthPolicy::new(&Limits::default()), &Weak::new()))
     }
 
-    /// The fast path: whether it is available and not in slow start.
+    /// Whether the endpoint is available and not in slow start. This is the fast path, which needs no clock.
     pub(super) fn is_healthy(&self) -> bool {
         self.state.load(Ordering::Relaxed) == HealthState::Healthy.pack() && !self.is_unhealthy()
     }
@@ -158,7 +159,7 @@ impl Health {
         self.is_unhealthy.load(Ordering::Relaxed)
     }
 
-    /// Whether it is neither ejected nor failing its health check.
+    /// Whether the endpoint is neither ejected nor failing its health check.
     pub(super) fn is_available(&self, now: u64) -> bool {
         !self.is_unhealthy() && !matches!(self.state(now), HealthState::Ejected { .. })
     }
@@ -167,7 +168,7 @@ impl Health {
         self.slow_start.load(Ordering::Relaxed)
     }
 
-    /// The part of its share that slow start leaves it, from 0.1 to 1.
+    /// The fraction of its full share of requests that slow start allows the endpoint, from 0.1 to 1.
     pub(super) fn slow_start_factor(&self, now: u64) -> f64 {
         match self.state(now) {
             state @ HealthState::SlowStart { .. } => {
@@ -186,6 +187,7 @@ impl Health {
         if after == before {
             return after;
         }
+
         let exchanged =
             self.state.compare_exchange(packed, after.pack(), Ordering::Relaxed, Ordering::Relaxed);
         if exchanged.is_ok() && matches!(before, HealthState::Ejected { .. }) {
@@ -203,7 +205,7 @@ impl Health {
         self.state.store(state.pack(), Ordering::Relaxed);
     }
 
-    /// Records a response.
+    /// Records a response. The counters are read first, so that a healthy endpoint's cache line is never written.
     pub(crate) fn succeeded(&self) {
         if self.failures.load(Ordering::Relaxed) != 0 {
             self.failures.store(0, Ordering::Relaxed);
@@ -213,7 +215,7 @@ impl Health {
         }
     }
 
-    /// Records an established L4 connection, or a reply to a UDP flow.
+    /// Records an established L4 connection, or a reply to a UDP flow. A policy's outlier detection counts it as a 200.
     pub(crate) fn connected(&self) {
         self.succeeded();
         if let Some(detection) = &*self.detection.load() {
@@ -228,38 +230,47 @@ impl Health {
 
     /// Records a failed request or connection, if the endpoint caused it.
     pub(crate) fn note_failure(&self, error: &ProxyError) {
-        if error.is_endpoint_failure() || (error.is_local_origin() && self.detection.load().is_some()) {
-            if self.last_error.load().as_ref().is_none_or(|last| last.0 != error.reason) {
-                self.last_error.store(Some(Arc::new((error.reason, None))));
-            }
-            self.failed();
+        let counts =
+            error.is_endpoint_failure() || (error.is_local_origin() && self.detection.load().is_some());
+        if !counts {
+            return;
         }
+
+        // An error with the same reason is kept, because it may have a cause.
+        if self.last_error.load().as_ref().is_none_or(|last| last.0 != error.reason) {
+            self.last_error.store(Some(Arc::new((error.reason, None))));
+        }
+        self.failed();
     }
 
-    /// Records a failure of the endpoint.
+    /// Records a failure of the endpoint, and ejects it after too many.
     pub(crate) fn failed(&self) {
         if let Some(set) = self.set.upgrade() {
             self.failed_at.store(set.now(), Ordering::Relaxed);
         }
         self.failure_streak.fetch_add(1, Ordering::Release);
+
         if let Some(detection) = &*self.detection.load() {
             return self.record_local_failure(detection);
         }
-        if self.policy.ejection == 0
-            || self.failures.fetch_add(1, Ordering::Relaxed) + 1 < self.policy.failures
-        {
+
+        // The default outlier detection.
+        if self.policy.ejection == 0 {
             return;
         }
-        self.failures.store(0, Ordering::Relaxed);
-        self.eject();
+        let failures = self.failures.fetch_add(1, Ordering::Relaxed) + 1;
+        if failures >= self.policy.failures {
+            self.failures.store(0, Ordering::Relaxed);
+            self.eject();
+        }
     }
 
-    /// Whether it has failed since its last response.
+    /// Whether the endpoint has failed since its last response.
     pub(super) fn is_failing(&self) -> bool {
         self.failure_streak.load(Ordering::Acquire) > 0
     }
 
-    /// The whole seconds since its last failure, if it has not responded since.
+    /// The whole seconds since the endpoint's last failure. `None` if it has responded since.
     fn seconds_since_failure(&self, now: u64) -> Option<u64> {
         self.is_failing().then(|| now.saturating_sub(self.failed_at.load(Ordering::Relaxed)) / 1000)
     }

@@ -27,6 +27,7 @@ impl AddressLease {
     }
 }
 
+/// The cached state of one name.
 pub(super) struct Entry {
     answer: Option<Answer>,
     /// When the answer is too stale to use.
@@ -37,7 +38,7 @@ pub(super) struct Entry {
     refresh_at: Option<Instant>,
     /// No lookup starts before this.
     earliest_refresh: Instant,
-    /// Of the addresses that have been connected to.
+    /// The leases of the addresses that have been connected to.
     leases: BTreeMap<IpAddr, AddressLease>,
     pub(super) last_used: Instant,
     /// Rotates the addresses, to spread connections over them.
@@ -64,8 +65,9 @@ impl Entry {
         }
     }
 
+    /// The last answer, unless it is too stale to use.
     fn usable(&self, now: Instant) -> Option<&Answer> {
-        self.answer.as_ref().filter(|_| now < self.usable_until)
+        if now < self.usable_until { self.answer.as_ref() } else { None }
     }
 
     /// The absolute name of the answer in use.
@@ -89,6 +91,7 @@ impl Entry {
         }
     }
 
+    /// The lease for a new connection to `ip`. It has already ended if the name no longer has that address.
     pub(super) fn lease(&mut self, ip: IpAddr, now: Instant) -> AddressLease {
         let lease = self.leases.entry(ip).or_default().clone();
         self.end_leases(now); // the answer may have changed during the connect
@@ -97,7 +100,7 @@ impl Entry {
 
     /// Ends the leases of the addresses that the name no longer has.
     fn end_leases(&mut self, now: Instant) {
-        let answer = self.answer.as_ref().filter(|_| now < self.usable_until);
+        let answer = if now < self.usable_until { self.answer.as_ref() } else { None };
         self.leases.retain(|ip, lease| {
             let is_current = answer.is_some_and(|answer| answer.addresses.contains(ip));
             if !is_current {
@@ -115,7 +118,8 @@ impl Entry {
     /// Stores the first addresses of a running lookup, unless there are older ones.
     pub(super) fn store_partial(&mut self, answer: Answer, now: Instant) {
         if self.usable(now).is_none() {
-            (self.answer, self.usable_until) = (Some(answer), now + MAX_STALE);
+            self.answer = Some(answer);
+            self.usable_until = now + MAX_STALE;
         }
     }
 
@@ -124,6 +128,7 @@ impl Entry {
         let was_failing = self.error.take().is_some();
         self.earliest_refresh = now + MIN_TTL;
         self.refresh_at = Some(self.earliest_refresh);
+
         match result {
             Ok(answer) => self.store(answer, now),
             Err(error) => {
@@ -133,10 +138,13 @@ impl Entry {
                 self.error = Some(error);
             }
         }
+
         self.end_leases(now);
-        self.error.is_some() && !was_failing && self.usable(now).is_some()
+        let is_first_failure = self.error.is_some() && !was_failing;
+        is_first_failure && self.usable(now).is_some()
     }
 
+    /// Stores a successful answer, and schedules the next lookup for the end of its TTL.
     fn store(&mut self, mut answer: Answer, now: Instant) {
         if answer.is_partial
             && let Some(previous) = self.usable(now).filter(|previous| previous.name == answer.name)
@@ -145,9 +153,11 @@ impl Entry {
             let has_ipv4 = answer.addresses.iter().any(IpAddr::is_ipv4);
             answer.addresses.extend(previous.addresses.iter().filter(|ip| ip.is_ipv4() != has_ipv4));
         }
+
         let valid_until = answer.valid_until.max(now + MIN_TTL);
         self.refresh_at = Some(valid_until);
-        (self.answer, self.usable_until) = (Some(answer), valid_until + MAX_STALE);
+        self.answer = Some(answer);
+        self.usable_until = valid_until + MAX_STALE;
     }
 
     /// The addresses in the order to try them: the families alternate (RFC 8305 §4), and those that failed come last.
@@ -155,16 +165,23 @@ impl Entry {
     pub(super) fn addresses(&mut self, port: u16, now: Instant) -> Result<Vec<SocketAddr>, LookupError> {
         self.failures.retain(|(_, failed_at)| now < *failed_at + FAILURE_MEMORY);
         let answer = self.usable(now).ok_or_else(|| self.error.clone().unwrap_or(LookupError::NotFound))?;
-        // The sort key puts failed addresses last. Equal ranks within each family then pair up, IPv4 first.
+
+        // The addresses fall into four groups, each of which is rotated and then numbered. Sorting by
+        // `(has_failed, rank, is_ipv6)` puts failed addresses last, and pairs up equal ranks, IPv4 first.
         let mut ranked = Vec::with_capacity(answer.addresses.len());
-        for (has_failed, is_ipv6) in [(false, false), (false, true), (true, false), (true, true)] {
-            let all = answer.addresses.iter().map(|ip| SocketAddr::new(*ip, port));
-            let mut group: Vec<SocketAddr> =
-                all.filter(|one| one.is_ipv6() == is_ipv6 && self.has_failed(*one) == has_failed).collect();
-            let first = self.rotation.checked_rem(group.len()).unwrap_or(0);
-            group.rotate_left(first);
-            ranked
-                .extend(group.into_iter().enumerate().map(|(rank, one)| ((has_failed, rank, is_ipv6), one)));
+        for has_failed in [false, true] {
+            for is_ipv6 in [false, true] {
+                let all = answer.addresses.iter().map(|ip| SocketAddr::new(*ip, port));
+                let mut group: Vec<SocketAddr> = all
+                    .filter(|address| address.is_ipv6() == is_ipv6 && self.has_failed(*address) == has_failed)
+                    .collect();
+                let first = self.rotation.checked_rem(group.len()).unwrap_or(0);
+                group.rotate_left(first);
+
+                for (rank, address) in group.into_iter().enumerate() {
+                    ranked.push(((has_failed, rank, is_ipv6), address));
+                }
+            }
         }
         ranked.sort_unstable();
         self.rotation = self.rotation.wrapping_add(1);
@@ -175,7 +192,8 @@ impl Entry {
         self.failures.iter().any(|(failed, _)| *failed == address)
     }
 
-    /// Records whether an address could be reached.
+    /// Records whether an address could be reached. A failure also makes the next lookup due, because the host may have
+    /// moved.
     pub(super) fn record(&mut self, address: SocketAddr, is_reachable: bool, now: Instant) {
         self.failures.retain(|(failed, _)| *failed != address);
         if !is_reachable {

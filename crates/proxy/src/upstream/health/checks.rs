@@ -6,7 +6,7 @@ use portcullis_model::HealthCheck;
 #[derive(Clone, Copy)]
 pub(in crate::upstream) struct CheckFailure<'e> {
     pub(in crate::upstream) cause: &'e dyn std::error::Error,
-    /// It makes the endpoint unhealthy at once: the endpoint itself said that it is.
+    /// The failure makes the endpoint unhealthy at once, because the endpoint itself said that it is.
     pub(in crate::upstream) is_decisive: bool,
 }
 
@@ -14,7 +14,7 @@ pub(in crate::upstream) struct CheckFailure<'e> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::upstream) struct CheckOutcome {
     pub(in crate::upstream) is_healthy: bool,
-    /// This check changed its health, or was its first.
+    /// This check changed the endpoint's health, or was its first.
     pub(in crate::upstream) is_transition: bool,
     /// The consecutive checks with this result, this one included.
     pub(in crate::upstream) streak: u32,
@@ -34,18 +34,25 @@ impl CheckHistory {
         self.is_healthy.is_none()
     }
 
-    /// As in Envoy, the first check decides alone.
+    /// Records the result of a check. The health changes once enough consecutive checks agree. As in Envoy, the first
+    /// check decides alone.
     pub(super) fn record(&mut self, config: &HealthCheck, failure: Option<CheckFailure<'_>>) -> CheckOutcome {
         let passed = failure.is_none();
         self.streak = if passed == self.last_passed { self.streak.saturating_add(1) } else { 1 };
         self.last_passed = passed;
+
         let threshold = match failure {
             None => config.healthy_threshold,
             Some(failure) if failure.is_decisive => 1,
             Some(_) => config.unhealthy_threshold,
         };
-        let is_healthy = self.is_healthy.filter(|_| self.streak < threshold).unwrap_or(passed);
-        let is_transition = self.is_healthy.replace(is_healthy) != Some(is_healthy);
+        let is_healthy = match self.is_healthy {
+            Some(was_healthy) if self.streak < threshold => was_healthy,
+            _ => passed,
+        };
+
+        let is_transition = self.is_healthy != Some(is_healthy);
+        self.is_healthy = Some(is_healthy);
         CheckOutcome { is_healthy, is_transition, streak: self.streak }
     }
 }

@@ -1,16 +1,19 @@
 //! How long an endpoint's last requests took, and whether that is far longer than at the other endpoints.
+//!
+//! A duration is stored as a *level*: 1 is below 32 ms, and each further level ends at twice the time of the one before.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The bits of one duration. Level 0 is none, and each further level is twice as long as the one before.
+/// The bits of one level. Level 0 marks an unused place.
 const BITS: u32 = 4;
 const MAX_LEVEL: u64 = (1 << BITS) - 1;
 /// Where level 1 ends, in milliseconds.
 const FAST_MILLIS: u64 = 32;
-/// The fewest requests of the slow endpoint, and of the others together.
+/// The fewest requests that a verdict needs, of the slow endpoint and of the others together.
 const MIN_REQUESTS: usize = 10;
-/// With two whole levels between them, one duration is at least four times the other.
+/// By how many levels a slow endpoint must exceed the others. With two whole levels between them, one duration is at
+/// least four times the other.
 const MIN_DISTANCE: u64 = 3;
 
 /// The last 16 durations, in one word that all workers share. While they are fast it does not change, and so is only read.
@@ -21,12 +24,14 @@ pub(crate) struct RecentDurations(AtomicU64);
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct SlowEndpoint {
     pub(super) index: usize,
+    /// Nearly all of the endpoint's requests took at least this long.
     pub(super) own_millis: u64,
+    /// Two thirds of the other endpoints' requests took less than this.
     pub(super) others_millis: u64,
 }
 
 impl RecentDurations {
-    /// A race between workers loses a duration.
+    /// Records the duration of a request. A race between workers may lose one, which does no harm.
     #[inline]
     pub(crate) fn record(&self, duration: Duration) {
         let level = if duration < Duration::from_millis(FAST_MILLIS) { 1 } else { slow_level(duration) };
@@ -37,6 +42,7 @@ impl RecentDurations {
         }
     }
 
+    /// The levels of the recorded durations, newest first.
     fn levels(&self) -> impl Iterator<Item = u64> {
         let word = self.0.load(Ordering::Relaxed);
         (0..u64::BITS / BITS)
@@ -44,14 +50,18 @@ impl RecentDurations {
             .take_while(|level| *level > 0)
     }
 
-    /// The level that all of its requests but one have reached.
+    /// The highest level that all of the endpoint's requests but one have reached. `None` if it has had too few.
     fn floor(&self) -> Option<u64> {
         let requests = self.levels().count();
-        let is_reached = |floor: &u64| self.levels().filter(|level| level >= floor).count() + 1 >= requests;
-        (1..=MAX_LEVEL).take_while(|floor| requests >= MIN_REQUESTS && is_reached(floor)).last()
+        if requests < MIN_REQUESTS {
+            return None;
+        }
+        let requests_reaching = |floor: u64| self.levels().filter(|level| *level >= floor).count();
+        (1..=MAX_LEVEL).take_while(|floor| requests_reaching(*floor) + 1 >= requests).last()
     }
 }
 
+/// The level of a duration of at least `FAST_MILLIS`.
 #[inline(never)]
 fn slow_level(duration: Duration) -> u64 {
     let doublings = (duration.as_millis() / u128::from(FAST_MILLIS)).checked_ilog2().unwrap_or(0);
@@ -67,7 +77,10 @@ fn end_of(level: u64) -> u64 {
 pub(super) fn slowest(endpoints: &[&RecentDurations]) -> Option<SlowEndpoint> {
     let floors =
         endpoints.iter().enumerate().filter_map(|(index, endpoint)| Some((endpoint.floor()?, index)));
-    let (floor, index) = floors.max().filter(|(floor, _)| *floor > MIN_DISTANCE)?;
+    let (floor, index) = floors.max()?;
+    if floor <= MIN_DISTANCE {
+        return None; // no level is that far below it
+    }
 
     let others = endpoints.iter().enumerate().filter(|(other, _)| *other != index);
     let mut levels: Vec<u64> = others.flat_map(|(_, endpoint)| endpoint.levels()).collect();

@@ -27,18 +27,20 @@ pub(super) struct OutlierCounters {
 impl Health {
     /// Records the status of a response.
     pub(in crate::upstream) fn record_response(&self, config: &OutlierDetection, status: u16) {
-        let (counters, is_error) = (&self.outliers, status >= 500);
+        let counters = &self.outliers;
+        let is_error = status >= 500;
         let is_gateway_error = matches!(status, 502..=504);
-        let verdicts = [
-            reaches_threshold(&counters.consecutive_5xx, is_error, config.consecutive_5xx),
-            reaches_threshold(
-                &counters.consecutive_gateway_errors,
-                is_gateway_error,
-                config.consecutive_gateway_errors,
-            ),
-            self.exceeds_failure_percentage(config, is_error),
-        ];
-        if verdicts.contains(&true) {
+
+        // All three are evaluated, because each counts the response.
+        let has_too_many_5xx = reaches_threshold(&counters.consecutive_5xx, is_error, config.consecutive_5xx);
+        let has_too_many_gateway_errors = reaches_threshold(
+            &counters.consecutive_gateway_errors,
+            is_gateway_error,
+            config.consecutive_gateway_errors,
+        );
+        let exceeds_percentage = self.exceeds_failure_percentage(config, is_error);
+
+        if has_too_many_5xx || has_too_many_gateway_errors || exceeds_percentage {
             counters.consecutive_5xx.store(0, Ordering::Relaxed);
             counters.consecutive_gateway_errors.store(0, Ordering::Relaxed);
             self.eject();
@@ -47,11 +49,13 @@ impl Health {
 
     /// Records a failed connection, a reset or a timeout.
     pub(super) fn record_local_failure(&self, config: &OutlierDetection) {
-        match config.consecutive_local_failures {
-            // Without a threshold of their own, local failures count as 503 responses.
-            None => self.record_response(config, 503),
-            Some(threshold) if reaches_threshold(&self.failures, true, threshold) => self.eject(),
-            Some(_) => {}
+        // Without a threshold of their own, local failures count as 503 responses.
+        let Some(threshold) = config.consecutive_local_failures else {
+            return self.record_response(config, 503);
+        };
+        let is_failure = true;
+        if reaches_threshold(&self.failures, is_failure, threshold) {
+            self.eject();
         }
     }
 
@@ -60,7 +64,8 @@ impl Health {
     fn exceeds_failure_percentage(&self, config: &OutlierDetection, is_error: bool) -> bool {
         let Some(percentage) = config.failure_percentage else { return false };
         let Some(set) = self.set.upgrade() else { return false };
-        let (counters, interval) = (&self.outliers, set.now() / millis(config.interval).max(1));
+        let counters = &self.outliers;
+        let interval = set.now() / millis(config.interval).max(1);
         let mut exceeds = false;
         if counters.interval.swap(interval, Ordering::Relaxed) != interval {
             let requests = counters.requests.swap(0, Ordering::Relaxed);
@@ -68,6 +73,7 @@ impl Health {
             exceeds = requests >= MIN_REQUEST_VOLUME
                 && failures * 100 >= u64::from(requests) * u64::from(percentage);
         }
+
         counters.requests.fetch_add(1, Ordering::Relaxed);
         counters.failures.fetch_add(u32::from(is_error), Ordering::Relaxed);
         exceeds
@@ -77,8 +83,19 @@ impl Health {
 /// Counts consecutive failures, and starts again when they reach the threshold. A threshold of zero is never reached.
 /// True if this failure reaches it.
 fn reaches_threshold(count: &AtomicU32, is_failure: bool, threshold: u32) -> bool {
-    let is_reached = is_failure && threshold > 0 && count.fetch_add(1, Ordering::Relaxed) >= threshold - 1;
-    if (is_reached || !is_failure) && count.load(Ordering::Relaxed) != 0 {
+    if !is_failure {
+        // Reading first keeps successful requests from writing to memory that all workers share.
+        if count.load(Ordering::Relaxed) != 0 {
+            count.store(0, Ordering::Relaxed);
+        }
+        return false;
+    }
+    if threshold == 0 {
+        return false;
+    }
+
+    let is_reached = count.fetch_add(1, Ordering::Relaxed) >= threshold - 1;
+    if is_reached {
         count.store(0, Ordering::Relaxed);
     }
     is_reached
@@ -86,7 +103,8 @@ fn reaches_threshold(count: &AtomicU32, is_failure: bool, threshold: u32) -> boo
 
 /// How many of a backend's `endpoints` may be ejected at once.
 pub(super) fn max_ejected(config: &OutlierDetection, endpoints: usize) -> usize {
-    (endpoints * usize::from(config.max_ejection_percent) / 100).max(usize::from(config.always_eject_one))
+    let by_percentage = endpoints * usize::from(config.max_ejection_percent) / 100;
+    by_percentage.max(usize::from(config.always_eject_one))
 }
 
 /// The multiplier and the end of an ejection that starts now. Times are in milliseconds.
@@ -99,10 +117,12 @@ pub(super) fn next_ejection(
     max_time: u64,
     now: u64,
 ) -> (u32, u64) {
-    let (base, interval) = (millis(config.base_ejection_time), millis(config.interval).max(1));
+    let base = millis(config.base_ejection_time);
+    let interval = millis(config.interval).max(1);
     let healthy_intervals = u32::try_from(now.saturating_sub(ended) / interval).unwrap_or(u32::MAX);
     let max_multiplier = u32::try_from(max_time.div_ceil(base.max(1))).unwrap_or(u32::MAX).max(1);
     let multiplier = multiplier.saturating_sub(healthy_intervals).saturating_add(1).min(max_multiplier);
+
     let time = base.saturating_mul(u64::from(multiplier)).min(max_time.max(base));
     (multiplier, now.saturating_add(time).div_ceil(interval).saturating_mul(interval))
 }

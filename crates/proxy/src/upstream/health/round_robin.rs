@@ -22,62 +22,89 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     /// The endpoint for turn number `turn`. `None` if there is no endpoint.
     pub(in crate::upstream) fn pick(&self, turn: usize) -> Option<usize> {
         let index = turn.checked_rem(self.endpoints.len())?;
-        if (**self.endpoints.get(index)?).as_ref().is_healthy() {
+        if self.health(index)?.is_healthy() {
             return Some(index);
         }
         Some(self.reassign(index, turn / self.endpoints.len()))
     }
 
-    /// Reassigns the turn of an endpoint that is ejected or in slow start. Such turns rotate among the others, so
-    /// that none gets a double load.
+    #[inline]
+    fn health(&self, index: usize) -> Option<&Health> {
+        self.endpoints.get(index).map(|endpoint| (**endpoint).as_ref())
+    }
+
+    /// The endpoint for the turn of one that is unavailable or in slow start. Turns that it declines rotate among the
+    /// others, so that none gets a double load.
     #[cold]
     fn reassign(&self, index: usize, round: usize) -> usize {
-        let (now, len) = (self.clock.now(), self.endpoints.len());
+        let now = self.clock.now();
         if self.accepts_turn(index, round, now) {
             return index;
         }
+
+        let len = self.endpoints.len();
         let candidates = || (0..len).filter(|other| *other != index && self.accepts_turn(*other, round, now));
-        let is_available = |index: &usize| !self.is_unavailable(*index, now);
         let nth = round.wrapping_add(index).checked_rem(candidates().count()).unwrap_or(0);
+        if let Some(substitute) = candidates().nth(nth) {
+            return substitute;
+        }
+
         // If all are in slow start, each takes its own turns.
-        let substitute = candidates().nth(nth).or_else(|| Some(index).filter(is_available));
-        substitute.or_else(|| (0..len).find(is_available)).unwrap_or(index)
+        if !self.is_unavailable(index, now) {
+            return index;
+        }
+        (0..len).find(|other| !self.is_unavailable(*other, now)).unwrap_or(index)
     }
 
-    /// Whether it takes its turn of this round.
+    /// Whether an endpoint takes its turn of this round.
     fn accepts_turn(&self, index: usize, round: usize, now: u64) -> bool {
-        let Some(health) = self.endpoints.get(index).map(|one| (**one).as_ref()) else { return false };
+        let Some(health) = self.health(index) else { return false };
         // Spreads the rounds evenly over 0..2^32, the scale of `share`, so that it accepts that share of them.
         let position = (round.wrapping_mul(GOLDEN) & 0xffff_ffff) as u64;
         !health.is_unhealthy() && position < health.state(now).share(now, health.slow_start())
     }
 
-    /// Whether it is ejected or fails its health check. In this file, "ejected" covers both.
+    /// Whether an endpoint is ejected or fails its health check.
     pub(in crate::upstream) fn is_unavailable(&self, index: usize, now: u64) -> bool {
-        self.endpoints.get(index).is_some_and(|one| !(**one).as_ref().is_available(now))
+        self.health(index).is_some_and(|health| !health.is_available(now))
     }
 
-    /// The endpoint for a retry: an untried one that is not ejected, preferably one whose last request did not fail;
-    /// else, with `last_resort`, an untried ejected one; else any that is not ejected.
+    /// The endpoint for a retry after the one at `index`. It is the next one of the first kind that exists:
+    ///
+    /// 1. untried and available, and its last request did not fail;
+    /// 2. untried and available;
+    /// 3. untried, but only with `last_resort`;
+    /// 4. available;
+    /// 5. any.
     pub(in crate::upstream) fn pick_for_retry(
         &self,
         index: usize,
         was_tried: impl Fn(usize) -> bool,
         last_resort: bool,
     ) -> usize {
-        let (now, len) = (self.clock.now(), self.endpoints.len());
+        let now = self.clock.now();
+        let len = self.endpoints.len();
         let following = || (1..=len).map(|step| index.wrapping_add(step).checked_rem(len).unwrap_or(0));
-        let is_available = |index: usize| !self.is_unavailable(index, now);
-        let is_failing =
-            |index: usize| self.endpoints.get(index).is_some_and(|one| (**one).as_ref().is_failing());
-        let untried = || following().filter(|index| !was_tried(*index) && is_available(*index));
-        untried()
-            .find(|index| !is_failing(*index))
-            .or_else(|| untried().next())
-            .or_else(|| following().find(|index| last_resort && !was_tried(*index)))
-            .or_else(|| following().find(|index| is_available(*index)))
-            .or_else(|| following().next())
-            .unwrap_or(index)
+
+        let mut first_failing = None;
+        for other in following() {
+            if was_tried(other) || self.is_unavailable(other, now) {
+                continue;
+            }
+            if !self.health(other).is_some_and(Health::is_failing) {
+                return other;
+            }
+            first_failing = first_failing.or(Some(other));
+        }
+        if let Some(failing) = first_failing {
+            return failing;
+        }
+
+        if last_resort && let Some(untried) = following().find(|other| !was_tried(*other)) {
+            return untried;
+        }
+        let available = following().find(|other| !self.is_unavailable(*other, now));
+        available.or_else(|| following().next()).unwrap_or(index)
     }
 }
 
