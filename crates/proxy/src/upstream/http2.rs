@@ -80,20 +80,21 @@ pub(crate) struct Http2Connection {
     permits: Rc<SharedConnection>,
     /// Ends when the endpoint's SETTINGS arrive, or the connection closes.
     settings_arrival: Rc<PendingConnection>,
-    /// Our limit on concurrent streams. The endpoint may set a lower one, and so does a grown window.
+    /// Our limit on concurrent streams, which is lowered when the window grows. The endpoint may set a lower limit.
     limit: Cell<usize>,
-    /// The slots that are held.
+    /// The number of slots that are held.
     streams: Cell<usize>,
-    /// It takes no more requests, because its grown window is idle.
+    /// The connection takes no more requests, because its grown window is idle.
     retired: Cell<bool>,
+    /// Counts the bytes of large responses, from which the stream window is tuned.
     downloads: BodyMeter,
-    /// It has served a request before, so the endpoint may be about to close it.
+    /// The connection has served a request before, so the endpoint may be about to close it.
     used: Cell<bool>,
-    /// When its last stream ended.
+    /// When the connection's last stream ended.
     last_stream_end: Cell<Instant>,
-    /// Set if its cluster has connection settings.
+    /// Set if the cluster has connection settings.
     managed: Option<Box<ManagedState>>,
-    /// Set if its address is from DNS.
+    /// Set if the endpoint's address is from DNS.
     lease: Option<AddressLease>,
 }
 
@@ -102,7 +103,7 @@ struct ManagedState {
     settings: Arc<ConnectionSettings>,
     opened: Instant,
     requests: Cell<u32>,
-    /// It is being used again after a long pause, so a PING is due.
+    /// The connection is being used again after a long pause, so a PING is due.
     needs_ping: Cell<bool>,
 }
 
@@ -148,11 +149,12 @@ impl Settings {
 
     /// These defaults, overridden by a cluster's settings. The jitter is drawn once for each connection.
     fn with(self, settings: &ConnectionSettings) -> Settings {
-        let (options, keepalive) = (settings.http2, settings.http2.keepalive.unwrap_or_default());
+        let options = settings.http2;
+        let keepalive = options.keepalive.unwrap_or_default();
+        let max_jitter = f64::from(keepalive.jitter_percent.unwrap_or(0).min(100)) / 100.0;
+        let jitter = max_jitter * Random::default().fraction();
+        let sets_window = options.stream_window.is_some() || options.connection_window.is_some();
         let at_least_one = |value: Option<u32>, default| value.map_or(default, |value| value.max(1) as usize);
-        let jitter =
-            f64::from(keepalive.jitter_percent.unwrap_or(0).min(100)) / 100.0 * Random::default().fraction();
-        let sets_window = options.stream_window.or(options.connection_window).is_some();
         Settings {
             config: Config {
                 max_streams: at_least_one(options.max_streams, self.config.max_streams),
@@ -175,12 +177,15 @@ impl Settings {
     fn codec_config(&self, endpoint_max_streams: Option<usize>) -> Config {
         let mut config = self.config;
         if !self.has_fixed_windows {
-            // Room for all stream windows, so that slow clients cannot block the others. Those bound the memory.
+            // The connection window has room for all stream windows, so that slow clients cannot block the others. The
+            // stream windows bound the memory.
             let all_streams = config.max_streams.saturating_mul(config.stream_window);
             config.connection_window =
                 config.connection_window.max(all_streams.saturating_add(self.max_growth));
         }
-        // What is assumed until SETTINGS arrive. A refused request cannot be sent again if its body is large.
+
+        // Until SETTINGS arrive, assume the endpoint's known limit, or else one stream. Guessing higher is not safe,
+        // because a refused request cannot be sent again if its body is large.
         config.max_streams = config.max_streams.min(endpoint_max_streams.unwrap_or(1)).max(1);
         config
     }
@@ -199,14 +204,16 @@ impl Http2Pool {
         connections.iter().find(|conn| conn.is_open() && conn.free_streams() > 0).map(Http2Connection::slot)
     }
 
-    /// Drops all other connections, and remembers the limit that they announced.
+    /// Drops the connections for which `is_kept` is false, and remembers the stream limit that they announced.
     fn retain(&self, is_kept: impl Fn(&Http2Connection) -> bool) {
         self.connections.borrow_mut().retain(|conn| {
-            let is_kept = is_kept(conn);
-            if !is_kept && let Some(max_streams) = conn.announced_max_streams() {
+            if is_kept(conn) {
+                return true;
+            }
+            if let Some(max_streams) = conn.announced_max_streams() {
                 self.former_max_streams.set(Some(max_streams));
             }
-            is_kept
+            false
         });
     }
 
@@ -216,7 +223,8 @@ impl Http2Pool {
         announced.or(self.former_max_streams.get())
     }
 
-    /// The first SETTINGS of the endpoint, while a connection waits for them.
+    /// What to wait for while a connection is open but the endpoint has never announced its stream limit: the arrival
+    /// of its first SETTINGS.
     fn first_settings(&self) -> Option<Rc<PendingConnection>> {
         if self.endpoint_max_streams().is_some() {
             return None;
@@ -230,27 +238,24 @@ impl Http2Pool {
         self.retain(Http2Connection::is_open);
         let connections = self.connections.borrow();
         let usable = connections.iter().find(|conn| conn.supports_extended_connect() && conn.has_capacity());
-        match usable {
-            Some(conn) => TunnelSlot::StreamSlot(conn.slot()),
-            None if connections
-                .iter()
-                .any(|conn| conn.connection.has_settings() && !conn.supports_extended_connect()) =>
-            {
-                TunnelSlot::Unsupported
-            }
-            None => TunnelSlot::Unknown,
+        if let Some(conn) = usable {
+            return TunnelSlot::StreamSlot(conn.slot());
         }
+
+        let is_unsupported = connections
+            .iter()
+            .any(|conn| conn.connection.has_settings() && !conn.supports_extended_connect());
+        if is_unsupported { TunnelSlot::Unsupported } else { TunnelSlot::Unknown }
     }
 
-    /// One request opens the next connection, and as many others as it will take wait for it.
+    /// Decides whether a request opens the next connection, or waits for one. As many requests wait for a connection
+    /// as it will take.
     pub(super) fn open_or_wait(&self) -> OpenDecision<'_> {
-        match self.first_settings() {
-            Some(settings) => OpenDecision::Wait(settings),
-            None => PendingConnection::open_or_wait(
-                &self.opening,
-                self.endpoint_max_streams().unwrap_or(usize::MAX),
-            ),
+        if let Some(settings) = self.first_settings() {
+            return OpenDecision::Wait(settings);
         }
+        let max_streams = self.endpoint_max_streams().unwrap_or(usize::MAX);
+        PendingConnection::open_or_wait(&self.opening, max_streams)
     }
 
     /// The connection that is being opened, if any.
@@ -274,10 +279,10 @@ impl Http2Pool {
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
         let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
+
         // Requests would keep going to a host that has vanished, since PINGs are rare and TCP gives up only after minutes.
         stream.limit_unacknowledged_time(settings.ack_timeout);
         let lease = stream.managed().and_then(|managed| managed.lease.clone());
-
         let permits = SharedConnection::new(costs::http2_connection(stream.is_tls()));
 
         let config = settings.codec_config(self.endpoint_max_streams());
@@ -286,6 +291,7 @@ impl Http2Pool {
         if wait_for_settings {
             driver::await_settings(&mut transport).await?;
         }
+
         let conn = Rc::new(Http2Connection {
             connection,
             permits,
@@ -299,6 +305,7 @@ impl Http2Pool {
             managed: cluster.map(|cluster| Box::new(ManagedState::new(cluster))),
             lease,
         });
+
         tasks.spawn(driver::drive(
             transport,
             Rc::downgrade(&conn),
@@ -307,6 +314,7 @@ impl Http2Pool {
             Rc::clone(&memory.window_budget),
             timer,
         ));
+
         let slot = conn.slot();
         self.connections.borrow_mut().push(conn);
         Ok(slot)
@@ -324,10 +332,15 @@ impl Http2Pool {
 
 impl ManagedState {
     fn new(settings: &Arc<ConnectionSettings>) -> ManagedState {
-        let (requests, needs_ping) = Default::default();
-        ManagedState { settings: Arc::clone(settings), opened: Instant::now(), requests, needs_ping }
+        ManagedState {
+            settings: Arc::clone(settings),
+            opened: Instant::now(),
+            requests: Cell::new(0),
+            needs_ping: Cell::new(false),
+        }
     }
 
+    /// Whether the connection has reached its cluster's maximum duration or number of requests.
     fn is_exhausted(&self) -> bool {
         is_exhausted(&self.settings.options, self.opened.elapsed(), self.requests.get())
     }
@@ -343,7 +356,8 @@ impl ManagedState {
 }
 
 impl Http2Connection {
-    /// Whether it accepts requests: it is not closed, has received no GOAWAY, is being read, and is within its cluster's limits.
+    /// Whether the connection accepts requests. It does not once it is retired, has reached its cluster's limits, has
+    /// lost its address in DNS, is closed, has received a GOAWAY, or is not read by the endpoint.
     fn is_open(&self) -> bool {
         !self.retired.get()
             && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
@@ -362,13 +376,15 @@ impl Http2Connection {
             || self.connection.without_credit_since().is_some_and(|since| since.elapsed() > MAX_CREDIT_WAIT)
     }
 
+    /// The endpoint's limit on concurrent streams, once its SETTINGS have arrived.
     fn announced_max_streams(&self) -> Option<usize> {
         self.connection.has_settings().then(|| self.connection.max_streams())
     }
 
-    /// Whether the endpoint serves other requests on it and allows no more, either at once or in total.
+    /// Whether the endpoint serves other requests on this connection and allows no more, either at once or in total.
     fn is_at_endpoint_limit(&self) -> bool {
-        let is_full = (1..=self.streams.get()).contains(&self.connection.max_streams());
+        let max_streams = self.connection.max_streams();
+        let is_full = max_streams > 0 && self.streams.get() >= max_streams;
         (is_full && self.connection.has_settings()) || self.connection.has_goaway_after_requests()
     }
 
@@ -384,10 +400,12 @@ impl Http2Connection {
         self.streams.get() == 0 && self.last_stream_end.get().elapsed() >= time
     }
 
+    /// Whether a new stream has asked for a PING since the last call.
     fn take_ping_request(&self) -> bool {
         self.managed.as_ref().is_some_and(|managed| managed.needs_ping.take())
     }
 
+    /// Reserves a stream, without checking for capacity.
     fn slot(self: &Rc<Http2Connection>) -> StreamSlot {
         self.streams.set(self.streams.get() + 1);
         if let Some(managed) = &self.managed {
@@ -404,7 +422,7 @@ impl Drop for Http2Connection {
 }
 
 impl StreamSlot {
-    /// What the routes that use its connection hold for that.
+    /// The overload permits that routes hold for using this slot's connection.
     pub(crate) fn connection_permits(&self) -> &Rc<SharedConnection> {
         &self.conn.permits
     }
@@ -424,7 +442,7 @@ impl StreamSlot {
         })
     }
 
-    /// Converts an error of its stream. `response_started` means that part of a response has arrived.
+    /// Converts an error of this slot's stream. `response_started` means that part of a response has arrived.
     pub(crate) fn stream_error(
         &self,
         error: StreamError,
@@ -464,8 +482,11 @@ impl StreamSlot {
 
     /// Closes the whole connection after a malformed response, if the cluster's settings say so.
     pub(crate) fn on_error(&self, error: &ProxyError) {
-        let closes = |managed: &ManagedState| managed.settings.http2.close_on_invalid_message == Some(true);
-        if error.reason == Reason::UpstreamProtocol && self.conn.managed.as_deref().is_some_and(closes) {
+        if error.reason != Reason::UpstreamProtocol {
+            return;
+        }
+        let Some(managed) = &self.conn.managed else { return };
+        if managed.settings.http2.close_on_invalid_message == Some(true) {
             self.conn.connection.close();
         }
     }

@@ -107,22 +107,33 @@ pub(super) fn max_ejected(config: &OutlierDetection, endpoints: usize) -> usize 
     by_percentage.max(usize::from(config.always_eject_one))
 }
 
-/// The multiplier and the end of an ejection that starts now. Times are in milliseconds.
+/// An endpoint's ejection. The default stands for an endpoint that has never been ejected.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Ejection {
+    /// The number of recent ejections, including this one. It makes repeated ejections longer.
+    pub(super) count: u32,
+    /// When the ejection ends or ended, in the clock's milliseconds.
+    pub(super) until: u64,
+}
+
+/// The ejection that starts now, after the `previous` one. Times are in milliseconds.
 ///
-/// An ejection lasts the base time times the multiplier, at most `max_time`, and ends at an interval boundary. The
-/// multiplier rises by one with each ejection, and falls by one for each interval since the last one `ended`.
+/// An ejection lasts the base time multiplied by its count, at most `max_time`, and ends at an interval boundary. The
+/// count rises by one with each ejection, and falls by one for each interval since the previous one ended.
 pub(super) fn next_ejection(
     config: &OutlierDetection,
-    (multiplier, ended): (u32, u64),
+    previous: Ejection,
     max_time: u64,
     now: u64,
-) -> (u32, u64) {
+) -> Ejection {
     let base = millis(config.base_ejection_time);
     let interval = millis(config.interval).max(1);
-    let healthy_intervals = u32::try_from(now.saturating_sub(ended) / interval).unwrap_or(u32::MAX);
-    let max_multiplier = u32::try_from(max_time.div_ceil(base.max(1))).unwrap_or(u32::MAX).max(1);
-    let multiplier = multiplier.saturating_sub(healthy_intervals).saturating_add(1).min(max_multiplier);
 
-    let time = base.saturating_mul(u64::from(multiplier)).min(max_time.max(base));
-    (multiplier, now.saturating_add(time).div_ceil(interval).saturating_mul(interval))
+    let healthy_intervals = u32::try_from(now.saturating_sub(previous.until) / interval).unwrap_or(u32::MAX);
+    let max_count = u32::try_from(max_time.div_ceil(base.max(1))).unwrap_or(u32::MAX).max(1);
+    let count = previous.count.saturating_sub(healthy_intervals).saturating_add(1).min(max_count);
+
+    let time = base.saturating_mul(u64::from(count)).min(max_time.max(base));
+    let until = now.saturating_add(time).div_ceil(interval).saturating_mul(interval);
+    Ejection { count, until }
 }

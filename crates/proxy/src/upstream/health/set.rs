@@ -16,7 +16,8 @@ use portcullis_model::{
 };
 
 use super::checks::{CheckFailure, CheckHistory, CheckOutcome};
-use super::{Health, HealthPolicy, HealthState, outliers, seconds};
+use super::outliers::{self, Ejection};
+use super::{Health, HealthPolicy, HealthState, seconds};
 use crate::clock::{Clock, millis};
 
 /// Counters shared by all sets.
@@ -43,6 +44,7 @@ pub(crate) struct EndpointSet {
 
 #[derive(Debug, Default)]
 struct State {
+    /// The endpoints that `members` were built from. `None` makes the next update rebuild them.
     endpoints: Option<Arc<Endpoints>>,
     locality: Locality,
     members: Vec<Member>,
@@ -52,9 +54,10 @@ struct State {
 /// What a traffic policy changes about a set.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct SetSettings {
-    /// In milliseconds.
+    /// The duration of slow start, in milliseconds.
     slow_start: Option<u64>,
     detection: Option<Arc<OutlierDetection>>,
+    /// The endpoints have active health checks.
     is_checked: bool,
     /// The policy divides traffic among zones itself.
     ignores_hints: bool,
@@ -64,16 +67,13 @@ struct SetSettings {
 #[derive(Clone, Debug)]
 pub(in crate::upstream) struct Member {
     pub(in crate::upstream) health: Arc<Health>,
-    /// It takes requests now.
+    /// The endpoint takes new requests: it is neither terminating nor passed over for closer ones.
     pub(in crate::upstream) used: bool,
     pub(super) state: EndpointState,
     pub(in crate::upstream) hostname: Option<Hostname>,
     pub(in crate::upstream) zone: Option<Arc<str>>,
     checks: CheckHistory,
-    /// The number of recent ejections.
-    ejection_count: u32,
-    /// When the last ejection ends or ended.
-    until: u64,
+    last_ejection: Ejection,
 }
 
 impl EndpointSet {
@@ -111,43 +111,61 @@ impl EndpointSet {
             ignores_hints: policy.zones.is_some(),
         };
         let mut state = self.state();
-        if state.settings != settings {
-            state.members.iter_mut().for_each(|member| member.configure(&settings));
-            (state.settings, state.endpoints) = (settings, None);
+        if state.settings == settings {
+            return;
         }
+
+        for member in &mut state.members {
+            member.configure(&settings);
+        }
+        state.settings = settings;
+        state.endpoints = None;
     }
 
     /// Applies new endpoints. Existing ones keep their health; one that joins others gets a slow start.
     pub(crate) fn update(&self, endpoints: &Arc<Endpoints>, locality: &Locality) {
         let mut state = self.state();
-        if state.locality == *locality
-            && state.endpoints.as_ref().is_some_and(|known| Arc::ptr_eq(known, endpoints))
-        {
+        let has_same_endpoints =
+            state.endpoints.as_ref().is_some_and(|current| Arc::ptr_eq(current, endpoints));
+        if has_same_endpoints && state.locality == *locality {
             return;
         }
+
         let has_active = state.members.iter().any(|member| member.used);
-        let hinted = if state.settings.ignores_hints { &Locality::default() } else { locality };
-        let selection = Selection::of(endpoints, hinted);
-        let mut known = std::mem::take(&mut state.members).into_iter().peekable();
-        let members = endpoints.endpoints.iter().map(|endpoint| {
-            let (used, Endpoint { address, hostname, zone, .. }) =
-                (selection.includes(endpoint, hinted), endpoint);
-            while known.next_if(|member| member.health.address < *address).is_some() {} // both are in order
-            let member = known.next_if(|member| member.health.address == *address);
-            let member = member.unwrap_or_else(|| self.new_member(endpoint, &state.settings, has_active));
-            Member { used, state: endpoint.state, hostname: hostname.clone(), zone: zone.clone(), ..member }
-        });
-        state.members = members.collect();
-        (state.endpoints, state.locality) = (Some(Arc::clone(endpoints)), locality.clone());
+        let hinted_locality = if state.settings.ignores_hints { &Locality::default() } else { locality };
+        let selection = Selection::of(endpoints, hinted_locality);
+
+        // The old members and the new endpoints are both sorted by address, so one pass matches them.
+        let mut old_members = std::mem::take(&mut state.members).into_iter().peekable();
+        let mut members = Vec::with_capacity(endpoints.endpoints.len());
+        for endpoint in &endpoints.endpoints {
+            while old_members.next_if(|member| member.health.address < endpoint.address).is_some() {}
+            let existing = old_members.next_if(|member| member.health.address == endpoint.address);
+            let member = existing.unwrap_or_else(|| self.new_member(endpoint, &state.settings, has_active));
+            members.push(Member {
+                used: selection.includes(endpoint, hinted_locality),
+                state: endpoint.state,
+                hostname: endpoint.hostname.clone(),
+                zone: endpoint.zone.clone(),
+                ..member
+            });
+        }
+
+        state.members = members;
+        state.endpoints = Some(Arc::clone(endpoints));
+        state.locality = locality.clone();
         state.release_unchecked();
         self.enforce_ejection_limit(&state);
     }
 
-    /// An endpoint that joins others gets a slow start, after its first health check if there is one.
+    /// The member for a new endpoint. One that joins others gets a slow start, after its first health check if there
+    /// is one.
     fn new_member(&self, endpoint: &Endpoint, settings: &SetSettings, joins_others: bool) -> Member {
-        let initial = match joins_others && settings.slow_start.unwrap_or(self.policy.slow_start) > 0 {
-            true => HealthState::SlowStart { since: self.clock.now() },
-            false => HealthState::Healthy,
+        let has_slow_start = settings.slow_start.unwrap_or(self.policy.slow_start) > 0;
+        let initial = if joins_others && has_slow_start {
+            HealthState::SlowStart { since: self.clock.now() }
+        } else {
+            HealthState::Healthy
         };
         let mut member = Member {
             health: Arc::new(Health::new(&endpoint.address, initial, self.policy, &self.this)),
@@ -156,8 +174,7 @@ impl EndpointSet {
             hostname: None,
             zone: None,
             checks: CheckHistory::default(),
-            ejection_count: 0,
-            until: 0,
+            last_ejection: Ejection::default(),
         };
         if *settings != SetSettings::default() {
             member.configure(settings);
@@ -171,8 +188,9 @@ impl EndpointSet {
         let now = self.clock.now();
         if state.ejected(now) > state.max_ejected() {
             tracing::warn!(backend = %self.key, "too few endpoints remain; ending all ejections");
-            let ejected = state.used().filter(|member| member.is_ejected(now));
-            ejected.for_each(|member| member.health.set_state(HealthState::Healthy));
+            for member in state.used().filter(|member| member.is_ejected(now)) {
+                member.health.set_state(HealthState::Healthy);
+            }
         }
     }
 
@@ -180,25 +198,34 @@ impl EndpointSet {
     pub(super) fn eject(&self, health: &Health) {
         let mut state = self.state();
         let now = self.clock.now();
-        let (is_full, detection) =
-            (state.ejected(now) >= state.max_ejected(), state.settings.detection.clone());
-        let Some(member) = state.member(health).filter(|member| member.used && !member.is_ejected(now))
-        else {
-            return;
-        };
-        if is_full {
-            self.totals.ejections_skipped.fetch_add(1, Ordering::Relaxed);
-            tracing::debug!(backend = %self.key, endpoint = %health.address, "not ejecting a failing endpoint, because too few would remain");
+        let is_at_limit = state.ejected(now) >= state.max_ejected();
+        let detection = state.settings.detection.clone();
+
+        let Some(member) = state.member(health) else { return };
+        if !member.used || member.is_ejected(now) {
             return;
         }
-        let previous = (member.ejection_count, member.until);
-        (member.ejection_count, member.until) = match detection {
-            Some(detection) => outliers::next_ejection(&detection, previous, self.policy.max_ejection, now),
+        if is_at_limit {
+            self.totals.ejections_skipped.fetch_add(1, Ordering::Relaxed);
+            tracing::debug!(
+                backend = %self.key,
+                endpoint = %health.address,
+                "not ejecting a failing endpoint, because too few would remain"
+            );
+            return;
+        }
+
+        let ejection = match detection {
+            Some(detection) => {
+                outliers::next_ejection(&detection, member.last_ejection, self.policy.max_ejection, now)
+            }
             None => member.next_ejection(now),
         };
-        health.set_state(HealthState::Ejected { until: member.until });
+        member.last_ejection = ejection;
+        health.set_state(HealthState::Ejected { until: ejection.until });
+
         self.totals.ejections.fetch_add(1, Ordering::Relaxed);
-        let seconds = seconds(member.until.saturating_sub(now));
+        let seconds = seconds(ejection.until.saturating_sub(now));
         tracing::warn!(backend = %self.key, endpoint = %health.address, seconds, "ejected an endpoint after consecutive failures");
     }
 
@@ -210,11 +237,17 @@ impl EndpointSet {
         failure: Option<CheckFailure<'_>>,
     ) -> Option<CheckOutcome> {
         let mut state = self.state();
-        let is_checked = state.settings.is_checked;
-        let member = state.member(health).filter(|_| is_checked)?;
-        let (outcome, now) = (member.checks.record(config, failure), self.clock.now());
+        if !state.settings.is_checked {
+            return None;
+        }
+        let member = state.member(health)?;
+        let outcome = member.checks.record(config, failure);
+        let now = self.clock.now();
+
         let was_unhealthy = health.is_unhealthy.swap(!outcome.is_healthy, Ordering::Relaxed);
-        if let Some(CheckFailure { cause, .. }) = failure.filter(|_| outcome.is_transition) {
+        if outcome.is_transition
+            && let Some(CheckFailure { cause, .. }) = failure
+        {
             tracing::warn!(backend = %self.key, endpoint = %health.address, %cause, "an endpoint fails its health check");
         } else if was_unhealthy && outcome.is_healthy {
             tracing::info!(backend = %self.key, endpoint = %health.address, "an endpoint passes its health check");
@@ -244,30 +277,36 @@ impl State {
         self.settings.detection.as_ref().map_or(used / 2, |detection| outliers::max_ejected(detection, used))
     }
 
+    /// The member with this health. `None` if its endpoint has been removed, even if the address is back since.
     fn member(&mut self, health: &Health) -> Option<&mut Member> {
         let index =
             self.members.binary_search_by(|member| member.health.address.cmp(&health.address)).ok()?;
         self.members.get_mut(index).filter(|member| member.health.id == health.id)
     }
 
-    /// If no endpoint is healthy, as after a full rollout, new ones take requests without waiting for their first check.
+    /// If no endpoint is healthy, as after a full rollout, lets new ones take requests without waiting for their first
+    /// check.
     fn release_unchecked(&self) {
         if self.used().all(|member| member.health.is_unhealthy()) {
-            let unchecked = self.used().filter(|member| member.checks.is_empty());
-            unchecked.for_each(|member| member.health.is_unhealthy.store(false, Ordering::Relaxed));
+            for member in self.used().filter(|member| member.checks.is_empty()) {
+                member.health.is_unhealthy.store(false, Ordering::Relaxed);
+            }
         }
     }
 
+    /// The members that take new requests.
     fn used(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.used)
     }
 
+    /// How many of the members that take new requests are ejected.
     fn ejected(&self, now: u64) -> usize {
         self.used().filter(|member| member.is_ejected(now)).count()
     }
 }
 
 impl Member {
+    /// Applies a policy's settings to the endpoint's health. Without health checks, their results are forgotten.
     fn configure(&mut self, settings: &SetSettings) {
         let health = &self.health;
         health.slow_start.store(settings.slow_start.unwrap_or(health.policy.slow_start), Ordering::Relaxed);
@@ -278,12 +317,14 @@ impl Member {
         }
     }
 
-    /// The count and the end of an ejection that starts now, under the default outlier detection.
-    fn next_ejection(&self, now: u64) -> (u32, u64) {
+    /// An ejection that starts now, under the default outlier detection. Each repeated ejection lasts twice as long as
+    /// the one before, unless the endpoint has since stayed in use for the maximum ejection time.
+    fn next_ejection(&self, now: u64) -> Ejection {
         let policy = &self.health.policy;
-        let has_recovered = now >= self.until.saturating_add(policy.max_ejection);
-        let count = if has_recovered { 0 } else { self.ejection_count.min(32) };
-        (count + 1, now.saturating_add(policy.ejection.saturating_mul(1 << count).min(policy.max_ejection)))
+        let has_recovered = now >= self.last_ejection.until.saturating_add(policy.max_ejection);
+        let earlier_ejections = if has_recovered { 0 } else { self.last_ejection.count.min(32) };
+        let duration = policy.ejection.saturating_mul(1 << earlier_ejections).min(policy.max_ejection);
+        Ejection { count: earlier_ejections + 1, until: now.saturating_add(duration) }
     }
 
     fn is_ejected(&self, now: u64) -> bool {

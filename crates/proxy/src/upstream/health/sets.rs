@@ -18,14 +18,14 @@ type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 /// A backend, and the variant of its clusters: a backend has one for each traffic policy that applies to it.
 type SetKey = (EndpointsKey, Option<Arc<str>>);
 
-/// The endpoint sets of all backends. The request path never takes its lock.
+/// The endpoint sets of all backends. The request path never takes the locks of this type.
 #[derive(Debug)]
 pub(crate) struct EndpointSets {
     policy: HealthPolicy,
     clock: Clock,
     totals: Arc<Totals>,
     sets: Mutex<Map<SetKey, Arc<EndpointSet>>>,
-    /// Those of each client pod, in mesh mode.
+    /// The endpoint sets of each client pod, in mesh mode.
     pods: Mutex<Vec<Weak<EndpointSets>>>,
 }
 
@@ -34,34 +34,38 @@ pub(crate) struct EndpointSets {
 pub(crate) struct EndpointStatus {
     pub(crate) address: EndpointAddress,
     pub(crate) state: EndpointState,
-    /// It takes requests unless it is ejected.
+    /// The endpoint takes requests unless it is ejected.
     pub(crate) used: bool,
     /// The remaining ejection time, in seconds.
     pub(crate) ejected: Option<u64>,
-    /// It is in slow start.
+    /// The endpoint is in slow start.
     pub(crate) warming: bool,
-    /// It fails its active health check, or waits for its first.
+    /// The endpoint fails its active health check, or waits for its first.
     pub(crate) unhealthy: bool,
-    /// Failures since its last response.
+    /// Failures since the endpoint's last response.
     pub(crate) failures: u64,
-    /// How long ago the last of those was.
+    /// How long ago the endpoint last failed, unless it has responded since.
     pub(crate) seconds_since_failure: Option<u64>,
 }
 
 impl EndpointStatus {
-    /// Adds another variant's status, unless that is of another endpoint.
+    /// Merges another variant's status of the same endpoint into this one, keeping the worse values. Returns false,
+    /// and changes nothing, if `other` is of another endpoint.
     fn merge(&mut self, other: &EndpointStatus) -> bool {
-        let is_same = self.address == other.address;
-        if is_same {
-            self.used |= other.used;
-            self.ejected = self.ejected.max(other.ejected);
-            self.warming |= other.warming;
-            self.unhealthy |= other.unhealthy;
-            self.failures = self.failures.max(other.failures);
-            self.seconds_since_failure =
-                self.seconds_since_failure.into_iter().chain(other.seconds_since_failure).min();
+        if self.address != other.address {
+            return false;
         }
-        is_same
+
+        self.used |= other.used;
+        self.ejected = self.ejected.max(other.ejected);
+        self.warming |= other.warming;
+        self.unhealthy |= other.unhealthy;
+        self.failures = self.failures.max(other.failures);
+        self.seconds_since_failure = match (self.seconds_since_failure, other.seconds_since_failure) {
+            (Some(own), Some(others)) => Some(own.min(others)),
+            (own, others) => own.or(others),
+        };
+        true
     }
 }
 
@@ -128,14 +132,17 @@ impl EndpointSets {
             sets.extend(pod.sets().values().cloned());
         }
         sets.sort_by(|one, other| one.key.cmp(&other.key));
-        let backends = sets.chunk_by(|one, other| one.key == other.key).filter_map(|variants| {
+
+        let mut backends = Vec::new();
+        for variants in sets.chunk_by(|one, other| one.key == other.key) {
+            let Some(first) = variants.first() else { continue };
             let mut statuses: Vec<EndpointStatus> =
                 variants.iter().flat_map(|set| self.statuses_of(set)).collect();
             statuses.sort_by(|one, other| one.address.cmp(&other.address));
-            statuses.dedup_by(|other, kept| kept.merge(other));
-            Some((variants.first()?.key.clone(), statuses))
-        });
-        backends.collect()
+            statuses.dedup_by(|next, kept| kept.merge(next));
+            backends.push((first.key.clone(), statuses));
+        }
+        backends
     }
 
     /// For each backend, why an endpoint fails, and which is far slower than the others.
@@ -145,12 +152,17 @@ impl EndpointSets {
         let mut slow = BTreeMap::new();
         for set in sets {
             let members = set.members();
-            unreachable.extend(members.iter().find_map(failure).map(|fault| (set.key.clone(), fault)));
-            slow.extend(slow_member(&members).map(|fault| (set.key.clone(), fault)));
+            if let Some(fault) = members.iter().find_map(failure) {
+                unreachable.insert(set.key.clone(), fault);
+            }
+            if let Some(fault) = slow_member(&members) {
+                slow.insert(set.key.clone(), fault);
+            }
         }
         unreachable.into_iter().chain(slow).collect()
     }
 
+    /// The status of each endpoint of one set.
     fn statuses_of(&self, set: &EndpointSet) -> Vec<EndpointStatus> {
         let now = self.clock.now();
         let statuses = set.members().into_iter().map(|member| {
@@ -173,6 +185,7 @@ impl EndpointSets {
     }
 }
 
+/// Why an endpoint fails, if it does. The error of a request is preferred to that of a health check.
 fn failure(Member { health, .. }: &Member) -> Option<EndpointFault> {
     if !health.is_failing() && !health.is_unhealthy() {
         return None;
@@ -187,9 +200,11 @@ fn failure(Member { health, .. }: &Member) -> Option<EndpointFault> {
     Some(EndpointFault::Unreachable { reason: reason.as_str().to_owned(), cause: cause.clone() })
 }
 
+/// The endpoint that is far slower than the other healthy ones, if there is one.
 fn slow_member(members: &[Member]) -> Option<EndpointFault> {
     let serving = || members.iter().filter(|member| member.used && member.health.is_healthy());
-    let slow = durations::slowest(&serving().map(|member| &member.health.durations).collect::<Vec<_>>())?;
+    let recent: Vec<_> = serving().map(|member| &member.health.durations).collect();
+    let slow = durations::slowest(&recent)?;
     let address = serving().nth(slow.index)?.health.address.to_string();
     Some(EndpointFault::Slow { address, own_millis: slow.own_millis, others_millis: slow.others_millis })
 }

@@ -3,21 +3,21 @@
 /// An endpoint's health state. Times are milliseconds on the proxy's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::upstream) enum HealthState {
-    /// It gets its full share of requests.
+    /// The endpoint gets its full share of requests.
     Healthy,
-    /// It is new or has returned, and is in slow start.
+    /// The endpoint is new or has returned, and is in slow start.
     SlowStart {
         /// When slow start began.
         since: u64,
     },
-    /// Outlier detection has ejected it.
+    /// Outlier detection has ejected the endpoint.
     Ejected {
         /// When the ejection ends.
         until: u64,
     },
 }
 
-/// The two lowest bits hold the variant.
+// In a packed state, the lowest `BITS` bits hold the variant, and the others its time.
 const SLOW_START: u64 = 1;
 const EJECTED: u64 = 2;
 const BITS: u32 = 2;
@@ -51,7 +51,7 @@ impl HealthState {
             HealthState::SlowStart { since } if now.saturating_sub(since) >= slow_start => {
                 HealthState::Healthy
             }
-            same => same,
+            unchanged => unchanged,
         }
     }
 

@@ -40,14 +40,19 @@ pub(super) async fn drive(
     let mut keepalive = Keepalive::new(settings.ping, settings.ping_timeout, timer.new_timer());
     let mut tuner = None;
     let mut awaited_settings = Some(awaited_settings);
+
+    // Yields true if the connection has finished in order, and false if it is broken.
     let is_finished = poll_fn(|cx| {
         if transport.poll_receive_in_turns(cx).is_ready() {
             return Poll::Ready(false);
         }
-        awaited_settings.take_if(|_| transport.connection.has_settings());
+        if awaited_settings.is_some() && transport.connection.has_settings() {
+            drop(awaited_settings.take()); // wakes the requests that wait for them
+        }
+
         let conn = conn.upgrade();
         if let Some(keepalive) = &mut keepalive {
-            // The new stream that asks for it has woken this task.
+            // The new stream that asks for a PING has woken this task.
             if conn.as_ref().is_some_and(|conn| conn.take_ping_request()) {
                 keepalive.ping_now(&transport.connection);
             }
@@ -55,8 +60,13 @@ pub(super) async fn drive(
                 return Poll::Ready(false);
             }
         }
-        if let Some(conn) = conn.filter(|conn| conn.downloads.total() > 0 && settings.grows_window) {
-            tune_window(cx, tuner.get_or_insert_with(|| new_tuner(&conn, &settings, &budget, &timer)), &conn);
+
+        if let Some(conn) = conn
+            && settings.grows_window
+            && conn.downloads.total() > 0
+        {
+            let tuner = tuner.get_or_insert_with(|| new_tuner(&conn, &settings, &budget, &timer));
+            tune_window(cx, tuner, &conn);
         }
         match transport.poll_send(cx) {
             Poll::Ready(Err(_)) => {
@@ -68,13 +78,14 @@ pub(super) async fn drive(
             _ => Poll::Pending,
         }
     });
+
     if is_finished.await {
         timer.set(SHUTDOWN_TIMEOUT);
         with_timeout(&timer, poll_fn(|cx| transport.poll_shutdown(cx))).await;
     }
 }
 
-/// The connection window stays as it is, because it has room for the growth.
+/// The tuner of a connection's stream window. The connection window stays as it is, because it has room for the growth.
 fn new_tuner(
     conn: &Http2Connection,
     settings: &Settings,

@@ -11,7 +11,7 @@ use crate::error::ProxyError;
 /// A connection that is being opened.
 #[derive(Default)]
 pub(in crate::upstream) struct PendingConnection {
-    /// The requests that have waited for it.
+    /// The number of requests that have waited for the connection.
     waiters: Cell<usize>,
     failed: Cell<Option<ProxyError>>,
     ended: Cell<bool>,
@@ -23,9 +23,9 @@ pub(super) type Slot = RefCell<Option<Rc<PendingConnection>>>;
 
 /// What a request does when no connection has capacity.
 pub(in crate::upstream) enum OpenDecision<'l> {
-    /// It opens a connection.
+    /// The request opens a connection.
     Open(Opener<'l>),
-    /// It waits for the one that another request is opening.
+    /// The request waits for the connection that another one is opening.
     Wait(Rc<PendingConnection>),
 }
 
@@ -44,10 +44,12 @@ impl Drop for AwaitedSettings {
 }
 
 impl PendingConnection {
+    /// Joins the connection that is being opened if it has room for another request, and otherwise starts a new one.
     /// `max_streams` is the endpoint's limit for one connection.
     pub(super) fn open_or_wait(slot: &Slot, max_streams: usize) -> OpenDecision<'_> {
         let mut current = slot.borrow_mut();
         match &*current {
+            // The opener takes one stream too.
             Some(opening) if opening.waiters.get() + 1 < max_streams => {
                 opening.waiters.set(opening.waiters.get() + 1);
                 OpenDecision::Wait(Rc::clone(opening))
@@ -81,6 +83,7 @@ impl Opener<'_> {
         Opener { pending: None }
     }
 
+    /// Makes the waiting requests fail with this error, once the opener is dropped.
     pub(in crate::upstream) fn failed(&self, error: ProxyError) {
         if let Some((_, opening)) = &self.pending {
             opening.failed.set(Some(error));
