@@ -147,7 +147,7 @@ impl Settings {
         }
     }
 
-    /// These defaults, overridden by a cluster's settings. The jitter is drawn once for each connection.
+    /// A copy of the defaults, overridden by a cluster's settings. The jitter is drawn once for each connection.
     fn with(self, settings: &ConnectionSettings) -> Settings {
         let options = settings.http2;
         let keepalive = options.keepalive.unwrap_or_default();

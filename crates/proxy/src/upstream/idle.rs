@@ -50,6 +50,7 @@ impl From<IdleStream> for UpstreamStream {
 }
 
 impl IdleConnection {
+    /// Whether the connection has been idle for less than `timeout`, and is within its cluster's limits.
     fn is_usable(&mut self, now: Instant, timeout: Duration) -> bool {
         let is_exhausted =
             matches!(self.stream.socket(), Socket::Managed(managed) if managed.is_exhausted(now));
@@ -79,7 +80,7 @@ impl IdleList {
         }
     }
 
-    /// The most recently used connection that has not expired.
+    /// Takes the most recently used connection that has not expired. Expired ones on the way are closed.
     pub(super) fn pop(&self, now: Instant, timeout: Duration) -> Option<UpstreamStream> {
         loop {
             let mut connection = self.lock().pop()?;
@@ -95,8 +96,8 @@ impl IdleList {
         self.lock().retain_mut(|connection| connection.is_usable(now, timeout));
     }
 
-    /// The most recently used connection of those that have been idle for `min_idle_time`. `None` also while another
-    /// worker is using the list.
+    /// Takes the most recently used connection of those that have been idle for `min_idle_time`, for another worker.
+    /// `None` also while the list is locked, because a borrower never waits.
     fn lend(&self, now: Instant, min_idle_time: Duration) -> Option<IdleConnection> {
         let mut idle = self.0.try_lock().ok()?;
         let position =
@@ -113,7 +114,8 @@ impl IdleLists {
         lists.push(Arc::downgrade(list));
     }
 
-    /// Moves a connection that has not expired to the calling worker. `start` is a random number.
+    /// Borrows a connection from any worker's list, and moves it to the calling worker's reactor. It has been idle for
+    /// at least `min_idle_time` and less than `timeout`. `start` is a random number.
     pub(super) fn take(
         &self,
         start: usize,
@@ -124,7 +126,8 @@ impl IdleLists {
         loop {
             let lists = self.0.read().unwrap_or_else(PoisonError::into_inner);
             // Each search starts elsewhere, so that the workers do not all queue at the first list.
-            let (before, after) = lists.split_at_checked(start.checked_rem(lists.len())?)?;
+            let first = start.checked_rem(lists.len())?;
+            let (before, after) = lists.split_at_checked(first)?;
             let mut connection =
                 after.iter().chain(before).find_map(|list| list.upgrade()?.lend(now, min_idle_time))?;
             drop(lists);

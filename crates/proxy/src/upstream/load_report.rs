@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use crate::clock::millis;
 
-/// Its value starts with the format: `TEXT`, `JSON` or `BIN`.
+/// The header whose value starts with the report's format: `TEXT`, `JSON` or `BIN`.
 const HEADER: &[u8] = b"endpoint-load-metrics";
 const BINARY_HEADER: &[u8] = b"endpoint-load-metrics-bin";
 const JSON_HEADER: &[u8] = b"endpoint-load-metrics-json";
@@ -55,16 +55,21 @@ pub(super) struct ReportedLoad {
     weight: AtomicU64,
     /// When the current series of reports began.
     since: AtomicU64,
+    /// When the last report arrived.
     updated: AtomicU64,
 }
 
 /// The report in these headers or trailers. `None` if there is none, or it is malformed.
 pub(super) fn from_headers(fields: &Fields) -> Option<LoadReport> {
     let text = |name| std::str::from_utf8(fields.get(name)?).ok();
-    text(BINARY_HEADER)
-        .and_then(LoadReport::from_base64)
-        .or_else(|| text(HEADER).and_then(LoadReport::parse))
-        .or_else(|| serde_json::from_str(text(JSON_HEADER)?.trim_start_matches("JSON ")).ok())
+    if let Some(report) = text(BINARY_HEADER).and_then(LoadReport::from_base64) {
+        return Some(report);
+    }
+    if let Some(report) = text(HEADER).and_then(LoadReport::parse) {
+        return Some(report);
+    }
+    let json = text(JSON_HEADER)?.trim_start_matches("JSON ");
+    serde_json::from_str(json).ok()
 }
 
 pub(super) fn remove_headers(fields: &mut Fields) {
@@ -81,6 +86,7 @@ pub fn orca_weight(value: &str) -> Option<f64> {
 }
 
 impl LoadReport {
+    /// Parses a value of `endpoint-load-metrics`.
     fn parse(value: &str) -> Option<LoadReport> {
         match value.split_once(' ')? {
             ("TEXT", metrics) => LoadReport::from_text(metrics),
@@ -91,7 +97,8 @@ impl LoadReport {
     }
 
     fn from_base64(text: &str) -> Option<LoadReport> {
-        LoadReport::decode(&*STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok()?).ok()
+        let encoded = STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok()?;
+        LoadReport::decode(&*encoded).ok()
     }
 
     /// Reads `name=value` or `name:value` pairs that are separated by commas.
@@ -99,21 +106,27 @@ impl LoadReport {
         let mut report = LoadReport::default();
         for pair in metrics.split(',') {
             let (name, value) = pair.split_once(['=', ':'])?;
-            let (name, value) = (name.trim(), value.trim().parse().ok()?);
+            let name = name.trim();
+            let value = value.trim().parse().ok()?;
             match (name, name.split_once('.')) {
                 ("cpu_utilization", _) => report.cpu_utilization = value,
                 ("mem_utilization", _) => report.mem_utilization = value,
                 ("application_utilization", _) => report.application_utilization = value,
                 ("rps_fractional", _) => report.rps_fractional = value,
                 ("eps", _) => report.eps = value,
-                (_, Some(("named_metrics", key))) => _ = report.named_metrics.insert(key.into(), value),
-                (_, Some(("utilization", key))) => _ = report.utilization.insert(key.into(), value),
+                (_, Some(("named_metrics", key))) => {
+                    report.named_metrics.insert(key.into(), value);
+                }
+                (_, Some(("utilization", key))) => {
+                    report.utilization.insert(key.into(), value);
+                }
                 _ => {}
             }
         }
         Some(report)
     }
 
+    /// The value of a metric that a policy names, such as `named_metrics.queue`.
     fn metric(&self, name: &str) -> Option<f64> {
         match (name, name.split_once('.')) {
             ("cpu_utilization", _) => Some(self.cpu_utilization),
@@ -124,19 +137,24 @@ impl LoadReport {
         }
     }
 
-    /// Requests per second, divided by the utilization: that of the application, else the highest of the named metrics,
-    /// else that of the CPU. `None` if either is missing.
+    /// The endpoint's weight: its requests per second, divided by its utilization plus a penalty for errors. `None` if
+    /// the report lacks either number.
+    ///
+    /// The utilization is that of the application, else the highest of the named metrics, else that of the CPU.
     fn weight(&self, metric_names: &[Arc<str>], error_penalty_percent: u32) -> Option<f64> {
         let named = metric_names.iter().filter_map(|name| self.metric(name)).fold(0.0, f64::max);
-        let utilization =
-            [self.application_utilization, named, self.cpu_utilization].into_iter().find(|one| *one > 0.0)?;
+        let by_preference = [self.application_utilization, named, self.cpu_utilization];
+        let utilization = by_preference.into_iter().find(|utilization| *utilization > 0.0)?;
+
         let penalty = self.eps.max(0.0) / self.rps_fractional * f64::from(error_penalty_percent) / 100.0;
         let weight = self.rps_fractional / (utilization + penalty);
-        (self.rps_fractional > 0.0 && weight > 0.0).then(|| weight.min(MAX_WEIGHT))
+        let is_valid = self.rps_fractional > 0.0 && weight > 0.0; // false for NaN too
+        is_valid.then(|| weight.min(MAX_WEIGHT))
     }
 }
 
 impl ReportedLoad {
+    /// Stores the weight from a report. After an expired one, a new series begins, with a new blackout period.
     pub(super) fn record(&self, report: &LoadReport, config: &BackendUtilization, now: u64) {
         let Some(weight) = report.weight(&config.metric_names, config.error_penalty_percent) else { return };
         if !self.is_current(config, now) {
@@ -146,13 +164,17 @@ impl ReportedLoad {
         self.weight.store(weight.to_bits(), Ordering::Relaxed);
     }
 
-    /// `None` during the blackout period, and once the last report has expired.
+    /// The reported weight. `None` during the blackout period at the start of a series of reports, and once the last
+    /// report has expired.
     pub(super) fn weight(&self, config: &BackendUtilization, now: u64) -> Option<f64> {
         let reporting_for = now.saturating_sub(self.since.load(Ordering::Relaxed));
-        (self.is_current(config, now) && reporting_for >= millis(config.blackout_period))
-            .then(|| f64::from_bits(self.weight.load(Ordering::Relaxed)))
+        if !self.is_current(config, now) || reporting_for < millis(config.blackout_period) {
+            return None;
+        }
+        Some(f64::from_bits(self.weight.load(Ordering::Relaxed)))
     }
 
+    /// Whether there is a report that has not expired.
     fn is_current(&self, config: &BackendUtilization, now: u64) -> bool {
         let age = now.saturating_sub(self.updated.load(Ordering::Relaxed));
         self.weight.load(Ordering::Relaxed) != 0 && age < millis(config.expiration_period)

@@ -37,7 +37,7 @@ pub(crate) struct Monitors(Mutex<RunningTasks>);
 #[derive(Debug, Default)]
 struct RunningTasks {
     config: MonitorConfig,
-    /// By target ID. Dropping the senders ends the target's tasks.
+    /// The tasks of each target, by its ID. Dropping the senders ends them.
     by_target: HashMap<u64, Vec<oneshot::Sender<()>>, foldhash::fast::RandomState>,
 }
 
@@ -52,8 +52,14 @@ struct MonitorConfig {
 #[derive(Default)]
 pub(super) struct MonitorThread(OnceLock<mpsc::UnboundedSender<Job>>);
 
-/// A task to start, and the signal that ends it.
-type Job = (Box<dyn FnOnce(Rc<ProbeClient>) -> Task + Send>, oneshot::Receiver<()>);
+/// A task for the monitor thread to start.
+struct Job {
+    /// Creates the task. The task itself cannot be sent to another thread.
+    start: Box<dyn FnOnce(Rc<ProbeClient>) -> Task + Send>,
+    /// Completes when the task must end.
+    stopped: oneshot::Receiver<()>,
+}
+
 type Task = Pin<Box<dyn Future<Output = ()>>>;
 
 impl Monitors {
@@ -74,12 +80,15 @@ impl Monitors {
             check: cluster.policy.health_check.clone().map(Arc::new),
             load_stream: streamed_reports(&cluster.policy).cloned().map(Arc::new),
         };
+
         let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut previous = std::mem::take(&mut running.by_target);
         if running.config != config {
             previous.clear();
             running.config = config;
         }
+
+        // The tasks that are left in `previous` end when it is dropped.
         for target in targets.used.iter().chain(&targets.kept) {
             let start = || running.config.start(&cluster.key, target, services, clock);
             let tasks = previous.remove(&target.id).unwrap_or_else(start);
@@ -88,6 +97,7 @@ impl Monitors {
     }
 }
 
+/// The policy's settings for load reports, if it has them streamed out of band.
 fn streamed_reports(policy: &TrafficPolicy) -> Option<&BackendUtilization> {
     match &policy.load_balancer {
         LoadBalancer::BackendUtilization(config) if config.out_of_band.is_some() => Some(config),
@@ -96,6 +106,7 @@ fn streamed_reports(policy: &TrafficPolicy) -> Option<&BackendUtilization> {
 }
 
 impl MonitorConfig {
+    /// Starts the tasks of one target, and returns the senders that keep them running.
     fn start(
         &self,
         cluster: &ClusterKey,
@@ -109,7 +120,8 @@ impl MonitorConfig {
             tasks.push(spawn(services, move |client| Box::pin(check.run(client))));
         }
         if let Some(config) = self.load_stream.clone() {
-            let (target, clock) = (Arc::clone(target), clock.clone());
+            let target = Arc::clone(target);
+            let clock = clock.clone();
             tasks.push(spawn(services, move |client| {
                 Box::pin(load_stream::run(client, target, config, clock))
             }));
@@ -125,13 +137,15 @@ fn spawn(
 ) -> oneshot::Sender<()> {
     let (stop, stopped) = oneshot::channel();
     let jobs = services.monitor_thread.0.get_or_init(|| start_thread(services));
-    let _ = jobs.send((Box::new(task), stopped)); // it waits there until the thread has started
+    let _ = jobs.send(Job { start: Box::new(task), stopped }); // it waits in the channel until the thread has started
     stop
 }
 
+/// Starts the monitor thread, and returns the channel for its jobs. The thread ends when that is dropped.
 fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     let (jobs, received) = mpsc::unbounded_channel();
-    let (dns, addresses) = (Arc::clone(&services.dns), services.addresses.clone());
+    let dns = Arc::clone(&services.dns);
+    let addresses = services.addresses.clone();
     let body = move || {
         let client = ProbeClient {
             dns,
@@ -147,14 +161,15 @@ fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
     jobs
 }
 
-/// A runtime needs descriptors, so this retries. `None` if the proxy has ended meanwhile.
+/// Builds the thread's runtime, and retries until there are file descriptors for it. `None` if the proxy has ended
+/// meanwhile.
 fn build_runtime(jobs: &mpsc::UnboundedReceiver<Job>) -> Option<LocalRuntime> {
     let mut retry = Retry::new(Operation::StartHealthChecks, "");
     while !jobs.is_closed() {
         let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
         retry.record(&runtime);
-        if runtime.is_ok() {
-            return runtime.ok();
+        if let Ok(runtime) = runtime {
+            return Some(runtime);
         }
         retry.sleep();
     }
@@ -162,7 +177,7 @@ fn build_runtime(jobs: &mpsc::UnboundedReceiver<Job>) -> Option<LocalRuntime> {
 }
 
 async fn run_jobs(client: Rc<ProbeClient>, mut jobs: mpsc::UnboundedReceiver<Job>) {
-    while let Some((start, stopped)) = jobs.recv().await {
+    while let Some(Job { start, stopped }) = jobs.recv().await {
         let task = start(Rc::clone(&client));
         tokio::task::spawn_local(async move {
             tokio::select! {

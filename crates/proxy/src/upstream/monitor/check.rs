@@ -42,12 +42,13 @@ impl EndpointCheck {
         while results.changed().await.is_ok() {
             let Some(result) = &*results.borrow() else { continue };
             let failure = result.as_ref().err();
+
             // A failed connect has recorded its own error.
             let after_connect = failure.filter(|failure| !matches!(failure, ProbeError::Connect(_)));
             *target.health.check_error() = after_connect.map(ToString::to_string);
 
             let outcome = target.health.record_check(&config, failure.map(ProbeError::as_failure));
-            if let Some((log, outcome)) = log.as_ref().zip(outcome) {
+            if let (Some(log), Some(outcome)) = (&log, outcome) {
                 log.write(&config.probe, &target, outcome, failure);
             }
         }

@@ -35,6 +35,7 @@ pub(super) const USER_AGENT: &str = "Portcullis/HC";
 pub(super) struct ProbeClient {
     pub(super) dns: Arc<Dns>,
     pub(super) addresses: AddressPolicy,
+    /// Limits the rate and concurrency of each namespace's health checks.
     pub(super) checks: Throttle,
     pub(super) probes: SharedProbes,
 }
@@ -63,6 +64,7 @@ pub(super) enum ProbeError {
 }
 
 impl ProbeError {
+    /// The error as a failed check. A status that is neither expected nor retriable fails the endpoint at once.
     pub(super) fn as_failure(&self) -> CheckFailure<'_> {
         CheckFailure { cause: self, is_decisive: matches!(self, Self::Status { is_retriable: false, .. }) }
     }
@@ -99,25 +101,26 @@ pub(super) fn grpc_call(
     path: &str,
     message: &impl prost::Message,
 ) -> Result<Request<Bytes>, ProbeError> {
-    let address = if target.label.contains('/') { "localhost" } else { &target.label }; // a Unix socket's path
+    let is_unix_socket = target.label.contains('/');
+    let address = if is_unix_socket { "localhost" } else { &target.label };
     let authority = authority.or(target.hostname.as_ref().map(Hostname::as_str)).unwrap_or(address);
-    let head = request(target, "POST", authority, path);
-    Ok(head
+
+    let head = request(target, "POST", authority, path)
         .header("content-type", "application/grpc")
-        .header("te", "trailers")
-        .body(grpc::framed(message))?)
+        .header("te", "trailers");
+    Ok(head.body(grpc::framed(message))?)
 }
 
 /// A response whose head has arrived.
 pub(super) struct Response {
     pub(super) status: u16,
-    /// They are set once [`Self::read_data`] has returned false.
+    /// The response's trailers, which are set once [`Self::read_data`] has returned false.
     pub(super) trailers: Option<HeaderBlock>,
     stream: Stream,
 }
 
 impl Response {
-    /// Appends the next part of the body. False at its end.
+    /// Appends the next part of the body. Returns false at its end.
     pub(super) async fn read_data(&mut self, into: &mut Vec<u8>) -> Result<bool, ProbeError> {
         match poll_fn(|cx| self.stream.poll_body(cx, usize::MAX)).await? {
             Body::Data(data) => into.extend_from_slice(&data),
@@ -143,7 +146,11 @@ pub(super) async fn send_http2<T>(
     };
     let connection = Connection::new(Role::Client, &config, Instant::now());
     let mut transport = Transport::new(connection.clone(), stream);
-    let mut reading = std::pin::pin!(async { read(exchange(&connection, &request).await?).await });
+
+    let mut reading = std::pin::pin!(async {
+        let response = exchange(&connection, &request).await?;
+        read(response).await
+    });
     tokio::select! {
         biased; // so that the request is written with the preface
         result = &mut reading => return result,
@@ -166,10 +173,14 @@ async fn exchange(connection: &Connection, request: &Request<Bytes>) -> Result<R
     let fields = fields.map(|(name, value)| (name, value, Known::from_name(name)));
     let mut stream =
         connection.send_request(&line, fields, request.body().is_empty()).ok_or(StreamError::Closed)?;
+
     // If the endpoint responds without reading the body, the response counts.
     let _ = send_body(&mut stream, request.body()).await;
+
+    // Interim responses are skipped.
     loop {
-        if let status @ 200.. = poll_fn(|cx| stream.poll_response(cx)).await?.status() {
+        let status = poll_fn(|cx| stream.poll_response(cx)).await?.status();
+        if status >= 200 {
             return Ok(Response { status, trailers: None, stream });
         }
     }
@@ -178,7 +189,8 @@ async fn exchange(connection: &Connection, request: &Request<Bytes>) -> Result<R
 async fn send_body(stream: &mut Stream, mut body: &[u8]) -> Result<(), StreamError> {
     while !body.is_empty() {
         poll_fn(|cx| stream.poll_capacity(cx)).await?;
-        body = body.get(stream.send_data(body)?..).unwrap_or_default();
+        let sent = stream.send_data(body)?;
+        body = body.get(sent..).unwrap_or_default();
     }
     stream.send_end()
 }

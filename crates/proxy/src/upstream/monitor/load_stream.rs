@@ -46,6 +46,7 @@ pub(super) async fn run(
     let Some(reports) = &config.out_of_band else { return };
     let target = target.at_port(reports.port);
     let record = |report: &LoadReport| target.health.load.record(report, &config, clock.now());
+
     // An endpoint that stays silent until its weight has expired may be gone without having closed the connection.
     let max_silence = config.expiration_period.saturating_add(reports.period);
     loop {
@@ -56,6 +57,7 @@ pub(super) async fn run(
     }
 }
 
+/// Opens one stream of reports, and passes each to `record` until the stream ends or is silent for `max_silence`.
 async fn receive(
     client: &ProbeClient,
     target: &Target,
@@ -63,17 +65,19 @@ async fn receive(
     max_silence: Duration,
     record: impl Fn(&LoadReport),
 ) -> Result<(), ProbeError> {
-    let stream = timeout(CONNECT_TIMEOUT, client.connect(target, ProtocolRequirement::Any))
-        .await
-        .map_err(|_| ProbeError::Timeout)??;
+    let connected = timeout(CONNECT_TIMEOUT, client.connect(target, ProtocolRequirement::Any)).await;
+    let stream = connected.map_err(|_| ProbeError::Timeout)??;
+
     let interval = ProtoDuration { seconds: reports.period.as_secs(), nanos: reports.period.subsec_nanos() };
     let message = LoadReportRequest { report_interval: Some(interval) };
     let request = client::grpc_call(target, reports.authority.as_deref(), PATH, &message)?;
+
     client::send_http2(stream, request, async |mut response| {
         let mut input = Vec::new();
         loop {
             let read = timeout(max_silence, response.read_data(&mut input)).await;
-            if !read.map_err(|_| ProbeError::Timeout)?? {
+            let has_more = read.map_err(|_| ProbeError::Timeout)??;
+            if !has_more {
                 return Ok(());
             }
             while let Some(report) = take_report(&mut input)? {

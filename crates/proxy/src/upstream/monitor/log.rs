@@ -43,11 +43,13 @@ impl HealthLogs {
         EventLog { cluster: cluster.clone(), events: log.events.clone(), writers }
     }
 
+    /// The writer of a file. It is shared with other clusters, and opened if none of them has it.
     fn writer(&self, path: &Arc<str>) -> Arc<LogWriter> {
         let mut writers = self.writers();
         if let Some(writer) = writers.get(path).and_then(Weak::upgrade) {
             return writer;
         }
+
         let writer =
             Arc::new(LogWriter::retried_access_log(Path::new(&**path), self.queue_bytes, &self.lost));
         writers.retain(|_, other| other.strong_count() > 0);
@@ -57,13 +59,20 @@ impl HealthLogs {
 
     /// Reopens all files after rotation. Returns false if there are none.
     pub(crate) fn reopen(&self) -> io::Result<bool> {
+        // All files are reopened before the first error is returned.
         let results: Vec<_> =
-            self.writers().values().filter_map(Weak::upgrade).map(|one| one.reopen()).collect();
-        results.into_iter().try_fold(false, |any, result| Ok(result? || any))
+            self.writers().values().filter_map(Weak::upgrade).map(|writer| writer.reopen()).collect();
+
+        let mut has_reopened = false;
+        for result in results {
+            has_reopened |= result?;
+        }
+        Ok(has_reopened)
     }
 }
 
 impl EventLog {
+    /// Logs the result of a check, if it is one of the configured events. `error` is `None` for a success.
     pub(super) fn write(
         &self,
         probe: &Probe,
@@ -80,6 +89,7 @@ impl EventLog {
         if !self.events.iter().any(is_selected) {
             return;
         }
+
         let line = serde_json::json!({
             "timestamp": jiff::Timestamp::now().to_string(),
             "cluster_name": self.cluster.to_string(),
@@ -93,6 +103,8 @@ impl EventLog {
             "healthy": outcome.is_healthy,
             "error": error.map(ToString::to_string),
         });
-        self.writers.iter().for_each(|writer| writer.write(format!("{line}\n").into_bytes()));
+        for writer in &self.writers {
+            writer.write(format!("{line}\n").into_bytes());
+        }
     }
 }

@@ -30,13 +30,14 @@ struct HealthCheckResponse {
 /// The `status` of a healthy service.
 const SERVING: i32 = 1;
 
-/// Succeeds if the endpoint is healthy.
+/// Connects to an endpoint and runs one probe. Succeeds if the endpoint is healthy.
 pub(super) async fn probe(client: &ProbeClient, target: &Target, probe: &Probe) -> Result<(), ProbeError> {
     let requirement = match probe {
         Probe::Http(HttpProbe { version: Some(ProbeVersion::Http1), .. }) => ProtocolRequirement::Http1,
         Probe::Http(_) | Probe::Tcp { .. } | Probe::Grpc { .. } => ProtocolRequirement::Any,
     };
     let stream = client.connect(target, requirement).await?;
+
     match probe {
         Probe::Tcp { send, receive } => tcp(stream, send, receive).await,
         Probe::Grpc { service, authority } => grpc(stream, target, service, authority.as_deref()).await,
@@ -57,9 +58,11 @@ pub(super) fn http_host<'a>(probe: &'a HttpProbe, target: &'a Target) -> &'a str
     probe.host.as_deref().or(hostname).unwrap_or(&probe.default_host)
 }
 
+/// Sends a payload, and reads until the `expected` bytes have arrived.
 async fn tcp(mut stream: UpstreamStream, send: &[u8], expected: &[u8]) -> Result<(), ProbeError> {
     stream.write_all(send).await?;
     stream.flush().await?;
+
     let mut received = Vec::new();
     let mut searched = 0;
     while !contains(&received, expected, &mut searched) {
@@ -70,28 +73,20 @@ async fn tcp(mut stream: UpstreamStream, send: &[u8], expected: &[u8]) -> Result
     Ok(())
 }
 
+/// Sends the probe's request over HTTP/1.1, and checks the status and the body of the response.
 async fn http1(mut stream: UpstreamStream, probe: &HttpProbe, host: &str) -> Result<(), ProbeError> {
     stream.write_all(&http1_request(probe, host)?).await?;
     stream.flush().await?;
+
+    // The parser only needs to know whether the response can have a body.
     let method = if &*probe.method == "HEAD" { Method::Head } else { Method::Get };
-    let mut parser = ResponseParser::new(HeadLimits { block: MAX_RESPONSE_BYTES, fields: usize::MAX });
-    let (mut input, mut head) = (Vec::new(), ResponseHead::new());
-    loop {
-        let parsed = parser.parse(&input, Exchange { method, upgrade: None }, &mut head);
-        match parsed.map_err(|_| ProbeError::Malformed)? {
-            Some(len) => {
-                input.drain(..len);
-                if !head.is_interim() {
-                    break;
-                }
-            }
-            None if read_more(&mut stream, &mut input).await? => {}
-            None => return Err(ProbeError::Malformed),
-        }
-    }
+    let mut input = Vec::new();
+    let head = read_final_head(&mut stream, &mut input, method).await?;
     check_status(probe, head.status())?;
-    let (mut decoder, mut body) = (BodyDecoder::for_responses(ChunkLimits::default()), Vec::new());
+
+    let mut decoder = BodyDecoder::for_responses(ChunkLimits::default());
     decoder.start(head.framing());
+    let mut body = Vec::new();
     let mut searched = 0;
     while !contains(&body, &probe.expected_body, &mut searched) {
         let (used, piece) = decoder.decode(&input).map_err(|_| ProbeError::Malformed)?;
@@ -101,6 +96,7 @@ async fn http1(mut stream: UpstreamStream, probe: &HttpProbe, host: &str) -> Res
             Piece::Data(_) | Piece::End => return Err(ProbeError::Payload),
             Piece::More => {}
         }
+
         input.drain(..used);
         if needs_input && !read_more(&mut stream, &mut input).await? {
             return Err(ProbeError::Payload);
@@ -109,21 +105,45 @@ async fn http1(mut stream: UpstreamStream, probe: &HttpProbe, host: &str) -> Res
     Ok(())
 }
 
-/// The `http` types reject the line breaks and spaces with which a setting could add to the request.
+/// Reads an HTTP/1 response head, skipping interim responses. What follows the head is left in `input`.
+async fn read_final_head(
+    stream: &mut UpstreamStream,
+    input: &mut Vec<u8>,
+    method: Method,
+) -> Result<ResponseHead, ProbeError> {
+    let mut parser = ResponseParser::new(HeadLimits { block: MAX_RESPONSE_BYTES, fields: usize::MAX });
+    let mut head = ResponseHead::new();
+    loop {
+        let parsed = parser.parse(input, Exchange { method, upgrade: None }, &mut head);
+        if let Some(len) = parsed.map_err(|_| ProbeError::Malformed)? {
+            input.drain(..len);
+            if !head.is_interim() {
+                return Ok(head);
+            }
+        } else if !read_more(stream, input).await? {
+            return Err(ProbeError::Malformed);
+        }
+    }
+}
+
+/// The bytes of a probe's HTTP/1.1 request. The settings pass through the `http` types, which reject the line breaks and
+/// spaces with which they could add to the request.
 fn http1_request(probe: &HttpProbe, host: &str) -> Result<Vec<u8>, http::Error> {
     let method = http::Method::try_from(&*probe.method)?;
     let path = http::uri::PathAndQuery::try_from(&*probe.path)?;
     http::HeaderValue::try_from(host)?;
-    let length = match probe.body.len() {
+
+    let content_length = match probe.body.len() {
         0 if method.is_safe() => String::new(),
         len => format!("Content-Length: {len}\r\n"),
     };
     let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: {USER_AGENT}\r\nConnection: close\r\n{length}\r\n"
+        "{method} {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: {USER_AGENT}\r\nConnection: close\r\n{content_length}\r\n"
     );
     Ok([head.as_bytes(), &probe.body].concat())
 }
 
+/// Sends the probe's request over HTTP/2, and checks the status and the body of the response.
 async fn http2(
     stream: UpstreamStream,
     target: &Target,
@@ -134,6 +154,7 @@ async fn http2(
     let request = client::request(target, &probe.method, host, &probe.path).body(body)?;
     client::send_http2(stream, request, async |mut response| {
         check_status(probe, response.status)?;
+
         let mut body = Vec::new();
         let mut searched = 0;
         while !contains(&body, &probe.expected_body, &mut searched) {
@@ -146,6 +167,7 @@ async fn http2(
     .await
 }
 
+/// Calls gRPC's health checking protocol. Succeeds if the service is serving.
 async fn grpc(
     stream: UpstreamStream,
     target: &Target,
@@ -161,6 +183,7 @@ async fn grpc(
                 return Err(ProbeError::Malformed);
             }
         }
+
         let code = response.trailers.as_ref().and_then(|trailers| trailers.fields().get(b"grpc-status"));
         let is_ok = response.status == 200 && code == Some(b"0");
         let reply = body.get(GRPC_PREFIX..).and_then(|message| HealthCheckResponse::decode(message).ok());
@@ -177,16 +200,19 @@ fn check_status(probe: &HttpProbe, status: u16) -> Result<(), ProbeError> {
     Err(ProbeError::Status { status, is_retriable: probe.retriable_statuses.contains(&status) })
 }
 
-/// False at the end of the connection, or once enough has been read.
+/// Appends more from the connection. Returns false at its end, or once `MAX_RESPONSE_BYTES` are buffered.
 async fn read_more(stream: &mut UpstreamStream, into: &mut Vec<u8>) -> Result<bool, ProbeError> {
     into.reserve(4096);
     Ok(into.len() < MAX_RESPONSE_BYTES && stream.read_buf(into).await? > 0)
 }
 
-/// Searches only what has arrived since the last call, when there were `searched` bytes. Otherwise a response in tiny
-/// pieces would take quadratic time on the thread that all checks share.
+/// Whether `received` contains `expected`. `searched` is the length at the last call, and is updated.
+///
+/// Only what has arrived since then is searched, with an overlap. Otherwise a response in tiny pieces would take
+/// quadratic time on the thread that all checks share.
 fn contains(received: &[u8], expected: &[u8], searched: &mut usize) -> bool {
-    let start = std::mem::replace(searched, received.len()).saturating_sub(expected.len());
+    let start = searched.saturating_sub(expected.len());
+    *searched = received.len();
     let recent = received.get(start..).unwrap_or_default();
     expected.is_empty() || recent.windows(expected.len()).any(|window| window == expected)
 }

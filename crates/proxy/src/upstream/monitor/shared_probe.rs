@@ -30,7 +30,8 @@ pub(super) struct SharedProbes {
     swept: Cell<usize>,
 }
 
-/// What most unequal probes differ in. Namespaces share none, because each has its own budget for them.
+/// The key under which similar probes are grouped: what most unequal probes differ in. Namespaces share no probe,
+/// because each has its own budget for them.
 #[derive(PartialEq, Eq, Hash)]
 struct ProbeKey {
     namespace: Arc<str>,
@@ -38,15 +39,17 @@ struct ProbeKey {
     host: Option<Arc<str>>,
 }
 
+/// A running probe of an endpoint, and the channel on which it publishes its results.
 struct SharedProbe {
     config: Arc<HealthCheck>,
-    /// That of `config`, with the `Host` that is sent.
+    /// The probe of `config`, with the `Host` that is actually sent, so that equal requests compare equal.
     probe: Probe,
     target: Arc<Target>,
     results: watch::Sender<LatestResult>,
 }
 
-/// The results of probing an endpoint, starting with the latest. The probe ends with its last receiver.
+/// Subscribes to the results of probing an endpoint, starting with the latest. An equal probe that is running is
+/// shared; otherwise one is started. A probe ends with its last receiver.
 pub(super) fn subscribe(
     client: &Rc<ProbeClient>,
     namespace: &Arc<str>,
@@ -60,6 +63,7 @@ pub(super) fn subscribe(
         key.host = Some(http_host(http, target).into());
         *http = HttpProbe { host: key.host.clone(), default_host: Arc::default(), ..http.clone() };
     }
+
     let (results, receiver) = watch::channel(None);
     let wanted =
         Rc::new(SharedProbe { config: Arc::clone(config), probe, target: Arc::clone(target), results });
@@ -68,8 +72,8 @@ pub(super) fn subscribe(
     let mut running = client.probes.running.borrow_mut();
     let similar = running.entry(key).or_default();
     similar.retain(|other| other.strong_count() > 0);
-    let is_usable = |other: &Rc<SharedProbe>| !other.results.is_closed() && other.equals(&wanted);
-    if let Some(equal) = similar.iter().filter_map(Weak::upgrade).find(is_usable) {
+    let mut alive = similar.iter().filter_map(Weak::upgrade);
+    if let Some(equal) = alive.find(|other| !other.results.is_closed() && other.equals(&wanted)) {
         let mut receiver = equal.results.subscribe();
         receiver.mark_changed();
         return receiver;
@@ -91,7 +95,7 @@ impl SharedProbes {
 }
 
 impl SharedProbe {
-    /// Thresholds and logs may differ, since each check applies its own.
+    /// Whether one probe can serve both checks. Their thresholds and logs may differ, since each check applies its own.
     fn equals(&self, other: &SharedProbe) -> bool {
         self.probe == other.probe
             && self.config.interval == other.config.interval
@@ -100,6 +104,7 @@ impl SharedProbe {
             && connect_alike(&self.target, &other.target)
     }
 
+    /// Probes until the last receiver of the results is dropped.
     async fn run(self: Rc<Self>, client: Rc<ProbeClient>, namespace: Arc<str>) {
         tokio::select! {
             biased;
@@ -114,7 +119,7 @@ impl SharedProbe {
             sleep(jitter.mul_f64(Random::default().fraction())).await;
         }
         loop {
-            // The timeout starts after the wait, so that a delayed probe does not fail.
+            // The timeout starts after the wait for the throttle, so that a delayed probe does not fail.
             let check = || timeout(self.config.timeout, probe(client, &self.target, &self.probe));
             let result = client.checks.run(namespace, check).await;
             self.results.send_replace(Some(result.unwrap_or(Err(ProbeError::Timeout))));
@@ -123,18 +128,17 @@ impl SharedProbe {
     }
 }
 
-/// Whether a probe's connections to both would be the same.
+/// Whether a probe's connections to both targets would be the same.
 fn connect_alike(one: &Target, other: &Target) -> bool {
     let has_same_tls = match (&one.tls, &other.tls) {
         (Some(one), Some(other)) => one.has_settings_of(other),
-        (one, other) => one.is_none() && other.is_none(),
+        (None, None) => true,
+        (Some(_), None) | (None, Some(_)) => false,
     };
-    let settings = |target: &Target| {
-        target
-            .settings
-            .as_ref()
-            .map(|settings| (settings.options.proxy_protocol, settings.dns))
-            .unwrap_or_default()
+    // Of the connection settings, only these two affect a probe.
+    let settings = |target: &Target| match &target.settings {
+        Some(settings) => (settings.options.proxy_protocol, settings.dns),
+        None => Default::default(),
     };
     one.address == other.address
         && one.hostname == other.hostname
