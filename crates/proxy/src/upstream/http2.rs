@@ -18,6 +18,7 @@ use self::opening::AwaitedSettings;
 pub(super) use self::opening::{OpenDecision, Opener, PendingConnection};
 pub(crate) use self::tunnel::UpstreamTunnel;
 use super::balancer::Random;
+use super::cluster::Target;
 use super::connection::UpstreamStream;
 use super::dns::AddressLease;
 use super::settings::{ConnectionSettings, is_exhausted};
@@ -63,6 +64,19 @@ pub(super) struct Settings {
     ack_timeout: Duration,
     /// PINGs are sent even without open streams.
     pings_when_idle: bool,
+}
+
+/// What a new connection needs besides its socket.
+pub(super) struct ConnectionSetup<'a> {
+    /// The process-wide settings, which those of the target's cluster override.
+    pub(super) defaults: &'a Settings,
+    pub(super) target: &'a Arc<Target>,
+    pub(super) memory: &'a ReceiveMemory,
+    /// Runs the connection's driver.
+    pub(super) tasks: &'a Tasks,
+    pub(super) timer: Timer,
+    /// Whether to wait for the endpoint's SETTINGS, which costs a round trip that only extended CONNECT needs.
+    pub(super) waits_for_settings: bool,
 }
 
 /// An endpoint's HTTP/2 connections, oldest first.
@@ -268,16 +282,13 @@ impl Http2Pool {
         self.connections.borrow().iter().filter(|conn| conn.is_open()).map(|conn| conn.free_streams()).sum()
     }
 
-    /// Performs the HTTP/2 handshake and reserves a stream. With `wait_for_settings` it waits for the endpoint's
-    /// SETTINGS, which costs a round trip that only extended CONNECT needs.
+    /// Starts HTTP/2 on a new connection, spawns its driver, adds it to the pool and reserves a stream.
     pub(super) async fn establish(
         &self,
         mut stream: UpstreamStream,
-        (defaults, cluster): (&Settings, Option<&Arc<ConnectionSettings>>),
-        (memory, tasks): (&ReceiveMemory, &Tasks),
-        timer: Timer,
-        wait_for_settings: bool,
+        ConnectionSetup { defaults, target, memory, tasks, timer, waits_for_settings }: ConnectionSetup<'_>,
     ) -> Result<StreamSlot, ProxyError> {
+        let cluster = target.settings.as_ref();
         let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
 
         // Requests would keep going to a host that has vanished, since PINGs are rare and TCP gives up only after minutes.
@@ -288,7 +299,7 @@ impl Http2Pool {
         let config = settings.codec_config(self.endpoint_max_streams());
         let connection = Connection::new(Role::Client, &config, Instant::now());
         let mut transport = Transport::new(connection.clone(), stream);
-        if wait_for_settings {
+        if waits_for_settings {
             driver::await_settings(&mut transport).await?;
         }
 

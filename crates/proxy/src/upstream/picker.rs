@@ -23,12 +23,13 @@ const MAX_OVERRIDES: usize = 8;
 /// ingress-nginx.
 const MAX_CONNECT_TRIES: usize = 3;
 
-/// Selects the endpoints of one request. It counts against the cluster's request limit until it is dropped.
+/// Selects the endpoints of one request. The request counts against the cluster's request limit until this is dropped.
 pub(crate) struct EndpointPicker {
     cluster: Rc<LocalCluster>,
+    /// The cluster's endpoints as this request sees them.
     version: Rc<ClusterVersion>,
     clock: Clock,
-    /// The current endpoint.
+    /// The index of the current endpoint among the version's targets.
     index: usize,
     /// The IDs of the endpoints already tried.
     tried: Vec<u64>,
@@ -63,7 +64,7 @@ impl Drop for EndpointPicker {
 }
 
 impl EndpointPicker {
-    /// Selects for a cluster without a policy. `None` if there is no endpoint.
+    /// Selects the first endpoint for a cluster without a policy. `None` if there is no endpoint.
     pub(super) fn new(
         cluster: Rc<LocalCluster>,
         algorithm: DefaultAlgorithm,
@@ -73,23 +74,27 @@ impl EndpointPicker {
         let mut picker = EndpointPicker::at(0, cluster, clock, None);
         let endpoints = &*picker.version.targets;
         picker.index = RoundRobin { endpoints, clock }.pick(picker.cluster.next_turn())?;
+
         if algorithm == DefaultAlgorithm::LeastRequest && endpoints.len() > 1 {
             picker.counts_active = true;
-            let is_available = |health: &Health| health.is_available(clock.now());
-            picker.index = balancer::least_request(endpoints, picker.index, random, || is_available)?;
+            let usable = || |health: &Health| health.is_available(clock.now());
+            picker.index = balancer::least_request(endpoints, picker.index, random, usable)?;
         }
         Some(picker)
     }
 
-    /// Admits the request and selects as the policy says.
+    /// Admits the request under the cluster's traffic policy, and selects its first endpoint. An endpoint that the
+    /// request or an endpoint picker names takes precedence over the load balancer's choice.
     #[inline(never)]
     pub(super) fn with_policy(
         cluster: Rc<LocalCluster>,
         policy: &Arc<ClusterPolicy>,
         input: BalancerInput<'_>,
-        (random, clock): (&Random, &Clock),
+        random: &Random,
+        clock: &Clock,
     ) -> Result<EndpointPicker, Reason> {
-        let (mut request, traffic) = (PolicyRequest::new(Arc::clone(policy), clock), &*policy.traffic);
+        let traffic = &*policy.traffic;
+        let mut request = PolicyRequest::new(Arc::clone(policy), clock);
         if let Some(head) = input.request {
             request.admit(random)?;
             let version = cluster.current();
@@ -100,11 +105,13 @@ impl EndpointPicker {
                 request.overrides = named_endpoints(&traffic.endpoint_override, head, &version.targets);
             }
         }
+
         let RequestHash { key, set_cookie } = match &traffic.load_balancer {
             LoadBalancer::ConsistentHash(config) => RequestHash::new(&config.keys, input, random),
             _ => RequestHash::default(),
         };
         request.set_cookie = set_cookie;
+
         let turn = cluster.next_turn();
         let BalancerInput { has_fallback, default_algorithm, .. } = input;
         let index = policy.balancer.pick(&PickContext {
@@ -116,8 +123,9 @@ impl EndpointPicker {
             random,
             clock,
         });
-        let mut picker =
-            EndpointPicker::at(index.ok_or(Reason::NoEndpoint)?, cluster, clock, Some(Rc::new(request)));
+        let index = index.ok_or(Reason::NoEndpoint)?;
+
+        let mut picker = EndpointPicker::at(index, cluster, clock, Some(Rc::new(request)));
         picker.counts_active = policy.counts_active_requests(default_algorithm);
         match picker.next_override() {
             Some(index) => picker.index = index,
@@ -127,6 +135,7 @@ impl EndpointPicker {
         Ok(picker)
     }
 
+    /// A picker whose current endpoint is that at `index`. It counts the request against the cluster's limit.
     fn at(
         index: usize,
         cluster: Rc<LocalCluster>,
@@ -150,11 +159,12 @@ impl EndpointPicker {
         &self.version.targets
     }
 
+    /// The index of the target with this ID.
     fn position(&self, target: u64) -> Option<usize> {
-        self.targets().iter().position(|one| one.id == target)
+        self.targets().iter().position(|candidate| candidate.id == target)
     }
 
-    /// Counts an attempt as active at its endpoint, if anything reads that.
+    /// Counts an attempt as active at its endpoint, if a feature needs that number.
     #[inline]
     pub(crate) fn start_attempt(&self, endpoint: &Rc<LocalTarget>) -> Option<ActiveRequest> {
         self.counts_active.then(|| ActiveRequest::new(endpoint))
@@ -165,19 +175,26 @@ impl EndpointPicker {
         self.policy.as_ref()
     }
 
+    /// Whether the request may only go to the endpoints that it names.
     fn is_exclusive(&self) -> bool {
         self.policy.as_ref().is_some_and(|policy| policy.is_exclusive)
     }
 
-    /// The endpoints that the request names and that are healthy, in order. An endpoint picker knows the model servers
-    /// better than outlier detection does, so its other choices follow.
+    /// The indexes of the available endpoints that the request names, in order.
+    ///
+    /// An endpoint picker knows the model servers better than outlier detection does. So if one has named them, all of
+    /// its choices follow as a last resort, available or not.
     fn overrides(&self) -> impl Iterator<Item = usize> {
-        let position = |id: &u64| self.position(*id);
+        let (named_ids, last_resort_ids): (&[u64], &[u64]) = match &self.policy {
+            Some(policy) if policy.traffic().is_picked => (&policy.overrides, &policy.overrides),
+            Some(policy) => (&policy.overrides, &[]),
+            None => (&[], &[]),
+        };
+
         let round_robin = RoundRobin { endpoints: self.targets(), clock: &self.clock };
-        let named = self.policy.iter().flat_map(|policy| &policy.overrides).filter_map(position);
-        let is_picked = self.policy.as_ref().is_some_and(|policy| policy.traffic().is_picked);
-        let last_resort = named.clone().filter(move |_| is_picked);
-        named.filter(move |index| !round_robin.is_unavailable(*index, self.clock.now())).chain(last_resort)
+        let named = named_ids.iter().filter_map(|id| self.position(*id));
+        let available = named.filter(move |index| !round_robin.is_unavailable(*index, self.clock.now()));
+        available.chain(last_resort_ids.iter().filter_map(|id| self.position(*id)))
     }
 
     /// The first of the [`overrides`](Self::overrides) that has not been tried.
@@ -187,11 +204,15 @@ impl EndpointPicker {
 
     /// Selects this endpoint, even if it takes no new requests.
     pub(super) fn select(&mut self, target: &Arc<Target>) {
-        self.index = self.position(target.id).unwrap_or(self.targets().len());
-        if self.index == self.targets().len() {
-            let targets = self.targets().iter().chain([target]).cloned().collect();
-            Rc::make_mut(&mut self.version).targets = targets;
+        if let Some(index) = self.position(target.id) {
+            self.index = index;
+            return;
         }
+
+        // The endpoint is appended to this request's own copy of the list.
+        self.index = self.targets().len();
+        let targets = self.targets().iter().chain([target]).cloned().collect();
+        Rc::make_mut(&mut self.version).targets = targets;
     }
 
     /// The other endpoints, in the order of their next turns.
@@ -211,7 +232,7 @@ impl EndpointPicker {
         self.targets().get(self.index)
     }
 
-    /// The worker's connections to that endpoint.
+    /// The worker's connections to the endpoint of the current attempt.
     #[inline]
     pub(crate) fn endpoint(&self) -> Option<Rc<LocalTarget>> {
         self.target().map(|target| self.cluster.pool(target))
@@ -225,11 +246,15 @@ impl EndpointPicker {
     /// Moves to the next untried endpoint, or simply the next if all were tried. Ejected endpoints are skipped, but
     /// are a last resort if the previous one was unreachable.
     pub(crate) fn next(&mut self, unreachable: bool) {
-        self.tried.extend(self.target().map(|target| target.id));
+        if let Some(target) = self.target() {
+            self.tried.push(target.id);
+        }
         self.index = self.pick_for_retry(unreachable);
     }
 
-    /// An exclusive list starts over when it is used up. If none of it is left, the index is that of no endpoint.
+    /// The index of the endpoint for the next attempt.
+    ///
+    /// An exclusive list starts over when it is used up. If none of its endpoints is left, the index is out of range.
     fn pick_for_retry(&self, last_resort: bool) -> usize {
         if self.is_exclusive() {
             return self.overrides().min_by_key(|index| self.tries(*index)).unwrap_or(self.targets().len());
@@ -245,16 +270,18 @@ impl EndpointPicker {
         self.tries(index) > 0
     }
 
+    /// How often this request has tried the endpoint at `index`.
     fn tries(&self, index: usize) -> usize {
         let Some(endpoint) = self.targets().get(index) else { return 0 };
         self.tried.iter().filter(|id| **id == endpoint.id).count()
     }
 
-    /// Switches to a new list of endpoints.
+    /// Switches to a new list of endpoints. The current endpoint is kept if it is still listed and was not tried.
     pub(super) fn refresh(&mut self, version: Rc<ClusterVersion>) {
         if Rc::ptr_eq(&version, &self.version) {
             return;
         }
+
         let current = self.target().map(|target| target.id);
         self.version = version;
         let position = current.and_then(|current| self.position(current));
@@ -270,7 +297,7 @@ impl EndpointPicker {
     }
 }
 
-/// The IDs of the endpoints that these headers name.
+/// The IDs of the endpoints that these headers name, as comma-separated addresses with ports.
 fn named_endpoints(headers: &[HeaderName], request: &RequestHead, targets: &[Arc<Target>]) -> Vec<u64> {
     let lists = headers.iter().flat_map(|name| request.fields.get_all(name.as_str().as_bytes()));
     let items = lists.filter_map(|list| std::str::from_utf8(list).ok()).flat_map(|list| list.split(','));
@@ -280,6 +307,6 @@ fn named_endpoints(headers: &[HeaderName], request: &RequestHead, targets: &[Arc
 
 /// The IDs of the endpoints with these addresses. Those outside the cluster are ignored.
 fn endpoint_ids(addresses: impl Iterator<Item = SocketAddr>, targets: &[Arc<Target>]) -> Vec<u64> {
-    let find = |address| targets.iter().find(|one| one.address == EndpointAddress::Socket(address));
+    let find = |address| targets.iter().find(|target| target.address == EndpointAddress::Socket(address));
     addresses.filter_map(find).map(|target| target.id).collect()
 }

@@ -15,20 +15,24 @@ const CREDENTIALS: [Known; 2] = [Known::Authorization, Known::ProxyAuthorization
 /// Whether a request has credentials that authenticate the connection. Schemes are case-insensitive (RFC 9110
 /// §11.1). What follows the scheme is not checked, because backends differ in what they accept there.
 pub(crate) fn authenticates_connection(request: &RequestHead) -> bool {
-    let has_scheme = |value: &[u8], scheme: &[u8]| {
-        value.get(..scheme.len()).is_some_and(|it| it.eq_ignore_ascii_case(scheme))
-    };
-    request.fields.known().intersects(const { KnownSet::of(&CREDENTIALS) })
-        && CREDENTIALS.into_iter().flat_map(|name| request.fields.known_values(name)).any(|value| {
-            let value = value.trim_ascii_start(); // a filter may have set it
-            has_scheme(value, b"NTLM") || has_scheme(value, b"Negotiate")
-        })
+    if !request.fields.known().intersects(const { KnownSet::of(&CREDENTIALS) }) {
+        return false;
+    }
+    let mut credentials = CREDENTIALS.into_iter().flat_map(|name| request.fields.known_values(name));
+    credentials.any(|value| has_scheme(value, b"NTLM") || has_scheme(value, b"Negotiate"))
+}
+
+fn has_scheme(credentials: &[u8], scheme: &[u8]) -> bool {
+    // The parser trims values, but a filter may have set this one.
+    let start = credentials.trim_ascii_start().get(..scheme.len());
+    start.is_some_and(|start| start.eq_ignore_ascii_case(scheme))
 }
 
 /// The idle backend connections that are pinned to one client connection, oldest first. They close when it is dropped.
 #[derive(Default)]
 pub(crate) struct PinnedConnections(OnceCell<Rc<RefCell<Vec<PinnedConnection>>>>);
 
+/// An idle connection, with the IDs of its cluster and its target.
 struct PinnedConnection {
     cluster: u64,
     target: u64,
@@ -36,7 +40,7 @@ struct PinnedConnection {
 }
 
 impl PinnedConnections {
-    /// Whether the client may have any. This is nearly always false.
+    /// Whether the client may have any pinned connection. This is nearly always false.
     pub(crate) fn is_used(&self) -> bool {
         self.0.get().is_some()
     }

@@ -65,13 +65,16 @@ impl PodNetwork {
         self.is_unenrolled.store(true, Ordering::Relaxed);
     }
 
+    /// Connects to an address from inside the pod. Fails if the pod has reached its limit of connections.
     pub(super) async fn connect(self: &Arc<Self>, address: SocketAddr) -> Result<PodStream, ConnectError> {
+        // The permit is made first, so that dropping it undoes the increment on any failure.
         let permit = PodPermit(Arc::clone(self));
         if self.connections.fetch_add(1, Ordering::Relaxed) >= self.max_connections {
             return Err(Reason::UpstreamOverflow.into());
         }
+
         let creating = self.sockets().socket(address.is_ipv6());
-        // Not classified by its kind: a refusal or a timeout here is not the endpoint's.
+        // An error in creating the socket is not classified by its kind: a refusal or a timeout here is not the endpoint's.
         let failed = |error| ConnectError { reason: Reason::ConnectFailed, cause: Some(error) };
         let socket = TcpSocket::from_std_stream(std::net::TcpStream::from(creating.await.map_err(failed)?));
         let stream = socket.connect(address).await?;

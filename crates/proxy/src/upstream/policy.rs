@@ -47,7 +47,9 @@ impl ClusterPolicy {
         let traffic = Arc::clone(&cluster.policy);
         ClusterPolicy {
             balancer: Balancer::new(&traffic, targets, local_zone),
-            retry_window: traffic.retry_budget.map(|_| retry_windows.of(&cluster.key.endpoints.origin)),
+            retry_window: traffic
+                .retry_budget
+                .map(|_| retry_windows.for_backend(&cluster.key.endpoints.origin)),
             state: Arc::clone(state),
             traffic,
         }

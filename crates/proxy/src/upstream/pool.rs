@@ -28,7 +28,7 @@ use super::connect::{self, AddressPolicy, ConnectRequest, DatagramSocket, Socket
 use super::connection::{Upstream, UpstreamStream};
 use super::dns::LookupOptions;
 use super::hash::BalancerInput;
-use super::http2::{Http2Pool, OpenDecision, Opener, Settings, StreamSlot, TunnelSlot};
+use super::http2::{ConnectionSetup, Http2Pool, OpenDecision, Opener, Settings, StreamSlot, TunnelSlot};
 use super::idle::IdleList;
 use super::picker::EndpointPicker;
 use super::pod_network::PodNetwork;
@@ -53,8 +53,9 @@ const MIN_IDLE_TIME_TO_BORROW: Duration = Duration::from_millis(20);
 
 /// A worker's pools for the clusters that it has used.
 pub(crate) struct Pools {
-    /// By cluster ID.
+    /// The worker's state of each cluster, by the cluster's ID.
     clusters: RefCell<Map<Rc<LocalCluster>>>,
+    /// The shared pools of all clusters, by the target's ID.
     endpoints: Rc<PoolIndex>,
     /// Pools for one requested host, or for one client that a PROXY header names.
     on_demand: RefCell<Map<Rc<LocalTarget>, PoolKey>>,
@@ -71,19 +72,21 @@ pub(crate) struct Pools {
     max_on_demand: usize,
     http2: Settings,
     memory: ReceiveMemory,
+    /// Limits the repeated attempts to open connections ahead of demand.
     repeated_connects: SharedBudget,
 }
 
 /// An endpoint's connections on one worker.
 pub(crate) struct LocalTarget {
     pub(crate) target: Arc<Target>,
+    /// The idle connections, other than HTTP/2 ones.
     idle: Arc<IdleList>,
     /// Whether workers borrow idle connections from each other. On-demand pools do not.
     is_shared: bool,
     h2_pool: Http2Pool,
     /// The only client whose requests the connections carry, if they start with a PROXY header.
     client: Option<ClientAddresses>,
-    /// Its requests, if anything reads that.
+    /// This worker's requests in flight to the endpoint. Counted only if a feature needs the number.
     pub(super) active: Cell<usize>,
     /// The connections that are being opened ahead of demand.
     preconnecting: Cell<usize>,
@@ -98,9 +101,9 @@ pub(crate) enum ProtocolRequirement {
     Upgrade,
     /// An HTTP/1 upgrade, or an HTTP/2 extended CONNECT (RFC 8441).
     WebSocket,
-    /// HTTP/1 as the client's, whatever the backend's protocol.
+    /// HTTP/1, because the client uses it, whatever the backend's protocol.
     Http1,
-    /// HTTP/2 as the client's, whatever the backend's protocol. Over TLS the endpoint still chooses by ALPN.
+    /// HTTP/2, because the client uses it, whatever the backend's protocol. Over TLS the endpoint still chooses by ALPN.
     Http2,
 }
 
@@ -157,7 +160,8 @@ impl LocalTarget {
         }
     }
 
-    /// The cluster's idle timeout, or else this one. One client's pool never exceeds it, because that client may be gone.
+    /// The cluster's idle timeout, or else `default`. The pool of a single client never exceeds `default`, because that
+    /// client may be gone.
     fn idle_timeout(&self, default: Duration) -> Duration {
         let Some(timeout) = self.target.settings.as_ref().and_then(|settings| settings.idle_timeout()) else {
             return default;
@@ -165,13 +169,13 @@ impl LocalTarget {
         if self.client.is_some() { timeout.min(default) } else { timeout }
     }
 
-    /// Closes the connections that have been idle for this long, for HTTP/1 and for HTTP/2.
+    /// Closes the connections that have been idle for the timeout of their protocol.
     fn close_idle(&self, http1_timeout: Duration, http2_timeout: Duration) {
         self.idle.close_expired(http1_timeout);
         self.h2_pool.sweep(http2_timeout);
     }
 
-    /// Whether requests may share a connection.
+    /// Whether requests may share a connection, because it is HTTP/2 or ALPN may still select that.
     fn is_multiplexed(&self, requirement: ProtocolRequirement) -> bool {
         match self.protocol(requirement) {
             UpstreamProtocol::Http1 => {
@@ -188,7 +192,8 @@ impl LocalTarget {
         requirement == ProtocolRequirement::WebSocket && self.target.protocol == UpstreamProtocol::Http2
     }
 
-    /// Decides whether this request opens a connection or waits for one.
+    /// Decides whether this request opens a connection or waits for one. If ALPN last selected HTTP/1, no request waits,
+    /// because the connection will probably not be shared.
     fn open_or_wait(&self) -> OpenDecision<'_> {
         if self.target.chooses_http1() {
             OpenDecision::Open(Opener::standalone())
@@ -230,7 +235,7 @@ impl Pools {
         }
     }
 
-    /// Makes new pools those of a client pod.
+    /// Turns newly created pools into those of a client pod, which connect from its network and run in its tasks.
     pub(crate) fn in_pod(self, network: &Arc<PodNetwork>, tasks: &Tasks) -> Pools {
         Pools { addresses: AddressPolicy::for_mesh(Some(network)), tasks: tasks.clone(), ..self }
     }
@@ -244,16 +249,18 @@ impl Pools {
         let local = self.cluster(cluster);
         let version = local.current();
         let policy = &version.policy;
+
         // A circuit breaker replaces the process-wide limit.
         let has_circuit_breaker =
             || policy.as_ref().is_some_and(|policy| policy.traffic.circuit_breaker.is_some());
         if local.requests.get() >= self.max_requests && !has_circuit_breaker() {
             return Err(connect::failed(Reason::UpstreamOverflow));
         }
+
         let picker = match policy {
             None => EndpointPicker::new(local, input.default_algorithm, &self.random, &self.clock)
                 .ok_or(Reason::NoEndpoint),
-            Some(policy) => EndpointPicker::with_policy(local, policy, input, (&self.random, &self.clock)),
+            Some(policy) => EndpointPicker::with_policy(local, policy, input, &self.random, &self.clock),
         };
         picker.map_err(connect::failed)
     }
@@ -263,7 +270,7 @@ impl Pools {
         let now = self.clock.now();
         let is_wanted =
             |target: &&Arc<Target>| target.address_hash() == address_hash && target.health.is_available(now);
-        // First the worker's own list, since all workers count their references to the cluster's.
+        // The worker's own list is searched first, because taking a reference to the cluster's writes shared memory.
         if let Some(target) = self.cluster(cluster).current().targets.iter().find(is_wanted) {
             picker.select(target);
         } else if let Some(target) = cluster.targets().kept.iter().find(is_wanted) {
@@ -323,23 +330,28 @@ impl Pools {
                 TunnelSlot::Unsupported | TunnelSlot::Unknown => None,
             };
         }
-        let shared = if endpoint.is_multiplexed(requirement) { endpoint.h2_pool.slot() } else { None };
-        match (shared, endpoint.protocol(requirement)) {
-            (Some(slot), _) => Some(UpstreamConnection::Http2(slot)),
-            // Idle connections may be those of HTTP/1 clients, to an endpoint that also has HTTP/2.
-            (None, _) if requirement == ProtocolRequirement::Http2 && !endpoint.target.chooses_http1() => {
-                None
-            }
-            (None, UpstreamProtocol::Http1) => {
-                self.reuse_idle(endpoint, polled).map(UpstreamConnection::Http1)
-            }
-            (None, _) => None,
+
+        if endpoint.is_multiplexed(requirement)
+            && let Some(slot) = endpoint.h2_pool.slot()
+        {
+            return Some(UpstreamConnection::Http2(slot));
         }
+
+        // Idle connections may be those of HTTP/1 clients, to an endpoint that also has HTTP/2.
+        if requirement == ProtocolRequirement::Http2 && !endpoint.target.chooses_http1() {
+            return None;
+        }
+        if endpoint.protocol(requirement) != UpstreamProtocol::Http1 {
+            return None;
+        }
+        self.reuse_idle(endpoint, polled).map(UpstreamConnection::Http1)
     }
 
-    /// The most recently used idle connection that is still open. A connection with unsolicited data is closed,
-    /// because the next request would take that data for its response. Data that arrives after the client's request
-    /// may be too late for the check, and cannot be distinguished from a response.
+    /// Takes the most recently used idle connection that is still open, or else borrows one from another worker.
+    ///
+    /// A connection with unsolicited data is closed, because the next request would take that data for its response.
+    /// Data that arrives after the client's request may be too late for the check, and cannot be distinguished from a
+    /// response.
     fn reuse_idle(&self, endpoint: &LocalTarget, polled: Option<IoPolled>) -> Option<Upstream> {
         let now = Instant::now();
         let timeout = endpoint.idle_timeout(self.idle_timeout);
@@ -358,12 +370,10 @@ impl Pools {
         if !endpoint.is_shared || !matches!(self.addresses.source, SocketSource::Process) {
             return None;
         }
+
+        let timeout = endpoint.idle_timeout(self.idle_timeout);
         loop {
-            let mut stream = endpoint.target.idle_lists.take(
-                self.random.index(),
-                min_idle_time,
-                endpoint.idle_timeout(self.idle_timeout),
-            )?;
+            let mut stream = endpoint.target.idle_lists.take(self.random.index(), min_idle_time, timeout)?;
             if stream.is_idle(None) {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
@@ -383,6 +393,8 @@ impl Pools {
         timer.set(timeout);
         let request =
             ConnectRequest { requirement, client: endpoint.client.as_ref(), permit, receive_buffer };
+
+        // The HTTP/2 paths are boxed, so that plain HTTP/1 connects do not pay for the size of their futures.
         let connected = if endpoint.needs_extended_connect(requirement) {
             with_timeout(timer, Box::pin(self.connect_tunnel(endpoint, request, timer))).await
         } else if endpoint.is_multiplexed(requirement) {
@@ -391,6 +403,7 @@ impl Pools {
             let stream = with_timeout(timer, self.open(endpoint, request)).await;
             stream.map(|stream| Ok(UpstreamConnection::Http1(Upstream::new(stream?))))
         };
+
         timer.clear();
         connected.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
@@ -408,6 +421,7 @@ impl Pools {
             return Ok(stream);
         }
         let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref))?;
+
         let client = Some(&ClientAddresses { source, destination });
         let request = ConnectRequest {
             requirement: ProtocolRequirement::Any,
@@ -415,6 +429,7 @@ impl Pools {
             permit,
             receive_buffer: ReceiveBuffer::Default,
         };
+
         timer.set(self.connect_timeout(picker));
         let opened = with_timeout(timer, self.open(endpoint, request)).await;
         timer.clear();
@@ -431,7 +446,8 @@ impl Pools {
         let opened =
             with_timeout(timer, connect::tcp(address, ReceiveBuffer::Default, &self.addresses)).await;
         timer.clear();
-        opened.ok_or(Reason::ConnectTimeout)?.map(UpstreamStream::Plaintext).map_err(|error| error.reason)
+        let socket = opened.ok_or(Reason::ConnectTimeout)?.map_err(|error| error.reason)?;
+        Ok(UpstreamStream::Plaintext(socket))
     }
 
     /// A socket for datagrams to an endpoint.
@@ -447,6 +463,7 @@ impl Pools {
         with_timeout(timer, opening).await.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
+    /// Opens a socket to the endpoint, with TLS if it has that. The caller applies the timeout.
     async fn open(
         &self,
         endpoint: &LocalTarget,
@@ -492,16 +509,16 @@ impl Pools {
             TunnelSlot::Unsupported => return Err(unsupported),
             TunnelSlot::Unknown => {}
         }
+
         let stream =
             self.open(endpoint, ConnectRequest { requirement: ProtocolRequirement::Any, ..request }).await?;
         if stream.is_tls() && !stream.chose_http2() {
             return Err(connect::failed(Reason::UpstreamProtocol));
         }
-        let settings = (&self.http2, endpoint.target.settings.as_ref());
-        let slot = endpoint
-            .h2_pool
-            .establish(stream, settings, (&self.memory, &self.tasks), timer.new_timer(), true)
-            .await?;
+
+        // Only the endpoint's SETTINGS say whether it supports extended CONNECT.
+        let setup = ConnectionSetup { waits_for_settings: true, ..self.http2_setup(endpoint, timer) };
+        let slot = endpoint.h2_pool.establish(stream, setup).await?;
         if slot.supports_extended_connect() { Ok(UpstreamConnection::Http2(slot)) } else { Err(unsupported) }
     }
 
@@ -515,26 +532,38 @@ impl Pools {
         let protocol = endpoint.protocol(request.requirement);
         let stream =
             self.open(endpoint, ConnectRequest { requirement: ProtocolRequirement::Any, ..request }).await?;
-        let http2 = match protocol {
+
+        let is_http2 = match protocol {
             UpstreamProtocol::Http2 if stream.is_tls() && !stream.chose_http2() => {
                 return Err(connect::failed(Reason::UpstreamProtocol));
             }
             UpstreamProtocol::Http2 => true,
             _ => stream.chose_http2(),
         };
-        endpoint.target.set_chooses_http1(!http2);
-        if !http2 {
+
+        endpoint.target.set_chooses_http1(!is_http2);
+        if !is_http2 {
             return Ok(UpstreamConnection::Http1(Upstream::new(stream)));
         }
-        let settings = (&self.http2, endpoint.target.settings.as_ref());
-        endpoint
-            .h2_pool
-            .establish(stream, settings, (&self.memory, &self.tasks), timer.new_timer(), false)
-            .await
-            .map(UpstreamConnection::Http2)
+
+        let slot = endpoint.h2_pool.establish(stream, self.http2_setup(endpoint, timer)).await?;
+        Ok(UpstreamConnection::Http2(slot))
     }
 
-    /// Returns a connection to the pool after a complete request and response.
+    /// What a new HTTP/2 connection to the endpoint needs from this worker.
+    fn http2_setup<'a>(&'a self, endpoint: &'a LocalTarget, timer: &Timer) -> ConnectionSetup<'a> {
+        ConnectionSetup {
+            defaults: &self.http2,
+            target: &endpoint.target,
+            memory: &self.memory,
+            tasks: &self.tasks,
+            timer: timer.new_timer(),
+            waits_for_settings: false,
+        }
+    }
+
+    /// Returns a connection to the pool after a complete request and response. It is closed instead if it has reached
+    /// its cluster's limits, if a circuit breaker needs its room, or if the pool is full.
     pub(crate) fn give_back(&self, endpoint: &LocalTarget, mut upstream: Upstream) {
         let now = Instant::now();
         if let Some(managed) = upstream.stream.managed() {
@@ -548,8 +577,12 @@ impl Pools {
     }
 
     fn for_each_pool(&self, mut visit: impl FnMut(&LocalTarget)) {
-        self.endpoints.borrow().values().filter_map(Weak::upgrade).for_each(|endpoint| visit(&endpoint));
-        self.on_demand.borrow().values().for_each(|endpoint| visit(endpoint));
+        for endpoint in self.endpoints.borrow().values().filter_map(Weak::upgrade) {
+            visit(&endpoint);
+        }
+        for endpoint in self.on_demand.borrow().values() {
+            visit(endpoint);
+        }
     }
 
     /// Closes the connections that have been idle for this long, whatever their own timeouts.
@@ -570,6 +603,8 @@ impl Pools {
                 endpoint.idle_timeout(self.http2.idle_timeout),
             );
         });
+
+        // An on-demand pool is kept while a request refers to it, or it has a connection.
         self.on_demand.borrow_mut().retain(|_, pool| Rc::strong_count(pool) > 1 || !pool.is_unused());
 
         let now = Instant::now();
@@ -577,7 +612,7 @@ impl Pools {
         clusters.retain(|_, cluster| cluster.sweep(now));
         shrink(&mut clusters);
 
-        // After the clusters, which own these pools.
+        // This comes after the clusters, which own these pools.
         let mut endpoints = self.endpoints.borrow_mut();
         endpoints.retain(|_, endpoint| endpoint.strong_count() > 0);
         shrink(&mut endpoints);

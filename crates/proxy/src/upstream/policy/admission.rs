@@ -27,22 +27,26 @@ impl AdmissionWindow {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Records the result of a request.
     pub(super) fn record(&self, control: &AdmissionControl, is_success: bool, now: u64) {
         let recent = &mut *self.recent();
         let count = if is_success { &mut recent.successes } else { &mut recent.failures };
         count.add(now, control.window);
     }
 
-    /// The probability with which a request is rejected now.
+    /// The probability with which a request is rejected now, by Envoy's formula.
     pub(super) fn rejection_probability(&self, control: &AdmissionControl, now: u64) -> f64 {
         let mut recent = self.recent();
         let successes = recent.successes.get(now, control.window) as f64;
         let requests = successes + recent.failures.get(now, control.window) as f64;
         drop(recent);
+
         let is_quiet = requests < f64::from(control.min_request_rate) * control.window.as_secs_f64();
         if is_quiet || control.min_success_percent == 0 {
             return 0.0;
         }
+
+        // With this many requests, the successes would just reach the minimum success rate.
         let tolerated = successes * 100.0 / f64::from(control.min_success_percent);
         let linear = ((requests - tolerated) / (requests + 1.0)).max(0.0);
         let probability = linear.powf(1.0 / f64::from(control.aggression.max(1)));

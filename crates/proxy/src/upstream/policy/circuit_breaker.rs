@@ -18,7 +18,7 @@ pub(crate) struct CircuitCounters {
     connections: Gauge,
     /// The requests that wait because the connections are at their limit.
     pending: Gauge,
-    /// Those of them that wait for a connection to close.
+    /// The pending requests that wait for a connection to close.
     pub(in crate::upstream) needing_room: Gauge,
     pub(super) requests: Gauge,
     pub(super) retries: Gauge,
@@ -43,6 +43,7 @@ pub(in crate::upstream) struct ConnectionQueue {
 }
 
 impl ConnectionQueue {
+    /// Wakes a waiting request, if there is one, because a connection has become idle.
     #[inline]
     pub(in crate::upstream) fn on_connection_returned(&self) {
         if self.waiting.get() > 0 {
@@ -61,6 +62,7 @@ impl ConnectionQueue {
 pub(in crate::upstream) struct GaugeGuard<'g>(&'g Gauge);
 
 impl Gauge {
+    /// Adds one until the guard is dropped.
     pub(in crate::upstream) fn enter(&self) -> GaugeGuard<'_> {
         self.increment();
         GaugeGuard(self)
@@ -70,7 +72,7 @@ impl Gauge {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Adds one, unless the limit is reached.
+    /// Adds one and returns true, unless the limit is reached.
     pub(super) fn try_increment(&self, limit: u32) -> bool {
         let increment = |count: u32| (count < limit).then(|| count + 1);
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()

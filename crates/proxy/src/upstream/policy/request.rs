@@ -19,17 +19,17 @@ use crate::upstream::load_report;
 pub(crate) struct PolicyRequest {
     pub(in crate::upstream) policy: Arc<ClusterPolicy>,
     clock: Clock,
-    /// It counts against the circuit breaker's limit on requests.
+    /// The request counts against the circuit breaker's limit on requests.
     is_counted: bool,
-    /// It counts against the limit on retries.
+    /// The request counts against the circuit breaker's limit on retries.
     is_retrying: Cell<bool>,
-    /// Its result so far, for admission control.
+    /// The request's result so far, for admission control. `None` if there is nothing to record.
     is_success: Cell<Option<bool>>,
     /// The `Set-Cookie` value of a cookie that was generated to be hashed.
     pub(in crate::upstream) set_cookie: Option<String>,
     /// The IDs of the endpoints that the request names, in order.
     pub(in crate::upstream) overrides: Vec<u64>,
-    /// Whether it may go to no others.
+    /// Whether the request may go only to the endpoints in `overrides`.
     pub(in crate::upstream) is_exclusive: bool,
 }
 
@@ -43,7 +43,8 @@ pub(crate) enum RetryRefusal {
 }
 
 impl PolicyRequest {
-    /// A connection or flow, which the limits on requests do not apply to.
+    /// The state of something that is not admitted yet. An L4 connection or flow stays so, because the limits on
+    /// requests do not apply to it.
     pub(in crate::upstream) fn new(policy: Arc<ClusterPolicy>, clock: &Clock) -> PolicyRequest {
         PolicyRequest {
             policy,
@@ -71,7 +72,7 @@ impl PolicyRequest {
                 return Err(Reason::UpstreamOverflow);
             }
         }
-        if let Some((window, budget)) = retry_window.as_ref().zip(traffic.retry_budget.as_ref()) {
+        if let (Some(window), Some(budget)) = (retry_window, &traffic.retry_budget) {
             window.count_request(budget, self.clock.now());
         }
         Ok(())
@@ -84,18 +85,23 @@ impl PolicyRequest {
     /// Counts a retry, if the circuit breaker and the budget allow one.
     pub(crate) fn try_retry(&self) -> Result<(), RetryRefusal> {
         let ClusterPolicy { traffic, state, retry_window, .. } = &*self.policy;
-        if let Some(limits) = traffic.circuit_breaker.as_ref().filter(|_| !self.is_retrying.get()) {
+
+        // A request counts once against the circuit breaker, however often it is retried.
+        if let Some(limits) = &traffic.circuit_breaker
+            && !self.is_retrying.get()
+        {
             if !state.circuit.retries.try_increment(state.circuit.max_retries(limits)) {
                 return Err(RetryRefusal::CircuitBreaker);
             }
             self.is_retrying.set(true);
         }
-        match retry_window.as_ref().zip(traffic.retry_budget.as_ref()) {
-            Some((window, budget)) if !window.try_retry(budget, self.clock.now()) => {
-                Err(RetryRefusal::Budget)
-            }
-            _ => Ok(()),
+
+        if let (Some(window), Some(budget)) = (retry_window, &traffic.retry_budget)
+            && !window.try_retry(budget, self.clock.now())
+        {
+            return Err(RetryRefusal::Budget);
         }
+        Ok(())
     }
 
     /// Records the response head of an attempt, whether or not it is retried.
@@ -131,15 +137,18 @@ impl PolicyRequest {
         }
     }
 
+    /// Keeps a result for admission control. Only the last one counts, when the request is dropped.
     fn record_result(&self, status: u16, grpc_status: Option<u8>) {
         let control = self.traffic().admission_control.as_ref();
         self.is_success.set(control.map(|control| admission::is_success(control, status, grpc_status)));
     }
 
+    /// Records the load report in a response's headers or trailers, unless reports come out of band, and removes it
+    /// unless the policy keeps it.
     fn read_load_report(&self, target: &Target, fields: &mut Fields) {
         let LoadBalancer::BackendUtilization(config) = &self.traffic().load_balancer else { return };
-        if let Some(report) =
-            config.out_of_band.is_none().then(|| load_report::from_headers(fields)).flatten()
+        if config.out_of_band.is_none()
+            && let Some(report) = load_report::from_headers(fields)
         {
             target.health.load.record(&report, config, self.clock.now());
         }
@@ -162,7 +171,7 @@ impl Drop for PolicyRequest {
         if self.is_counted {
             state.circuit.requests.decrement();
         }
-        if let Some((control, is_success)) = traffic.admission_control.as_ref().zip(self.is_success.get()) {
+        if let (Some(control), Some(is_success)) = (&traffic.admission_control, self.is_success.get()) {
             state.admission.record(control, is_success, self.clock.now());
         }
     }

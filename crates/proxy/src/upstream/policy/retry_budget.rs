@@ -28,11 +28,13 @@ struct RecentAttempts {
 }
 
 impl RetryWindows {
-    pub(super) fn of(&mut self, backend: &Origin) -> Arc<RetryWindow> {
+    /// The window of a backend, which is created if no cluster holds one.
+    pub(super) fn for_backend(&mut self, backend: &Origin) -> Arc<RetryWindow> {
         if self.by_backend.len() > 2 * self.swept {
             self.by_backend.retain(|_, window| window.strong_count() > 0);
             self.swept = self.by_backend.len();
         }
+
         let slot = self.by_backend.entry(backend.clone()).or_default();
         let window = slot.upgrade().unwrap_or_default();
         *slot = Arc::downgrade(&window);
@@ -54,7 +56,8 @@ impl RetryWindow {
         let mut recent = self.recent();
         let retries = recent.retries.get(now, budget.interval) + 1;
         let attempts = recent.requests.get(now, budget.interval) + retries;
-        let is_allowed = retries * 100 <= attempts * u64::from(budget.percent)
+        let is_within_percentage = retries * 100 <= attempts * u64::from(budget.percent);
+        let is_allowed = is_within_percentage
             || recent.latest_retries.get(now, budget.min_interval) < u64::from(budget.min_count);
         if is_allowed {
             recent.retries.add(now, budget.interval);
