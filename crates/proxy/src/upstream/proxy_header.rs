@@ -21,7 +21,7 @@ pub(super) struct ClientAddresses {
     pub(super) destination: SocketAddr,
 }
 
-/// The header for a client, or without one for a connection of the proxy's own.
+/// The header that names a client. Without a client, it marks a connection of the proxy's own, such as a health check.
 pub(super) fn encode(version: ProxyProtocolVersion, client: Option<ClientAddresses>) -> Vec<u8> {
     let Some(ClientAddresses { source, destination }) = client else {
         return match version {
@@ -29,7 +29,9 @@ pub(super) fn encode(version: ProxyProtocolVersion, client: Option<ClientAddress
             ProxyProtocolVersion::V2 => [V2_SIGNATURE, &[V2_LOCAL, 0, 0, 0]].concat(),
         };
     };
-    let (from_port, to_port) = (source.port(), destination.port());
+
+    let from_port = source.port();
+    let to_port = destination.port();
     let ports = [from_port.to_be_bytes(), to_port.to_be_bytes()].concat();
     match (version, source.ip().to_canonical(), destination.ip().to_canonical()) {
         (ProxyProtocolVersion::V1, IpAddr::V4(from), IpAddr::V4(to)) => {
@@ -42,13 +44,14 @@ pub(super) fn encode(version: ProxyProtocolVersion, client: Option<ClientAddress
             [V2_SIGNATURE, &[V2_PROXY, V2_TCP4, 0, 12], &from.octets(), &to.octets(), &ports].concat()
         }
         (ProxyProtocolVersion::V2, from, to) => {
-            let (from, to) = (as_ipv6(from).octets(), as_ipv6(to).octets());
+            let from = as_ipv6(from).octets();
+            let to = as_ipv6(to).octets();
             [V2_SIGNATURE, &[V2_PROXY, V2_TCP6, 0, 36], &from, &to, &ports].concat()
         }
     }
 }
 
-/// Both addresses of a header must be of one family.
+/// An address as IPv6, because both addresses of a header must be of one family.
 fn as_ipv6(address: IpAddr) -> Ipv6Addr {
     match address {
         IpAddr::V4(address) => address.to_ipv6_mapped(),

@@ -23,16 +23,18 @@ pub(crate) struct UpstreamServices {
 
 impl UpstreamServices {
     pub(crate) fn new(options: &ProxyOptions) -> UpstreamServices {
+        let addresses = if options.is_mesh {
+            AddressPolicy::for_mesh(None)
+        } else {
+            AddressPolicy {
+                admin: options.admin,
+                scope: options.upstreams.clone(),
+                source: SocketSource::Process,
+            }
+        };
         UpstreamServices {
             dns: Arc::default(),
-            addresses: match options.is_mesh {
-                true => AddressPolicy::for_mesh(None),
-                false => AddressPolicy {
-                    admin: options.admin,
-                    scope: options.upstreams.clone(),
-                    source: SocketSource::Process,
-                },
-            },
+            addresses,
             monitor_thread: MonitorThread::default(),
             health_logs: HealthLogs::new(options.limits.access_log_bytes.0),
             connection_wanted: Notify::new(),

@@ -17,7 +17,7 @@ use crate::listen::socket_options;
 /// The settings of a cluster's connections, if any differs from the default.
 #[derive(Debug)]
 pub(crate) struct ConnectionSettings {
-    /// Unique within the process.
+    /// Identifies these settings within the process.
     pub(super) id: u64,
     pub(super) options: UpstreamConnectionOptions,
     pub(super) http2: Http2Options,
@@ -46,34 +46,41 @@ impl ConnectionSettings {
         let TrafficPolicy { connection, http2, dns, circuit_breaker, .. } = *cluster.policy;
         let is_dynamic_resolver = cluster.is_dynamic_resolver;
         let is_per_host = ConnectionSettings::depend_on_host(cluster);
-        let wanted = (connection, http2, dns, circuit_breaker.is_some(), is_dynamic_resolver, is_per_host);
-        if wanted == Default::default() {
+        let has_circuit_breaker = circuit_breaker.is_some();
+
+        let is_default = connection == UpstreamConnectionOptions::default()
+            && http2 == Http2Options::default()
+            && dns == DnsOptions::default()
+            && !has_circuit_breaker
+            && !is_dynamic_resolver
+            && !is_per_host;
+        if is_default {
             return None;
         }
-        let is_unchanged = |old: &Arc<ConnectionSettings>| {
-            (
-                old.options,
-                old.http2,
-                old.dns,
-                old.counters.is_some(),
-                old.is_dynamic_resolver,
-                old.is_per_host,
-            ) == wanted
-        };
-        Some(previous.filter(is_unchanged).unwrap_or_else(|| {
-            Arc::new(ConnectionSettings {
-                id: next_id(),
-                options: connection,
-                http2,
-                dns,
-                counters: circuit_breaker.map(|_| Arc::clone(counters)),
-                is_dynamic_resolver,
-                is_per_host,
-            })
+
+        if let Some(previous) = previous
+            && previous.options == connection
+            && previous.http2 == http2
+            && previous.dns == dns
+            && previous.counters.is_some() == has_circuit_breaker
+            && previous.is_dynamic_resolver == is_dynamic_resolver
+            && previous.is_per_host == is_per_host
+        {
+            return Some(previous);
+        }
+
+        Some(Arc::new(ConnectionSettings {
+            id: next_id(),
+            options: connection,
+            http2,
+            dns,
+            counters: has_circuit_breaker.then(|| Arc::clone(counters)),
+            is_dynamic_resolver,
+            is_per_host,
         }))
     }
 
-    /// The idle timeout of pooled connections, if it is not the process-wide one.
+    /// The idle timeout of pooled connections, if it is not the process-wide one. A configured zero means no timeout.
     pub(super) fn idle_timeout(&self) -> Option<Duration> {
         self.options.idle_timeout.map(|timeout| if timeout.is_zero() { Duration::MAX } else { timeout })
     }

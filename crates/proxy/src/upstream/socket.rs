@@ -24,7 +24,8 @@ pub(crate) enum Socket {
     Unix(UnixStream, CountedSocket),
     /// A TCP socket in a client pod.
     Pod(Box<PodStream>, CountedSocket),
-    /// One of the others, to a DNS name or with connection settings. Boxed, so that no other connection pays for its size.
+    /// One of the other variants, if it leads to a DNS name or has connection settings. Boxed, so that no other
+    /// connection pays for its size.
     Managed(Box<ManagedSocket>),
 }
 
@@ -33,11 +34,12 @@ pub(crate) enum Socket {
 pub(crate) struct ManagedSocket {
     socket: Socket,
     settings: Option<Arc<ConnectionSettings>>,
-    /// Set if its address is from DNS.
+    /// Set if the socket's address is from DNS.
     pub(super) lease: Option<AddressLease>,
     opened: Instant,
-    /// Its completed HTTP/1 requests.
+    /// The number of completed HTTP/1 requests.
     requests: u32,
+    /// Counts the connection towards a circuit breaker's limit.
     permit: Option<ConnectionPermit>,
 }
 
@@ -46,18 +48,20 @@ impl ManagedSocket {
         self.requests = self.requests.saturating_add(1);
     }
 
-    /// Whether it has reached its maximum age or number of requests, or its name has lost its address.
+    /// Whether the connection has reached its maximum age or number of requests, or its DNS name has lost its address.
     pub(super) fn is_exhausted(&self, now: Instant) -> bool {
         let age = now.duration_since(self.opened);
         self.settings.as_ref().is_some_and(|settings| is_exhausted(&settings.options, age, self.requests))
             || self.lease.as_ref().is_some_and(AddressLease::has_ended)
     }
 
-    /// The proxy reads on only once it has passed on what it has, so limiting a read limits what it buffers.
+    /// Reads at most the cluster's buffer limit. The proxy reads on only once it has passed on what it has, so limiting
+    /// a read limits what it buffers.
     fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let limit = self.settings.as_deref().and_then(ConnectionSettings::buffer_bytes);
         let limit = limit.filter(|limit| *limit < buf.remaining());
         let Some(limit) = limit else { return Pin::new(&mut self.socket).poll_read(cx, buf) };
+
         let mut part = ReadBuf::new(buf.initialize_unfilled_to(limit));
         ready!(Pin::new(&mut self.socket).poll_read(cx, &mut part))?;
         let read = part.filled().len();
@@ -73,7 +77,9 @@ impl Socket {
         settings: &Arc<ConnectionSettings>,
         permit: Option<ConnectionPermit>,
     ) -> io::Result<Socket> {
-        self.tcp().map_or(Ok(()), |stream| settings.configure(stream))?;
+        if let Some(stream) = self.tcp() {
+            settings.configure(stream)?;
+        }
         let mut managed = self.into_managed();
         managed.settings = Some(Arc::clone(settings));
         managed.permit = permit;
@@ -101,7 +107,8 @@ impl Socket {
         }
     }
 
-    /// Moves it to the reactor of the calling worker. It duplicates the descriptor, because TLS does not give up its socket.
+    /// Moves the socket to the reactor of the calling worker. That duplicates the descriptor, because a TLS stream does
+    /// not give up its socket.
     pub(super) fn register_here(&mut self) -> io::Result<()> {
         let register = |stream: &TcpStream| TcpStream::from_std(stream.as_fd().try_clone_to_owned()?.into());
         match self {

@@ -33,13 +33,13 @@ pub(crate) type TlsStream = tokio_rustls::client::TlsStream<Socket>;
 /// The TLS client configuration of a backend.
 #[derive(Debug)]
 pub(crate) struct TlsClient {
-    /// Unique within the process.
+    /// Identifies this configuration within the process.
     pub(super) id: u64,
     config: Arc<ClientConfig>,
-    /// The same, with only HTTP/1.1 in ALPN.
+    /// Like `config`, but with only HTTP/1.1 in ALPN.
     http1: Arc<ClientConfig>,
     names: Names,
-    /// What it was built from.
+    /// The settings that the configuration was built from.
     source: (Arc<UpstreamTls>, GatewayTls),
 }
 
@@ -60,6 +60,7 @@ impl TlsClient {
     ) -> Result<TlsClient, SetUpError> {
         let tls = &Arc::new(tls.with_defaults(gateway.defaults.as_deref()));
         let names = Names::new(&tls.server_name)?;
+
         let groups = tls.options.curves.iter().map(|curve| config::group_of(*curve));
         let provider = Arc::new(CryptoProvider {
             cipher_suites: config::suites(&tls.options),
@@ -71,6 +72,7 @@ impl TlsClient {
             .with_protocol_versions(config::versions(&tls.options))?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
+
         let certificate = tls.identity.as_deref().or(gateway.certificate.as_deref());
         let mut config = match certificate {
             Some(certificate) => {
@@ -79,10 +81,12 @@ impl TlsClient {
             }
             None => builder.with_no_client_auth(),
         };
+
         let mut http1 = config.clone();
         config.alpn_protocols = offered(tls.alpn.as_deref(), protocol);
         http1.alpn_protocols = offered(tls.alpn.as_deref(), UpstreamProtocol::Http1);
         http1.alpn_protocols.retain(|offered| offered == Alpn::Http11.as_str().as_bytes());
+
         Ok(TlsClient {
             id: next_id(),
             config: Arc::new(config),
@@ -110,6 +114,7 @@ impl TlsClient {
                 &self.http1
             }
         };
+
         let connector = TlsConnector::from(Arc::clone(config));
         let connected = Box::pin(connector.connect(self.names.for_endpoint(endpoint), socket)).await;
         connected.map(Box::new).map_err(|error| ConnectError { reason: reason(&error), cause: Some(error) })
@@ -127,6 +132,7 @@ fn offered(listed: Option<&[Alpn]>, protocol: UpstreamProtocol) -> Vec<Vec<u8>> 
     listed.unwrap_or(defaults).iter().map(|protocol| protocol.as_str().into()).collect()
 }
 
+/// The reason under which a failed handshake is counted.
 fn reason(error: &io::Error) -> Reason {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match inner {
@@ -147,11 +153,13 @@ pub(super) fn is_idle(stream: &mut TlsStream) -> bool {
         if state.is_ok_and(|state| state.plaintext_bytes_to_read() > 0 || state.peer_has_closed()) {
             return false;
         }
+
         let received = match socket.recv(&mut bytes, RecvFlags::empty()) {
             Ok(0) => return false,
             Ok(received) => received,
             Err(error) => return error == rustix::io::Errno::AGAIN,
         };
+
         let mut received = bytes.get(..received).unwrap_or_default();
         while !received.is_empty() {
             if !matches!(session.read_tls(&mut received), Ok(1..)) || session.process_new_packets().is_err() {

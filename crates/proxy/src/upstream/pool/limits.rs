@@ -23,12 +23,16 @@ const MAX_RETURN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A request that waits at the limit.
 struct Waiter<'a> {
+    /// Counts the request towards the circuit breaker's limit on pending requests.
     _pending: GaugeGuard<'a>,
-    /// Its place in the endpoint's queue, if it can use the connections that are returned there.
+    /// The request's place in the endpoint's queue, if it can use the connections that are returned there.
     queued: Option<GaugeGuard<'a>>,
+    /// Set while the request needs room, which makes the workers close connections.
     needs_room: Option<GaugeGuard<'a>>,
-    /// The endpoint's count of returned connections, and since when it has been that.
-    returns: (u32, Instant),
+    /// The endpoint's count of returned connections, as last seen.
+    returns: u32,
+    /// When that count was last seen to change.
+    last_return: Instant,
 }
 
 impl<'a> Waiter<'a> {
@@ -38,22 +42,28 @@ impl<'a> Waiter<'a> {
             _pending: pending,
             queued: takes_idle.then(|| queue.waiting.enter()),
             needs_room: None,
-            returns: (queue.returns(), Instant::now()),
+            returns: queue.returns(),
+            last_return: Instant::now(),
         }
     }
 
-    /// Decides whether it needs room.
+    /// Decides whether the request needs room. It does unless its endpoint has connections that it can use, and has
+    /// returned one recently.
     fn review(&mut self, endpoint: &LocalTarget, counters: &'a CircuitCounters) {
         let returns = endpoint.target.queue.returns();
-        if returns != self.returns.0 {
-            self.returns = (returns, Instant::now());
+        if returns != self.returns {
+            self.returns = returns;
+            self.last_return = Instant::now();
         }
+
         let expects_connection = self.queued.is_some()
             && endpoint.target.health.connections.get() > 0
-            && self.returns.1.elapsed() < MAX_RETURN_INTERVAL;
-        self.needs_room = (!expects_connection).then(|| counters.needing_room.enter());
+            && self.last_return.elapsed() < MAX_RETURN_INTERVAL;
+        self.needs_room = if expects_connection { None } else { Some(counters.needing_room.enter()) };
     }
 
+    /// Completes when a connection is returned or closed that the request may profit from, or else after
+    /// `RECHECK_INTERVAL`.
     async fn wait(&self, endpoint: &LocalTarget, counters: &CircuitCounters) {
         // Room that was made for others is left to them.
         let takes_room = self.needs_room.is_some() || counters.needing_room.get() == 0;
@@ -70,15 +80,15 @@ impl<'a> Waiter<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reuse {
     Allowed,
-    /// It has just found one stale, or will be a tunnel from its first byte.
+    /// The request has just found an idle connection stale, or will be a tunnel from its first byte.
     Forbidden,
 }
 
 /// What a request got under the limits.
 pub(crate) enum ConnectionSlot {
-    /// A connection that became available while it waited.
+    /// A connection that became available while the request waited.
     Existing(UpstreamConnection),
-    /// The right to open one. It has a permit if the cluster has a circuit breaker.
+    /// The right to open a connection. It comes with a permit if the cluster has a circuit breaker.
     New(Option<ConnectionPermit>),
 }
 
@@ -94,23 +104,27 @@ impl Pools {
         let Some((counters, limits)) = circuit_breaker(endpoint, request) else {
             return Ok(ConnectionSlot::New(None));
         };
+
         let mut waiter = None;
         loop {
-            let is_shared = endpoint.is_multiplexed(requirement) && !endpoint.target.chooses_http1();
+            let is_multiplexed = endpoint.is_multiplexed(requirement) && !endpoint.target.chooses_http1();
             let takes_idle = reuse == Reuse::Allowed
-                && !is_shared
+                && !is_multiplexed
                 && endpoint.is_shared
                 && endpoint.protocol(requirement) == UpstreamProtocol::Http1;
-            if let Some(opening) = endpoint.h2_pool.pending().filter(|_| is_shared) {
+
+            if is_multiplexed && let Some(opening) = endpoint.h2_pool.pending() {
                 opening.wait().await?;
             } else {
                 // Other workers' HTTP/2 connections may never become idle. As in Envoy, each worker may have one.
-                let is_exempt = is_shared && endpoint.h2_pool.is_empty();
+                let is_exempt = is_multiplexed && endpoint.h2_pool.is_empty();
                 let limits = if is_exempt { without_connection_limits(limits) } else { *limits };
                 if let Some(permit) = counters.try_connect(&limits, &endpoint.target.health) {
                     return Ok(ConnectionSlot::New(Some(permit)));
                 }
-                if is_shared
+
+                // At the limit, a stalled HTTP/2 connection or another worker's idle one is better than waiting.
+                if is_multiplexed
                     && !endpoint.needs_extended_connect(requirement)
                     && let Some(slot) = endpoint.h2_pool.stalled_slot()
                 {
@@ -132,7 +146,8 @@ impl Pools {
                 self.services.connection_wanted.notify_waiters();
                 waiter.wait(endpoint, counters).await;
             }
-            if (is_shared || reuse == Reuse::Allowed)
+
+            if (is_multiplexed || reuse == Reuse::Allowed)
                 && let Some(connected) = self.reuse(endpoint, requirement, None)
             {
                 return Ok(ConnectionSlot::Existing(connected));
@@ -146,6 +161,7 @@ impl Pools {
             if endpoint.must_make_room() {
                 endpoint.close_idle(Duration::ZERO, Duration::ZERO);
             } else if endpoint.is_wanted() && endpoint.target.queue.waiting.get() == 0 {
+                // Nobody waits for this endpoint's connections. Those that have just become idle are probably in use.
                 endpoint.close_idle(2 * RECHECK_INTERVAL, Duration::ZERO);
             }
         });
@@ -178,14 +194,17 @@ impl LocalTarget {
     }
 }
 
+/// The counters and limits of the circuit breaker that applies to a request, if there is one.
 fn circuit_breaker<'a>(
     endpoint: &'a LocalTarget,
     request: Option<&'a PolicyRequest>,
 ) -> Option<(&'a Arc<CircuitCounters>, &'a CircuitBreaker)> {
-    endpoint.counters().zip(request?.traffic().circuit_breaker.as_ref())
+    let counters = endpoint.counters()?;
+    let limits = request?.traffic().circuit_breaker.as_ref()?;
+    Some((counters, limits))
 }
 
-/// A limit of zero stays: it refuses all traffic.
+/// A circuit breaker with its limits on connections lifted. A limit of zero stays, because it refuses all traffic.
 fn without_connection_limits(limits: &CircuitBreaker) -> CircuitBreaker {
     let lift = |limit: u32| if limit == 0 { 0 } else { u32::MAX };
     CircuitBreaker {

@@ -25,11 +25,12 @@ pub(in crate::upstream) struct LocalCluster {
     next_turn: Cell<usize>,
     /// The requests in progress.
     pub(in crate::upstream) requests: Cell<usize>,
-    /// When it was last seen in use.
+    /// When the cluster was last seen in use.
     last_used: Cell<Instant>,
 }
 
-/// A cluster's endpoints and policy at one time. Requests count their references to this, which no other worker does.
+/// A cluster's endpoints and policy at one time. Each worker has its own, so that the reference counting of requests
+/// writes no memory that workers share.
 #[derive(Clone)]
 pub(in crate::upstream) struct ClusterVersion {
     number: u64,
@@ -39,7 +40,7 @@ pub(in crate::upstream) struct ClusterVersion {
 }
 
 impl ClusterVersion {
-    fn of(cluster: &Cluster) -> Rc<ClusterVersion> {
+    fn from_cluster(cluster: &Cluster) -> Rc<ClusterVersion> {
         // The number is read first, so the targets are at least as new.
         let number = cluster.version();
         let targets = cluster.targets();
@@ -50,7 +51,7 @@ impl ClusterVersion {
 impl LocalCluster {
     pub(super) fn new(cluster: &Cluster, index: &Rc<PoolIndex>, first_turn: usize) -> LocalCluster {
         LocalCluster {
-            current: RefCell::new(ClusterVersion::of(cluster)),
+            current: RefCell::new(ClusterVersion::from_cluster(cluster)),
             pools: RefCell::default(),
             index: Rc::clone(index),
             next_turn: Cell::new(first_turn),
@@ -63,7 +64,7 @@ impl LocalCluster {
         Rc::clone(&self.current.borrow())
     }
 
-    /// Counts a selection.
+    /// Counts a selection, and returns its turn in the round robin.
     pub(in crate::upstream) fn next_turn(&self) -> usize {
         self.next_turn.replace(self.next_turn.get().wrapping_add(1))
     }
@@ -72,11 +73,11 @@ impl LocalCluster {
     #[inline]
     pub(super) fn update(&self, cluster: &Cluster) {
         if self.current.borrow().number != cluster.version() {
-            self.replace(ClusterVersion::of(cluster));
+            self.replace(ClusterVersion::from_cluster(cluster));
         }
     }
 
-    /// Dropping the pools of removed endpoints closes their idle connections.
+    /// Switches to a new version. The pools of removed endpoints are dropped, which closes their idle connections.
     #[cold]
     fn replace(&self, version: Rc<ClusterVersion>) {
         let mut previous = self.pools.take();
@@ -90,10 +91,11 @@ impl LocalCluster {
     /// The worker's connections to one of the cluster's endpoints.
     #[inline]
     pub(in crate::upstream) fn pool(&self, target: &Arc<Target>) -> Rc<LocalTarget> {
-        let known = self.pools.borrow().get(&target.id).cloned();
-        known.unwrap_or_else(|| self.add_pool(target))
+        let existing = self.pools.borrow().get(&target.id).cloned();
+        existing.unwrap_or_else(|| self.add_pool(target))
     }
 
+    /// Adds the pool of an endpoint, which is shared with any other cluster of this worker that has the same target.
     #[cold]
     fn add_pool(&self, target: &Arc<Target>) -> Rc<LocalTarget> {
         let mut index = self.index.borrow_mut();
@@ -107,11 +109,12 @@ impl LocalCluster {
     /// Drops the pools without connections or requests. Returns whether the cluster is still needed.
     pub(super) fn sweep(&self, now: Instant) -> bool {
         let mut pools = self.pools.borrow_mut();
-        if self.requests.get() > 0 || !pools.is_empty() {
+        let has_requests = self.requests.get() > 0;
+        if has_requests || !pools.is_empty() {
             self.last_used.set(now);
         }
+
         // A request that holds a pool may return its connection there.
-        let has_requests = self.requests.get() > 0;
         pools.retain(|_, pool| !pool.is_unused() || (has_requests && Rc::strong_count(pool) > 1));
         shrink(&mut pools);
         now.duration_since(self.last_used.get()) < FORGET_AFTER

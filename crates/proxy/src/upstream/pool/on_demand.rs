@@ -42,17 +42,20 @@ impl Pools {
         (source, destination): (SocketAddr, SocketAddr),
     ) -> Result<Rc<LocalTarget>, ProxyError> {
         let Some(settings) = &endpoint.target.settings else { return Ok(endpoint) };
+        // The proxy's own requests have no client address.
         let has_client = settings.options.proxy_protocol.is_some() && !source.ip().is_unspecified();
         let client = has_client.then_some(ClientAddresses { source, destination });
-        let host = settings.is_per_host.then(|| self.requested_host(request, &endpoint.target));
-        let key = PoolKey { target: endpoint.target.id, host: host.transpose()?, client };
+        let host =
+            if settings.is_per_host { Some(self.requested_host(request, &endpoint.target)?) } else { None };
+
+        let key = PoolKey { target: endpoint.target.id, host, client };
         if key.host.is_none() && key.client.is_none() {
             return Ok(endpoint);
         }
         Ok(self.on_demand_pool(&endpoint, key))
     }
 
-    /// The host that a dynamic resolver passes a client's TLS through to, in place of the selected endpoint.
+    /// The pool of the host to which a dynamic resolver passes a client's TLS through, by the client's SNI.
     pub(crate) fn pool_for_server_name(
         &self,
         endpoint: &LocalTarget,
@@ -62,17 +65,20 @@ impl Pools {
         if self.is_blocked_name(name) {
             return Err(Reason::EndpointForbidden);
         }
+
         let host =
             EndpointAddress::from_dns_name(name, Scheme::Https.default_port()).ok_or(Reason::NoEndpoint)?;
-        Ok(self
-            .on_demand_pool(endpoint, PoolKey { target: endpoint.target.id, host: Some(host), client: None }))
+        let key = PoolKey { target: endpoint.target.id, host: Some(host), client: None };
+        Ok(self.on_demand_pool(endpoint, key))
     }
 
+    /// The pool for a key, which is created from the selected `endpoint` if it does not exist.
     fn on_demand_pool(&self, endpoint: &LocalTarget, key: PoolKey) -> Rc<LocalTarget> {
         let mut pools = self.on_demand.borrow_mut();
         if let Some(pool) = pools.get(&key) {
             return Rc::clone(pool);
         }
+
         let target = match &key.host {
             Some(host) => Arc::new(endpoint.target.for_host(host)),
             None => Arc::clone(&endpoint.target),
@@ -96,8 +102,10 @@ impl Pools {
         let invalid = ProxyError::downstream(Stage::Route, Reason::BadRequest);
         let text = request.fields.known_value(Known::Host).and_then(|host| std::str::from_utf8(host).ok());
         let Authority { host, port } = Authority::parse(text.ok_or(invalid)?).map_err(|_| invalid)?;
+
         let scheme = if target.is_secure() { Scheme::Https } else { Scheme::Http };
         let port = port.unwrap_or(scheme.default_port());
+
         if let Ok(ip) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
             return Ok(EndpointAddress::Socket(SocketAddr::new(ip, port)));
         }

@@ -26,12 +26,12 @@ pub(super) const MAX_REPEATED_CONNECTS: usize = 5;
 pub(crate) struct Preconnection {
     endpoint: Rc<LocalTarget>,
     permit: Option<ConnectionPermit>,
-    /// Set if it repeats an abandoned connect.
+    /// Set if the connection repeats an abandoned connect. It counts towards the namespace's limit of those.
     repetition: Option<Reservation>,
 }
 
 impl Preconnection {
-    /// `None` at a circuit breaker's limit.
+    /// Plans a connection to an endpoint. `None` at a circuit breaker's limit.
     fn new(picker: &EndpointPicker, endpoint: Rc<LocalTarget>) -> Option<Preconnection> {
         let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref)).ok()?;
         endpoint.preconnecting.set(endpoint.preconnecting.get() + 1);
@@ -39,6 +39,11 @@ impl Preconnection {
     }
 }
 
+/// How many spare connections a preconnect percentage asks for. At 150 %, two active requests call for one.
+fn spare_connections(active_requests: usize, percent: Option<u32>) -> usize {
+    let total = (active_requests * percent.unwrap_or(0) as usize).div_ceil(100);
+    total.saturating_sub(active_requests)
+}
 impl Pools {
     /// The connections to open beside that of a request to `endpoint`.
     pub(crate) fn plan_preconnections(
@@ -51,18 +56,24 @@ impl Pools {
         if request.traffic().connection.proxy_protocol.is_some() && endpoint.client.is_none() {
             return Vec::new(); // the header needs a client
         }
-        // At 150 %, two active requests call for one spare connection.
-        let spares = |active: usize, percent: Option<u32>| {
-            (active * percent.unwrap_or(0) as usize).div_ceil(100).saturating_sub(active)
-        };
-        let missing =
-            spares(endpoint.active.get(), config.per_endpoint_percent).saturating_sub(endpoint.spares());
-        let own = std::iter::repeat_n(Rc::clone(endpoint), missing.min(MAX_PER_REQUEST));
-        let upcoming = picker.upcoming().take(spares(picker.active_requests(), config.predictive_percent));
-        let upcoming =
-            upcoming.filter(|next| next.spares() == 0 && next.has_own_pool()).take(MAX_PER_REQUEST);
-        let wanted = own.chain(upcoming).filter(|one| one.target.health.is_healthy() && !one.is_wanted());
-        wanted.filter_map(|endpoint| Preconnection::new(picker, endpoint)).collect()
+
+        let wanted_spares = spare_connections(endpoint.active.get(), config.per_endpoint_percent);
+        let missing = wanted_spares.saturating_sub(endpoint.spares());
+        let to_same_endpoint = std::iter::repeat_n(Rc::clone(endpoint), missing.min(MAX_PER_REQUEST));
+
+        let predicted = spare_connections(picker.active_requests(), config.predictive_percent);
+        let to_upcoming = picker
+            .upcoming()
+            .take(predicted)
+            .filter(|next| next.spares() == 0 && next.has_own_pool())
+            .take(MAX_PER_REQUEST);
+
+        // Requests that wait at a circuit breaker's limit come before connections that nobody needs yet.
+        to_same_endpoint
+            .chain(to_upcoming)
+            .filter(|endpoint| endpoint.target.health.is_healthy() && !endpoint.is_wanted())
+            .filter_map(|endpoint| Preconnection::new(picker, endpoint))
+            .collect()
     }
 
     /// The connection to open in place of one that a request did not wait for. If all clients give up before the connect
@@ -87,7 +98,8 @@ impl Pools {
         timer: &Timer,
         timeout: Duration,
     ) {
-        let (permit, endpoint) = (planned.permit.take(), &planned.endpoint);
+        let permit = planned.permit.take();
+        let endpoint = &planned.endpoint;
         let connected =
             self.connect(endpoint, requirement, permit, ReceiveBuffer::Default, timer, timeout).await;
         match connected {
@@ -96,16 +108,22 @@ impl Pools {
             }
             Ok(UpstreamConnection::Http2(slot)) => slot.release_unused(),
             Err(error) if planned.repetition.is_some() => endpoint.target.health.note_failure(&error),
-            Err(_) => {} // a request will find that
+            Err(_) => {} // the next request to the endpoint will notice the failure itself
         }
     }
 }
 
 impl LocalTarget {
-    /// A connection that was opened ahead for an L4 client. It may have data already: in some protocols the server is first.
+    /// Takes a connection that was opened ahead for an L4 client. It may have data already, because in some protocols
+    /// the server sends first.
     pub(super) fn take_preconnected(&self) -> Option<UpstreamStream> {
         let now = Instant::now();
-        std::iter::from_fn(|| self.idle.pop(now, Duration::MAX)).find(UpstreamStream::is_open)
+        loop {
+            let stream = self.idle.pop(now, Duration::MAX)?;
+            if stream.is_open() {
+                return Some(stream);
+            }
+        }
     }
 
     /// How many more requests would find a connection, open or opening.

@@ -11,9 +11,12 @@ use super::SetUpError;
 /// A placeholder for endpoints without a name. An IP address is never sent as SNI (RFC 6066 §3).
 const NAMELESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
+/// Where the SNI name of a backend's endpoints comes from.
 #[derive(Debug)]
 pub(super) enum Names {
+    /// All endpoints have this name.
     Same(ServerName<'static>),
+    /// Each endpoint has a name of its own.
     OfEndpoints(HashMap<EndpointAddress, ServerName<'static>, foldhash::fast::RandomState>),
     /// The name in the address: the host of a request, or for a health check the endpoint's own address.
     OfAddress,
@@ -31,6 +34,7 @@ impl Names {
         })
     }
 
+    /// The server name for a connection to an endpoint, or the placeholder if it has none.
     pub(super) fn for_endpoint(&self, endpoint: &EndpointAddress) -> ServerName<'static> {
         let name = match self {
             Names::Same(name) => Some(name.clone()),

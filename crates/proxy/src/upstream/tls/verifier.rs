@@ -34,7 +34,7 @@ impl Verifier {
         Verifier { tls: Arc::clone(tls), schemes: Schemes::new(&tls.options) }
     }
 
-    /// `None` if verification is disabled.
+    /// The trusted root certificates. `None` if verification is disabled.
     fn roots(&self) -> Option<Arc<RootCertStore>> {
         match &self.tls.trust {
             Trust::System => Some(system_roots()),
@@ -43,6 +43,7 @@ impl Verifier {
         }
     }
 
+    /// Whether the leaf is one of the configured certificates, and so is trusted without a chain.
     fn is_pinned_leaf(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> bool {
         let Trust::Given(given) = &self.tls.trust else { return false };
         i64::try_from(now.as_secs()).is_ok_and(|now| given.is_pinned(leaf, now))
@@ -63,11 +64,13 @@ impl ServerCertVerifier for Verifier {
             Some(_) => UnsupportedCertificate::NoNames.into(),
             None => error,
         })?;
+
         if !self.is_pinned_leaf(leaf, now) {
             let algorithms = self.schemes.algorithms().all;
             verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)
                 .map_err(|error| clarify(error, leaf, intermediates))?;
         }
+
         if self.tls.names.is_empty() {
             if names::is_placeholder(server_name) {
                 return Err(CertificateError::NotValidForName.into());
