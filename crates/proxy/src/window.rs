@@ -24,11 +24,12 @@ pub(crate) const UNMEASURED_BYTES: u64 = 512 << 10;
 /// What all windows of a worker may grow by.
 pub(crate) struct WindowBudget {
     bytes: Rc<Budget>,
-    /// The part of it that only a measured rate can claim, in bytes.
+    /// The part of the budget that only a measured rate can claim, in bytes.
     held_back: usize,
     max_window: usize,
+    /// How long a connection keeps grown receive windows without using them, before it is closed.
     pub(crate) idle_timeout: Duration,
-    /// No window grows meanwhile.
+    /// While this is set, no window grows.
     pub(crate) is_short_of_memory: Cell<bool>,
     metrics: Arc<WorkerMetrics>,
 }
@@ -56,7 +57,7 @@ impl WindowBudget {
 pub(crate) struct GrowingWindow {
     budget: Rc<WindowBudget>,
     reservation: Reservation,
-    /// The most that it reserves, in bytes.
+    /// The most that this window reserves, in bytes.
     max_reservation: usize,
     estimator: BdpEstimator,
     initial: usize,
@@ -76,13 +77,13 @@ impl GrowingWindow {
         }
     }
 
-    /// Limits its part of the budget to this many bytes.
+    /// Limits this window's part of the budget to this many bytes.
     pub(crate) fn reserving_at_most(mut self, bytes: usize) -> GrowingWindow {
         self.max_reservation = bytes;
         self
     }
 
-    /// In bytes.
+    /// The window's current size, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.size
     }
@@ -107,21 +108,24 @@ impl GrowingWindow {
         }
     }
 
-    /// Grows to a size that the transfer has not been seen to need yet, if that saves more than a round trip. It may be
-    /// too much, so it leaves half of the budget to others.
+    /// Grows to a size that the transfer has not been seen to need yet, if that is more than the next measured step
+    /// would reach. The size may be too much, so this leaves half of the budget to others.
     pub(crate) fn grow_ahead(&mut self, wanted: usize, buffers: usize) {
         let available = self.reservation.available().saturating_sub(self.budget.held_back);
         let next_step = self.size.saturating_mul(estimator::GAIN);
         self.grow(wanted, available, buffers, |size| size > next_step);
     }
 
+    /// Grows towards `wanted`, reserving at most `available` more bytes. `apply` may decline the new size.
     fn grow(&mut self, wanted: usize, available: usize, buffers: usize, apply: impl FnOnce(usize) -> bool) {
-        let (buffers, reserved) = (buffers.max(1), self.reservation.reserved());
-        let affordable = (reserved + available).min(self.max_reservation) / buffers;
-        let size = wanted.min(self.budget.max_window).min(self.initial.saturating_add(affordable));
+        let buffers = buffers.max(1);
+        let reserved = self.reservation.reserved();
+        let affordable_growth = (reserved + available).min(self.max_reservation) / buffers;
+        let size = wanted.min(self.budget.max_window).min(self.initial.saturating_add(affordable_growth));
         if size <= self.size || self.budget.is_short_of_memory.get() {
             return;
         }
+
         let more = ((size - self.initial) * buffers).saturating_sub(reserved);
         if apply(size) && self.reservation.grow(more) {
             self.size = size;
@@ -148,7 +152,7 @@ impl WindowExtension {
         WindowExtension { budget: Rc::clone(budget), reservation: Reservation::new(&budget.bytes) }
     }
 
-    /// In bytes.
+    /// The extension's current size, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.reservation.reserved()
     }
@@ -162,6 +166,7 @@ impl WindowExtension {
             self.budget.metrics.window_bytes_returned.add((size - wanted) as u64);
             return;
         }
+
         let share = size.saturating_add(self.reservation.available()) / 4 * 3;
         let more = wanted.min(share).saturating_sub(size);
         if !self.budget.is_short_of_memory.get() && self.reservation.grow(more) {

@@ -61,21 +61,22 @@ pub(crate) struct Worker {
     pub(crate) mirror_limit: Rc<SharedBudget>,
     /// Limits background fetches.
     pub(crate) fetches: Rc<Throttle>,
-    /// Limits the threads that parse their documents.
+    /// Limits the threads that parse fetched documents.
     pub(crate) parsers: Rc<Throttle>,
-    /// Counts towards [`ACTIVE_CONNECTIONS`].
+    /// Limits the HTTP/1 connections that keep their exchange state to [`ACTIVE_CONNECTIONS`].
     pub(crate) active_connections: Rc<ConcurrencyLimit>,
     /// Telemetry that waits for export.
     pub(crate) exports: Rc<ExportQueue<ExportChannel>>,
     /// Notified of every new configuration.
     pub(crate) refreshed: Rc<Notify>,
+    /// This worker's view of the current configuration.
     view: View,
     pub(crate) wheel: Rc<Wheel>,
     pub(crate) overload: Rc<OverloadManager>,
     random: Cell<u64>,
     /// Spawns whatever may hold a socket of a client pod.
     pub(crate) tasks: Tasks,
-    /// The client pod that it belongs to.
+    /// The client pod that this worker belongs to, in mesh mode.
     pub(crate) pod: Option<Box<ClientPod>>,
 }
 
@@ -144,8 +145,8 @@ impl Worker {
         self.bodies.share(namespace.map_or(NO_NAMESPACE, |namespace| namespace))
     }
 
-    /// A port as its requests take slots of it. `None` unless `connections-per-port` is set. A client pod's connections
-    /// have a limit of their own.
+    /// A port's connection limit, of which its requests take slots. `None` unless `connections-per-port` is set, and
+    /// for a client pod, whose connections have a limit of their own.
     #[inline]
     pub(crate) fn limited_port(&self, address: &BindAddress) -> Option<LimitedPort> {
         let limit = self.shared.options.limits.connections_per_port;
@@ -181,11 +182,15 @@ impl Worker {
         loop {
             scheduler.needed().await;
             tokio::task::yield_now().await; // returns only after the runtime has polled for I/O
+
+            // While the scheduler is paused, the next round waits for the end of the pause. If throttling begins
+            // before that, the decision is made again.
             if let Some(end) = scheduler.paused_until()
                 && tokio::time::timeout_at(end.into(), scheduler.throttling()).await.is_ok()
             {
                 continue;
             }
+
             scheduler.start_round(Instant::now());
         }
     }
@@ -195,7 +200,7 @@ impl Worker {
         self.view.current(&self.shared)
     }
 
-    /// Makes the references by which a request keeps parts of a configuration.
+    /// This worker's caches of the references by which a request keeps parts of a configuration.
     #[inline]
     pub(crate) fn locals(&self) -> &LocalCaches {
         &self.view.locals
@@ -205,6 +210,7 @@ impl Worker {
     /// reject its client certificate. Until then [`ClientAuth::is_revoked`] lets it close gracefully.
     pub(crate) async fn client_revoked(&self, client: &ClientAuth, address: &BindAddress) {
         loop {
+            // Registered before the check, so that a configuration that arrives after it still wakes this task.
             let mut changed = pin!(self.refreshed.notified());
             changed.as_mut().enable();
             if self.config().port(address).is_some_and(|port| !client.is_valid_on(&port.tls)) {
@@ -212,6 +218,7 @@ impl Worker {
             }
             changed.await;
         }
+
         client.revoke();
         tokio::time::sleep(self.shared.options.limits.revoked_client_time).await;
     }
@@ -229,6 +236,7 @@ impl Worker {
         }
     }
 
+    /// Spawns a task that opens a planned connection and adds it to its pool.
     pub(crate) fn connect_in_background(
         self: &Rc<Worker>,
         planned: Preconnection,
@@ -254,7 +262,7 @@ impl Worker {
         self.shared.phase() >= Phase::AcceptingDrain
     }
 
-    /// Whether new connections and flows are taken. A drain may or may not end that.
+    /// Whether new connections and flows are taken. That may go on during a drain.
     pub(crate) fn is_accepting(&self) -> bool {
         self.shared.phase() < Phase::Draining
     }

@@ -37,12 +37,15 @@ impl BdpEstimator {
 
     /// A larger window in bytes, if an interval has ended in which the BDP was at least half of `window`.
     ///
-    /// `rtt` is the path's minimum. One that includes queueing would rise with the window, and so without end.
+    /// `rtt` is the path's minimum. A round-trip time that includes queueing would rise with the window, and so the
+    /// window would grow without end.
     pub(super) fn wanted_window(&mut self, now: Progress, rtt: Duration, window: usize) -> Option<usize> {
-        let (rtt, elapsed) = (rtt.min(MAX_RTT), now.at.saturating_duration_since(self.interval_start.at));
+        let rtt = rtt.min(MAX_RTT);
+        let elapsed = now.at.saturating_duration_since(self.interval_start.at);
         if rtt < MIN_RTT || elapsed < rtt {
             return None;
         }
+
         let bytes = now.bytes.saturating_sub(self.interval_start.bytes);
         self.interval_start = now;
         let bdp = usize::try_from(u128::from(bytes) * rtt.as_micros() / elapsed.as_micros()).ok()?;
@@ -63,7 +66,8 @@ impl BurstEstimator {
         BurstEstimator { burst_start: start, last: start }
     }
 
-    /// A window for the path's BDP in bytes, if half of `window` has arrived in a burst that took at most a quarter of a round trip.
+    /// A window for the path's BDP in bytes, if half of `window` has arrived in a burst that took at most a quarter of
+    /// a round trip.
     pub(crate) fn wanted_window(
         &mut self,
         now: Progress,
@@ -72,13 +76,17 @@ impl BurstEstimator {
     ) -> Option<usize> {
         let last = std::mem::replace(&mut self.last, now);
         let rtt = rtt.filter(|rtt| *rtt >= MIN_RTT)?.min(MAX_RTT);
+
+        // A pause of half a round trip starts a new burst.
         if now.at.saturating_duration_since(last.at) >= rtt / 2 {
             self.burst_start = Progress { at: now.at, bytes: last.bytes };
         }
+
         let elapsed = now.at.saturating_duration_since(self.burst_start.at).max(MIN_BURST_TIME);
         let bytes = now.bytes.saturating_sub(self.burst_start.bytes);
         let bdp = usize::try_from(u128::from(bytes) * rtt.as_micros() / elapsed.as_micros()).ok()?;
-        (bytes >= window as u64 / 2 && elapsed <= rtt / 4).then(|| bdp.saturating_mul(GAIN))
+        let is_large_and_fast = bytes >= window as u64 / 2 && elapsed <= rtt / 4;
+        is_large_and_fast.then(|| bdp.saturating_mul(GAIN))
     }
 }
 

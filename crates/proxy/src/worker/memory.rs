@@ -11,7 +11,7 @@ impl Worker {
         self.trim(|spare| (spare / 2).max(MIN_SPARE));
     }
 
-    /// Follows the overload manager's view of memory.
+    /// Follows the overload manager's view of memory: stops windows from growing, and frees spare buffers if needed.
     pub(crate) fn adapt_buffers(&self) {
         self.window_budget.is_short_of_memory.set(self.overload.is_short_of_memory());
         if self.overload.needs_spare_memory() {
@@ -19,13 +19,15 @@ impl Worker {
         }
     }
 
-    /// Frees all spare buffers. Each keeps a whole page of the allocator resident, up to 512 KiB, if a burst has used that.
+    /// Frees all spare buffers. After a burst, each of them may keep a whole page of the allocator resident, which is up
+    /// to 512 KiB.
     pub(crate) fn free_spare_memory(&self) {
         self.trim(|_| 0);
         // No other thread can release this one's empty pages.
         mimalloc::collect(true);
     }
 
+    /// Shrinks each pool of spare items. `kept` is given their number, and returns how many to keep.
     fn trim(&self, kept: fn(usize) -> usize) {
         self.scratches.trim(kept);
         self.buffers.trim(kept);

@@ -64,9 +64,11 @@ impl Worker {
         }
     }
 
+    /// The routing tables of a new pod, which start out empty.
     fn pod_tables(&self, pod: &ClientPod) -> PodTables {
         let ProxyState { options, endpoints, upstream, statistics, mesh, .. } = &*self.shared;
-        // Weights must also hold over many pods that each make only a few requests.
+        // Each pod starts its weighted round robin at a random place, so that weights also hold over many pods that
+        // each make only a few requests.
         let start = (self.random() >> 32) as u32;
         let mut builder =
             Builder::new(options, &endpoints.for_pod(), upstream, statistics).starting_at(start);
@@ -74,22 +76,21 @@ impl Worker {
         PodTables::new(Arc::clone(&pod.namespace), builder, options.limits.pod_frontends)
     }
 
-    /// `NAMESPACE/NAME` of its pod.
+    /// `NAMESPACE/NAME` of this worker's pod, if it belongs to one.
     pub(crate) fn pod_label(&self) -> Option<&str> {
         self.pod.as_ref().map(|pod| &*pod.label)
     }
 
-    /// The frontend of a pod's new connection, which is in [`Worker::config`] afterwards. `None` if it has no listener
-    /// for the pod.
+    /// The frontend (a Service's address and port) of a pod's new connection, which is in [`Worker::config`]
+    /// afterwards. `None` if the address has no listener for the pod.
     pub(crate) fn connect_frontend(&self, address: BindAddress) -> Option<Rc<Frontend>> {
         self.view.connect_frontend(&self.shared, address)
     }
 
     /// Applies a new configuration to a pod. Returns whether some of its connections must be woken to drain.
     pub(crate) fn refresh_pod(&self) -> bool {
-        self.view.take_pod_changes(&self.shared).is_some_and(|changes| {
-            self.pools.refresh_all(&changes.clusters);
-            changes.has_retired
-        })
+        let Some(changes) = self.view.take_pod_changes(&self.shared) else { return false };
+        self.pools.refresh_all(&changes.clusters);
+        changes.has_retired
     }
 }
