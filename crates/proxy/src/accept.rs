@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 use crate::connection::{self, Counts};
+use crate::events;
 use crate::listen::acceptor::Acceptor;
 use crate::listen::{AcceptedConnection, ConnectionSlot, OpenPort, balance};
 use crate::overload::CountedSocket;
@@ -124,6 +125,7 @@ fn start(
 ) {
     let Some(slot) = slot else {
         worker.count_outcome(OutcomeSource::Connection(port.address), Reason::ConnectionLimit);
+        events::downstream_refused(peer, port.address.port, Reason::ConnectionLimit);
         return worker.report_limit(ClosingLimit::ConnectionsPerPort, peer);
     };
 
@@ -143,6 +145,7 @@ pub(crate) fn serve(
     AcceptedConnection { peer, slot, assignment, counted }: AcceptedConnection,
 ) {
     let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
+        events::downstream_refused(peer, slot.port().address.port, Reason::OutOfDescriptors);
         return worker.refuse_connection(slot.port().address, Reason::OutOfDescriptors); // epoll registration failed
     };
 

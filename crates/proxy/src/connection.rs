@@ -21,7 +21,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{Alpn, BindAddress, ClientNetworks, ProxyProtocolMode, SocketOptions};
+use portcullis_model::{
+    Alpn, BindAddress, ClientNetworks, NamedTlsValue as _, ProxyProtocolMode, SocketOptions,
+};
 use portcullis_routing::Scheme;
 use portcullis_telemetry::Outcome;
 use tokio::net::TcpStream;
@@ -30,6 +32,7 @@ use self::policy::ConnectionPolicy;
 pub(crate) use self::redirected::serve as serve_redirected;
 pub(crate) use self::task::{Counts, serve};
 use crate::buffers::InBuf;
+use crate::events::{self, Cause, DownstreamConnection};
 use crate::exchange::Client;
 use crate::limits::Limits;
 use crate::listen::proxy_protocol::{self, Addresses, Header};
@@ -94,33 +97,31 @@ impl Connection {
             self.client.destination = stream.local_addr().unwrap_or(self.client.destination);
         }
         let config = self.worker.config();
-        let served = config.port(&self.address).ok_or(Reason::NoListener)?;
+        let served = config.port(&self.address).ok_or_else(|| self.refused(Reason::NoListener))?;
         let socket = &served.clients.socket;
         self.configure_socket(socket, &stream);
 
         if let Some(mode) = proxy_protocol_mode(socket, proxy_protocol) {
             let peers = served.clients.proxy_protocol_peers.as_deref();
-            self.read_proxy_header(mode, peers, &mut stream, &mut input).await?;
+            self.read_proxy_header(mode, peers, &mut stream, &mut input)
+                .await
+                .map_err(|reason| self.refused(reason))?;
         }
 
         // A TCP listener takes all of its port's connections, whatever they send.
         if let Some(listener) = served.l4.catch_all() {
-            self.admit(served, served.clients.listener(&listener.listener.id)).await?;
+            self.admit(served, served.clients.listener(&listener.listener.id))
+                .await
+                .map_err(|reason| self.refused(reason))?;
             let stream = Stream::Plaintext(stream);
             return Ok(Box::pin(tcp_route::serve(self, stream, input, Arc::clone(listener))));
         }
 
         // From here on, a failure also goes to the connection's access log.
         self.client.start_log(&self.worker, served);
-        let log = self.client.log.clone();
-        let on_failure = |reason: &Reason| {
-            if let Some(log) = &log {
-                log.on_failure(*reason);
-            }
-        };
 
-        if !self.uses_tls(served, &mut stream, &mut input).await.inspect_err(on_failure)? {
-            self.admit(served, served.clients.plaintext()).await.inspect_err(on_failure)?;
+        if !self.uses_tls(served, &mut stream, &mut input).await.map_err(|reason| self.refused(reason))? {
+            self.admit(served, served.clients.plaintext()).await.map_err(|reason| self.refused(reason))?;
             let may_be_http2 = true;
             return Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, may_be_http2)));
         }
@@ -128,15 +129,33 @@ impl Connection {
         // The ClientHello is read ahead of the handshake only if SNI decides on a TLS listener or on client settings.
         let needs_sni_first = served.l4.has_tls_listeners() || !served.clients.is_empty();
         if needs_sni_first
-            && let Some(sni_match) =
-                Box::pin(self.inspect_hello(served, &mut stream, &mut input)).await.inspect_err(on_failure)?
+            && let Some(sni_match) = Box::pin(self.inspect_hello(served, &mut stream, &mut input))
+                .await
+                .map_err(|reason| self.refused(reason))?
         {
-            if let Some(log) = &log {
+            if let Some(log) = &self.client.log {
                 log.cancel();
             }
             return Ok(Box::pin(tls_route::serve(self, config, stream, input, sni_match)));
         }
-        Box::pin(self.start_tls(served, stream, input)).await.inspect_err(on_failure)
+        Box::pin(self.start_tls(served, stream, input)).await
+    }
+
+    /// Logs why the connection is refused, also in its access log if that has started, and returns the reason.
+    #[cold]
+    fn refused(&self, reason: Reason) -> Reason {
+        if let Some(log) = &self.client.log {
+            log.on_failure(reason);
+        }
+        events::downstream_refused(self.client.address, self.address.port, reason);
+        reason
+    }
+
+    /// Logs why the connection ends. `cause` is only called if debug events are enabled.
+    #[cold]
+    fn log_close(&self, protocol: &'static str, cause: impl FnOnce() -> Cause) {
+        DownstreamConnection { client: &self.client.address, address: &self.address, protocol }
+            .closed(None, cause);
     }
 
     /// Applies the port's socket options, and starts its timeout for inspecting the first bytes.
@@ -222,7 +241,9 @@ impl Connection {
             Box::pin(tls::accept(&served.table, &served.tls, stream, on_unknown_name, on_end));
         let established = with_timeout(&self.timer, self.worker.turns.handshake(handshake.as_mut())).await;
         drop(handshake);
-        let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
+        let established =
+            established.unwrap_or(Err(Reason::ClientTimeout)).map_err(|reason| self.refused(reason))?;
+        log_handshake(&self.client, &established);
 
         self.worker.metrics.tls_handshakes.add(1);
         self.timer.set_for_client(ClientWait::Head, self.worker.shared.options.limits.head_timeout);
@@ -327,6 +348,30 @@ impl Connection {
             None => Err(Reason::ClientTimeout),
         }
     }
+}
+
+/// Logs what a TLS handshake over TCP has selected.
+#[cold]
+fn log_handshake(client: &Client, established: &tls::TlsConnection) {
+    let alpn = established.alpn.map(Alpn::as_str);
+    events::tls_completed(
+        &client.address,
+        &established.listener.id,
+        established.server_name.as_deref(),
+        alpn,
+    );
+}
+
+/// Why an HTTP connection must be drained, if the proxy, the client's certificate or the listener's policy asks for that.
+#[cold]
+fn drain_cause(worker: &Worker, client: &Client, policy: &ConnectionPolicy) -> Option<Cause> {
+    if client.is_revoked() {
+        return Some(Cause::CertificateRevoked);
+    }
+    if worker.draining() {
+        return Some(Cause::Drain);
+    }
+    policy.drain_cause()
 }
 
 /// Whether and how a port expects a PROXY protocol header. Its socket options take precedence over `is_required`.

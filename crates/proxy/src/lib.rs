@@ -10,7 +10,7 @@
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
 //! module imports only from its own layer and lower ones, without cycles (checked by `xtask/tests/layers.rs`):
 //!
-//! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`, `start_error`
+//! 1. Settings and errors: `clock`, `error`, `events`, `limits`, `options`, `platform`, `reason`, `start_error`
 //! 2. I/O primitives: `batching`, `budget`, `buffers`, `http2`, `overload`, `spool`, `stream`, `tasks`, `timer`, `tunnel`, `turns`, `window`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `tap`, `view`
@@ -29,6 +29,7 @@ mod connection;
 mod control;
 mod deprecated;
 mod error;
+mod events;
 mod exchange;
 mod export;
 mod fetch;

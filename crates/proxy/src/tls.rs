@@ -24,7 +24,7 @@ pub(crate) mod x509_v1;
 pub(crate) use client_auth::ClientAuth;
 pub(crate) use clients::requires_certificate;
 pub(crate) use forwarded::{CachedPrincipal, hex, server_certificate};
-pub(crate) use handshake::{Selection, accept, choose};
+pub(crate) use handshake::{Selection, TlsConnection, accept, choose};
 pub(crate) use outcome::configured_name;
 pub(crate) use sessions::TlsPort;
 pub(crate) use tickets::{TicketKeys, TicketSecrets};

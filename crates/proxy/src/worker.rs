@@ -183,8 +183,8 @@ impl Worker {
             scheduler.needed().await;
             tokio::task::yield_now().await; // returns only after the runtime has polled for I/O
 
-            // While the scheduler is paused, the next round waits for the end of the pause. If throttling begins
-            // before that, the decision is made again.
+            // If all waiting namespaces are paused, the next round starts when the first pause ends. If another
+            // namespace begins to wait before that, the decision is made again.
             if let Some(end) = scheduler.paused_until()
                 && tokio::time::timeout_at(end.into(), scheduler.throttling()).await.is_ok()
             {

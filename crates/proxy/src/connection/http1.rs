@@ -17,11 +17,13 @@ use portcullis_telemetry::Outcome;
 
 use self::downstream::Http1;
 use self::head::{HeadWait, Next};
+use super::linger::{self, LastRequest};
 use super::rejection::Rejection;
-use super::{Connection, http2, linger};
+use super::{Connection, drain_cause, http2};
 use crate::batching;
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
+use crate::events::Cause;
 use crate::exchange::{ConnectionContext, Downstream, ExchangeOutcome, run};
 use crate::listen::proxy_protocol;
 use crate::reason::Reason;
@@ -38,6 +40,9 @@ pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(100 * 24 * 3600);
 /// The largest response body after which the connection may close without lingering, in bytes. A larger one may
 /// still be in flight, so a client that sends more data after all would lose the rest to a TCP reset.
 const SMALL_BODY_BYTES: u64 = 2048;
+
+/// The name of HTTP/1 in debug events.
+const PROTOCOL: &str = "http1";
 
 /// Why [`serve_requests`] returned a connection that is still open.
 enum PausedStream {
@@ -101,14 +106,19 @@ async fn serve_requests(
             Next::Idle => return Some(PausedStream::Idle(http1.into_stream())),
             Next::Http2(prefix) => return Some(PausedStream::Http2(http1.into_stream(), prefix)),
             Next::Rejected(rejection) => {
+                connection.log_close(PROTOCOL, || rejection_cause(&http1, rejection));
                 reject(connection, &mut http1, rejection).await;
                 break;
             }
             Next::Evicted => {
+                connection.log_close(PROTOCOL, || Cause::Evicted);
                 reject(connection, &mut http1, Rejection::TIMED_OUT).await;
                 return None; // its room is needed now, so it does not linger
             }
-            Next::End => return None,
+            Next::End(cause) => {
+                connection.log_close(PROTOCOL, || cause);
+                return None;
+            }
         };
 
         let mut record = Record::new(connection.client.address, scratch.request.version());
@@ -127,6 +137,12 @@ async fn serve_requests(
         }
         log(connection, &record);
 
+        if http1.can_reuse() {
+            *wait = HeadWait::after_request(connection, active_permit.is_some());
+            continue;
+        }
+
+        connection.log_close(PROTOCOL, || last_exchange_cause(connection, &http1, &record));
         if !http1.ended() {
             http1.abort();
             return None;
@@ -137,15 +153,41 @@ async fn serve_requests(
         if http1.was_shed() && is_bodiless && http1.can_close_without_lingering() {
             return None; // a pipelined request may lose the 503 to a reset, but waiting would hold up other clients
         }
-        if !http1.can_reuse() {
-            break;
-        }
-        *wait = HeadWait::after_request(connection, active_permit.is_some());
+        break;
     }
 
     let last_request = http1.last_request();
     linger::close(http1.into_stream(), connection, last_request).await;
     None
+}
+
+/// Why a connection takes no request after the exchange of `record`.
+fn last_exchange_cause(connection: &Connection, http1: &Http1, record: &Record) -> Cause {
+    let Connection { worker, client, address, policy, .. } = connection;
+    if !http1.ended() || http1.was_shed() {
+        return Cause::Code(record.reason);
+    }
+    if let Some(cause) = drain_cause(worker, client, policy) {
+        return cause;
+    }
+
+    if worker.overload.disables_keepalive() {
+        Cause::Code(Reason::Overloaded)
+    } else if worker.config().port(address).is_none() {
+        Cause::ConfigurationChanged
+    } else if http1.last_request() == LastRequest::Uploading {
+        Cause::UnreadRequestBody
+    } else {
+        Cause::NoKeepAlive
+    }
+}
+
+/// Why a connection closes whose request head was rejected.
+fn rejection_cause(http1: &Http1, rejection: Rejection) -> Cause {
+    if proxy_protocol::has_signature(http1.input.filled()) {
+        return Cause::UnexpectedProxyHeader;
+    }
+    Cause::Code(rejection.reason)
 }
 
 /// Routes one request, forwards it and relays the response.
@@ -212,6 +254,7 @@ async fn run_tunnel(
         tunnel::upgraded(&worker.tunnels, &worker.metrics, &mut stream, input, &mut endpoint, from_endpoint)
             .await;
     log(connection, &record);
+    connection.log_close(PROTOCOL, || Cause::TunnelClosed);
 }
 
 /// A request parser with the listener's limits.

@@ -13,7 +13,8 @@ use portcullis_http2::{self as codec, Config, ConnectionError, ExceededLimit, Ro
 use portcullis_model::BindAddress;
 
 use super::http1::NO_TIMEOUT;
-use super::{Connection, ConnectionPolicy, linger};
+use super::{Connection, ConnectionPolicy, drain_cause, linger};
+use crate::events::{Cause, DownstreamConnection};
 use crate::exchange::Client;
 use crate::http2::{BodyMeter, Keepalive, SEND_BUFFER, Transport, WindowTuner};
 use crate::overload::{SharedConnection, UnroutedRequest, costs};
@@ -86,8 +87,25 @@ enum Ending {
     Graceful,
     /// With a GOAWAY that has an error.
     Rejected,
-    /// Without sending anything more. With a reason, the connection is counted as refused.
-    Dropped(Option<Reason>),
+    /// Without sending anything more.
+    Dropped {
+        cause: Cause,
+        /// Set if the connection is counted as refused.
+        refusal: Option<Reason>,
+    },
+}
+
+impl Ending {
+    /// A connection that is dropped, and not counted as refused.
+    fn dropped(cause: Cause) -> Ending {
+        Ending::Dropped { cause, refusal: None }
+    }
+}
+
+impl SharedConnectionState {
+    fn events(&self) -> DownstreamConnection<'_> {
+        DownstreamConnection { client: &self.client.address, address: &self.address, protocol: "http2" }
+    }
 }
 
 /// Serves a connection until it ends. `prefix` is what has already been read from it.
@@ -188,8 +206,9 @@ impl Driver {
         }
         if is_closed && !has_failed {
             let _ = self.transport.poll_send(cx); // the client may have closed only its sending side
-            let reason = (!self.shared.connection.has_preface()).then_some(Reason::Http2Protocol);
-            return Poll::Ready(Ending::Dropped(reason));
+            let refusal =
+                if self.shared.connection.has_preface() { None } else { Some(Reason::Http2Protocol) };
+            return Poll::Ready(Ending::Dropped { cause: Cause::Code(Reason::ClientClosed), refusal });
         }
 
         let SharedConnectionState { worker, client, policy, .. } = &*self.shared;
@@ -198,11 +217,11 @@ impl Driver {
             || policy.retired_port().is_some()
             || policy.poll_expired(cx).is_ready();
         if must_drain {
-            self.start_draining();
+            self.drain_by_policy();
         }
 
         if self.poll_keepalive_failed(cx).is_ready() {
-            return Poll::Ready(Ending::Dropped(None));
+            return Poll::Ready(Ending::dropped(Cause::KeepaliveTimeout));
         }
 
         if self.shared.uploads.total() > 0 {
@@ -222,7 +241,7 @@ impl Driver {
             return Poll::Ready(Ending::Rejected);
         }
         match ready!(sent) {
-            Err(()) => Poll::Ready(Ending::Dropped(None)),
+            Err(()) => Poll::Ready(Ending::dropped(Cause::Code(Reason::ClientClosed))),
             Ok(()) if self.shared.connection.is_finished() => Poll::Ready(Ending::Graceful),
             Ok(()) => Poll::Pending,
         }
@@ -257,15 +276,30 @@ impl Driver {
         worker.report_limit(limit, client.address);
     }
 
+    /// Logs why the connection has ended, with the error of its GOAWAY if that has one.
+    #[cold]
+    fn log_close(&self, ending: &Ending) {
+        let error = self.shared.connection.error();
+        let cause = || match ending {
+            _ if error.is_some() => Cause::ProtocolError,
+            Ending::Dropped { cause, .. } => *cause,
+            Ending::Rejected => Cause::ProtocolError,
+            Ending::Graceful if self.draining => Cause::Drained,
+            Ending::Graceful => Cause::Goaway,
+        };
+        self.shared.events().closed(error.as_ref().map(|error| error as _), cause);
+    }
+
     /// Ends the streams. Unless the connection is dropped, sends the remaining output and lingers, so that the client
     /// can read it.
     async fn close(&mut self, ending: Ending) {
         let SharedConnectionState { worker, connection, policy, .. } = &*self.shared;
+        self.log_close(&ending);
         connection.close();
-        if let Ending::Dropped(Some(reason)) = ending {
+        if let Ending::Dropped { refusal: Some(reason), .. } = ending {
             worker.metrics.refused(reason);
         }
-        if matches!(ending, Ending::Dropped(_)) {
+        if matches!(ending, Ending::Dropped { .. }) {
             return;
         }
 
@@ -296,7 +330,7 @@ impl Driver {
             self.awaits_first_request = false;
             self.shared.policy.count_request();
             if self.shared.policy.must_drain() {
-                self.start_draining();
+                self.drain_by_policy();
             }
         }
     }
@@ -325,7 +359,7 @@ impl Driver {
 
         // No GOAWAY is sent while streams are open, because some clients fail those on any GOAWAY.
         if !connection.has_streams() && tuner.is_idle(cx) {
-            self.start_draining();
+            self.start_draining(Cause::WindowIdle);
         }
     }
 
@@ -351,9 +385,19 @@ impl Driver {
     }
 
     /// Sends a graceful GOAWAY. Open streams continue.
-    fn start_draining(&mut self) {
+    fn start_draining(&mut self, cause: Cause) {
+        if !self.draining {
+            self.shared.events().draining(cause);
+        }
         self.draining = true;
         self.shared.connection.shut_down();
+    }
+
+    /// Sends a graceful GOAWAY because the proxy, the client's certificate or the listener's policy asks for that.
+    #[cold]
+    fn drain_by_policy(&mut self) {
+        let SharedConnectionState { worker, client, policy, .. } = &*self.shared;
+        self.start_draining(drain_cause(worker, client, policy).unwrap_or(Cause::MaxDuration));
     }
 
     /// The timeout that applies to the connection's current state.
@@ -376,7 +420,7 @@ impl Driver {
             && self.shared.worker.overload.disables_keepalive()
             && !self.shared.connection.has_streams()
         {
-            self.start_draining();
+            self.start_draining(Cause::Code(Reason::Overloaded));
         }
 
         let running = self.running_timeout();
@@ -435,10 +479,14 @@ impl Driver {
     fn on_timeout(&mut self, expired: RunningTimeout) -> Option<Ending> {
         let SharedConnectionState { worker, client, policy, connection, .. } = &*self.shared;
         match expired {
-            RunningTimeout::Preface => Some(Ending::Dropped(Some(Reason::ClientTimeout))),
+            RunningTimeout::Preface => {
+                let cause =
+                    if self.timer.is_evicted() { Cause::Evicted } else { Cause::Code(Reason::ClientTimeout) };
+                Some(Ending::Dropped { cause, refusal: Some(Reason::ClientTimeout) })
+            }
             // The connection's room is needed now, so it does not wait for the client to read a GOAWAY.
             RunningTimeout::Head(_) if self.timer.is_evicted() => {
-                Some(Ending::Dropped(Some(Reason::ClientTimeout)))
+                Some(Ending::Dropped { cause: Cause::Evicted, refusal: Some(Reason::ClientTimeout) })
             }
             RunningTimeout::Head(_) => {
                 connection.fail(ConnectionError::ExcessiveLoad);
@@ -447,7 +495,7 @@ impl Driver {
             }
             RunningTimeout::Idle => {
                 self.is_evicted = self.timer.is_evicted();
-                self.start_draining();
+                self.start_draining(if self.is_evicted { Cause::Evicted } else { Cause::IdleTimeout });
                 None
             }
             RunningTimeout::Draining => {
@@ -458,7 +506,7 @@ impl Driver {
                     && connection.last_received().elapsed() < drain_timeout
                     && self.drained_since.is_some_and(|since| since.elapsed() < body_timeout);
                 if !may_be_reading {
-                    return Some(Ending::Dropped(None));
+                    return Some(Ending::dropped(Cause::Drained));
                 }
                 self.timer.set_for_client(ClientWait::NextRequest, drain_timeout);
                 None

@@ -25,6 +25,7 @@ mod unidirectional;
 pub(crate) mod unvalidated;
 
 use std::cell::{Cell, RefCell};
+use std::fmt::Display;
 use std::future::pending;
 use std::pin::pin;
 use std::rc::Rc;
@@ -33,7 +34,7 @@ use std::sync::Arc;
 use portcullis_http2::ResetLimit;
 use portcullis_model::{BindAddress, HostTls, ListenerId};
 use portcullis_routing::Scheme;
-use quinn::{Connection, Incoming, ServerConfig};
+use quinn::{Connection, ConnectionError, Incoming, ServerConfig};
 use tokio::sync::Notify;
 
 pub use self::fuzzing::{Http3Part, http3_head, http3_parts, http3_trailers};
@@ -48,6 +49,7 @@ use self::send_queue::SendQueue;
 use self::send_window::SendWindow;
 use self::unvalidated::HandshakePermit;
 use super::ConnectionPolicy;
+use crate::events::{self, Cause, DownstreamConnection};
 use crate::exchange::Client;
 use crate::limits::Limits;
 use crate::overload::{SharedConnection, costs};
@@ -57,6 +59,9 @@ use crate::shared::outcomes::OutcomeSource;
 use crate::timer::{ClientWait, Timer, with_timeout};
 use crate::tls::{ClientAuth, Selection};
 use crate::worker::Worker;
+
+/// The name of HTTP/3 in debug events.
+const PROTOCOL: &str = "http3";
 
 /// What the streams of a connection share.
 struct SharedConnectionState {
@@ -102,7 +107,47 @@ impl SharedConnectionState {
         } else {
             self.worker.metrics.refused(Reason::Http3Protocol);
         }
+        self.log_close(Some(&format_args!("{code:?}")), Cause::ProtocolError);
         self.quic.close(code.into(), b"");
+    }
+
+    #[cold]
+    fn log_draining(&self, cause: Cause) {
+        DownstreamConnection {
+            client: &self.quic.remote_address(),
+            address: &self.address,
+            protocol: PROTOCOL,
+        }
+        .draining(cause);
+    }
+
+    #[cold]
+    fn log_close(&self, error: Option<&dyn Display>, cause: Cause) {
+        DownstreamConnection {
+            client: &self.quic.remote_address(),
+            address: &self.address,
+            protocol: PROTOCOL,
+        }
+        .closed(error, || cause);
+    }
+
+    /// Logs why the driver has ended. The connection is still open if it has drained, or is closed for a limit.
+    #[cold]
+    fn log_end(&self, close_code: Code) {
+        let Some(error) = self.quic.close_reason() else {
+            let cause =
+                if close_code == Code::NoError { Cause::Drained } else { Cause::Code(Reason::StreamResets) };
+            return self.log_close(None, cause);
+        };
+        let cause = match error {
+            ConnectionError::LocallyClosed => return, // `fail` has logged it, or the worker is stopping
+            ConnectionError::TimedOut => Cause::IdleTimeout,
+            ConnectionError::ApplicationClosed(_)
+            | ConnectionError::ConnectionClosed(_)
+            | ConnectionError::Reset => Cause::Code(Reason::ClientClosed),
+            _ => Cause::ProtocolError,
+        };
+        self.log_close(Some(&error), cause);
     }
 
     /// Records that the client opened a unidirectional stream of this type. False if it had opened one before.
@@ -133,7 +178,8 @@ pub(crate) async fn serve(
     handshake_permit: Option<HandshakePermit>,
 ) {
     let timer = worker.timer();
-    timer.identify_client(incoming.remote_address().ip(), &address);
+    let client = incoming.remote_address();
+    timer.identify_client(client.ip(), &address);
     timer.set_for_client(ClientWait::Head, worker.shared.options.limits.head_timeout);
 
     // Accepting computes the handshake's signature, so it waits for its turn like other handshakes.
@@ -145,6 +191,9 @@ pub(crate) async fn serve(
         Err(error) => Err(failure_reason(&error)),
     };
     drop(handshake_permit);
+    if let Err(reason) = &established {
+        events::downstream_refused(client, address.port, reason.unwrap_or(Reason::TlsHandshake));
+    }
 
     match established {
         Ok(established) => {
@@ -166,6 +215,7 @@ async fn run(
     let policy = match admit(worker, &address, &selection.listener.id).await {
         Ok(policy) => policy,
         Err(reason) => {
+            events::downstream_refused(quic.remote_address(), address.port, reason);
             worker.refuse_connection(address, reason);
             return quic.close(Code::ExcessiveLoad.into(), b"");
         }
@@ -179,6 +229,7 @@ async fn run(
         Some(Ok(control)) => control,
         Some(Err(_)) => return,
         None => {
+            events::downstream_refused(quic.remote_address(), address.port, Reason::ClientTimeout);
             worker.metrics.refused(Reason::ClientTimeout);
             return quic.close(Code::StreamCreation.into(), b"");
         }
@@ -213,6 +264,7 @@ async fn run(
         () = revoked(client_auth.as_deref(), worker, &address) => {}
         () = driver.serve() => {}
     }
+    shared.log_end(driver.close_code);
     shared.quic.close(driver.close_code.into(), b"");
     // A draining process may exit once this connection counts as closed, so first let quinn's task send the close.
     tokio::task::yield_now().await;
@@ -238,6 +290,7 @@ fn describe_client(
     client.server_name.clone_from(&selection.server_name);
     client.fingerprints.clone_from(&selection.fingerprints);
 
+    events::tls_completed(&peer, &selection.listener.id, selection.server_name.as_deref(), Some("h3"));
     if let Some(served) = worker.config().port(address) {
         client.start_log(worker, served);
     }

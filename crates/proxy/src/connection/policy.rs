@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use portcullis_model::ClientOptions;
 
 use crate::buffers::READ_BUFFER_BYTES;
+use crate::events::Cause;
 use crate::limits::Limits;
 use crate::listen::connection_counts::ListenerSlot;
 use crate::reason::Reason;
@@ -115,6 +116,19 @@ impl ConnectionPolicy {
         state.requests_left.get() == Some(0)
             || self.retired_port().is_some()
             || state.expiry.as_ref().is_some_and(|(at, _)| *at <= Instant::now())
+    }
+
+    /// Which of the conditions of `must_drain` holds, if any.
+    #[cold]
+    pub(crate) fn drain_cause(&self) -> Option<Cause> {
+        if !self.must_drain() {
+            return None;
+        }
+        if self.retired_port().is_some() {
+            return Some(Cause::ConfigurationChanged);
+        }
+        let has_requests_left = self.0.as_ref()?.requests_left.get() != Some(0);
+        Some(if has_requests_left { Cause::MaxDuration } else { Cause::MaxRequests })
     }
 
     /// Ready when the connection reaches its maximum duration.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Connection;
 use crate::buffers::InBuf;
+use crate::events::Cause;
 use crate::l4::select::{self, L4Client};
 use crate::reason::Reason;
 use crate::stream::Stream;
@@ -28,6 +29,7 @@ pub(super) async fn serve(
         Ok(cluster) => cluster,
         Err(reason) => {
             record.reason = reason;
+            connection.log_close("tcp", || Cause::Code(reason));
             return record.end(worker);
         }
     };
@@ -37,6 +39,7 @@ pub(super) async fn serve(
         Ok(endpoint) => relay(&connection, &mut stream, input, endpoint, &mut record, pending()).await,
         Err(reason) => reason,
     };
+    connection.log_close("tcp", || Cause::Code(record.reason));
     record.end(worker);
 }
 

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use portcullis_model::ListenerProtocol;
 use tokio::net::TcpStream;
 
-use super::Connection;
 use super::tcp_route::relay;
+use super::{Connection, log_handshake};
 use crate::buffers::InBuf;
+use crate::events::Cause;
 use crate::l4::select::L4Client;
 use crate::l4::{ClientHello, ClientHelloReader, select};
 use crate::reason::Reason;
@@ -67,6 +68,7 @@ pub(super) async fn serve(
         forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
     record.reason = forwarding.await.unwrap_or_else(|reason| reason);
     record.server_name = server_name;
+    connection.log_close("tls", || Cause::Code(record.reason));
     record.end(&connection.worker);
 }
 
@@ -99,6 +101,7 @@ async fn forward(
         let accepting = worker.turns.handshake(handshake.as_mut());
         let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
         worker.metrics.tls_handshakes.add(1);
+        log_handshake(&connection.client, &established);
         (Stream::Tls(established.stream), established.client_auth)
     } else {
         (Stream::Plaintext(stream), None)

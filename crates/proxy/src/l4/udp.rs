@@ -24,6 +24,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 use super::L4Listener;
+use crate::events;
 use crate::listen::OpenPort;
 use crate::reason::Reason;
 use crate::shared::outcomes::OutcomeSource;
@@ -177,6 +178,7 @@ impl Flows {
         let make = || Rc::new(Flow::new(&self.worker, peer, &listener));
         let inserted = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
         let Ok(inserted) = inserted else {
+            events::downstream_refused(peer.client, self.port.address.port, Reason::FlowLimit);
             self.worker.refuse_connection(self.port.address, Reason::FlowLimit);
             return None;
         };

@@ -15,7 +15,7 @@ use crate::overload::CountedSocket;
 use crate::reason::Reason;
 use crate::shared::ClosingLimit;
 use crate::worker::Worker;
-use crate::{connection, platform};
+use crate::{connection, events, platform};
 
 /// Accepts the redirected connections of a pod.
 pub(super) struct PodAcceptor {
@@ -78,13 +78,16 @@ impl PodAcceptor {
     fn start(&self, stream: TcpStream, peer: SocketAddr) {
         let worker = &self.worker;
         let Some(permit) = self.connections.try_acquire() else {
+            events::downstream_refused(peer, self.local.port(), Reason::ConnectionLimit);
             return worker.report_limit(ClosingLimit::PodConnections, peer);
         };
 
         let Some(destination) = self.redirected_from(&stream, peer) else {
+            events::downstream_refused(peer, self.local.port(), Reason::NoListener);
             return worker.metrics.refused(Reason::NoListener);
         };
         let Ok(stream) = tokio::net::TcpStream::from_std(stream) else {
+            events::downstream_refused(peer, destination.port(), Reason::OutOfDescriptors);
             return worker.metrics.refused(Reason::OutOfDescriptors); // epoll registration failed
         };
 

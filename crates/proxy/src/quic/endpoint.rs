@@ -19,6 +19,7 @@ use super::port_state::PortState;
 use super::socket::{Socket, Sockets};
 use crate::connection::http3;
 use crate::connection::http3::unvalidated::UnvalidatedHandshakes;
+use crate::events;
 use crate::limits::{H3_CONNECTION_WINDOW, H3_GROWN_STREAM_WINDOW, H3_STREAM_WINDOW, Limits};
 use crate::listen::OpenPort;
 use crate::reason::Reason;
@@ -221,10 +222,18 @@ impl Acceptor {
         serves && (self.worker.is_accepting() || self.port_state.is_handed_over())
     }
 
+    /// Sends CONNECTION_REFUSED, and logs why.
+    #[cold]
+    fn refuse(&self, incoming: Incoming, reason: Reason) {
+        events::downstream_refused(incoming.remote_address(), self.port.address.port, reason);
+        incoming.refuse();
+    }
+
     /// Starts the task of a new connection, unless the client is refused or must first validate its address.
     fn start(&self, incoming: Incoming) {
         if !self.is_open() {
-            return incoming.refuse();
+            let reason = if self.worker.is_accepting() { Reason::NoListener } else { Reason::Shutdown };
+            return self.refuse(incoming, reason);
         }
 
         // Under many handshakes, a Retry makes the client prove its address before it costs anything.
@@ -233,6 +242,7 @@ impl Acceptor {
         let is_validated = incoming.remote_address_validated();
         if !is_validated && self.unvalidated.count() >= limits.quic_handshakes && incoming.may_retry() {
             worker.metrics.quic_retries.add(1);
+            events::quic_retry(incoming.remote_address(), self.port.address.port);
             // This fails only if `may_retry` is false.
             let _ = incoming.retry();
             return;
@@ -240,7 +250,7 @@ impl Acceptor {
 
         if !worker.overload.admits_quic_client() {
             worker.refuse_connection(self.port.address, Reason::Overloaded);
-            return incoming.refuse();
+            return self.refuse(incoming, Reason::Overloaded);
         }
 
         if self.port.is_nearly_full(limits.connections_per_port) {
@@ -251,7 +261,7 @@ impl Acceptor {
             worker.overload.make_room_on(&self.port.address, limits.connections_per_port);
             worker.count_outcome(OutcomeSource::Connection(self.port.address), Reason::ConnectionLimit);
             worker.report_limit(ClosingLimit::ConnectionsPerPort, incoming.remote_address());
-            return incoming.refuse();
+            return self.refuse(incoming, Reason::ConnectionLimit);
         };
 
         let handshake_permit = if is_validated { None } else { Some(self.unvalidated.acquire()) };

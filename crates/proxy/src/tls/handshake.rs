@@ -19,6 +19,7 @@ use super::forwarded::CachedPrincipal;
 use super::outcome::{counted_name, outcome, reason};
 use super::sessions::TlsPort;
 use super::unknown_name::{UNRECOGNIZED_NAME_ALERT, unknown_name};
+use crate::events;
 use crate::reason::Reason;
 use crate::stream::{Plaintext, Tls};
 
@@ -146,9 +147,13 @@ pub(crate) fn choose<R>(
     let listener = table.listener_for_sni(name.as_deref()).ok_or_else(|| unknown_name(name.as_deref()))?;
     let listener = Arc::clone(listener.settings());
 
-    let tls = port.listener(&listener.id).ok_or(Reason::NoCertificate)?;
+    let no_certificate = || {
+        events::tls_rejected(Some(&listener.id), name.as_deref(), Reason::NoCertificate);
+        Reason::NoCertificate
+    };
+    let tls = port.listener(&listener.id).ok_or_else(no_certificate)?;
     let tls = Arc::clone(tls.for_name(name.as_deref()));
-    let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
+    let config = Arc::clone(tls.config(hello).ok_or_else(no_certificate)?);
     Ok(Selection {
         listener,
         tls,

@@ -21,8 +21,9 @@ use super::balancer::Random;
 use super::cluster::Target;
 use super::connection::UpstreamStream;
 use super::dns::AddressLease;
-use super::settings::{ConnectionSettings, is_exhausted};
+use super::settings::{ConnectionSettings, exhaustion_cause, is_exhausted};
 use crate::error::{ProxyError, Replay, Stage};
+use crate::events::{self, Cause};
 use crate::http2::{BodyMeter, SEND_BUFFER, Transport};
 use crate::limits::Limits;
 use crate::overload::{OverloadManager, SharedConnection, costs};
@@ -90,6 +91,7 @@ pub(super) struct Http2Pool {
 
 /// One HTTP/2 connection.
 pub(crate) struct Http2Connection {
+    target: Arc<Target>,
     connection: Connection,
     permits: Rc<SharedConnection>,
     /// Ends when the endpoint's SETTINGS arrive, or the connection closes.
@@ -208,7 +210,7 @@ impl Settings {
 impl Http2Pool {
     /// Reserves a stream on the oldest connection with capacity, so that newer ones can become idle and close.
     pub(super) fn slot(&self) -> Option<StreamSlot> {
-        self.retain(Http2Connection::is_open);
+        self.retain(Http2Connection::is_open, Cause::IdleTimeout);
         self.connections.borrow().iter().find(|conn| conn.has_capacity()).map(Http2Connection::slot)
     }
 
@@ -219,11 +221,13 @@ impl Http2Pool {
     }
 
     /// Drops the connections for which `is_kept` is false, and remembers the stream limit that they announced.
-    fn retain(&self, is_kept: impl Fn(&Http2Connection) -> bool) {
+    /// `idle_cause` is logged for one that is dropped although it is open.
+    fn retain(&self, is_kept: impl Fn(&Http2Connection) -> bool, idle_cause: Cause) {
         self.connections.borrow_mut().retain(|conn| {
             if is_kept(conn) {
                 return true;
             }
+            conn.log_draining(idle_cause);
             if let Some(max_streams) = conn.announced_max_streams() {
                 self.former_max_streams.set(Some(max_streams));
             }
@@ -249,7 +253,7 @@ impl Http2Pool {
 
     /// Reserves a stream for extended CONNECT, which the endpoint must have enabled (RFC 8441 §3).
     pub(super) fn tunnel(&self) -> TunnelSlot {
-        self.retain(Http2Connection::is_open);
+        self.retain(Http2Connection::is_open, Cause::IdleTimeout);
         let connections = self.connections.borrow();
         let usable = connections.iter().find(|conn| conn.supports_extended_connect() && conn.has_capacity());
         if let Some(conn) = usable {
@@ -304,6 +308,7 @@ impl Http2Pool {
         }
 
         let conn = Rc::new(Http2Connection {
+            target: Arc::clone(target),
             connection,
             permits,
             settings_arrival: Rc::default(),
@@ -319,6 +324,7 @@ impl Http2Pool {
 
         tasks.spawn(driver::drive(
             transport,
+            Arc::clone(target),
             Rc::downgrade(&conn),
             AwaitedSettings(Rc::clone(&conn.settings_arrival)),
             settings,
@@ -331,9 +337,9 @@ impl Http2Pool {
         Ok(slot)
     }
 
-    /// Closes connections that have been idle for too long.
-    pub(super) fn sweep(&self, idle_timeout: Duration) {
-        self.retain(|conn| conn.is_open() && !conn.is_idle_for(idle_timeout));
+    /// Closes connections that have been idle for too long, and logs `cause` for them.
+    pub(super) fn sweep(&self, idle_timeout: Duration, cause: Cause) {
+        self.retain(|conn| conn.is_open() && !conn.is_idle_for(idle_timeout), cause);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -375,6 +381,35 @@ impl Http2Connection {
             && !self.lease.as_ref().is_some_and(AddressLease::has_ended)
             && self.connection.accepts_requests()
             && !self.connection.is_backlogged()
+    }
+
+    /// Logs why the connection leaves its pool, unless it has ended already, which its driver logs.
+    #[cold]
+    fn log_draining(&self, idle_cause: Cause) {
+        if !self.connection.is_finished() {
+            events::upstream_draining(&self.target.label, || self.closed_cause().unwrap_or(idle_cause));
+        }
+    }
+
+    /// Which of the conditions of `is_open` has failed, if any.
+    fn closed_cause(&self) -> Option<Cause> {
+        if let Some(managed) = &self.managed
+            && managed.is_exhausted()
+        {
+            return Some(exhaustion_cause(&managed.settings.options, managed.requests.get()));
+        }
+
+        if self.retired.get() {
+            Some(Cause::WindowIdle)
+        } else if self.lease.as_ref().is_some_and(AddressLease::has_ended) {
+            Some(Cause::DnsChanged)
+        } else if !self.connection.accepts_requests() {
+            Some(Cause::Goaway)
+        } else if self.connection.is_backlogged() {
+            Some(Cause::EndpointNotReading)
+        } else {
+            None
+        }
     }
 
     fn has_capacity(&self) -> bool {

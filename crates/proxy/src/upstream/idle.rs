@@ -6,9 +6,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 use std::time::{Duration, Instant};
 
+use super::cluster::Target;
 use super::connection::UpstreamStream;
 use super::socket::Socket;
 use super::tls::TlsStream;
+use crate::events::{self, Cause};
 
 /// One worker's idle connections to an endpoint, oldest first. Only a borrower competes for the lock.
 #[derive(Debug, Default)]
@@ -56,6 +58,15 @@ impl IdleConnection {
             matches!(self.stream.socket(), Socket::Managed(managed) if managed.is_exhausted(now));
         !is_exhausted && now.duration_since(self.since) < timeout
     }
+
+    /// Logs why a connection that is not usable is closed. `idle_cause` applies if it has only been idle for too long.
+    #[cold]
+    fn log_close(&mut self, target: &Target, now: Instant, idle_cause: Cause) {
+        events::upstream_closed(&target.label, || match self.stream.socket() {
+            Socket::Managed(managed) if managed.is_exhausted(now) => managed.exhaustion_cause(),
+            _ => idle_cause,
+        });
+    }
 }
 
 impl IdleList {
@@ -68,7 +79,7 @@ impl IdleList {
     }
 
     /// Keeps a connection, unless there are `limit` already.
-    pub(super) fn push(&self, stream: UpstreamStream, since: Instant, limit: usize) {
+    pub(super) fn push(&self, target: &Target, stream: UpstreamStream, since: Instant, limit: usize) {
         let stream = match stream {
             UpstreamStream::Plaintext(socket) => IdleStream::Plaintext(socket),
             UpstreamStream::Tls(stream) => IdleStream::Tls(stream),
@@ -77,23 +88,32 @@ impl IdleList {
         let mut idle = self.lock();
         if idle.len() < limit {
             idle.push(IdleConnection { stream, since });
+        } else {
+            events::upstream_closed(&target.label, || Cause::PoolFull);
         }
     }
 
     /// Takes the most recently used connection that has not expired. Expired ones on the way are closed.
-    pub(super) fn pop(&self, now: Instant, timeout: Duration) -> Option<UpstreamStream> {
+    pub(super) fn pop(&self, target: &Target, now: Instant, timeout: Duration) -> Option<UpstreamStream> {
         loop {
             let mut connection = self.lock().pop()?;
             if connection.is_usable(now, timeout) {
                 return Some(connection.stream.into());
             }
+            connection.log_close(target, now, Cause::IdleTimeout);
         }
     }
 
-    /// Closes the connections that have expired.
-    pub(super) fn close_expired(&self, timeout: Duration) {
+    /// Closes the connections that have expired. `cause` is logged for those that have been idle for `timeout`.
+    pub(super) fn close_expired(&self, target: &Target, timeout: Duration, cause: Cause) {
         let now = Instant::now();
-        self.lock().retain_mut(|connection| connection.is_usable(now, timeout));
+        self.lock().retain_mut(|connection| {
+            let is_usable = connection.is_usable(now, timeout);
+            if !is_usable {
+                connection.log_close(target, now, cause);
+            }
+            is_usable
+        });
     }
 
     /// Takes the most recently used connection of those that have been idle for `min_idle_time`, for another worker.
@@ -118,6 +138,7 @@ impl IdleLists {
     /// at least `min_idle_time` and less than `timeout`. `start` is a random number.
     pub(super) fn take(
         &self,
+        target: &Target,
         start: usize,
         min_idle_time: Duration,
         timeout: Duration,
@@ -135,6 +156,7 @@ impl IdleLists {
                 connection.stream.socket().register_here().ok()?;
                 return Some(connection.stream.into());
             }
+            connection.log_close(target, now, Cause::IdleTimeout);
         }
     }
 }

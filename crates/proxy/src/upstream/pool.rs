@@ -39,6 +39,7 @@ use crate::batching::IoPolled;
 use crate::budget::SharedBudget;
 use crate::clock::Clock;
 use crate::error::ProxyError;
+use crate::events::{self, Cause};
 use crate::limits::Limits;
 use crate::overload::ReceiveBuffer;
 use crate::reason::Reason;
@@ -169,10 +170,33 @@ impl LocalTarget {
         if self.client.is_some() { timeout.min(default) } else { timeout }
     }
 
-    /// Closes the connections that have been idle for the timeout of their protocol.
-    fn close_idle(&self, http1_timeout: Duration, http2_timeout: Duration) {
-        self.idle.close_expired(http1_timeout);
-        self.h2_pool.sweep(http2_timeout);
+    /// Closes the connections that have been idle for the timeout of their protocol, and logs `cause` for them.
+    fn close_idle(&self, http1_timeout: Duration, http2_timeout: Duration, cause: Cause) {
+        self.idle.close_expired(&self.target, http1_timeout, cause);
+        self.h2_pool.sweep(http2_timeout, cause);
+    }
+
+    /// Logs the result of opening a connection.
+    #[cold]
+    fn log_connect(&self, opened: &Result<UpstreamStream, ProxyError>) {
+        match opened {
+            Ok(stream) => events::upstream_opened(&self.target.label, stream.is_tls()),
+            Err(ProxyError { reason, .. }) => {
+                events::upstream_failed(&self.target.label, *reason, || self.target.connect_error(*reason));
+            }
+        }
+    }
+
+    /// Logs a connect that the pool itself fails, and returns its error.
+    #[cold]
+    fn connect_failed(&self, reason: Reason) -> ProxyError {
+        events::upstream_failed(&self.target.label, reason, || None);
+        connect::failed(reason)
+    }
+
+    #[cold]
+    fn log_close(&self, cause: Cause) {
+        events::upstream_closed(&self.target.label, || cause);
     }
 
     /// Whether requests may share a connection, because it is HTTP/2 or ALPN may still select that.
@@ -355,10 +379,11 @@ impl Pools {
     fn reuse_idle(&self, endpoint: &LocalTarget, polled: Option<IoPolled>) -> Option<Upstream> {
         let now = Instant::now();
         let timeout = endpoint.idle_timeout(self.idle_timeout);
-        while let Some(mut stream) = endpoint.idle.pop(now, timeout) {
+        while let Some(mut stream) = endpoint.idle.pop(&endpoint.target, now, timeout) {
             if stream.is_idle(polled) {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
+            endpoint.log_close(Cause::EndpointClosed);
         }
         self.borrow_idle(endpoint, MIN_IDLE_TIME_TO_BORROW)
     }
@@ -373,10 +398,16 @@ impl Pools {
 
         let timeout = endpoint.idle_timeout(self.idle_timeout);
         loop {
-            let mut stream = endpoint.target.idle_lists.take(self.random.index(), min_idle_time, timeout)?;
+            let mut stream = endpoint.target.idle_lists.take(
+                &endpoint.target,
+                self.random.index(),
+                min_idle_time,
+                timeout,
+            )?;
             if stream.is_idle(None) {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
+            endpoint.log_close(Cause::EndpointClosed);
         }
     }
 
@@ -405,7 +436,7 @@ impl Pools {
         };
 
         timer.clear();
-        connected.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
+        connected.unwrap_or_else(|| Err(endpoint.connect_failed(Reason::ConnectTimeout)))
     }
 
     /// Opens an unpooled connection for an L4 client, under the picker's policy. `source` and `destination` are the
@@ -433,7 +464,7 @@ impl Pools {
         timer.set(self.connect_timeout(picker));
         let opened = with_timeout(timer, self.open(endpoint, request)).await;
         timer.clear();
-        opened.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
+        opened.unwrap_or_else(|| Err(endpoint.connect_failed(Reason::ConnectTimeout)))
     }
 
     /// Opens an unpooled connection to an address that belongs to no cluster.
@@ -470,7 +501,9 @@ impl Pools {
         request: ConnectRequest<'_>,
     ) -> Result<UpstreamStream, ProxyError> {
         self.memory.overload.on_new_connection();
-        connect::connect(&endpoint.target, request, &self.services.dns, &self.addresses).await
+        let opened = connect::connect(&endpoint.target, request, &self.services.dns, &self.addresses).await;
+        endpoint.log_connect(&opened);
+        opened
     }
 
     /// A stream on an HTTP/2 connection, or an HTTP/1 connection if ALPN selects that.
@@ -513,7 +546,7 @@ impl Pools {
         let stream =
             self.open(endpoint, ConnectRequest { requirement: ProtocolRequirement::Any, ..request }).await?;
         if stream.is_tls() && !stream.chose_http2() {
-            return Err(connect::failed(Reason::UpstreamProtocol));
+            return Err(endpoint.connect_failed(Reason::UpstreamProtocol));
         }
 
         // Only the endpoint's SETTINGS say whether it supports extended CONNECT.
@@ -535,7 +568,7 @@ impl Pools {
 
         let is_http2 = match protocol {
             UpstreamProtocol::Http2 if stream.is_tls() && !stream.chose_http2() => {
-                return Err(connect::failed(Reason::UpstreamProtocol));
+                return Err(endpoint.connect_failed(Reason::UpstreamProtocol));
             }
             UpstreamProtocol::Http2 => true,
             _ => stream.chose_http2(),
@@ -568,11 +601,14 @@ impl Pools {
         let now = Instant::now();
         if let Some(managed) = upstream.stream.managed() {
             managed.count_request();
-            if managed.is_exhausted(now) || endpoint.must_make_room() {
-                return;
+            if managed.is_exhausted(now) {
+                return endpoint.log_close(managed.exhaustion_cause());
+            }
+            if endpoint.must_make_room() {
+                return endpoint.log_close(Cause::CircuitBreaker);
             }
         }
-        endpoint.idle.push(upstream.stream, now, self.max_idle);
+        endpoint.idle.push(&endpoint.target, upstream.stream, now, self.max_idle);
         endpoint.target.queue.on_connection_returned();
     }
 
@@ -585,9 +621,9 @@ impl Pools {
         }
     }
 
-    /// Closes the connections that have been idle for this long, whatever their own timeouts.
+    /// Closes the connections that have been idle for this long, whatever their own timeouts, to relieve an overload.
     pub(crate) fn close_idle(&self, timeout: Duration) {
-        self.for_each_pool(|endpoint| endpoint.close_idle(timeout, timeout));
+        self.for_each_pool(|endpoint| endpoint.close_idle(timeout, timeout, Cause::Code(Reason::Overloaded)));
     }
 
     /// Closes expired idle connections and drops the state of unused clusters.
@@ -601,6 +637,7 @@ impl Pools {
             endpoint.close_idle(
                 endpoint.idle_timeout(self.idle_timeout),
                 endpoint.idle_timeout(self.http2.idle_timeout),
+                Cause::IdleTimeout,
             );
         });
 

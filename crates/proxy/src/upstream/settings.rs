@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 
 use super::cluster::next_id;
 use super::policy::CircuitCounters;
+use crate::events::Cause;
 use crate::listen::socket_options;
 
 /// The settings of a cluster's connections, if any differs from the default.
@@ -96,6 +97,12 @@ impl ConnectionSettings {
         let options = SocketOptions { tcp_keepalive, socket_buffer_bytes, ..SocketOptions::default() };
         socket_options::apply(&options, &SockRef::from(stream))
     }
+}
+
+/// Which limit a connection has reached for which `is_exhausted` holds, given its number of requests.
+pub(super) fn exhaustion_cause(options: &UpstreamConnectionOptions, requests: u32) -> Cause {
+    let has_max_requests = options.max_requests.is_some_and(|max| max > 0 && requests >= max);
+    if has_max_requests { Cause::MaxRequests } else { Cause::MaxDuration }
 }
 
 /// Whether a connection of this age, which has had this many requests, may take no more.

@@ -14,7 +14,8 @@ use tokio::net::{TcpStream, UnixStream};
 use super::dns::AddressLease;
 use super::pod_network::PodStream;
 use super::policy::ConnectionPermit;
-use super::settings::{ConnectionSettings, is_exhausted};
+use super::settings::{ConnectionSettings, exhaustion_cause, is_exhausted};
+use crate::events::Cause;
 use crate::overload::{CountedSocket, ReceiveBuffer};
 
 /// A socket connected to an endpoint.
@@ -53,6 +54,15 @@ impl ManagedSocket {
         let age = now.duration_since(self.opened);
         self.settings.as_ref().is_some_and(|settings| is_exhausted(&settings.options, age, self.requests))
             || self.lease.as_ref().is_some_and(AddressLease::has_ended)
+    }
+
+    /// Why `is_exhausted` holds.
+    pub(super) fn exhaustion_cause(&self) -> Cause {
+        let has_lost_address = self.lease.as_ref().is_some_and(AddressLease::has_ended);
+        match &self.settings {
+            Some(settings) if !has_lost_address => exhaustion_cause(&settings.options, self.requests),
+            _ => Cause::DnsChanged,
+        }
     }
 
     /// Reads at most the cluster's buffer limit. The proxy reads on only once it has passed on what it has, so limiting

@@ -9,8 +9,10 @@ use portcullis_http2::PREFACE;
 
 use super::downstream::Http1;
 use super::{NO_TIMEOUT, parser};
-use crate::connection::Connection;
 use crate::connection::rejection::Rejection;
+use crate::connection::{Connection, drain_cause};
+use crate::events::Cause;
+use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::timer::ClientWait;
 
@@ -30,7 +32,7 @@ pub(super) enum Next {
     /// Nothing yet. The task will be woken when the wait must be continued.
     Idle,
     /// The connection was closed or timed out while idle.
-    End,
+    End(Cause),
 }
 
 /// The part of a wait for a request that an idle connection keeps. Its deadline is in the connection's timer.
@@ -119,7 +121,7 @@ impl HeadReader<'_> {
                 Poll::Ready(Ok(_)) if !http1.input.is_empty() => {
                     return Poll::Ready(Next::Rejected(Rejection::MALFORMED));
                 }
-                Poll::Ready(_) => return Poll::Ready(Next::End),
+                Poll::Ready(_) => return Poll::Ready(Next::End(Cause::Code(Reason::ClientClosed))),
                 Poll::Pending => return self.poll_timeout(cx, http1),
             }
         }
@@ -154,6 +156,21 @@ impl HeadReader<'_> {
         }
     }
 
+    /// Which timeout has expired on a connection without input.
+    #[cold]
+    fn timeout_cause(&self) -> Cause {
+        let Connection { worker, client, timer, policy, .. } = self.connection;
+        if timer.is_evicted() {
+            Cause::Evicted
+        } else if self.wait.noticed_drain {
+            drain_cause(worker, client, policy).unwrap_or(Cause::Drain)
+        } else if self.wait.head_started {
+            Cause::Code(Reason::ClientTimeout)
+        } else {
+            Cause::IdleTimeout
+        }
+    }
+
     /// Decides how the wait goes on when no data is available: the connection ends, becomes idle, or keeps waiting for
     /// the rest of a head.
     fn poll_timeout(&mut self, cx: &mut Context<'_>, http1: &Http1) -> Poll<Next> {
@@ -161,7 +178,7 @@ impl HeadReader<'_> {
         let wait = &mut *self.wait;
         let closes_when_old = policy.options().is_some_and(|options| options.http1.close_at_max_duration);
         if closes_when_old && http1.input.is_empty() && policy.poll_expired(cx).is_ready() {
-            return Poll::Ready(Next::End);
+            return Poll::Ready(Next::End(Cause::MaxDuration));
         }
 
         // A drain shortens the wait instead of closing at once, because a request may be on its way.
@@ -187,7 +204,7 @@ impl HeadReader<'_> {
 
         let has_expired = timer.poll_expired(cx).is_ready();
         if http1.input.is_empty() {
-            return Poll::Ready(if has_expired { Next::End } else { Next::Idle });
+            return Poll::Ready(if has_expired { Next::End(self.timeout_cause()) } else { Next::Idle });
         }
 
         // Part of a head has arrived.

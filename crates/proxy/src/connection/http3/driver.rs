@@ -16,7 +16,9 @@ use super::SharedConnectionState;
 use super::control::{Control, NO_STREAM};
 use super::frame::Code;
 use super::{stream, unidirectional};
+use crate::connection::drain_cause;
 use crate::connection::http1::NO_TIMEOUT;
+use crate::events::Cause;
 use crate::shared::ClosingLimit;
 use crate::timer::{ClientWait, Timer};
 use crate::view::ConfigSnapshot;
@@ -103,7 +105,7 @@ impl Driver {
             let mut refreshed = pin!(shared.worker.refreshed.notified());
             refreshed.as_mut().enable();
             if self.phase == Phase::Open && self.should_drain() {
-                self.start_draining();
+                self.start_draining(self.drain_cause());
             }
             self.enforce_limits();
             self.return_window_growth();
@@ -167,8 +169,16 @@ impl Driver {
         !served.tls.is_unchanged(listener) || host_settings != self.shared.host_settings
     }
 
+    /// Why `should_drain` has returned true.
+    #[cold]
+    fn drain_cause(&self) -> Cause {
+        let SharedConnectionState { worker, client, policy, .. } = &*self.shared;
+        drain_cause(worker, &client.borrow(), policy).unwrap_or(Cause::ConfigurationChanged)
+    }
+
     /// Sends the first GOAWAY. Open streams continue.
-    fn start_draining(&mut self) {
+    fn start_draining(&mut self, cause: Cause) {
+        self.shared.log_draining(cause);
         self.phase = Phase::Draining;
         self.control.goaway(NO_STREAM);
     }
@@ -266,7 +276,9 @@ impl Driver {
                 self.control.ping();
                 self.timer_state = None;
             }
-            Phase::Open => self.start_draining(),
+            Phase::Open if self.timer.is_evicted() => self.start_draining(Cause::Evicted),
+            Phase::Open if self.shared.worker.draining() => self.start_draining(Cause::Drain),
+            Phase::Open => self.start_draining(Cause::IdleTimeout),
             Phase::Closing => return ControlFlow::Break(()),
         }
         ControlFlow::Continue(())

@@ -7,6 +7,7 @@ use quinn_proto::{TransportError, TransportErrorCode};
 use rustls_pki_types::CertificateDer;
 
 use super::frame::Code;
+use crate::events;
 use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::tls::{ClientAuth, Selection};
@@ -54,8 +55,10 @@ fn client_certificates(quic: &Connection) -> Vec<CertificateDer<'static>> {
     identity.downcast::<Vec<CertificateDer<'static>>>().map(|chain| *chain).unwrap_or_default()
 }
 
-/// Why a handshake failed. `None` if the TLS layer has already counted it.
+/// Logs the error of a failed handshake, and returns its reason. `None` if the TLS layer has already counted it.
 pub(super) fn failure_reason(error: &ConnectionError) -> Option<Reason> {
+    events::quic_handshake_failed(error);
+
     let is_about_certificate =
         |code| CERTIFICATE_ALERTS.iter().any(|alert| TransportErrorCode::crypto(*alert) == code);
     match error {

@@ -19,6 +19,7 @@ use super::probe::Probe;
 use super::queue::DatagramQueue;
 use super::socket::Peer;
 use super::{Flows, READS_PER_YIELD};
+use crate::events::{Cause, DownstreamConnection};
 use crate::l4::{L4Listener, select};
 use crate::overload::CountedSocket;
 use crate::reason::Reason;
@@ -271,6 +272,9 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
     flows.forget(&peer, &flow);
     record.received = flow.received.get();
     record.sent = flow.sent.get();
+    let connection =
+        DownstreamConnection { client: &peer.client, address: &flows.port.address, protocol: "udp" };
+    connection.closed(None, || Cause::Code(record.reason));
     record.end(worker);
 }
 

@@ -2,15 +2,20 @@
 
 use std::future::poll_fn;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+
+use portcullis_http2::Connection;
 
 use super::opening::AwaitedSettings;
 use super::{Http2Connection, Settings};
 use crate::error::ProxyError;
+use crate::events::{self, Cause};
 use crate::http2::{Keepalive, Transport, WindowTuner};
 use crate::reason::Reason;
 use crate::timer::{Timer, with_timeout};
+use crate::upstream::cluster::Target;
 use crate::upstream::connect;
 use crate::upstream::connection::UpstreamStream;
 use crate::window::{GrowingWindow, Progress, WindowBudget};
@@ -31,6 +36,7 @@ pub(super) async fn await_settings(transport: &mut Transport<UpstreamStream>) ->
 /// Drives a connection until it closes, or until it is unreferenced and its last stream has ended.
 pub(super) async fn drive(
     mut transport: Transport<UpstreamStream>,
+    target: Arc<Target>,
     conn: Weak<Http2Connection>,
     awaited_settings: AwaitedSettings,
     settings: Settings,
@@ -41,10 +47,10 @@ pub(super) async fn drive(
     let mut tuner = None;
     let mut awaited_settings = Some(awaited_settings);
 
-    // Yields true if the connection has finished in order, and false if it is broken.
-    let is_finished = poll_fn(|cx| {
+    // Yields `None` if the connection has finished in order, and otherwise why it is broken.
+    let driving = poll_fn(|cx| {
         if transport.poll_receive_in_turns(cx).is_ready() {
-            return Poll::Ready(false);
+            return Poll::Ready(Some(Cause::EndpointClosed));
         }
         if awaited_settings.is_some() && transport.connection.has_settings() {
             drop(awaited_settings.take()); // wakes the requests that wait for them
@@ -57,7 +63,7 @@ pub(super) async fn drive(
                 keepalive.ping_now(&transport.connection);
             }
             if keepalive.poll(cx, &transport.connection, settings.pings_when_idle).is_ready() {
-                return Poll::Ready(false);
+                return Poll::Ready(Some(Cause::KeepaliveTimeout));
             }
         }
 
@@ -72,17 +78,33 @@ pub(super) async fn drive(
             Poll::Ready(Err(_)) => {
                 // An endpoint may respond and close without reading the whole request.
                 let _ = transport.poll_receive(cx);
-                Poll::Ready(false)
+                Poll::Ready(Some(Cause::EndpointClosed))
             }
-            _ if transport.connection.is_finished() => Poll::Ready(true),
+            _ if transport.connection.is_finished() => Poll::Ready(None),
             _ => Poll::Pending,
         }
     });
 
-    if is_finished.await {
+    let broken_by = driving.await;
+    log_close(&target, &transport.connection, broken_by);
+    if broken_by.is_none() {
         timer.set(SHUTDOWN_TIMEOUT);
         with_timeout(&timer, poll_fn(|cx| transport.poll_shutdown(cx))).await;
     }
+}
+
+/// Logs why a connection has ended. `broken_by` is `None` if it has finished in order.
+#[cold]
+fn log_close(target: &Target, connection: &Connection, broken_by: Option<Cause>) {
+    events::upstream_closed(&target.label, || {
+        if connection.error().is_some() {
+            Cause::ProtocolError
+        } else if connection.has_goaway_after_requests() {
+            Cause::Goaway
+        } else {
+            broken_by.unwrap_or(Cause::Drained)
+        }
+    });
 }
 
 /// The tuner of a connection's stream window. The connection window stays as it is, because it has room for the growth.

@@ -11,6 +11,7 @@ use portcullis_model::{CircuitBreaker, UpstreamProtocol};
 
 use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
 use crate::error::ProxyError;
+use crate::events::Cause;
 use crate::reason::Reason;
 use crate::upstream::connect;
 use crate::upstream::policy::{CircuitCounters, ConnectionPermit, GaugeGuard, PolicyRequest};
@@ -159,10 +160,10 @@ impl Pools {
     pub(crate) fn close_wanted(&self) {
         self.for_each_pool(|endpoint| {
             if endpoint.must_make_room() {
-                endpoint.close_idle(Duration::ZERO, Duration::ZERO);
+                endpoint.close_idle(Duration::ZERO, Duration::ZERO, Cause::CircuitBreaker);
             } else if endpoint.is_wanted() && endpoint.target.queue.waiting.get() == 0 {
                 // Nobody waits for this endpoint's connections. Those that have just become idle are probably in use.
-                endpoint.close_idle(2 * RECHECK_INTERVAL, Duration::ZERO);
+                endpoint.close_idle(2 * RECHECK_INTERVAL, Duration::ZERO, Cause::CircuitBreaker);
             }
         });
     }

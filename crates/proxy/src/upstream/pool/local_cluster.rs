@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::{LocalTarget, Map, shrink};
+use crate::events;
 use crate::upstream::cluster::{Cluster, Target};
 use crate::upstream::policy::ClusterPolicy;
 
@@ -84,6 +85,9 @@ impl LocalCluster {
         if !previous.is_empty() {
             let remaining = version.targets.iter().filter_map(|target| previous.remove_entry(&target.id));
             self.pools.replace(remaining.collect());
+        }
+        for removed in previous.values() {
+            events::upstream_pool_removed(&removed.target.label);
         }
         self.current.replace(version);
     }

@@ -104,7 +104,7 @@ impl Pools {
             self.connect(endpoint, requirement, permit, ReceiveBuffer::Default, timer, timeout).await;
         match connected {
             Ok(UpstreamConnection::Http1(upstream)) => {
-                endpoint.idle.push(upstream.stream, Instant::now(), self.max_idle);
+                endpoint.idle.push(&endpoint.target, upstream.stream, Instant::now(), self.max_idle);
             }
             Ok(UpstreamConnection::Http2(slot)) => slot.release_unused(),
             Err(error) if planned.repetition.is_some() => endpoint.target.health.note_failure(&error),
@@ -119,7 +119,7 @@ impl LocalTarget {
     pub(super) fn take_preconnected(&self) -> Option<UpstreamStream> {
         let now = Instant::now();
         loop {
-            let stream = self.idle.pop(now, Duration::MAX)?;
+            let stream = self.idle.pop(&self.target, now, Duration::MAX)?;
             if stream.is_open() {
                 return Some(stream);
             }
