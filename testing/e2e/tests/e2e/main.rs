@@ -19,6 +19,7 @@ mod certificate_choice;
 mod certificate_expiry;
 mod commands;
 mod dashboard;
+mod debug_events;
 mod diff;
 mod differential;
 mod envoy_accepts;
