@@ -22,18 +22,20 @@ impl<'a> Authority<'a> {
     /// and [`HeadError::Host`] for anything else that is not `uri-host [ ":" port ]`. Zone identifiers and
     /// IPvFuture literals are rejected, because they mean nothing outside the sender.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, HeadError> {
+        // `port` keeps its leading colon.
         let (host, port) = match bytes {
             [b'[', ..] => split_literal(bytes)?,
-            _ => match memchr::memchr(b':', bytes).and_then(|colon| bytes.split_at_checked(colon)) {
-                Some((host, port)) => (host, port),
-                None => (bytes, &b""[..]),
-            },
+            _ => memchr::memchr(b':', bytes)
+                .and_then(|colon| bytes.split_at_checked(colon))
+                .unwrap_or((bytes, b"")),
         };
         let port = match port {
             [] | [b':'] => Ok(None),
             [b':', digits @ ..] => parse_port(digits).map(Some),
             _ => Err(HeadError::Host),
         };
+
+        // An `@` is never valid, so it is only searched for to tell the errors apart.
         match port {
             Ok(port) if host.first() == Some(&b'[') || syntax::is_reg_name(host) => Ok(Self { host, port }),
             _ if memchr::memchr(b'@', bytes).is_some() => Err(HeadError::Userinfo),

@@ -15,7 +15,7 @@ pub struct BodyDecoder {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Bytes remaining. 0 is the end.
+    /// A body with this many bytes remaining. 0 is the end.
     Length(u64),
     Chunked,
     UntilClose,

@@ -12,15 +12,15 @@ const NOT_REMOVABLE: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength
 /// The options in a head's Connection field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ConnectionOptions {
-    /// `close`
+    /// The field lists `close`.
     pub close: bool,
-    /// `keep-alive`
+    /// The field lists `keep-alive`.
     pub keep_alive: bool,
-    /// `upgrade`
+    /// The field lists `upgrade`.
     pub upgrade: bool,
     /// The sender accepts trailers: TE lists `trailers` (RFC 9110 §10.1.4).
     pub trailers: bool,
-    /// Whether it lists other fields, which are then hop-by-hop too.
+    /// The field lists the names of other fields, which are then hop-by-hop too.
     pub(crate) lists_other_fields: bool,
 }
 
@@ -31,9 +31,12 @@ impl ConnectionOptions {
             if value == b"keep-alive" {
                 options.keep_alive = true; // nearly every value, so it skips the list parser
             } else {
-                syntax::list(value).for_each(|token| options.add(token));
+                for token in syntax::list(value) {
+                    options.add(token);
+                }
             }
         }
+
         options.trailers = fields.has(Known::Te)
             && fields.known_values(Known::Te).flat_map(syntax::list).any(accepts_trailers);
         options
@@ -51,7 +54,7 @@ impl ConnectionOptions {
         }
     }
 
-    /// RFC 9112 §9.3: whether the connection persists by version and options.
+    /// Whether the connection persists after a message of this version with these options (RFC 9112 §9.3).
     #[must_use]
     pub fn keep_alive(self, version: Version) -> bool {
         match version {
@@ -61,21 +64,30 @@ impl ConnectionOptions {
     }
 }
 
-/// `trailers`, which has no weight (RFC 9110 §10.1.4).
+/// Whether an element of TE is `trailers`, which never has a weight (RFC 9110 §10.1.4).
 fn accepts_trailers(coding: &[u8]) -> bool {
     coding.eq_ignore_ascii_case(b"trailers")
 }
 
-/// The Upgrade field, if it applies: the version is HTTP/1.1, Connection lists it, and it offers no protocol that carries HTTP.
+/// The value of the Upgrade field, if it applies: the version is HTTP/1.1, Connection lists the field, it has exactly one
+/// line, and it offers a protocol but none that carries HTTP.
 pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Version) -> Option<Span> {
     if version != Version::Http11 || !options.upgrade || !fields.has(Known::Upgrade) {
         return None;
     }
-    let mut lines = fields.entries.iter().filter(|e| e.known == Some(Known::Upgrade));
-    let (first, None) = (lines.next()?, lines.next()) else { return None };
-    let value = first.value.slice(&fields.text);
-    let offered = syntax::list(value).next().is_some();
-    (offered && !syntax::list(value).any(carries_http)).then_some(first.value)
+
+    let mut lines = fields.entries.iter().filter(|entry| entry.known == Some(Known::Upgrade));
+    let line = lines.next()?;
+    if lines.next().is_some() {
+        return None;
+    }
+
+    let value = line.value.slice(&fields.text);
+    let offers_protocol = syntax::list(value).next().is_some();
+    if !offers_protocol || syntax::list(value).any(carries_http) {
+        return None;
+    }
+    Some(line.value)
 }
 
 /// Whether a tunnel with this protocol would carry further HTTP requests, which would bypass every rule: `h2c`, `HTTP/2.0`,
@@ -91,14 +103,19 @@ pub(crate) fn strip(fields: &mut Fields, options: ConnectionOptions) {
         remove_listed_fields(fields);
     }
     if fields.known.intersects(KnownSet::NOT_FORWARDED) {
-        fields.entries.retain(|e| e.known.is_none_or(|known| !KnownSet::NOT_FORWARDED.contains(known)));
+        fields
+            .entries
+            .retain(|entry| entry.known.is_none_or(|known| !KnownSet::NOT_FORWARDED.contains(known)));
         fields.known = fields.known.without(KnownSet::NOT_FORWARDED);
     }
 }
 
+/// Removes the fields that Connection lists. It skips those that it may not remove, and those that `strip` removes anyway.
 fn remove_listed_fields(fields: &mut Fields) {
-    let is_connection = |e: &&crate::fields::Entry| e.known == Some(Known::Connection);
-    let lists: Vec<Span> = fields.entries.iter().filter(is_connection).map(|e| e.value).collect();
+    let connection_lines = fields.entries.iter().filter(|entry| entry.known == Some(Known::Connection));
+    let lists: Vec<Span> = connection_lines.map(|entry| entry.value).collect();
+
+    // The text is moved out, so that names can be read from it while the entries change.
     let text = std::mem::take(&mut fields.text);
     for name in lists.iter().flat_map(|list| syntax::list(list.slice(&text))) {
         match Known::from_name(name) {
@@ -107,9 +124,9 @@ fn remove_listed_fields(fields: &mut Fields) {
                 fields.remove_known(known);
             }
             None => {
-                fields
-                    .entries
-                    .retain(|e| e.known.is_some() || !e.name.slice(&text).eq_ignore_ascii_case(name));
+                fields.entries.retain(|entry| {
+                    entry.known.is_some() || !entry.name.slice(&text).eq_ignore_ascii_case(name)
+                });
             }
         }
     }

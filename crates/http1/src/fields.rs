@@ -10,7 +10,8 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// Offsets are bounded by the head limit, which is below 2³²; beyond that a span is empty, never wrong.
+    /// The span from `start` to `end`. Offsets are bounded by the head limit, which is below 2³². Beyond that a span is
+    /// empty, never wrong.
     pub(crate) fn new(start: usize, end: usize) -> Self {
         match (u32::try_from(start), u32::try_from(end)) {
             (Ok(start), Ok(end)) => Self { start, end },
@@ -33,6 +34,7 @@ pub(crate) struct Entry {
     pub(crate) name: Span,
     pub(crate) value: Span,
     pub(crate) line_end: u32,
+    /// The name, if it is one of the known ones.
     pub(crate) known: Option<Known>,
 }
 
@@ -50,14 +52,16 @@ impl NameClass {
         NameClass { known: Known::from_name(name), has_underscore: name.contains(&b'_') }
     }
 
-    /// `None` unless the name is valid in HTTP/2 and 3: a token without upper-case letters (RFC 9113 §8.2.1).
+    /// The class of a name that is valid in HTTP/2 and 3: a token without upper-case letters (RFC 9113 §8.2.1). `None`
+    /// for any other name.
     #[must_use]
     pub fn of_multiplexed(name: &[u8]) -> Option<NameClass> {
-        let class = || {
-            let known = Known::from_token(name);
-            NameClass { known, has_underscore: known.is_none() && name.contains(&b'_') }
-        };
-        crate::syntax::is_lower_case_token(name).then(class)
+        if !crate::syntax::is_lower_case_token(name) {
+            return None;
+        }
+        let known = Known::from_token(name);
+        let has_underscore = known.is_none() && name.contains(&b'_'); // no known name has one
+        Some(NameClass { known, has_underscore })
     }
 }
 
@@ -70,8 +74,11 @@ impl NameClass {
 /// crate is.
 #[derive(Debug, Clone, Default)]
 pub struct Fields {
+    /// The bytes of all lines. It only grows: a line that is removed or replaced stays in it, unused.
     pub(crate) text: Vec<u8>,
+    /// The current lines, in order.
     pub(crate) entries: Vec<Entry>,
+    /// The known names among `entries`.
     pub(crate) known: KnownSet,
     /// False if no name has an underscore.
     pub(crate) may_have_underscore: bool,
@@ -92,7 +99,7 @@ impl Fields {
         self.may_have_underscore = false;
     }
 
-    /// The bytes of text that it holds. In a head, that includes the start line.
+    /// The size of the text buffer, in bytes. In a head, that includes the start line.
     #[inline]
     #[must_use]
     pub fn text_len(&self) -> usize {
@@ -132,7 +139,10 @@ impl Fields {
     /// The values of a known name, in order.
     pub fn known_values(&self, known: Known) -> impl Iterator<Item = &[u8]> {
         let entries = if self.has(known) { self.entries.as_slice() } else { &[] };
-        entries.iter().filter(move |e| e.known == Some(known)).map(|e| e.value.slice(&self.text))
+        entries
+            .iter()
+            .filter(move |entry| entry.known == Some(known))
+            .map(|entry| entry.value.slice(&self.text))
     }
 
     /// The value of the first line of this name.
@@ -145,12 +155,17 @@ impl Fields {
     pub fn get_all<'a, 'n>(&'a self, name: &'n [u8]) -> impl Iterator<Item = &'a [u8]> + use<'a, 'n> {
         let matcher = NameMatcher::new(name);
         let entries = if matcher.may_be_in(self.known) { self.entries.as_slice() } else { &[] };
-        entries.iter().filter(move |e| matcher.matches(e, &self.text)).map(|e| e.value.slice(&self.text))
+        entries
+            .iter()
+            .filter(move |entry| matcher.matches(entry, &self.text))
+            .map(|entry| entry.value.slice(&self.text))
     }
 
     /// Name, value and known name of each line, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<Known>)> {
-        self.entries.iter().map(|e| (e.name.slice(&self.text), e.value.slice(&self.text), e.known))
+        self.entries
+            .iter()
+            .map(|entry| (entry.name.slice(&self.text), entry.value.slice(&self.text), entry.known))
     }
 
     /// Adds a line at the end.
@@ -181,10 +196,15 @@ impl Fields {
     #[inline]
     pub fn push_line(&mut self, line: &[u8], name_len: usize, class: NameClass) {
         let whole = self.append(line);
-        let (start, end) = (whole.start as usize, whole.end as usize);
-        let value = Span::new(start + name_len + ": ".len(), end.saturating_sub("\r\n".len()));
-        let name = Span::new(start, start + name_len);
-        self.entries.push(Entry { name, value, line_end: whole.end, known: class.known });
+        let start = whole.start as usize;
+        let name_end = start + name_len;
+        let value = Span::new(name_end + ": ".len(), (whole.end as usize).saturating_sub("\r\n".len()));
+        self.entries.push(Entry {
+            name: Span::new(start, name_end),
+            value,
+            line_end: whole.end,
+            known: class.known,
+        });
         self.may_have_underscore |= class.has_underscore;
         if let Some(known) = class.known {
             self.known.insert(known);
@@ -202,13 +222,13 @@ impl Fields {
     pub fn set(&mut self, name: &[u8], value: &[u8]) {
         let matcher = NameMatcher::new(name);
         let line = self.append_line(name, value, matcher.known);
-        self.replace_or_append(line, |e, text| matcher.matches(e, text));
+        self.replace_or_append(line, |entry, text| matcher.matches(entry, text));
     }
 
     /// Like [`Fields::set`] for Host, with a span of the text as the value.
     pub(crate) fn set_host(&mut self, authority: Span) {
         let line = self.append_span_line(b"Host", authority, Known::Host);
-        self.replace_or_append(line, |e, _| e.known == Some(Known::Host));
+        self.replace_or_append(line, |entry, _| entry.known == Some(Known::Host));
     }
 
     /// Removes every line with this name, and returns whether there was one.
@@ -217,9 +237,10 @@ impl Fields {
         if !matcher.may_be_in(self.known) {
             return false;
         }
+
         let before = self.entries.len();
         let text = &self.text;
-        self.entries.retain(|e| !matcher.matches(e, text));
+        self.entries.retain(|entry| !matcher.matches(entry, text));
         if let Some(known) = matcher.known {
             self.known.remove(known);
         }
@@ -231,7 +252,7 @@ impl Fields {
         if !self.has(known) {
             return false;
         }
-        self.entries.retain(|e| e.known != Some(known));
+        self.entries.retain(|entry| entry.known != Some(known));
         self.known.remove(known);
         true
     }
@@ -242,11 +263,14 @@ impl Fields {
         if !self.may_have_underscore {
             return;
         }
+
         let text = &self.text;
-        self.entries.retain(|e| {
-            let name = e.name.slice(text);
-            let alias = || Known::from_alias(name).is_some_and(|aliased| known.contains(aliased));
-            !(e.known.is_none() && name.contains(&b'_') && alias())
+        self.entries.retain(|entry| {
+            let name = entry.name.slice(text);
+            let is_alias = entry.known.is_none()
+                && name.contains(&b'_')
+                && Known::from_alias(name).is_some_and(|aliased| known.contains(aliased));
+            !is_alias
         });
     }
 
@@ -257,21 +281,21 @@ impl Fields {
 
     /// Like [`Fields::remove_with_aliases`] for several names, in one pass.
     pub fn remove_all_with_aliases<'n>(&mut self, names: &(impl Iterator<Item = &'n [u8]> + Clone)) {
-        let folded = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
-        let length_bit = |name: &[u8]| 1u64 << (name.len() % 64);
-        let lengths = names.clone().fold(0, |bits, name| bits | length_bit(name));
+        // A set of the names' lengths rules out most lines with one test.
+        let mut lengths = 0;
+        for name in names.clone() {
+            lengths |= length_bit(name);
+        }
+
         let Fields { text, entries, known, .. } = self;
-        entries.retain(|e| {
-            let own = e.name.slice(text);
-            // From the end, because many names start alike.
-            let folds_alike =
-                |name: &[u8]| own.iter().zip(name).rev().all(|(one, other)| folded(one) == folded(other));
-            let is_same = |name: &[u8]| own.len() == name.len() && (own == name || folds_alike(name));
-            let is_alias = lengths & length_bit(own) != 0 && names.clone().any(is_same);
-            if is_alias && let Some(removed) = e.known {
+        entries.retain(|entry| {
+            let line_name = entry.name.slice(text);
+            let is_removed = lengths & length_bit(line_name) != 0
+                && names.clone().any(|name| is_same_or_alias(line_name, name));
+            if is_removed && let Some(removed) = entry.known {
                 known.remove(removed);
             }
-            !is_alias
+            !is_removed
         });
     }
 
@@ -280,31 +304,36 @@ impl Fields {
         if !self.may_have_underscore {
             return false;
         }
-        let (before, text) = (self.entries.len(), &self.text);
-        self.entries.retain(|e| !e.name.slice(text).contains(&b'_')); // no known name has one
+        let before = self.entries.len();
+        let text = &self.text;
+        self.entries.retain(|entry| !entry.name.slice(text).contains(&b'_')); // no known name has one
         self.entries.len() < before
     }
 
     /// Joins the Cookie lines with `; `. HTTP/2 and 3 allow one line per cookie, but HTTP/1 does not (RFC 9113
     /// §8.2.3).
     pub fn join_cookies(&mut self) {
-        let is_cookie = |e: &Entry| e.known == Some(Known::Cookie);
-        if self.known_values(Known::Cookie).nth(1).is_none() {
+        let has_several_lines = self.known_values(Known::Cookie).nth(1).is_some();
+        if !has_several_lines {
             return;
         }
+
         let name = self.begin_line(Known::Cookie.name().as_bytes());
         let start = self.text.len();
         for at in 0..self.entries.len() {
+            let Some(entry) = self.entries.get(at).copied() else { continue };
             // Skip empty values: at either end they would leave white space, which HTTP/1 trims.
-            let has_value = |e: &Entry| is_cookie(e) && !e.value.is_empty();
-            let Some(cookie) = self.entries.get(at).copied().filter(has_value) else { continue };
+            if entry.known != Some(Known::Cookie) || entry.value.is_empty() {
+                continue;
+            }
             if self.text.len() > start {
                 self.text.extend_from_slice(b"; ");
             }
-            self.append_span(cookie.value);
+            self.append_span(entry.value);
         }
+
         let line = self.end_line(name, start, Some(Known::Cookie));
-        self.replace_or_append(line, |e, _| is_cookie(e));
+        self.replace_or_append(line, |entry, _| entry.known == Some(Known::Cookie));
     }
 
     /// Rebuilds every line with a CRLF, because the writer copies lines from the text as they are.
@@ -325,7 +354,9 @@ impl Fields {
     /// Whether any line of `known`, read as a comma-separated list, holds `token` in any case.
     #[must_use]
     pub fn list_has(&self, known: Known, token: &[u8]) -> bool {
-        self.known_values(known).flat_map(crate::syntax::list).any(|t| t.eq_ignore_ascii_case(token))
+        self.known_values(known)
+            .flat_map(crate::syntax::list)
+            .any(|element| element.eq_ignore_ascii_case(token))
     }
 
     /// Appends bytes that are not a field line, such as a rewritten path, to the text.
@@ -344,9 +375,10 @@ impl Fields {
         }
     }
 
+    /// Appends a line to the text, and returns its entry for the caller to place.
     #[inline(always)]
     fn append_line(&mut self, name: &[u8], value: &[u8], known: Option<Known>) -> Entry {
-        self.may_have_underscore |= known.is_none();
+        self.may_have_underscore |= known.is_none(); // assumed, which saves searching the name
         let name = self.begin_line(name);
         let start = self.text.len();
         self.text.extend_from_slice(value);
@@ -361,6 +393,7 @@ impl Fields {
         self.end_line(name, start, Some(known))
     }
 
+    /// Appends a name and its colon to the text, and returns the span of the name.
     #[inline(always)]
     fn begin_line(&mut self, name: &[u8]) -> Span {
         let name = self.append(name);
@@ -382,15 +415,31 @@ impl Fields {
     /// appends `line`.
     fn replace_or_append(&mut self, line: Entry, replaces: impl Fn(&Entry, &[u8]) -> bool) {
         let text = &self.text;
-        let Some(first) = self.entries.iter_mut().find(|e| replaces(e, text)) else {
+        let Some(first) = self.entries.iter_mut().find(|entry| replaces(entry, text)) else {
             return self.entries.push(line);
         };
         *first = line;
         // A line's offset in the text identifies it.
-        self.entries.retain(|e| e.name == line.name || !replaces(e, text));
+        self.entries.retain(|entry| entry.name == line.name || !replaces(entry, text));
     }
 }
 
+/// The bit for a name's length in a set of lengths, which are taken modulo 64.
+#[inline]
+fn length_bit(name: &[u8]) -> u64 {
+    1 << (name.len() % 64)
+}
+
+/// Whether two names are equal if case is ignored and underscores are read as hyphens.
+#[inline]
+fn is_same_or_alias(one: &[u8], other: &[u8]) -> bool {
+    if one.len() != other.len() {
+        return false;
+    }
+    let folded = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+    // The comparison starts at the end, because many names start alike.
+    one == other || one.iter().zip(other).rev().all(|(one, other)| folded(one) == folded(other))
+}
 /// A field name to search for.
 #[derive(Clone, Copy)]
 struct NameMatcher<'a> {
@@ -403,6 +452,7 @@ impl<'a> NameMatcher<'a> {
         Self { name, known: Known::from_name(name) }
     }
 
+    /// False if the name is a known one that is not among the `present` names, so that no line needs to be compared.
     fn may_be_in(self, present: KnownSet) -> bool {
         self.known.is_none_or(|known| present.contains(known))
     }

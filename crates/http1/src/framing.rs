@@ -54,6 +54,7 @@ fn declared(fields: &Fields, version: Version) -> Result<DeclaredFraming, HeadEr
         if has_length {
             return Err(HeadError::ConflictingFraming);
         }
+
         let mut codings = fields.known_values(Known::TransferEncoding);
         return match (codings.next(), codings.next()) {
             (Some(coding), None) if coding.eq_ignore_ascii_case(b"chunked") => {
@@ -85,11 +86,10 @@ impl Fields {
 /// An HTTP/1 request's framing (RFC 9112 §6.3, rules 3 to 7).
 pub(crate) fn request(fields: &Fields, version: Version) -> Result<Framing, HeadError> {
     let DeclaredFraming { length, chunked } = declared(fields, version)?;
-    Ok(match length {
-        _ if chunked => Framing::Chunked,
-        Some(length) => Framing::Length(length),
-        None => Framing::None,
-    })
+    if chunked {
+        return Ok(Framing::Chunked);
+    }
+    Ok(length.map_or(Framing::None, Framing::Length))
 }
 
 /// An HTTP/2 or 3 request's framing. The end of the stream is authoritative and Content-Length must agree with it
@@ -103,8 +103,10 @@ pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadE
     }
 }
 
-/// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3), and whether its framing fields were
-/// wrong for a status that has no body. Such fields are removed.
+/// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3).
+///
+/// The flag is true if the framing fields were wrong for a status that has no body, so that the connection cannot be
+/// trusted with another request. A Content-Length that such a status forbids is removed.
 pub(crate) fn response(
     fields: &mut Fields,
     version: Version,
@@ -113,13 +115,14 @@ pub(crate) fn response(
 ) -> Result<(Framing, bool), HeadError> {
     let DeclaredFraming { length, chunked } = match declared(fields, version) {
         Ok(declared) => declared,
-        // Rule 1: these end with their head, whatever the fields say.
+        // Rule 1: these statuses end with their head, whatever the fields say.
         Err(_) if matches!(status, 100 | 102..=199 | 204 | 304) => {
             fields.remove_known(Known::ContentLength);
             return Ok((Framing::None, true));
         }
         Err(error) => return Err(error),
     };
+
     let claims_body = chunked || length.is_some_and(|length| length > 0);
     Ok(match status {
         101 => (Framing::Tunnel, claims_body),

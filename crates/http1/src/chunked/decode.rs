@@ -25,8 +25,9 @@ pub struct ChunkDecoder {
     state: State,
     /// The size being parsed, then the chunk's remaining data bytes.
     remaining: u64,
-    /// Bytes of extensions so far in this chunk's line, and in the body.
+    /// The bytes of extensions so far in this chunk's line.
     extensions: usize,
+    /// The bytes of extensions so far in the whole body.
     total_extensions: usize,
     trailers: TrailerParser,
     is_lenient: bool,
@@ -44,11 +45,13 @@ enum State {
     Extension,
     /// Expecting the LF of the size line.
     LineLf,
+    /// In a chunk's data.
     Data,
     /// Expecting the CR after a chunk's data.
     DataCr,
     /// Expecting the LF after that CR.
     DataLf,
+    /// After the last chunk, in the trailer section.
     Trailers,
     End,
 }
@@ -107,7 +110,8 @@ impl ChunkDecoder {
                     }
                 }
                 (State::Data, _) => {
-                    let len = usize::try_from(self.remaining).map_or(rest.len(), |r| r.min(rest.len()));
+                    let len = usize::try_from(self.remaining)
+                        .map_or(rest.len(), |remaining| remaining.min(rest.len()));
                     self.remaining -= len as u64;
                     if self.remaining == 0 {
                         self.state = State::DataCr;
@@ -173,6 +177,7 @@ impl ChunkDecoder {
         }
     }
 
+    /// Adds a hexadecimal digit to the size, which had this many `digits` before.
     fn size_digit(&mut self, digits: u8, byte: u8) -> Result<State, BodyError> {
         if digits >= ChunkLimits::SIZE_DIGITS {
             return Err(BodyError::ChunkSizeOverflow);
@@ -182,7 +187,8 @@ impl ChunkDecoder {
             b'a'..=b'f' => byte - b'a' + 10,
             _ => byte - b'A' + 10,
         };
-        self.remaining = if digits == 0 { 0 } else { self.remaining << 4 } | u64::from(digit);
+        let higher_digits = if digits == 0 { 0 } else { self.remaining << 4 };
+        self.remaining = higher_digits | u64::from(digit);
         Ok(State::Size(digits + 1))
     }
 

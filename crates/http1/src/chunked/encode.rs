@@ -13,6 +13,7 @@ pub const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
 pub struct ChunkHead {
     /// The right-aligned digits, then CRLF.
     bytes: [u8; Self::CAPACITY],
+    /// Where the first digit is.
     start: usize,
 }
 
@@ -25,16 +26,20 @@ impl ChunkHead {
     pub fn new(len: u64) -> Self {
         debug_assert!(len != 0, "a chunk of no bytes ends the body");
         let mut bytes = [0; Self::CAPACITY];
-        let mut start = Self::CAPACITY;
+        let [digits @ .., cr, lf] = &mut bytes;
+        *cr = b'\r';
+        *lf = b'\n';
+
+        // The digits are written from the right, lowest first.
+        let mut start = digits.len();
         let mut rest = len;
-        let line_end = b"\r\n".iter().rev().copied();
-        let digits = std::iter::from_fn(|| {
-            let digit = (rest != 0).then_some(rest & 15)?;
+        for place in digits.iter_mut().rev() {
+            if rest == 0 {
+                break;
+            }
+            let digit = (rest & 15) as u8;
+            *place = if digit < 10 { b'0' + digit } else { b'a' - 10 + digit };
             rest >>= 4;
-            Some(if digit < 10 { b'0' + digit as u8 } else { b'a' - 10 + digit as u8 })
-        });
-        for (place, byte) in bytes.iter_mut().rev().zip(line_end.chain(digits)) {
-            *place = byte;
             start -= 1;
         }
         Self { bytes, start }
@@ -61,8 +66,10 @@ pub fn write_chunk(out: &mut Vec<u8>, data: &[u8]) {
 /// ([`is_forbidden_trailer`](crate::is_forbidden_trailer)).
 pub fn write_last_chunk(out: &mut Vec<u8>, trailers: &Fields) {
     out.extend_from_slice(b"0\r\n");
-    for (name, value, _) in trailers.iter().filter(|(name, ..)| !crate::trailers::is_forbidden_trailer(name))
-    {
+    for (name, value, _) in trailers.iter() {
+        if crate::trailers::is_forbidden_trailer(name) {
+            continue;
+        }
         out.extend_from_slice(name);
         out.extend_from_slice(b": ");
         out.extend_from_slice(value);
