@@ -24,7 +24,7 @@ pub enum Version {
 }
 
 impl Version {
-    /// Its name, as in access logs.
+    /// The version's name, as access logs show it.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -137,13 +137,15 @@ impl RequestHead {
     /// and for an empty Host. Such requests match only listeners without a hostname.
     #[must_use]
     pub fn authority(&self) -> Option<&[u8]> {
-        Some(self.target.authority.slice(&self.fields.text)).filter(|a| !a.is_empty())
+        let authority = self.target.authority.slice(&self.fields.text);
+        if authority.is_empty() { None } else { Some(authority) }
     }
 
     /// The host of [`RequestHead::authority`] as written, IPv6 addresses in brackets.
     #[must_use]
     pub fn host(&self) -> Option<&[u8]> {
-        self.authority().and_then(|a| a.get(..self.host_len as usize)).filter(|h| !h.is_empty())
+        let host = self.authority()?.get(..self.host_len as usize)?;
+        if host.is_empty() { None } else { Some(host) }
     }
 
     /// The port that the authority names.
@@ -178,7 +180,8 @@ impl RequestHead {
         }
     }
 
-    /// RFC 9112 §3.2.4: OPTIONS with an absolute target that has neither path nor query is forwarded as `*`.
+    /// Whether this is an OPTIONS request with an absolute target that has neither path nor query. Such a request is
+    /// forwarded as `OPTIONS *` (RFC 9112 §3.2.4).
     pub(crate) fn is_server_wide_options(&self) -> bool {
         self.method == Method::Options
             && self.target.form == TargetForm::Absolute
@@ -202,11 +205,15 @@ impl RequestHead {
     /// Removes protocols from the [`upgrade`](RequestHead::upgrade) offer of an HTTP/1.1 request. With none left, it is
     /// a plain request.
     pub fn remove_upgrades(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
-        let Some(offered) = self.upgrade().filter(|_| self.version == Version::Http11) else { return };
+        let Some(offered) = self.upgrade() else { return };
+        if self.version != Version::Http11 {
+            return;
+        }
+
         let kept: Vec<&[u8]> =
             crate::syntax::list(offered).filter(|protocol| !is_removed(protocol)).collect();
-        let kept = kept.join(&b", "[..]);
-        self.upgrade = (!kept.is_empty()).then(|| self.fields.append(&kept));
+        let new_offer = kept.join(&b", "[..]);
+        self.upgrade = if new_offer.is_empty() { None } else { Some(self.fields.append(&new_offer)) };
     }
 
     /// Whether the client waits for 100 (Continue) before it sends the body (RFC 9110 §10.1.1); never for
@@ -230,14 +237,16 @@ impl RequestHead {
         self.fields.remove_known(Known::ContentLength);
     }
 
-    /// Makes it a request that has no body and asks for no upgrade.
+    /// Turns the request into one that has no body and asks for no upgrade.
     pub fn remove_body(&mut self) {
-        (self.framing, self.upgrade, self.has_empty_body) = (Framing::None, None, false);
+        self.framing = Framing::None;
+        self.upgrade = None;
+        self.has_empty_body = false;
         self.fields.remove_known(Known::ContentLength);
         self.fields.remove_known(Known::Expect);
     }
 
-    /// Makes it a request with `TE: trailers`.
+    /// Declares that the client accepts trailers, as if the request had `TE: trailers`.
     pub fn accept_trailers(&mut self) {
         self.connection.trailers = true;
     }
@@ -271,7 +280,7 @@ impl RequestHead {
     /// Replaces the authority, and Host with it.
     ///
     /// # Errors
-    /// Those of [`Authority::parse`](crate::Authority::parse); the head is unchanged then.
+    /// The errors of [`Authority::parse`](crate::Authority::parse). The head is then unchanged.
     pub fn set_authority(&mut self, authority: &[u8]) -> Result<(), crate::HeadError> {
         let parsed = crate::Authority::parse(authority)?;
         self.host_len = u32::try_from(parsed.host.len()).unwrap_or(u32::MAX);

@@ -72,20 +72,22 @@ impl Known {
     /// The known field with this name, ignoring case.
     #[must_use]
     pub fn from_name(name: &[u8]) -> Option<Self> {
-        Self::from_token(name).filter(|_| syntax::is_token(name))
+        let known = Self::from_token(name)?;
+        if syntax::is_token(name) { Some(known) } else { None }
     }
 
     /// The known field with this name, ignoring case and reading underscores as hyphens.
     pub(crate) fn from_alias(name: &[u8]) -> Option<Self> {
-        let mut hyphens = [0; MAX_NAME_LEN];
-        let hyphens = hyphens.get_mut(..name.len())?;
+        let mut buffer = [0; MAX_NAME_LEN];
+        let hyphens = buffer.get_mut(..name.len())?;
         for (to, from) in hyphens.iter_mut().zip(name) {
             *to = if *from == b'_' { b'-' } else { *from };
         }
         Self::from_name(hyphens)
     }
 
-    /// As [`Known::from_name`], but a name that is not a token may be taken for a known one.
+    /// The known field with this name, ignoring case. The caller must check that `name` is a token: other bytes can
+    /// be mistaken for those of a known name.
     #[inline(always)]
     pub(crate) fn from_token(name: &[u8]) -> Option<Self> {
         // The length and the lower-case first letter leave at most two names to compare.
@@ -131,7 +133,7 @@ impl Known {
         }
     }
 
-    /// `self`, if the token is its name. The token must have the name's length.
+    /// Returns `self` if `token` is this field's name, ignoring case. The token must have the name's length.
     #[inline(always)] // so that the name is a constant in each arm of `from_token`
     fn if_named(self, token: &[u8]) -> Option<Self> {
         token_eq_ignore_case(token, self.name().as_bytes()).then_some(self)
@@ -146,39 +148,46 @@ impl Known {
 
 /// Whether a token equals `lower`, which has the same length, ignoring case.
 ///
-/// Setting bit 5 makes letters lower case and leaves `-` and digits; no other token character becomes one of these,
-/// so whole words can be compared. The two words overlap where the length is between powers of two.
+/// Several bytes are compared at once, as integers. Setting bit 5 of each byte makes letters lower case, and leaves
+/// `-` and digits unchanged. No other token character turns into one of these, so there are no false matches.
 #[inline(always)]
 fn token_eq_ignore_case(token: &[u8], lower: &[u8]) -> bool {
-    fn ends<const N: usize>(bytes: &[u8]) -> Option<(&[u8; N], &[u8; N])> {
-        bytes.first_chunk().zip(bytes.last_chunk())
-    }
-    #[inline(always)]
-    fn words(bytes: &[u8]) -> Option<(u128, u128)> {
-        Some(match bytes.len() {
-            4..=7 => {
-                let (a, b) = ends::<4>(bytes)?;
-                (u32::from_le_bytes(*a).into(), u32::from_le_bytes(*b).into())
-            }
-            8..=15 => {
-                let (a, b) = ends::<8>(bytes)?;
-                (u64::from_le_bytes(*a).into(), u64::from_le_bytes(*b).into())
-            }
-            16..=32 => {
-                let (a, b) = ends::<16>(bytes)?;
-                (u128::from_le_bytes(*a), u128::from_le_bytes(*b))
-            }
-            _ => return None,
-        })
-    }
     const BIT_5: u128 = u128::from_le_bytes([0x20; 16]);
-    match (words(token), words(lower)) {
-        (Some((a, b)), Some((x, y))) => (a | BIT_5, b | BIT_5) == (x | BIT_5, y | BIT_5),
+
+    match (first_and_last_word(token), first_and_last_word(lower)) {
+        (Some((token_first, token_last)), Some((lower_first, lower_last))) => {
+            (token_first | BIT_5, token_last | BIT_5) == (lower_first | BIT_5, lower_last | BIT_5)
+        }
         _ => token.eq_ignore_ascii_case(lower),
     }
 }
 
-/// A set of known names.
+/// Reads the first and the last 4, 8 or 16 bytes as two integers, which together cover all of `bytes` and may overlap.
+/// Returns `None` for fewer than 4 or more than 32 bytes.
+#[inline(always)]
+fn first_and_last_word(bytes: &[u8]) -> Option<(u128, u128)> {
+    Some(match bytes.len() {
+        4..=7 => {
+            let (first, last) = first_and_last_chunk::<4>(bytes)?;
+            (u32::from_le_bytes(*first).into(), u32::from_le_bytes(*last).into())
+        }
+        8..=15 => {
+            let (first, last) = first_and_last_chunk::<8>(bytes)?;
+            (u64::from_le_bytes(*first).into(), u64::from_le_bytes(*last).into())
+        }
+        16..=32 => {
+            let (first, last) = first_and_last_chunk::<16>(bytes)?;
+            (u128::from_le_bytes(*first), u128::from_le_bytes(*last))
+        }
+        _ => return None,
+    })
+}
+
+fn first_and_last_chunk<const N: usize>(bytes: &[u8]) -> Option<(&[u8; N], &[u8; N])> {
+    bytes.first_chunk().zip(bytes.last_chunk())
+}
+
+/// A set of known names, with one bit for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KnownSet(u64);
 
@@ -221,7 +230,7 @@ impl KnownSet {
         self.0 & other.0 != 0
     }
 
-    /// The members of either.
+    /// The names that are in either set.
     #[must_use]
     pub const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)

@@ -1,4 +1,4 @@
-//! Lines of a head as they arrive, and field lines within them: shared by requests, responses and trailers.
+//! Splits a head into lines as it arrives, and parses its field lines. Requests, responses and trailers share this.
 
 use crate::error::HeadError;
 use crate::fields::{Entry, Fields, Span};
@@ -23,7 +23,7 @@ impl Lines {
         self.scanned == 0
     }
 
-    /// Where the line after the last one begins.
+    /// The number of bytes in the complete lines so far, which is where the next line begins.
     pub(crate) fn consumed(self) -> usize {
         self.start
     }
@@ -37,15 +37,19 @@ impl Lines {
     /// that the line does not end within `limit` bytes of the input.
     #[inline(always)]
     pub(crate) fn next(&mut self, input: &[u8], limit: usize) -> Result<Option<Span>, HeadError> {
-        let within = input.get(..limit).unwrap_or(input);
-        let Some(ahead) = memchr::memchr(b'\n', within.get(self.scanned..).unwrap_or_default()) else {
-            self.scanned = within.len();
-            return if within.len() == limit { Err(HeadError::BlockTooLarge) } else { Ok(None) };
+        let within_limit = input.get(..limit).unwrap_or(input);
+        let Some(distance_to_lf) =
+            memchr::memchr(b'\n', within_limit.get(self.scanned..).unwrap_or_default())
+        else {
+            self.scanned = within_limit.len();
+            return if within_limit.len() == limit { Err(HeadError::BlockTooLarge) } else { Ok(None) };
         };
-        let lf = self.scanned + ahead;
-        let Some([content @ .., b'\r']) = within.get(self.start..lf) else {
+
+        let lf = self.scanned + distance_to_lf;
+        let Some([content @ .., b'\r']) = within_limit.get(self.start..lf) else {
             return Err(HeadError::BareLf);
         };
+
         let span = Span::new(self.start, self.start + content.len());
         self.count += 1;
         self.start = lf + 1;
@@ -57,8 +61,8 @@ impl Lines {
     /// [`Fields::rewrite_lines`].
     #[cold]
     pub(crate) fn accept_bare_lf(&mut self, input: &[u8]) -> Span {
-        let ahead = memchr::memchr(b'\n', input.get(self.scanned..).unwrap_or_default());
-        let lf = self.scanned + ahead.unwrap_or_default();
+        let distance_to_lf = memchr::memchr(b'\n', input.get(self.scanned..).unwrap_or_default());
+        let lf = self.scanned + distance_to_lf.unwrap_or_default();
         let span = Span::new(self.start, lf);
         *self = Self { start: lf + 1, scanned: lf + 1, count: self.count + 1 };
         span
@@ -76,11 +80,13 @@ pub(crate) fn parse_field(
 ) -> Result<(), HeadError> {
     let onwards = input.get(line.start as usize..).ok_or(HeadError::FieldLine)?;
     let bytes = input.get(line.start as usize..line.end as usize).ok_or(HeadError::FieldLine)?;
-    // The line's end is not plain, so reading on into the input stops there at the latest.
+    // The fast scan works on whole blocks, so it is given the rest of the input. It cannot pass the end of this line,
+    // because it stops at CR and LF.
     let mut name_len = syntax::plain_name_len(onwards);
     if bytes.get(name_len) != Some(&b':') {
         name_len = unusual_name_len(bytes, fields);
     }
+
     let (name, rest) = bytes.split_at_checked(name_len).unwrap_or_default();
     let [b':', value @ ..] = rest else {
         return Err(field_name_error(name, rest));
@@ -91,10 +97,12 @@ pub(crate) fn parse_field(
     if fields.entries.len() >= limits.fields {
         return Err(HeadError::TooManyFields);
     }
+
     let known = Known::from_token(name);
     if let Some(known) = known {
         fields.known.insert(known);
     }
+
     let name_start = line.start as usize;
     fields.entries.push(Entry {
         name: Span::new(name_start, name_start + name_len),
@@ -105,7 +113,9 @@ pub(crate) fn parse_field(
     Ok(())
 }
 
-/// The length of a name that has other characters than letters, digits and hyphens, or is at the end of the input.
+/// The length of the field name at the start of `line`, when the fast scan did not reach the colon. That happens if the
+/// name has characters other than letters, digits and hyphens, or is near the end of the input. Also records in
+/// `fields` whether the name has an underscore.
 #[inline(never)]
 fn unusual_name_len(line: &[u8], fields: &mut Fields) -> usize {
     let name_len = syntax::token_len(line);
@@ -117,12 +127,13 @@ fn unusual_name_len(line: &[u8], fields: &mut Fields) -> usize {
 #[inline(always)]
 fn value_span(value: &[u8], end: usize) -> Span {
     match value {
-        // Nearly every value.
+        // Nearly every value follows exactly one space, and has no white space at its end.
         [b' ', b'!'..=u8::MAX, .., b'!'..=u8::MAX] => Span::new(end + 1 - value.len(), end),
         _ => trimmed_span(value, end),
     }
 }
 
+/// The slow path of `value_span`, for any amount of white space.
 #[inline(never)]
 fn trimmed_span(value: &[u8], end: usize) -> Span {
     let trimmed_start = syntax::trim_ows_start(value);
@@ -131,7 +142,7 @@ fn trimmed_span(value: &[u8], end: usize) -> Span {
     Span::new(start, start + trimmed.len())
 }
 
-/// Why a line does not begin with `token ":"`, given its token and what follows.
+/// The error for a line that does not begin with `token ":"`. `name` is the leading token, and `rest` what follows it.
 #[cold]
 #[inline(never)]
 fn field_name_error(name: &[u8], rest: &[u8]) -> HeadError {
@@ -158,8 +169,10 @@ pub(crate) fn check_text(lines: &[u8], count: usize) -> Result<(), HeadError> {
 
 /// Checks complete lines, which may end with a bare LF, for control characters.
 pub(crate) fn check_each_line(lines: &[u8]) -> Result<(), HeadError> {
-    let mut each = lines.split(|&b| b == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    each.try_for_each(check_line)
+    for line in lines.split(|&b| b == b'\n') {
+        check_line(line.strip_suffix(b"\r").unwrap_or(line))?;
+    }
+    Ok(())
 }
 
 /// Checks a line without its CRLF for control characters.
@@ -176,7 +189,8 @@ pub(crate) fn control_character(bytes: &[u8]) -> HeadError {
     }
 }
 
-/// Prefers reporting a CR or NUL in a start line to the syntax error that it caused.
+/// The error to report for an invalid start line. If the line's first control character is a CR or NUL, that is
+/// reported in place of the syntax `error` that it caused.
 pub(crate) fn line_error(line: &[u8], error: HeadError) -> HeadError {
     match control_character(line) {
         HeadError::FieldValue => error,

@@ -18,12 +18,15 @@ pub struct RequestParser {
     stage: Stage,
 }
 
+/// Which line the parser expects next.
 #[derive(Debug, Clone, Copy, Default)]
 enum Stage {
+    /// The request line. One empty line before it is allowed (RFC 9112 §2.2).
     #[default]
     Start,
-    /// One empty line was skipped.
+    /// The request line, after one empty line was skipped.
     StartAfterEmptyLine,
+    /// A field line, or the empty line that ends the head.
     Fields,
 }
 
@@ -51,8 +54,10 @@ impl RequestParser {
         if self.lines.is_at_start() {
             head.clear();
         }
+
         let result = self.advance(input, head);
-        if !matches!(result, Ok(None)) {
+        let needs_more_input = matches!(result, Ok(None));
+        if !needs_more_input {
             *self = Self::new(self.limits);
         }
         result
@@ -70,21 +75,24 @@ impl RequestParser {
                 }
                 (Err(error), _) => return Err(error),
             };
-            match (line.is_empty(), self.stage) {
-                (true, Stage::Start) => self.stage = Stage::StartAfterEmptyLine,
-                (true, Stage::StartAfterEmptyLine) => return Err(HeadError::LeadingEmptyLines),
-                (true, Stage::Fields) => break,
-                (false, Stage::Fields) => lines::parse_field(input, line, &mut head.fields, self.limits)?,
-                (false, _) => {
-                    request_line(input, line, head)
+
+            match self.stage {
+                Stage::Start if line.is_empty() => self.stage = Stage::StartAfterEmptyLine,
+                Stage::StartAfterEmptyLine if line.is_empty() => return Err(HeadError::LeadingEmptyLines),
+                Stage::Start | Stage::StartAfterEmptyLine => {
+                    parse_request_line(input, line, head)
                         .map_err(|error| lines::line_error(line.slice(input), error))?;
                     self.stage = Stage::Fields;
                 }
+                Stage::Fields if line.is_empty() => break,
+                Stage::Fields => lines::parse_field(input, line, &mut head.fields, self.limits)?,
             }
         }
+
         let consumed = self.lines.consumed();
         let text = input.get(..consumed).unwrap_or_default();
         lines::check_text(text, self.lines.count())?;
+
         head.fields.text.extend_from_slice(text);
         head.target.encode_non_ascii(&mut head.fields);
         validate::http1(head)?;
@@ -92,9 +100,9 @@ impl RequestParser {
     }
 }
 
-/// `method SP request-target SP HTTP-version`, with single spaces (RFC 9112 §3; the laxer parsing that it permits
-/// is how two parsers end up disagreeing).
-fn request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), HeadError> {
+/// Parses `method SP request-target SP HTTP-version` into `head` (RFC 9112 §3). Only single spaces are accepted: the
+/// laxer parsing that the RFC permits is how two parsers end up disagreeing.
+fn parse_request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), HeadError> {
     let bytes = line.slice(input);
     let method_len = syntax::token_len(bytes);
     let (method, rest) = bytes.split_at_checked(method_len).unwrap_or_default();
@@ -104,6 +112,7 @@ fn request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), 
     if method.is_empty() {
         return Err(HeadError::Method);
     }
+
     let (target_len, version) = match rest.strip_suffix(b" HTTP/1.1") {
         Some(target) => (target.len(), Version::Http11),
         None => {
@@ -114,6 +123,7 @@ fn request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), 
     if target_len == 0 {
         return Err(HeadError::RequestLine);
     }
+
     let start = line.start as usize;
     let target_at = start + method_len + 1;
     head.version = version;
@@ -123,7 +133,7 @@ fn request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), 
     Ok(())
 }
 
-/// RFC 9112 §2.3: `HTTP/` DIGIT `.` DIGIT. Only 1.0 and 1.1 are supported.
+/// Parses `HTTP/` DIGIT `.` DIGIT (RFC 9112 §2.3). Only 1.0 and 1.1 are supported.
 pub(crate) fn version(bytes: &[u8]) -> Result<Version, HeadError> {
     match bytes {
         b"HTTP/1.1" => Ok(Version::Http11),

@@ -63,14 +63,17 @@ impl ResponseParser {
         if self.lines.is_at_start() {
             head.clear();
         }
+
         let result = self.advance(input, exchange, head);
-        if !matches!(result, Ok(None)) {
+        let needs_more_input = matches!(result, Ok(None));
+        if !needs_more_input {
             self.restart();
             self.after_repaired_interim = head.was_repaired && head.is_interim();
         }
         result
     }
 
+    /// Consumes the complete lines so far. At the empty line, copies the text into `head` and validates it.
     fn advance(
         &mut self,
         input: &[u8],
@@ -87,8 +90,9 @@ impl ResponseParser {
                 }
                 Err(error) => return Err(error),
             };
+
             if !self.in_fields {
-                status_line(input, line, head)?;
+                parse_status_line(input, line, head)?;
                 self.in_fields = true;
             } else if line.is_empty() {
                 break;
@@ -96,6 +100,7 @@ impl ResponseParser {
                 lines::parse_field(input, line, &mut head.fields, self.limits)?;
             }
         }
+
         let consumed = self.lines.consumed();
         let text = input.get(..consumed).unwrap_or_default();
         head.fields.text.extend_from_slice(text);
@@ -105,6 +110,7 @@ impl ResponseParser {
         } else {
             lines::check_text(text, self.lines.count())?;
         }
+
         head.was_repaired |= self.has_bare_lf | self.after_repaired_interim;
         finish(exchange, head)?;
         Ok(Some(consumed))
@@ -125,25 +131,33 @@ fn finish(exchange: Exchange<'_>, head: &mut ResponseHead) -> Result<(), HeadErr
     Ok(())
 }
 
-/// RFC 9110 §7.8: each protocol switched to is one that the client offered.
+/// Whether the client offered every protocol that a 101 switches to (RFC 9110 §7.8).
 fn switch_was_offered(offered: Option<&[u8]>, switched: Option<&[u8]>) -> bool {
-    let Some((offered, switched)) = offered.zip(switched) else { return false };
-    syntax::list(switched).all(|to| syntax::list(offered).any(|from| from.eq_ignore_ascii_case(to)))
+    let (Some(offered), Some(switched)) = (offered, switched) else { return false };
+    let was_offered =
+        |protocol: &[u8]| syntax::list(offered).any(|offer| offer.eq_ignore_ascii_case(protocol));
+    syntax::list(switched).all(was_offered)
 }
 
-/// `HTTP-version SP 3DIGIT SP [ reason-phrase ]`. The second space may be missing along with the phrase, because
-/// widely used servers omit it.
-fn status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), HeadError> {
+/// Parses `HTTP-version SP 3DIGIT SP [ reason-phrase ]` into `head`. The second space may be missing along with the
+/// phrase, because widely used servers omit it.
+fn parse_status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), HeadError> {
     let bytes = line.slice(input);
+
+    // The most common status line needs no scan for control characters.
     if bytes != b"HTTP/1.1 200 OK" && !syntax::is_field_content(bytes) {
         return Err(lines::line_error(bytes, HeadError::StatusLine));
     }
+
     let (protocol, mut rest) = bytes.split_at_checked(8).ok_or(HeadError::StatusLine)?;
     head.version = version(protocol)?;
+
+    // Extra spaces before the status are tolerated, but the connection is not reused.
     while rest.starts_with(b"  ") {
         rest = rest.get(1..).unwrap_or_default();
         head.was_repaired = true;
     }
+
     let (digits, reason) = match rest {
         [b' ', a, b, c] => ([*a, *b, *c], &b""[..]),
         [b' ', a, b, c, b' ', reason @ ..] => ([*a, *b, *c], reason),
@@ -151,6 +165,7 @@ fn status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), 
     };
     let status = syntax::parse_decimal(&digits).and_then(|n| u16::try_from(n).ok());
     head.status = status.filter(|status| *status >= 100).ok_or(HeadError::StatusLine)?;
+
     let end = line.end as usize;
     head.reason = Span::new(end - reason.len(), end);
     Ok(())
@@ -173,6 +188,7 @@ impl ResponseHead {
             self.framing = framing::Framing::None;
             return Ok(());
         }
+
         self.framing = match framing::multiplexed(&self.fields, ended)? {
             // HTTP/1 needs an explicit empty body here, or the client would wait for one.
             framing::Framing::None => framing::Framing::Length(0),

@@ -1,5 +1,6 @@
 //! Character classes and small grammars of RFC 9110 §5.6 and RFC 9112.
 
+// The character classes. Each is one bit of an entry of `CLASS`.
 const TOKEN: u8 = 1;
 const REG_NAME: u8 = 2;
 const LOWER_CASE_TOKEN: u8 = 4;
@@ -7,6 +8,7 @@ const LOWER_CASE_TOKEN: u8 = 4;
 /// Which classes each byte belongs to.
 const CLASS: [u8; 256] = classes();
 
+/// Builds `CLASS` at compile time.
 const fn classes() -> [u8; 256] {
     let mut table = [0u8; 256];
     let mut b = 0usize;
@@ -28,6 +30,7 @@ const fn classes() -> [u8; 256] {
     table
 }
 
+/// Whether `set` contains `c`. The slice method cannot be called in a `const fn`.
 const fn in_set(c: u8, mut set: &[u8]) -> bool {
     while let [first, rest @ ..] = set {
         if *first == c {
@@ -43,6 +46,7 @@ fn classes_of(b: u8) -> u8 {
     CLASS[b as usize]
 }
 
+/// Whether every byte belongs to `class`. The class bits of all bytes are combined, so the loop has no branch.
 fn all_in_class(bytes: &[u8], class: u8) -> bool {
     bytes.iter().fold(class, |shared, &b| shared & classes_of(b)) != 0
 }
@@ -59,25 +63,27 @@ pub(crate) fn plain_name_len(bytes: &[u8]) -> usize {
     let is_plain = |b: u8| ((b | 0x20).wrapping_sub(b'a') < 26) | (b.wrapping_sub(b'0') < 10) | (b == b'-');
     let mut len = 0;
     for block in bytes.as_chunks::<16>().0 {
-        let mut others = [0; 16];
-        for (other, &b) in others.iter_mut().zip(block) {
-            *other = if is_plain(b) { 0 } else { u8::MAX };
+        // Each byte that is not plain becomes 0xff, so the trailing zero bits measure the plain prefix.
+        let mut mask = [0; 16];
+        for (mask_byte, &b) in mask.iter_mut().zip(block) {
+            *mask_byte = if is_plain(b) { 0 } else { u8::MAX };
         }
-        let plain = u128::from_le_bytes(others).trailing_zeros() as usize / 8;
-        len += plain;
-        if plain < block.len() {
+        let prefix_len = u128::from_le_bytes(mask).trailing_zeros() as usize / 8;
+
+        len += prefix_len;
+        if prefix_len < block.len() {
             break;
         }
     }
     len
 }
 
-/// RFC 9113 §8.2.1: a `token` without upper-case letters.
+/// Whether `bytes` is a `token` without upper-case letters (RFC 9113 §8.2.1).
 pub(crate) fn is_lower_case_token(bytes: &[u8]) -> bool {
     !bytes.is_empty() && all_in_class(bytes, LOWER_CASE_TOKEN)
 }
 
-/// RFC 9110 §5.6.2: `token`.
+/// Whether `bytes` is a `token` (RFC 9110 §5.6.2).
 pub(crate) fn is_token(bytes: &[u8]) -> bool {
     !bytes.is_empty() && all_in_class(bytes, TOKEN)
 }
@@ -91,33 +97,49 @@ pub(crate) fn is_target(bytes: &[u8]) -> bool {
 
 /// Whether `bad` is true for any byte. There is no early exit within a block, so that it vectorises.
 fn any(bytes: &[u8], bad: impl Fn(u8) -> bool) -> bool {
-    let found = |block: &[u8]| block.iter().fold(false, |found, &b| found | bad(b));
-    match bytes.last_chunk::<16>() {
-        // The last block overlaps the others, so that no bytes are left to check one by one.
-        Some(last) => bytes.as_chunks::<16>().0.iter().any(|block| found(block)) || found(last),
-        None => found(bytes),
-    }
+    let has_bad_byte = |block: &[u8]| block.iter().fold(false, |found, &b| found | bad(b));
+    let Some(last_block) = bytes.last_chunk::<16>() else { return has_bad_byte(bytes) };
+
+    // The last block overlaps the others, so that no bytes are left to check one by one.
+    let (blocks, _) = bytes.as_chunks::<16>();
+    blocks.iter().any(|block| has_bad_byte(block)) || has_bad_byte(last_block)
 }
 
 /// The number of control characters, including horizontal tab, CR and LF.
 ///
 /// Each block is counted in a `u8`, so that it vectorises.
 pub(crate) fn count_controls(bytes: &[u8]) -> usize {
-    const BLOCK: usize = 192;
-    let control = |b: u8| u8::from((b < 0x20) | (b == 0x7f));
-    let count = |block: &[u8]| block.iter().fold(0u8, |count, &b| count.wrapping_add(control(b)));
-    let (blocks, rest) = bytes.as_chunks::<BLOCK>();
-    // Padded, which is cheaper than counting its last bytes one by one.
-    let mut last = [b' '; BLOCK];
-    last.iter_mut().zip(rest).for_each(|(to, from)| *to = *from);
-    blocks.iter().map(|block| usize::from(count(block))).sum::<usize>() + usize::from(count(&last))
+    let (blocks, rest) = bytes.as_chunks::<COUNT_BLOCK_LEN>();
+
+    // Padding the rest to a whole block is cheaper than counting its bytes one by one.
+    let mut last_block = [b' '; COUNT_BLOCK_LEN];
+    for (to, from) in last_block.iter_mut().zip(rest) {
+        *to = *from;
+    }
+
+    blocks.iter().map(count_controls_in_block).sum::<usize>() + count_controls_in_block(&last_block)
 }
 
-/// RFC 3986 §3.2.2: `reg-name`, including IPv4 addresses. Percent-encodings must be complete.
+/// The number of bytes that `count_controls` counts at once. It is below 256, so that a block's count fits in a `u8`.
+const COUNT_BLOCK_LEN: usize = 192;
+
+#[inline]
+fn count_controls_in_block(block: &[u8; COUNT_BLOCK_LEN]) -> usize {
+    let mut count = 0u8;
+    for &b in block {
+        let is_control = (b < 0x20) | (b == 0x7f);
+        count = count.wrapping_add(u8::from(is_control));
+    }
+    usize::from(count)
+}
+
+/// Whether `bytes` is a `reg-name` (RFC 3986 §3.2.2), which includes IPv4 addresses. Percent-encodings must be
+/// complete.
 pub(crate) fn is_reg_name(bytes: &[u8]) -> bool {
     all_in_class(bytes, REG_NAME) && (memchr::memchr(b'%', bytes).is_none() || has_complete_escapes(bytes))
 }
 
+/// Whether every `%` is followed by two hexadecimal digits.
 fn has_complete_escapes(mut bytes: &[u8]) -> bool {
     while let Some(at) = memchr::memchr(b'%', bytes) {
         match bytes.get(at + 1..at + 3) {
@@ -129,17 +151,17 @@ fn has_complete_escapes(mut bytes: &[u8]) -> bool {
     true
 }
 
-/// RFC 9110 §5.5: field content without control characters; horizontal tab and bytes from 0x80 are allowed.
+/// Whether `bytes` is free of control characters (RFC 9110 §5.5). Horizontal tab and bytes from 0x80 are allowed.
 pub(crate) fn is_field_content(bytes: &[u8]) -> bool {
     !any(bytes, |b| ((b < 0x20) & (b != b'\t')) | (b == 0x7f))
 }
 
-/// RFC 9110 §5.6.3: without optional white space (space, horizontal tab) at both ends.
+/// Removes optional white space (space and horizontal tab, RFC 9110 §5.6.3) from both ends.
 pub(crate) fn trim_ows(bytes: &[u8]) -> &[u8] {
     trim_ows_end(trim_ows_start(bytes))
 }
 
-/// Without optional white space at the start.
+/// Removes optional white space from the start.
 pub(crate) fn trim_ows_start(mut bytes: &[u8]) -> &[u8] {
     while let [b' ' | b'\t', rest @ ..] = bytes {
         bytes = rest;
@@ -147,7 +169,7 @@ pub(crate) fn trim_ows_start(mut bytes: &[u8]) -> &[u8] {
     bytes
 }
 
-/// Without optional white space at the end.
+/// Removes optional white space from the end.
 pub(crate) fn trim_ows_end(mut bytes: &[u8]) -> &[u8] {
     while let [rest @ .., b' ' | b'\t'] = bytes {
         bytes = rest;
@@ -155,18 +177,21 @@ pub(crate) fn trim_ows_end(mut bytes: &[u8]) -> &[u8] {
     bytes
 }
 
-/// `1*DIGIT` that fits in a `u64`: no sign, no white space, nothing else.
+/// Parses `1*DIGIT`. Returns `None` for anything else, such as a sign or white space, and if it overflows a `u64`.
 pub(crate) fn parse_decimal(bytes: &[u8]) -> Option<u64> {
     if bytes.is_empty() {
         return None;
     }
-    bytes.iter().try_fold(0u64, |value, &b| {
+
+    let mut value = 0u64;
+    for &b in bytes {
         let digit = b.wrapping_sub(b'0');
         if digit > 9 {
             return None;
         }
-        value.checked_mul(10)?.checked_add(u64::from(digit))
-    })
+        value = value.checked_mul(10)?.checked_add(u64::from(digit))?;
+    }
+    Some(value)
 }
 
 /// The non-empty elements of a comma-separated list, trimmed (RFC 9110 §5.6.1); commas within quoted strings are

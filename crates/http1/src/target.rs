@@ -14,9 +14,9 @@ pub enum TargetForm {
     Origin,
     /// `http://host/path?query` (§3.2.2).
     Absolute,
-    /// `host:port`, of CONNECT (§3.2.3).
+    /// `host:port`, which only CONNECT uses (§3.2.3).
     Authority,
-    /// `*`, of OPTIONS (§3.2.4).
+    /// `*`, which only OPTIONS uses (§3.2.4).
     Asterisk,
 }
 
@@ -71,11 +71,18 @@ impl Target {
     /// Reads the target at `span` of `text`.
     pub(crate) fn parse(method: Method, text: &[u8], span: Span) -> Result<Self, HeadError> {
         let bytes = span.slice(text);
+
+        // Non-ASCII bytes are the only invalid ones that are tolerated. They are percent-encoded later.
         let has_non_ascii = !syntax::is_target(bytes);
-        if has_non_ascii && !bytes.split(|byte| !byte.is_ascii()).all(syntax::is_target) {
-            return Err(HeadError::TargetCharacter);
+        if has_non_ascii {
+            let mut ascii_runs = bytes.split(|byte| !byte.is_ascii());
+            if !ascii_runs.all(syntax::is_target) {
+                return Err(HeadError::TargetCharacter);
+            }
         }
-        Self::parse_form(method, bytes, span).map(|target| Self { has_non_ascii, ..target })
+
+        let target = Self::parse_form(method, bytes, span)?;
+        Ok(Self { has_non_ascii, ..target })
     }
 
     /// Percent-encodes the non-ASCII bytes of the path and query, as browsers do, once `fields` holds the head's
@@ -88,6 +95,7 @@ impl Target {
         }
     }
 
+    /// Parses the target in the form that the method and the first byte imply. `span` is where `bytes` is in the head.
     #[inline]
     fn parse_form(method: Method, bytes: &[u8], span: Span) -> Result<Self, HeadError> {
         match (bytes, method) {
@@ -98,8 +106,10 @@ impl Target {
         }
     }
 
+    /// Parses `/path?query`.
     fn origin_form(bytes: &[u8], span: Span) -> Self {
-        let (start, end) = (span.start as usize, span.end as usize);
+        let start = span.start as usize;
+        let end = span.end as usize;
         match memchr::memchr(b'?', bytes) {
             None => Self { path: span, ..Self::default() },
             Some(mark) => Self {
@@ -110,7 +120,7 @@ impl Target {
         }
     }
 
-    /// RFC 9112 §3.2.3: only host and port, and both are required.
+    /// Parses `host:port`. Both parts are required (RFC 9112 §3.2.3).
     fn authority_form(bytes: &[u8], span: Span) -> Result<Self, HeadError> {
         match Authority::parse(bytes)? {
             Authority { host: [_, ..], port: Some(_) } => {
@@ -120,9 +130,11 @@ impl Target {
         }
     }
 
+    /// Parses `scheme://authority/path?query`. The host is required, and the path and query are optional.
     fn absolute_form(bytes: &[u8], span: Span) -> Result<Self, HeadError> {
         let colon = memchr::memmem::find(bytes, b"://").ok_or(HeadError::Target)?;
         let scheme = Scheme::from_bytes(bytes.get(..colon).unwrap_or_default()).ok_or(HeadError::Scheme)?;
+
         let authority_start = colon + 3;
         let rest = bytes.get(authority_start..).unwrap_or_default();
         let authority_len = memchr::memchr2(b'/', b'?', rest).unwrap_or(rest.len());
@@ -130,6 +142,7 @@ impl Target {
         if Authority::parse(authority)?.host.is_empty() {
             return Err(HeadError::Host);
         }
+
         let authority_at = span.start as usize + authority_start;
         let path_at = authority_at + authority_len;
         let origin = Self::origin_form(path_and_query, Span::new(path_at, span.end as usize));
@@ -142,6 +155,7 @@ impl Target {
     }
 }
 
+/// Appends a copy of `part` to the head's text, with its non-ASCII bytes percent-encoded. Returns the copy's span.
 #[cold]
 fn append_encoded(fields: &mut Fields, part: Span) -> Span {
     let mut encoded = Vec::new();

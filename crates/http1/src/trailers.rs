@@ -59,10 +59,10 @@ pub fn is_forbidden_trailer(name: &[u8]) -> bool {
 }
 
 fn is_forbidden(name: &[u8], known: Option<Known>) -> bool {
-    known.map_or_else(
-        || FORBIDDEN_NAMES.iter().any(|forbidden| forbidden.eq_ignore_ascii_case(name)),
-        |known| FORBIDDEN.contains(known),
-    )
+    match known {
+        Some(known) => FORBIDDEN.contains(known),
+        None => FORBIDDEN_NAMES.iter().any(|forbidden| forbidden.eq_ignore_ascii_case(name)),
+    }
 }
 
 impl Fields {
@@ -96,11 +96,13 @@ impl TrailerParser {
     ) -> Result<(usize, bool), HeadError> {
         let mut consumed = 0;
         loop {
+            // Copy one line at a time, because the input may continue with the next message.
             let rest = input.get(consumed..).unwrap_or_default();
             let remaining = limits.block_bytes().saturating_sub(self.text.len());
             let line_len = memchr::memchr(b'\n', rest).map_or(rest.len(), |lf| lf + 1).min(remaining);
             self.text.extend_from_slice(rest.get(..line_len).unwrap_or_default());
             consumed += line_len;
+
             let line = match self.lines.next(&self.text, limits.block_bytes()) {
                 Err(HeadError::BareLf) if allows_bare_lf => {
                     self.has_bare_lf = true;
@@ -108,6 +110,7 @@ impl TrailerParser {
                 }
                 line => line?,
             };
+
             match line {
                 None => return Ok((consumed, false)),
                 Some(line) if line.is_empty() => {
@@ -143,6 +146,7 @@ impl TrailerParser {
 
     /// Clears the section and keeps the buffers.
     pub(crate) fn clear(&mut self) {
+        // `finish` moved the text buffer into the fields. Take it back for the next section.
         if self.text.capacity() == 0 {
             self.text = std::mem::take(&mut self.fields.text);
         }
