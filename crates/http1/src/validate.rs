@@ -1,4 +1,7 @@
-//! One validation of request heads for all HTTP versions (RFC 9110 §7.2, RFC 9112 §3.2, RFC 9113 §8.2 and §8.3).
+//! Validates request heads of every HTTP version (RFC 9110 §7.2, RFC 9112 §3.2, RFC 9113 §8.2 and §8.3).
+//!
+//! "Multiplexed" means HTTP/2 or 3. Such a head is built in three steps: `start_multiplexed` takes the pseudo-fields,
+//! the caller adds the other fields, and `finish_multiplexed` validates the result.
 
 use crate::authority::Authority;
 use crate::connection::{self, ConnectionOptions};
@@ -37,6 +40,7 @@ pub(crate) fn http1(head: &mut RequestHead) -> Result<(), HeadError> {
     if host.is_none() && head.version != Version::Http10 {
         return Err(HeadError::MissingHost);
     }
+
     resolve_authority(head, host)?;
     head.framing = framing::request(&head.fields, head.version)?;
     head.connection = ConnectionOptions::from_fields(&head.fields);
@@ -44,34 +48,39 @@ pub(crate) fn http1(head: &mut RequestHead) -> Result<(), HeadError> {
     Ok(())
 }
 
-/// The value of Host, of which there is at most one (RFC 9112 §3.2).
+/// The span of the Host field's value, or `None` without that field. A repeated Host is an error (RFC 9112 §3.2).
 fn single_host(head: &RequestHead) -> Result<Option<Span>, HeadError> {
     if !head.fields.has(Known::Host) {
         return Ok(None);
     }
+
     let mut hosts = head.fields.entries.iter().filter(|e| e.known == Some(Known::Host));
-    match (hosts.next(), hosts.next()) {
-        (_, Some(_)) => Err(HeadError::RepeatedHost),
-        (host, None) => Ok(host.map(|e| e.value)),
+    let first = hosts.next();
+    if hosts.next().is_some() {
+        return Err(HeadError::RepeatedHost);
     }
+    Ok(first.map(|entry| entry.value))
 }
 
-/// The target's authority wins and replaces Host (RFC 9112 §3.2.2); else Host is the authority.
+/// Sets the request's authority, host length and port. If the target has an authority, that is used and replaces the
+/// Host field (RFC 9112 §3.2.2). Otherwise the Host field is used. It must be valid in both cases.
 fn resolve_authority(head: &mut RequestHead, host: Option<Span>) -> Result<(), HeadError> {
     let text = &head.fields.text;
     let host_parts = Authority::parse(host.unwrap_or_default().slice(text))?;
-    let declared = head.target.authority;
-    if declared.is_empty() {
+
+    let target_authority = head.target.authority;
+    if target_authority.is_empty() {
         head.target.authority = host.unwrap_or_default();
         head.host_len = u32::try_from(host_parts.host.len()).unwrap_or(u32::MAX);
         head.port = host_parts.port;
         return Ok(());
     }
-    let parts = Authority::parse(declared.slice(text))?;
+
+    let parts = Authority::parse(target_authority.slice(text))?;
     head.host_len = u32::try_from(parts.host.len()).unwrap_or(u32::MAX);
     head.port = parts.port;
-    if host.is_none_or(|host| host.slice(text) != declared.slice(text)) {
-        head.fields.set_host(declared);
+    if host.is_none_or(|host| host.slice(text) != target_authority.slice(text)) {
+        head.fields.set_host(target_authority);
     }
     Ok(())
 }
@@ -100,9 +109,11 @@ impl RequestHead {
         self.set_pseudo_fields(version, pseudo)
     }
 
-    /// Like [`start_multiplexed`](Self::start_multiplexed), or with a `protocol` like
-    /// [`start_extended_connect`](Self::start_extended_connect), for fields that have been read already. They are
-    /// exchanged for this head's empty buffers.
+    /// Begins a head of HTTP/2 or 3 whose `fields` have been read already. Without a `protocol`, this is like
+    /// [`start_multiplexed`](Self::start_multiplexed), and with one like
+    /// [`start_extended_connect`](Self::start_extended_connect).
+    ///
+    /// The fields are not copied: `fields` is swapped with this head's empty buffers.
     ///
     /// # Errors
     /// For pseudo-fields that are missing or malformed.
@@ -121,23 +132,27 @@ impl RequestHead {
         }
     }
 
+    /// Validates the pseudo-fields, and sets the method and the target from them.
     fn set_pseudo_fields(&mut self, version: Version, pseudo: PseudoFields<'_>) -> Result<(), HeadError> {
         self.version = version;
         if !syntax::is_token(pseudo.method) {
             return Err(HeadError::Method);
         }
         self.set_method(pseudo.method);
+
         let authority = self.fields.append(pseudo.authority.unwrap_or_default());
         if self.method == Method::Connect {
             return self.start_connect(pseudo, authority);
         }
-        let scheme =
-            Scheme::from_bytes(pseudo.scheme.ok_or(HeadError::PseudoField)?).ok_or(HeadError::Scheme)?;
+
+        let scheme_name = pseudo.scheme.ok_or(HeadError::PseudoField)?;
+        let scheme = Scheme::from_bytes(scheme_name).ok_or(HeadError::Scheme)?;
         let path = self.fields.append(pseudo.path.ok_or(HeadError::PseudoField)?);
         let target = Target::parse(self.method, &self.fields.text, path)?;
         if !matches!(target.form, TargetForm::Origin | TargetForm::Asterisk) {
             return Err(HeadError::Target);
         }
+
         self.target = Target { scheme: Some(scheme), authority, ..target };
         Ok(())
     }
@@ -157,6 +172,7 @@ impl RequestHead {
         self.set_extended_connect(version, pseudo, protocol)
     }
 
+    /// Fills the head as a GET that asks for an upgrade to `protocol`.
     fn set_extended_connect(
         &mut self,
         version: Version,
@@ -171,7 +187,7 @@ impl RequestHead {
         Ok(())
     }
 
-    /// RFC 9113 §8.5: CONNECT has neither scheme nor path.
+    /// Sets the target of a plain CONNECT, which has an authority but neither scheme nor path (RFC 9113 §8.5).
     fn start_connect(&mut self, pseudo: PseudoFields<'_>, authority: Span) -> Result<(), HeadError> {
         if pseudo.scheme.is_some() || pseudo.path.is_some() {
             return Err(HeadError::PseudoField);
@@ -197,11 +213,14 @@ impl RequestHead {
         if self.fields.len() > limits.fields {
             return Err(HeadError::TooManyFields);
         }
-        if self.fields.text.len() > limits.block_bytes() { Err(HeadError::BlockTooLarge) } else { Ok(()) }
+        if self.fields.text.len() > limits.block_bytes() {
+            return Err(HeadError::BlockTooLarge);
+        }
+        Ok(())
     }
 
-    /// Like [`finish_multiplexed`](Self::finish_multiplexed), if each field is known to pass
-    /// [`check_multiplexed_field`].
+    /// Does the work of [`finish_multiplexed`](Self::finish_multiplexed), except for checking each field. The caller must
+    /// know that every field passes [`check_multiplexed_field`].
     ///
     /// # Errors
     /// If the head is invalid.
@@ -210,12 +229,14 @@ impl RequestHead {
         if self.fields.has_connection_specific() {
             return Err(HeadError::ConnectionField);
         }
+
         let host = single_host(self)?;
         if host.is_none() && self.target.authority.is_empty() {
             return Err(HeadError::MissingHost);
         }
-        self.authority_agrees(host)?;
+        self.check_host_matches_authority(host)?;
         resolve_authority(self, host)?;
+
         self.fields.join_cookies();
         self.target.encode_non_ascii(&mut self.fields);
         self.framing = match self.upgrade {
@@ -226,14 +247,16 @@ impl RequestHead {
             }
             Some(_) => framing::Framing::None,
         };
+
         let expects_body = matches!(self.method, Method::Post | Method::Put | Method::Patch);
         self.has_empty_body = ended && (expects_body || self.fields.has(Known::ContentLength));
         self.connection = ConnectionOptions::from_fields(&self.fields);
         Ok(())
     }
 
-    fn authority_agrees(&self, host: Option<Span>) -> Result<(), HeadError> {
-        let Some((authority, host)) = self.authority().zip(host) else { return Ok(()) };
+    /// Checks that Host and `:authority` are equal, ignoring case, if the request has both (RFC 9113 §8.3.1).
+    fn check_host_matches_authority(&self, host: Option<Span>) -> Result<(), HeadError> {
+        let (Some(authority), Some(host)) = (self.authority(), host) else { return Ok(()) };
         if authority.eq_ignore_ascii_case(host.slice(&self.fields.text)) {
             Ok(())
         } else {
@@ -242,7 +265,7 @@ impl RequestHead {
     }
 }
 
-/// Checks a field of HTTP/2 or 3, of a head or of trailers.
+/// Checks the name and value of an HTTP/2 or 3 field, in a head or in trailers.
 ///
 /// RFC 9113 §8.2.1: names are lower-case tokens. Values have no control characters and no leading or trailing white
 /// space, which HTTP/1 backends would trim, so that they would see a different value from the one that rules
@@ -263,12 +286,12 @@ pub fn check_multiplexed_field(name: &[u8], value: &[u8]) -> Result<(), HeadErro
 /// The part of [`check_multiplexed_field`] that concerns the value.
 ///
 /// # Errors
-/// [`HeadError::FieldValueSpace`] if only white space at its ends is wrong.
+/// If the value has a control character, or [`HeadError::FieldValueSpace`] if it begins or ends with white space.
 pub fn check_multiplexed_value(value: &[u8]) -> Result<(), HeadError> {
     if !syntax::is_field_content(value) {
         return Err(crate::lines::control_character(value));
     }
-    if [value.first(), value.last()].into_iter().flatten().any(|end| matches!(end, b' ' | b'\t')) {
+    if matches!(value, [b' ' | b'\t', ..] | [.., b' ' | b'\t']) {
         return Err(HeadError::FieldValueSpace);
     }
     Ok(())

@@ -28,10 +28,12 @@ impl ConnectionField {
     /// The value that tells a client of `version` whether the connection persists (RFC 9112 §9.3).
     #[must_use]
     pub fn persistence(version: Version, keep_alive: bool) -> Self {
-        match (keep_alive, version) {
-            (false, _) => Self::Close,
-            (true, Version::Http10) => Self::KeepAlive,
-            (true, _) => Self::Absent,
+        if !keep_alive {
+            Self::Close
+        } else if version == Version::Http10 {
+            Self::KeepAlive
+        } else {
+            Self::Absent
         }
     }
 }
@@ -52,6 +54,7 @@ pub fn write_request(
     extra_lines: &[u8],
 ) {
     reserve(out, &head.fields, extra_lines);
+
     out.extend_from_slice(head.method_name());
     out.push(b' ');
     match head.form() {
@@ -64,6 +67,7 @@ pub fn write_request(
         out.extend_from_slice(query);
     }
     out.extend_from_slice(b" HTTP/1.1\r\n");
+
     if !head.fields.has(Known::Host) {
         out.extend_from_slice(b"Host: \r\n");
     }
@@ -72,9 +76,13 @@ pub fn write_request(
     if head.has_empty_body && framing == Framing::None {
         out.extend_from_slice(b"Content-Length: 0\r\n");
     }
-    let te: &[u8] = if head.connection.trailers { b"TE: trailers\r\n" } else { b"" };
-    out.extend_from_slice(te);
-    write_connection(out, connection, !te.is_empty(), head.upgrade());
+
+    let sends_te = head.connection.trailers;
+    if sends_te {
+        out.extend_from_slice(b"TE: trailers\r\n");
+    }
+    write_connection(out, connection, sends_te, head.upgrade());
+
     out.extend_from_slice(extra_lines);
     out.extend_from_slice(b"\r\n");
 }
@@ -92,10 +100,14 @@ pub fn write_response(
 ) {
     reserve(out, &head.fields, extra_lines);
     write_status_line(out, head.status(), head.reason());
+
     let keeps_length = framing == Framing::None && !matches!(head.status(), 100..=199 | 204);
-    write_fields(out, &head.fields, if keeps_length { KnownSet::NOT_FORWARDED } else { REPLACED });
+    let skipped = if keeps_length { KnownSet::NOT_FORWARDED } else { REPLACED };
+    write_fields(out, &head.fields, skipped);
     write_framing(out, framing);
-    write_connection(out, connection, false, head.upgrade());
+
+    let sends_te = false; // TE is a request field
+    write_connection(out, connection, sends_te, head.upgrade());
     out.extend_from_slice(extra_lines);
     out.extend_from_slice(b"\r\n");
 }
@@ -105,7 +117,8 @@ pub fn write_continue(out: &mut Vec<u8>) {
     out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
 }
 
-/// Reserves space for the whole head, so that most heads allocate at most once.
+/// Reserves space for the whole head, so that most heads allocate at most once. The 128 extra bytes are for the lines
+/// that the writer generates.
 fn reserve(out: &mut Vec<u8>, fields: &Fields, extra_lines: &[u8]) {
     out.reserve(fields.text.len() + extra_lines.len() + 128);
 }
@@ -122,6 +135,7 @@ fn write_status_line(out: &mut Vec<u8>, status: u16, reason: &[u8]) {
 
 /// Appends all field lines except `skipped`. Lines that are adjacent in the text are copied together.
 fn write_fields(out: &mut Vec<u8>, fields: &Fields, skipped: KnownSet) {
+    // `run` covers the adjacent lines that are still to be copied.
     let mut run = Span::default();
     for entry in &fields.entries {
         if entry.known.is_some_and(|known| skipped.contains(known)) {
@@ -136,6 +150,7 @@ fn write_fields(out: &mut Vec<u8>, fields: &Fields, skipped: KnownSet) {
     out.extend_from_slice(run.slice(&fields.text));
 }
 
+/// Appends the Content-Length or Transfer-Encoding line, if the framing needs one.
 fn write_framing(out: &mut Vec<u8>, framing: Framing) {
     match framing {
         Framing::Length(length) => {
@@ -148,8 +163,11 @@ fn write_framing(out: &mut Vec<u8>, framing: Framing) {
     }
 }
 
+/// Appends `number` in decimal, without the cost of the formatting machinery.
 fn write_decimal(out: &mut Vec<u8>, number: u64) {
-    const DIGITS: usize = 20;
+    const DIGITS: usize = 20; // enough for any `u64`
+
+    // The buffer is filled from its end, lowest digit first.
     let mut digits = [b'0'; DIGITS];
     let mut start = DIGITS;
     let mut rest = number;
@@ -164,9 +182,10 @@ fn write_decimal(out: &mut Vec<u8>, number: u64) {
     out.extend_from_slice(digits.get(start..).unwrap_or_default());
 }
 
-/// RFC 9110 §7.6.1: Connection must list each hop-by-hop field.
-fn write_connection(out: &mut Vec<u8>, field: ConnectionField, te: bool, upgrade: Option<&[u8]>) {
-    let line: &[u8] = match (field, te) {
+/// Appends the Connection line, and for an upgrade the Upgrade line. With `sends_te`, Connection also lists TE, because
+/// it must list each hop-by-hop field (RFC 9110 §7.6.1).
+fn write_connection(out: &mut Vec<u8>, field: ConnectionField, sends_te: bool, upgrade: Option<&[u8]>) {
+    let line: &[u8] = match (field, sends_te) {
         (ConnectionField::Absent, false) => b"",
         (ConnectionField::Absent, true) => b"Connection: TE\r\n",
         (ConnectionField::KeepAlive, false) => b"Connection: keep-alive\r\n",
@@ -177,6 +196,7 @@ fn write_connection(out: &mut Vec<u8>, field: ConnectionField, te: bool, upgrade
         (ConnectionField::Upgrade, true) => b"Connection: upgrade, TE\r\n",
     };
     out.extend_from_slice(line);
+
     if let (ConnectionField::Upgrade, Some(protocols)) = (field, upgrade) {
         out.extend_from_slice(b"Upgrade: ");
         out.extend_from_slice(protocols);
