@@ -3,9 +3,9 @@
 /// Which end of a connection this is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It opens streams.
+    /// The end that opens streams.
     Client,
-    /// It accepts streams.
+    /// The end that accepts streams.
     Server,
 }
 
@@ -16,20 +16,21 @@ pub struct Config {
     pub max_streams: usize,
     /// How much of each body the peer may send ahead of its reader.
     pub stream_window: usize,
-    /// The same for all streams together.
+    /// How much the peer may send ahead of the readers of all streams together.
     pub connection_window: usize,
     /// The largest header list that is decoded, with 32 extra bytes for each field (RFC 9113 §6.5.2).
     pub max_header_list: usize,
-    /// The output above which each stream may add only one more frame, until half of it is written.
+    /// The limit on output that waits to be written. Above it, each stream may add only one more frame, until half of the
+    /// output is written.
     pub send_buffer: usize,
     /// The most 1xx responses to one request.
     pub max_interim_responses: usize,
-    /// The most streams in ten seconds that the peer starts for nothing: see [`ResetLimit`](crate::ResetLimit).
+    /// The most streams in ten seconds that the peer may cancel early or have reset. See [`ResetLimit`](crate::ResetLimit).
     pub max_resets: usize,
     /// The most frames in ten seconds that advance no request. One more is free for each DATA or HEADERS frame that
     /// this end has sent.
     pub max_control_frames: usize,
-    /// A malformed message closes the connection, and not only its stream.
+    /// Whether a malformed message closes the whole connection, and not only its stream.
     pub closes_on_malformed_message: bool,
 }
 
@@ -51,8 +52,8 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The largest header block that is buffered or decoded. A list that is too large but within this fails only its
-    /// own request, and a larger one the connection.
+    /// The largest header block that is buffered or decoded. A header list that exceeds `max_header_list` but not this
+    /// size fails only its own request. A larger one fails the connection.
     pub(crate) fn max_header_block(&self) -> usize {
         self.max_header_list.saturating_mul(2).max(128 << 10)
     }

@@ -1,4 +1,4 @@
-//! The handle of a connection.
+//! `Connection`, the public handle of an HTTP/2 connection. The work is done in the `state` module.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,11 +21,11 @@ pub struct Connection(Rc<RefCell<State>>);
 
 /// A request that a server has received.
 pub struct IncomingRequest {
-    /// Its stream.
+    /// The request's stream.
     pub stream: Stream,
-    /// Its pseudo-headers and fields.
+    /// The request's pseudo-headers and fields.
     pub head: HeaderBlock,
-    /// See [`Stream::has_ended_with_head`].
+    /// Whether the request has no body. See [`Stream::has_ended_with_head`].
     pub is_ended: bool,
 }
 
@@ -36,17 +36,18 @@ impl Connection {
         Connection(Rc::new(RefCell::new(State::new(role, config, now))))
     }
 
-    /// Says that the driving task is running, so that what it causes to be sent does not wake it again.
+    /// Notes that the driving task is running, so that output which is queued during this poll does not wake it again.
     pub fn resume(&self) {
         self.0.borrow_mut().output.stay_awake();
     }
 
-    /// Wakes the driving task when there is more to write, or when the last stream is dropped.
+    /// Registers the driving task, to be woken when there is more to write, or when the last stream is dropped.
     pub fn suspend(&self, cx: &Context<'_>) {
         self.0.borrow_mut().output.sleep(cx.waker());
     }
 
-    /// False after an error, and while a client does not read its responses.
+    /// Whether the driving task should read more input. False after an error, and while a client does not read its
+    /// responses.
     #[must_use]
     pub fn wants_input(&self) -> bool {
         self.0.borrow().wants_input()
@@ -62,7 +63,7 @@ impl Connection {
     /// not use this connection.
     ///
     /// # Errors
-    /// Those of `write`.
+    /// The errors of `write`.
     pub fn poll_write<E>(
         &self,
         mut write: impl FnMut(&[u8]) -> Poll<Result<usize, E>>,
@@ -78,7 +79,7 @@ impl Connection {
         Poll::Ready(Ok(()))
     }
 
-    /// Changes whenever a full transport takes output again, which shows that the peer reads.
+    /// A counter that changes whenever a full transport takes output again, which shows that the peer is reading.
     #[must_use]
     pub fn resumed_writes(&self) -> u32 {
         self.0.borrow().output.resumed_writes
@@ -91,8 +92,8 @@ impl Connection {
         Some(IncomingRequest { stream: Stream::new(Rc::clone(&self.0), id), head, is_ended })
     }
 
-    /// Opens a client's stream with a request head. `None`, with nothing sent, unless the connection
-    /// [accepts requests](Self::accepts_requests) and has fewer than [`max_streams`](Self::max_streams).
+    /// Opens a client's stream by sending a request head. Returns `None` and sends nothing, unless the connection
+    /// [accepts requests](Self::accepts_requests) and has fewer streams than [`max_streams`](Self::max_streams).
     pub fn send_request<'f>(
         &self,
         line: &RequestLine<'_>,
@@ -147,7 +148,7 @@ impl Connection {
         self.0.borrow().reader.has_preface()
     }
 
-    /// Whether any [`Stream`] of it exists.
+    /// Whether any [`Stream`] of this connection exists.
     #[must_use]
     pub fn has_streams(&self) -> bool {
         !self.0.borrow().streams.is_empty()
@@ -170,7 +171,7 @@ impl Connection {
         self.0.borrow_mut().ping();
     }
 
-    /// Whether that PING has not been acknowledged.
+    /// Whether a PING was sent and has not been acknowledged.
     #[must_use]
     pub fn is_ping_outstanding(&self) -> bool {
         self.0.borrow().is_ping_outstanding
@@ -181,8 +182,8 @@ impl Connection {
         self.0.borrow_mut().grow_windows(stream, connection);
     }
 
-    /// The bytes that the connection's receive window needs beyond its size, so that streams which are not read leave
-    /// room for the others. It includes what the window is extended by now, and is usually 0.
+    /// How many bytes the connection's receive window should be extended by, so that streams which are not being read
+    /// leave room for the others. The number includes the current extension, and is usually 0.
     #[inline]
     #[must_use]
     pub fn wanted_window_extension(&self) -> usize {
@@ -201,7 +202,7 @@ impl Connection {
         self.0.borrow().is_window_full()
     }
 
-    /// When the peer last added to the connection's send window, if that is used up.
+    /// When the peer last added to the connection's send window. `None` unless that window is used up.
     #[must_use]
     pub fn without_credit_since(&self) -> Option<Instant> {
         self.0.borrow().without_credit_since()
@@ -237,7 +238,7 @@ impl Connection {
         self.0.borrow().error
     }
 
-    /// The limit that caused that error, if one did.
+    /// The limit that caused the connection's error, if one did.
     #[must_use]
     pub fn exceeded_limit(&self) -> Option<ExceededLimit> {
         self.0.borrow().exceeded_limit

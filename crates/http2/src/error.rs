@@ -44,10 +44,10 @@ pub enum ConnectionError {
     /// The peer violated the protocol.
     #[error("protocol violation with error code {}", .0.0)]
     Protocol(ErrorCode),
-    /// It exceeded [`Config::max_resets`](crate::Config::max_resets).
+    /// The peer exceeded [`Config::max_resets`](crate::Config::max_resets).
     #[error("too many reset streams")]
     TooManyResets,
-    /// It sent too many control frames, or a header block that is far too large.
+    /// The peer sent too many control frames, or a header block that is far too large.
     #[error("excessive load")]
     ExcessiveLoad,
 }
@@ -69,6 +69,7 @@ impl ConnectionError {
     pub(crate) const FLOW_CONTROL: ConnectionError = ConnectionError::Protocol(ErrorCode::FLOW_CONTROL_ERROR);
     pub(crate) const COMPRESSION: ConnectionError = ConnectionError::Protocol(ErrorCode::COMPRESSION_ERROR);
 
+    /// The error code to send in the GOAWAY.
     pub(crate) fn code(self) -> ErrorCode {
         match self {
             ConnectionError::Protocol(code) => code,

@@ -12,7 +12,7 @@ const EARLY_CANCEL_TIME: Duration = Duration::from_millis(250);
 /// The early cancellations that each forwarded request excuses. A browser that aborts its fetches also starts and
 /// cancels those that it had queued.
 const EXCUSED_PER_REQUEST: usize = 10;
-/// The most cancellations that a client can save up of each kind, as a multiple of the limit.
+/// The most free cancellations, and the most excused ones, that a client can save up, as a multiple of the limit.
 const MAX_SAVED_FACTOR: usize = 10;
 /// The most excused cancellations in a period, as a multiple of the limit.
 const MAX_EXCUSED_FACTOR: usize = 50;
@@ -21,6 +21,7 @@ const MAX_EXCUSED_FACTOR: usize = 50;
 #[derive(Debug)]
 pub struct FloodCounter {
     limit: usize,
+    /// When the current period started. `None` before the first event.
     since: Option<Instant>,
     count: usize,
 }
@@ -34,37 +35,45 @@ impl FloodCounter {
 
     /// Counts an event.
     pub fn count(&mut self, now: Instant) {
-        if self.since.is_none_or(|since| now.saturating_duration_since(since) > PERIOD) {
-            (self.since, self.count) = (Some(now), 0);
+        let starts_period = self.since.is_none_or(|since| now.saturating_duration_since(since) > PERIOD);
+        if starts_period {
+            self.since = Some(now);
+            self.count = 0;
         }
         self.count += 1;
     }
 
-    /// Whether the period of the last event has more than the limit.
+    /// Whether the latest period has more events than the limit.
     #[must_use]
     pub fn is_exceeded(&self) -> bool {
         self.count > self.limit
     }
 
-    /// Whether it has half as many again, so that the peer has not stopped at the limit.
+    /// Whether the latest period has more than 1.5 times the limit, which shows that the peer has not stopped at it.
     #[must_use]
     pub fn is_far_exceeded(&self) -> bool {
         self.count > self.limit.saturating_add(self.limit / 2)
     }
 }
 
-/// Limits the streams that a client starts for nothing.
+/// Limits how many streams a client may cancel early, or have reset for its violations of the protocol.
 ///
 /// Browsers and gRPC clients cancel many requests in normal use. An attack differs in that it cancels nearly all of
 /// them, at once, and at a rate that no limit on concurrent streams would allow.
+///
+/// An early cancellation is therefore one of three kinds:
+/// - *free*, and not counted. Each successful response earns one of these.
+/// - *excused*, and counted against a much higher limit. Each request that is forwarded earns several of these.
+/// - *unexcused*, and counted against the limit itself.
 #[derive(Debug)]
 pub struct ResetLimit {
     unexcused: FloodCounter,
     excused: FloodCounter,
-    /// The early cancellations that responses have made free.
+    /// The free cancellations that the client has earned and not used.
     free_left: usize,
-    /// Those that forwarded requests excuse.
+    /// The excused cancellations that the client has earned and not used.
     excused_left: usize,
+    /// No more cancellations of a kind are earned once this many are saved up.
     max_saved: usize,
 }
 
@@ -102,6 +111,7 @@ impl ResetLimit {
         if now.saturating_duration_since(opened) >= EARLY_CANCEL_TIME {
             return;
         }
+
         if self.free_left > 0 {
             self.free_left -= 1;
         } else if self.excused_left > 0 {

@@ -33,6 +33,7 @@ pub(crate) mod kind {
     pub(crate) const PRIORITY_UPDATE: u8 = 0x10;
 }
 
+/// Frame flags (RFC 9113 §6). The meaning of a bit depends on the frame type.
 pub(crate) mod flag {
     pub(crate) const END_STREAM: u8 = 0x1;
     pub(crate) const ACK: u8 = 0x1;
@@ -79,8 +80,9 @@ impl FrameHeader {
     }
 
     pub(crate) fn to_bytes(self) -> [u8; HEADER_BYTES] {
-        let ([.., high, middle, low], [a, b, c, d]) = (self.len.to_be_bytes(), self.stream.to_be_bytes());
-        [high, middle, low, self.kind, self.flags, a, b, c, d]
+        let [.., len_high, len_middle, len_low] = self.len.to_be_bytes();
+        let [id0, id1, id2, id3] = self.stream.to_be_bytes();
+        [len_high, len_middle, len_low, self.kind, self.flags, id0, id1, id2, id3]
     }
 
     pub(crate) fn has(self, flag: u8) -> bool {
@@ -92,17 +94,18 @@ impl FrameHeader {
         if !self.has(flag::PADDED) {
             return Ok(payload);
         }
-        let (padding, rest) = payload.split_first().ok_or(ConnectionError::FRAME_SIZE)?;
-        let len = rest.len().checked_sub(usize::from(*padding));
-        len.and_then(|len| rest.get(..len)).ok_or(ConnectionError::PROTOCOL)
+
+        let (padding_len, rest) = payload.split_first().ok_or(ConnectionError::FRAME_SIZE)?;
+        let data_len = rest.len().checked_sub(usize::from(*padding_len)).ok_or(ConnectionError::PROTOCOL)?;
+        rest.get(..data_len).ok_or(ConnectionError::PROTOCOL)
     }
 }
 
 /// A frame's payload.
 pub(crate) enum Payload<'a> {
-    /// It arrived at once.
+    /// The whole frame was in one input, which the payload borrows.
     Borrowed(&'a [u8]),
-    /// It was collected from several inputs, and need not be copied again.
+    /// The payload was collected from several inputs, and need not be copied again.
     Owned(BytesMut),
 }
 
@@ -121,8 +124,10 @@ impl Deref for Payload<'_> {
 pub(crate) struct FrameReader {
     /// The part of the client's preface that is still to come.
     preface: &'static [u8],
+    /// The header of the incomplete frame, of which `header_len` bytes have arrived.
     header: [u8; HEADER_BYTES],
     header_len: usize,
+    /// The payload of the incomplete frame so far.
     payload: BytesMut,
 }
 
@@ -149,6 +154,8 @@ impl FrameReader {
         if input.is_empty() {
             return Ok(None);
         }
+
+        // The fast path: nothing is buffered, and the input holds a whole frame, which need not be copied.
         if self.header_len == 0
             && self.has_preface()
             && let Some((header, rest)) = input.split_first_chunk()
@@ -159,31 +166,40 @@ impl FrameReader {
             *input = rest;
             return Ok(Some((header, Payload::Borrowed(payload))));
         }
+
         self.collect(input)
     }
 
+    /// The slow path of `next`: checks what is left of the preface, then buffers the header and the payload until the
+    /// frame is complete.
     fn collect<'a>(
         &mut self,
         input: &mut &'a [u8],
     ) -> Result<Option<(FrameHeader, Payload<'a>)>, ConnectionError> {
         let preface = take(input, self.preface.len());
         self.preface = self.preface.strip_prefix(preface).ok_or(ConnectionError::PROTOCOL)?;
+
         let part = take(input, HEADER_BYTES - self.header_len);
-        self.header.iter_mut().skip(self.header_len).zip(part).for_each(|(to, from)| *to = *from);
+        for (to, from) in self.header.iter_mut().skip(self.header_len).zip(part) {
+            *to = *from;
+        }
         self.header_len += part.len();
         if self.header_len < HEADER_BYTES {
             return Ok(None);
         }
+
         let header = FrameHeader::parse(self.header);
         if header.len > MAX_PAYLOAD {
             return Err(ConnectionError::FRAME_SIZE);
         }
+
         let missing = header.len - self.payload.len();
         self.payload.reserve(missing);
         self.payload.extend_from_slice(take(input, missing));
         if self.payload.len() < header.len {
             return Ok(None);
         }
+
         self.header_len = 0;
         Ok(Some((header, Payload::Owned(std::mem::take(&mut self.payload)))))
     }

@@ -28,6 +28,7 @@ pub struct RequestLine<'a> {
     pub protocol: Option<&'a [u8]>,
 }
 
+/// A pseudo-header (RFC 9113 §8.3). Its number is an index into `HeaderBlock::pseudo`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pseudo {
     Method,
@@ -38,6 +39,7 @@ pub(crate) enum Pseudo {
     Status,
 }
 
+/// What kind of field a name denotes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum NameKind {
     Regular(NameClass),
@@ -46,24 +48,25 @@ pub(crate) enum NameKind {
 }
 
 impl NameKind {
-    pub(crate) fn of(name: &[u8]) -> NameKind {
-        NameKind::Pseudo(match name {
-            b":method" => Pseudo::Method,
-            b":scheme" => Pseudo::Scheme,
-            b":authority" => Pseudo::Authority,
-            b":path" => Pseudo::Path,
-            b":protocol" => Pseudo::Protocol,
-            b":status" => Pseudo::Status,
-            _ => return NameClass::of_multiplexed(name).map_or(NameKind::Invalid, NameKind::Regular),
-        })
+    pub(crate) fn from_name(name: &[u8]) -> NameKind {
+        match name {
+            b":method" => NameKind::Pseudo(Pseudo::Method),
+            b":scheme" => NameKind::Pseudo(Pseudo::Scheme),
+            b":authority" => NameKind::Pseudo(Pseudo::Authority),
+            b":path" => NameKind::Pseudo(Pseudo::Path),
+            b":protocol" => NameKind::Pseudo(Pseudo::Protocol),
+            b":status" => NameKind::Pseudo(Pseudo::Status),
+            _ => NameClass::of_multiplexed(name).map_or(NameKind::Invalid, NameKind::Regular),
+        }
     }
 }
 
-/// What validation has found out about a field.
+/// The result of validating a field. The HPACK tables keep it, so that an indexed field is not validated again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FieldInfo {
     pub(crate) name_len: usize,
     pub(crate) name: NameKind,
+    /// Whether the value is valid.
     value: Result<(), HeadError>,
 }
 
@@ -85,25 +88,27 @@ pub struct HeaderBlock {
     fields: Fields,
     /// The values of the pseudo-headers.
     text: Vec<u8>,
-    /// By [`Pseudo`]. None may be empty, so an empty range means that it is absent.
+    /// Where each pseudo-header's value is in `text`, indexed by [`Pseudo`]. No value may be empty, so an empty range
+    /// means that the pseudo-header is absent.
     pseudo: [Range<u32>; 6],
+    /// The size of the header list so far, in bytes (RFC 9113 §6.5.2).
     size: usize,
     /// Beyond this size nothing more is stored.
     max_size: usize,
     has_invalid_field: bool,
+    /// A value begins or ends with white space.
     has_padded_value: bool,
 }
 
 impl HeaderBlock {
     pub(crate) fn new(max_size: usize) -> HeaderBlock {
         let (fields, text) = pool::take_header_block();
-        let (pseudo, max_size) = (Default::default(), max_size.min(u32::MAX as usize));
         HeaderBlock {
             fields,
             text,
-            pseudo,
+            pseudo: Default::default(),
             size: 0,
-            max_size,
+            max_size: max_size.min(u32::MAX as usize), // the ranges are 32-bit
             has_invalid_field: false,
             has_padded_value: false,
         }
@@ -125,14 +130,17 @@ impl HeaderBlock {
         if self.is_too_large() {
             return;
         }
+
         match info.value {
             Ok(()) => {}
             Err(HeadError::FieldValueSpace) => self.has_padded_value = true,
             Err(_) => self.has_invalid_field = true,
         }
+
         match info.name {
             NameKind::Regular(class) => self.fields.push_line(line, info.name_len, class),
             NameKind::Pseudo(pseudo) => {
+                // The value is between ": " and CRLF.
                 let value = line.get(info.name_len + 2..line.len().saturating_sub(2));
                 self.push_pseudo(pseudo, value.unwrap_or_default());
             }
@@ -141,6 +149,7 @@ impl HeaderBlock {
     }
 
     fn push_pseudo(&mut self, pseudo: Pseudo, value: &[u8]) {
+        // A pseudo-header must have a value, come before all regular fields, and appear only once (RFC 9113 §8.3).
         self.has_invalid_field |= value.is_empty() || !self.fields.is_empty() || self.get(pseudo).is_some();
         if let Some(range) = self.pseudo.get_mut(pseudo as usize) {
             let start = self.text.len() as u32;
@@ -149,35 +158,46 @@ impl HeaderBlock {
         }
     }
 
-    /// Removes the white space around values, as an HTTP/1 parser would. It may not be forwarded (RFC 9113 §8.2.1).
+    /// Removes the white space around values, as an HTTP/1 parser would. Such white space must not be forwarded
+    /// (RFC 9113 §8.2.1).
     pub(crate) fn trim_values(&mut self) {
         if std::mem::take(&mut self.has_padded_value) {
             let padded = std::mem::take(&mut self.fields);
-            padded.iter().for_each(|(name, value, _)| self.fields.push(name, value.trim_ascii()));
+            for (name, value, _) in padded.iter() {
+                self.fields.push(name, value.trim_ascii());
+            }
         }
     }
 
     fn get(&self, pseudo: Pseudo) -> Option<&[u8]> {
-        value(&self.text, &self.pseudo, pseudo)
+        pseudo_value(&self.text, &self.pseudo, pseudo)
     }
 
     fn has_valid_fields(&self) -> bool {
         !self.has_invalid_field && !self.fields.has_connection_specific()
     }
 
-    /// Whether it is a well-formed request, or one that is too large to tell.
+    /// Whether the block is a well-formed request. One that is too large to tell also counts as a request, so that
+    /// `into_request` can reject it with a status.
     pub(crate) fn is_request(&self) -> bool {
         let has = |pseudo| self.get(pseudo).is_some();
-        let has_target = match (self.get(Pseudo::Method), has(Pseudo::Protocol)) {
-            (Some(b"CONNECT"), false) => has(Pseudo::Authority) && !has(Pseudo::Scheme) && !has(Pseudo::Path),
-            (Some(b"CONNECT"), true) | (Some(_), false) => has(Pseudo::Scheme) && has(Pseudo::Path),
-            _ => false,
+        let has_target = match self.get(Pseudo::Method) {
+            None => false,
+            // A plain CONNECT has only an authority (RFC 9113 §8.5).
+            Some(b"CONNECT") if !has(Pseudo::Protocol) => {
+                has(Pseudo::Authority) && !has(Pseudo::Scheme) && !has(Pseudo::Path)
+            }
+            // An extended CONNECT (RFC 8441 §4), which is the only request that may have `:protocol`.
+            Some(b"CONNECT") => has(Pseudo::Scheme) && has(Pseudo::Path),
+            Some(_) => !has(Pseudo::Protocol) && has(Pseudo::Scheme) && has(Pseudo::Path),
         };
+
         self.is_too_large() || (has_target && !has(Pseudo::Status) && self.has_valid_fields())
     }
 
-    /// HTTP/2 has no 101 (RFC 9113 §8.6).
+    /// Whether the block is a well-formed response. HTTP/2 has no status 101 (RFC 9113 §8.6).
     pub(crate) fn is_response(&self) -> bool {
+        // `text` holds the values of all pseudo-headers, and a status has three digits.
         let has_only_status = self.text.len() == 3;
         !self.is_too_large()
             && has_only_status
@@ -185,19 +205,20 @@ impl HeaderBlock {
             && self.has_valid_fields()
     }
 
+    /// Whether the block is a well-formed trailer section, which has no pseudo-headers (RFC 9113 §8.1).
     pub(crate) fn is_trailers(&self) -> bool {
         !self.is_too_large() && self.text.is_empty() && self.has_valid_fields()
     }
 
-    /// A response's status, from 100 to 999. Anything else has 0.
+    /// A response's status, from 100 to 999. Returns 0 if `:status` is missing or invalid.
     #[must_use]
     pub fn status(&self) -> u16 {
-        match self.get(Pseudo::Status) {
-            Some(digits @ [b'1'..=b'9', b'0'..=b'9', b'0'..=b'9']) => {
-                digits.iter().fold(0, |status, digit| status * 10 + u16::from(digit - b'0'))
-            }
-            _ => 0,
-        }
+        let Some(&[hundreds @ b'1'..=b'9', tens @ b'0'..=b'9', ones @ b'0'..=b'9']) =
+            self.get(Pseudo::Status)
+        else {
+            return 0;
+        };
+        u16::from(hundreds - b'0') * 100 + u16::from(tens - b'0') * 10 + u16::from(ones - b'0')
     }
 
     /// The `:protocol` of an extended CONNECT (RFC 8441 §4).
@@ -212,12 +233,12 @@ impl HeaderBlock {
         &self.fields
     }
 
-    /// The same, to change or to take them.
+    /// The fields, for changing or taking them.
     pub fn fields_mut(&mut self) -> &mut Fields {
         &mut self.fields
     }
 
-    /// Moves a request into `head`, with the validation that all HTTP versions share. `ended`: no body follows.
+    /// Moves a request into `head`, with the validation that all HTTP versions share. `ended` means that no body follows.
     ///
     /// # Errors
     /// If the request is invalid or too large. It should get a response with the error's status.
@@ -230,11 +251,12 @@ impl HeaderBlock {
         if self.is_too_large() {
             return Err(HeadError::BlockTooLarge);
         }
-        // An HTTP/1 backend would trim the value, and so see another than the one that rules matched.
+        // An HTTP/1 backend would trim the value, and so see a different value from the one that rules matched.
         if self.has_padded_value {
             return Err(HeadError::FieldValueSpace);
         }
-        let get = |pseudo| value(&self.text, &self.pseudo, pseudo);
+
+        let get = |pseudo| pseudo_value(&self.text, &self.pseudo, pseudo);
         let pseudo = PseudoFields {
             method: get(Pseudo::Method).unwrap_or_default(),
             scheme: get(Pseudo::Scheme),
@@ -253,8 +275,12 @@ impl HeaderBlock {
     }
 }
 
-fn value<'t>(text: &'t [u8], ranges: &[Range<u32>], pseudo: Pseudo) -> Option<&'t [u8]> {
-    let range = ranges.get(pseudo as usize).filter(|range| !range.is_empty())?;
+/// The value of a pseudo-header, if the block has it. This is no method, so that it does not borrow the block's fields.
+fn pseudo_value<'t>(text: &'t [u8], ranges: &[Range<u32>], pseudo: Pseudo) -> Option<&'t [u8]> {
+    let range = ranges.get(pseudo as usize)?;
+    if range.is_empty() {
+        return None;
+    }
     text.get(range.start as usize..range.end as usize)
 }
 

@@ -11,6 +11,7 @@ use crate::error::ConnectionError;
 use crate::header_block::{FieldInfo, HeaderBlock, NameKind};
 use crate::pool;
 
+/// A field in the static or the dynamic table.
 struct Entry {
     /// `name: value\r\n`
     line: Box<[u8]>,
@@ -20,14 +21,16 @@ struct Entry {
 static STATIC_TABLE: LazyLock<[Entry; static_table::FIELDS.len()]> = LazyLock::new(|| {
     static_table::FIELDS.map(|(name, value)| Entry {
         line: format!("{name}: {value}\r\n").into_bytes().into(),
-        info: FieldInfo::new(name.len(), NameKind::of(name.as_bytes()), value.as_bytes()),
+        info: FieldInfo::new(name.len(), NameKind::from_name(name.as_bytes()), value.as_bytes()),
     })
 });
 
 pub(crate) struct Decoder {
     /// The dynamic table, newest first.
     table: VecDeque<Entry>,
+    /// The size of the dynamic table, in bytes (§4.1).
     size: usize,
+    /// The limit on `size`, which the peer sets with size updates.
     max_size: usize,
 }
 
@@ -51,26 +54,36 @@ impl Decoder {
         max_bytes: usize,
     ) -> Result<(), ConnectionError> {
         let mut reader = Reader::new(block);
+
+        // Dynamic table size updates (§6.3), which may only be at the start of a block.
         while let 0x20..0x40 = reader.first() {
-            let size = usize::try_from(reader.integer(5)?.1).ok();
-            self.max_size = size.filter(|size| *size <= MAX_TABLE_BYTES).ok_or(DecodingError)?;
+            let (_, size) = reader.integer(5)?;
+            self.max_size = match usize::try_from(size) {
+                Ok(size) if size <= MAX_TABLE_BYTES => size,
+                _ => return Err(DecodingError.into()),
+            };
             self.evict();
         }
+
         let mut line = pool::take_buffer();
         while !reader.is_empty() {
             match reader.first() {
+                // An indexed field (§6.1).
                 0x80.. => {
-                    let entry = self.entry(reader.integer(7)?.1)?;
+                    let (_, index) = reader.integer(7)?;
+                    let entry = self.entry(index)?;
                     decoded.push(&entry.line, entry.info);
                 }
+                // A literal field that is added to the table (§6.2.1).
                 0x40.. => {
-                    let info = self.literal(&mut reader, 6, &mut line)?;
+                    let info = self.read_literal(&mut reader, 6, &mut line)?;
                     decoded.push(&line, info);
                     self.insert(Entry { line: line.as_slice().into(), info });
                 }
                 0x20.. => return Err(DecodingError.into()), // a size update must come first (§4.2)
+                // A literal field that is not added to the table (§6.2.2, §6.2.3).
                 _ => {
-                    let info = self.literal(&mut reader, 4, &mut line)?;
+                    let info = self.read_literal(&mut reader, 4, &mut line)?;
                     decoded.push(&line, info);
                 }
             }
@@ -78,31 +91,38 @@ impl Decoder {
                 return Err(ConnectionError::ExcessiveLoad);
             }
         }
+
         pool::give_back_buffer(line);
         Ok(())
     }
 
+    /// The entry with this index. Indexes start at 1, and the dynamic table follows the static one (§2.3.3).
     fn entry(&self, index: u64) -> Result<&Entry, DecodingError> {
-        let at = usize::try_from(index).ok().and_then(|index| index.checked_sub(1)).ok_or(DecodingError)?;
-        let entry = match at.checked_sub(static_table::FIELDS.len()) {
-            None => STATIC_TABLE.get(at),
-            Some(at) => self.table.get(at),
+        let index = usize::try_from(index).map_err(|_| DecodingError)?;
+        let position = index.checked_sub(1).ok_or(DecodingError)?;
+
+        let entry = match position.checked_sub(static_table::FIELDS.len()) {
+            None => STATIC_TABLE.get(position),
+            Some(dynamic_position) => self.table.get(dynamic_position),
         };
         entry.ok_or(DecodingError)
     }
 
     /// Reads a literal field into `line`. The index of its name has a prefix of `bits` bits.
-    fn literal(
+    fn read_literal(
         &self,
         reader: &mut Reader<'_>,
         bits: u8,
         line: &mut Vec<u8>,
     ) -> Result<FieldInfo, DecodingError> {
         line.clear();
-        let name = match reader.integer(bits)?.1 {
+
+        // Index 0 means that the name follows as a string.
+        let (_, name_index) = reader.integer(bits)?;
+        let name = match name_index {
             0 => {
                 reader.string(7, line)?;
-                NameKind::of(line)
+                NameKind::from_name(line)
             }
             index => {
                 let entry = self.entry(index)?;
@@ -110,6 +130,7 @@ impl Decoder {
                 entry.info.name
             }
         };
+
         let name_len = line.len();
         line.extend_from_slice(b": ");
         reader.string(7, line)?;
@@ -118,13 +139,14 @@ impl Decoder {
         Ok(info)
     }
 
-    /// An entry that is larger than the table empties it (§4.4).
+    /// Adds an entry to the dynamic table. An entry that is larger than the table empties it (§4.4).
     fn insert(&mut self, entry: Entry) {
         self.size += FieldInfo::size(&entry.line);
         self.table.push_front(entry);
         self.evict();
     }
 
+    /// Drops the oldest entries until the dynamic table is within its limit.
     fn evict(&mut self) {
         while self.size > self.max_size
             && let Some(oldest) = self.table.pop_back()

@@ -15,15 +15,45 @@ use crate::Field;
 use crate::config::Role;
 use crate::header_block::RequestLine;
 
+/// The first bit of an indexed field (§6.1).
 const INDEXED: u8 = 0x80;
-const WITH_INDEXING: u8 = 0x40;
+/// The first bits of a dynamic table size update (§6.3).
 const SIZE_UPDATE: u8 = 0x20;
-const NEVER_INDEXED: u8 = 0x10;
 
-/// Whoever can add fields to a connection and see their length could guess these if they were indexed (§7.1).
+// Indexes of the static table.
+const METHOD_GET: u8 = 2;
+const METHOD_POST: u8 = 3;
+const PATH_ROOT: u8 = 4;
+const SCHEME_HTTP: u8 = 6;
+const SCHEME_HTTPS: u8 = 7;
+const STATUS_200: u8 = 8;
+
+/// The statuses in the static table, in order from `STATUS_200`.
+const INDEXED_STATUSES: [u16; 7] = [200, 204, 206, 304, 400, 404, 500];
+
+/// How a literal field begins (§6.2).
+#[derive(Clone, Copy)]
+struct LiteralKind {
+    /// The high bits of the first byte.
+    pattern: u8,
+    /// The number of low bits in that byte, which begin the index of the name.
+    prefix_bits: u8,
+}
+
+impl LiteralKind {
+    /// The field is added to the dynamic table.
+    const WITH_INDEXING: LiteralKind = LiteralKind { pattern: 0x40, prefix_bits: 6 };
+    /// The field is not added to the dynamic table.
+    const WITHOUT_INDEXING: LiteralKind = LiteralKind { pattern: 0x00, prefix_bits: 4 };
+    /// The field is not added to the dynamic table, and no later hop may index it either.
+    const NEVER_INDEXED: LiteralKind = LiteralKind { pattern: 0x10, prefix_bits: 4 };
+}
+
+/// Fields that are never indexed. Otherwise anyone who can add fields to a connection, and see their encoded length,
+/// could guess the values (§7.1).
 const CREDENTIALS: KnownSet =
     KnownSet::of(&[Known::Authorization, Known::Cookie, Known::ProxyAuthorization, Known::SetCookie]);
-/// These rarely repeat, or identify a client.
+/// Fields that are not indexed, because they rarely repeat or they identify a client.
 const UNINDEXED: KnownSet = KnownSet::of(&[
     Known::ContentLength,
     Known::Forwarded,
@@ -33,7 +63,9 @@ const UNINDEXED: KnownSet = KnownSet::of(&[
     Known::XRequestId,
 ]);
 
+/// A field in the dynamic table.
 struct Entry {
+    /// The hash of the name and value, which rules out most entries without comparing their text.
     hash: u32,
     name_len: u32,
     /// The name as it was given, and the value.
@@ -44,6 +76,7 @@ pub(crate) struct Encoder {
     role: Role,
     /// The dynamic table, newest first.
     table: VecDeque<Entry>,
+    /// The size of the dynamic table, in bytes (§4.1).
     size: usize,
     max_size: usize,
     /// The next block must announce `max_size`.
@@ -53,22 +86,32 @@ pub(crate) struct Encoder {
 
 impl Encoder {
     pub(crate) fn new(role: Role) -> Encoder {
-        let (table, recent) = Default::default();
-        Encoder { role, table, size: 0, max_size: MAX_TABLE_BYTES, was_resized: false, recent }
-    }
-
-    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE.
-    pub(crate) fn set_max_size(&mut self, bytes: usize) {
-        let max_size = bytes.min(MAX_TABLE_BYTES);
-        if max_size != self.max_size {
-            (self.table, self.size, self.max_size, self.was_resized) = (VecDeque::new(), 0, max_size, true);
+        Encoder {
+            role,
+            table: VecDeque::new(),
+            size: 0,
+            max_size: MAX_TABLE_BYTES,
+            was_resized: false,
+            recent: RecentFields::default(),
         }
     }
 
-    /// Begins a block.
+    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE. Any change of size empties the table.
+    pub(crate) fn set_max_size(&mut self, bytes: usize) {
+        let max_size = bytes.min(MAX_TABLE_BYTES);
+        if max_size != self.max_size {
+            self.table = VecDeque::new();
+            self.size = 0;
+            self.max_size = max_size;
+            self.was_resized = true;
+        }
+    }
+
+    /// Begins a block, with the size updates that the peer is owed.
     pub(crate) fn start(&mut self, out: &mut Vec<u8>) {
         if std::mem::take(&mut self.was_resized) {
-            // 0 is never more than the smallest size since the last block, which must be announced (§4.2).
+            // The smallest size since the last block must be announced (§4.2). Announcing 0 covers that, and empties the peer's
+            // table as this one was emptied.
             out.push(SIZE_UPDATE);
             if self.max_size > 0 {
                 write_integer(out, SIZE_UPDATE, 5, self.max_size);
@@ -76,73 +119,89 @@ impl Encoder {
         }
     }
 
+    /// Writes a response's `:status`.
     pub(crate) fn status(out: &mut Vec<u8>, status: u16) {
-        const FIRST_INDEX: u8 = 8;
-        let digit = |number: u16| b'0' + (number % 10) as u8;
-        match [200, 204, 206, 304, 400, 404, 500].iter().position(|indexed| *indexed == status) {
-            Some(at) => out.push(INDEXED | (FIRST_INDEX + at as u8)),
-            None => out.extend_from_slice(&[
-                FIRST_INDEX,
-                3,
-                digit(status / 100),
-                digit(status / 10),
-                digit(status),
-            ]),
+        if let Some(position) = INDEXED_STATUSES.iter().position(|indexed| *indexed == status) {
+            out.push(INDEXED | (STATUS_200 + position as u8));
+            return;
         }
+
+        // A literal without indexing: the index of the name, the length of the value, and its three digits.
+        let digit = |number: u16| b'0' + (number % 10) as u8;
+        out.extend_from_slice(&[STATUS_200, 3, digit(status / 100), digit(status / 10), digit(status)]);
     }
 
-    /// The numbers are indexes of the static table.
+    /// Writes a request's pseudo-headers.
     pub(crate) fn request_line(&mut self, out: &mut Vec<u8>, line: &RequestLine<'_>) {
+        // A literal method or path takes only its name from the static table.
+        let literal = LiteralKind::WITHOUT_INDEXING;
+
         match line.method {
-            b"GET" => out.push(INDEXED | 2),
-            b"POST" => out.push(INDEXED | 3),
-            method => literal(out, (0, 4), 2, b"", method),
+            b"GET" => out.push(INDEXED | METHOD_GET),
+            b"POST" => out.push(INDEXED | METHOD_POST),
+            method => write_literal(out, literal, usize::from(METHOD_GET), b"", method),
         }
-        self.indexable(out, (b":authority", line.authority, None));
+        self.write_indexable(out, (b":authority", line.authority, None));
+
+        // A plain CONNECT has neither scheme nor path (RFC 9113 §8.5).
         if line.method == b"CONNECT" && line.protocol.is_none() {
-            return; // RFC 9113 §8.5
+            return;
         }
-        out.push(INDEXED | if line.is_secure { 7 } else { 6 });
+
+        let scheme = if line.is_secure { SCHEME_HTTPS } else { SCHEME_HTTP };
+        out.push(INDEXED | scheme);
         match line.path {
-            b"/" => out.push(INDEXED | 4),
-            path => literal(out, (0, 4), 4, b"", path),
+            b"/" => out.push(INDEXED | PATH_ROOT),
+            path => write_literal(out, literal, usize::from(PATH_ROOT), b"", path),
         }
         if let Some(protocol) = line.protocol {
-            literal(out, (0, 4), 0, b":protocol", protocol);
+            write_literal(out, literal, 0, b":protocol", protocol);
         }
     }
 
-    pub(crate) fn field(&mut self, out: &mut Vec<u8>, field @ (name, value, known): Field<'_>) {
-        let high = match known {
-            Some(known) if CREDENTIALS.contains(known) => NEVER_INDEXED,
-            Some(known) if UNINDEXED.contains(known) => 0,
+    /// Writes a regular field, using the dynamic table only where that is safe and useful.
+    pub(crate) fn field(&mut self, out: &mut Vec<u8>, field: Field<'_>) {
+        let (name, value, known) = field;
+        let kind = match known {
+            Some(known) if CREDENTIALS.contains(known) => LiteralKind::NEVER_INDEXED,
+            Some(known) if UNINDEXED.contains(known) => LiteralKind::WITHOUT_INDEXING,
             // A proxy's connection to a server carries the requests of many clients, and any field may be a secret.
-            None if self.role == Role::Client => 0,
-            _ => return self.indexable(out, field),
+            None if self.role == Role::Client => LiteralKind::WITHOUT_INDEXING,
+            _ => return self.write_indexable(out, field),
         };
-        literal(out, (high, 4), static_table::name_index(name, known), name, value);
+        write_literal(out, kind, static_table::name_index(name, known), name, value);
     }
 
-    fn indexable(&mut self, out: &mut Vec<u8>, (name, value, known): Field<'_>) {
+    /// Writes a field as an index if the dynamic table has it, and otherwise as a literal. The literal is added to the
+    /// table if the same field was sent recently.
+    fn write_indexable(&mut self, out: &mut Vec<u8>, (name, value, known): Field<'_>) {
         let hash = FixedState::default().hash_one((name, value)) as u32;
         let is_same = |entry: &Entry| {
             entry.hash == hash && entry.text.split_at_checked(entry.name_len as usize) == Some((name, value))
         };
-        if let Some(at) = self.table.iter().position(is_same) {
-            return write_integer(out, INDEXED, 7, static_table::FIELDS.len() + 1 + at);
+        if let Some(position) = self.table.iter().position(is_same) {
+            // Indexes start at 1, and the dynamic table follows the static one (§2.3.3).
+            write_integer(out, INDEXED, 7, static_table::FIELDS.len() + 1 + position);
+            return;
         }
-        let (name_index, size) =
-            (static_table::name_index(name, known), name.len() + value.len() + FIELD_OVERHEAD);
-        if size > self.max_size / 4 * 3 || !self.recent.check_and_add(hash) {
-            return literal(out, (0, 4), name_index, name, value);
+
+        let name_index = static_table::name_index(name, known);
+        let size = name.len() + value.len() + FIELD_OVERHEAD;
+        let would_evict_most_entries = size > self.max_size / 4 * 3;
+        if would_evict_most_entries || !self.recent.check_and_add(hash) {
+            write_literal(out, LiteralKind::WITHOUT_INDEXING, name_index, name, value);
+            return;
         }
-        literal(out, (WITH_INDEXING, 6), name_index, name, value);
+
+        write_literal(out, LiteralKind::WITH_INDEXING, name_index, name, value);
         self.size += size;
         self.table.push_front(Entry {
             hash,
             name_len: name.len() as u32,
             text: [name, value].concat().into(),
         });
+
+        // Evict the oldest entries, as the peer's decoder does (§4.4).
         while self.size > self.max_size
             && let Some(oldest) = self.table.pop_back()
         {
@@ -151,10 +210,9 @@ impl Encoder {
     }
 }
 
-/// Writes a literal field of the kind that `high` says, whose index has a prefix of `bits` bits. The name is written
-/// only if `name_index` is 0.
-fn literal(out: &mut Vec<u8>, (high, bits): (u8, u8), name_index: usize, name: &[u8], value: &[u8]) {
-    write_integer(out, high, bits, name_index);
+/// Writes a literal field. `name` is written only if `name_index` is 0.
+fn write_literal(out: &mut Vec<u8>, kind: LiteralKind, name_index: usize, name: &[u8], value: &[u8]) {
+    write_integer(out, kind.pattern, kind.prefix_bits, name_index);
     if name_index == 0 {
         write_integer(out, 0, 7, name.len());
         out.extend(name.iter().map(u8::to_ascii_lowercase));
@@ -167,15 +225,18 @@ fn literal(out: &mut Vec<u8>, (high, bits): (u8, u8), name_index: usize, name: &
 #[derive(Default)]
 struct RecentFields {
     bits: [u64; 8],
+    /// The number of bits that are set.
     count: u32,
 }
 
 impl RecentFields {
-    /// Whether the field was probably there already.
+    /// Records the field with this hash, and returns whether it was probably recorded already.
     fn check_and_add(&mut self, hash: u32) -> bool {
         if self.count >= 64 {
             *self = RecentFields::default();
         }
+
+        // The hash selects one of the 512 bits.
         let Some(word) = self.bits.get_mut(hash as usize / 64 % 8) else { return false };
         let bit = 1 << (hash % 64);
         let was_there = *word & bit != 0;

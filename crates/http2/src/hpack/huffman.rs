@@ -26,36 +26,55 @@ const LONGEST: usize = 30;
 /// The codes of one length.
 #[derive(Clone, Debug, Default)]
 struct Group {
+    /// The lowest code of this length.
     first: u32,
-    /// Their symbols; 256 is EOS.
+    /// The symbols of the codes, in order. 256 is EOS, the end-of-string symbol.
     symbols: Vec<u16>,
 }
 
-static GROUPS: LazyLock<Vec<Group>> = LazyLock::new(|| {
-    let mut next = 0;
-    let group = |length: usize| {
-        let of_length = |(_, code_length): &(u16, &u8)| usize::from(**code_length) == length;
-        let symbols: Vec<u16> = (0u16..).zip(&LENGTHS).filter(of_length).map(|(symbol, _)| symbol).collect();
-        let first = next;
-        next = (first + symbols.len() as u32) << 1;
-        Group { first, symbols }
-    };
-    (0..=LONGEST).map(group).collect()
-});
+/// The codes of each length, indexed by that length.
+static GROUPS: LazyLock<Vec<Group>> = LazyLock::new(build_groups);
 
-/// For each value of the next 8 bits: the symbol that they start with and its length, or 0 if its code is longer.
+fn build_groups() -> Vec<Group> {
+    let mut groups = Vec::with_capacity(LONGEST + 1);
+    let mut first = 0;
+    for length in 0..=LONGEST {
+        let mut symbols = Vec::new();
+        for (symbol, code_length) in (0u16..).zip(&LENGTHS) {
+            if usize::from(*code_length) == length {
+                symbols.push(symbol);
+            }
+        }
+
+        // In a canonical code, the next length starts after this one's last code, with a zero bit appended.
+        let next_first = (first + symbols.len() as u32) << 1;
+        groups.push(Group { first, symbols });
+        first = next_first;
+    }
+    groups
+}
+
+/// For each value of the next 8 bits: the symbol that they start with, and the length of its code. The length is 0 if
+/// the code is longer than 8 bits.
 const SHORT_CODES: [(u8, u8); 256] = short_codes();
 
+/// Builds `SHORT_CODES`. The codes are visited in ascending order, so the table is filled from its start.
 #[allow(clippy::indexing_slicing, reason = "const evaluation")]
 const fn short_codes() -> [(u8, u8); 256] {
-    let (mut table, mut next, mut length) = ([(0, 0); 256], 0, 1);
+    let mut table = [(0, 0); 256];
+    let mut next = 0;
+
+    let mut length = 1;
     while length <= 8 {
         let mut symbol = 0;
         while symbol < 256 {
-            let end = if LENGTHS[symbol] == length { next + (1 << (8 - length)) } else { next };
-            while next < end {
-                table[next] = (symbol as u8, length);
-                next += 1;
+            if LENGTHS[symbol] == length {
+                // The code gets one entry for each value of the bits that follow it.
+                let end = next + (1 << (8 - length));
+                while next < end {
+                    table[next] = (symbol as u8, length);
+                    next += 1;
+                }
             }
             symbol += 1;
         }
@@ -64,30 +83,47 @@ const fn short_codes() -> [(u8, u8); 256] {
     table
 }
 
-/// The symbol that `bits` start with and its length, if that exceeds 8. `None` for EOS.
+/// Decodes a code of more than 8 bits at the top of `bits`. Returns its symbol and length, or `None` for EOS, which a
+/// string must not contain.
 fn long_code(bits: u64) -> Option<(u8, u8)> {
-    let (symbol, length) = GROUPS.iter().zip(0u8..).skip(9).find_map(|(group, length)| {
-        let offset = (bits >> (64 - length)).checked_sub(u64::from(group.first))?;
-        Some((*group.symbols.get(usize::try_from(offset).ok()?)?, length))
-    })?;
-    Some((u8::try_from(symbol).ok()?, length))
+    for (group, length) in GROUPS.iter().zip(0u8..).skip(9) {
+        let code = bits >> (64 - length);
+        if let Some(symbol) = group.symbol(code) {
+            let byte = u8::try_from(symbol).ok()?;
+            return Some((byte, length));
+        }
+    }
+    None
+}
+
+impl Group {
+    /// The symbol of `code`, if that is one of this group's codes.
+    fn symbol(&self, code: u64) -> Option<u16> {
+        let offset = code.checked_sub(u64::from(self.first))?;
+        self.symbols.get(usize::try_from(offset).ok()?).copied()
+    }
 }
 
 /// Passes each decoded byte to `visit`. `None` if the string is malformed.
 pub(super) fn decode(coded: &[u8], mut visit: impl FnMut(u8)) -> Option<()> {
+    let mut input = coded.iter();
     // The upper `count` bits of `bits` are input, and the others are zero.
-    let (mut input, mut bits, mut count) = (coded.iter(), 0u64, 0u32);
+    let mut bits = 0u64;
+    let mut count = 0u32;
+
     loop {
+        // Refill whenever the next code might be longer than what is buffered.
         if (count as usize) < LONGEST {
             for byte in input.by_ref().take(4) {
                 bits |= u64::from(*byte) << (56 - count);
                 count += 8;
             }
-            // The padding must be a prefix of EOS (all ones) and shorter than a byte.
+            // The end of the string. Its padding must be a prefix of EOS (all ones) and shorter than a byte.
             if count < 8 && bits.leading_ones() == count {
                 return Some(());
             }
         }
+
         let (symbol, length) = match SHORT_CODES.get((bits >> 56) as usize)? {
             (_, 0) => long_code(bits)?,
             short => *short,

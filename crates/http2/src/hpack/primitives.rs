@@ -21,7 +21,7 @@ impl<'s> Reader<'s> {
         Reader { rest: section }
     }
 
-    /// Whether all has been read.
+    /// Whether all bytes have been read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
@@ -39,7 +39,7 @@ impl<'s> Reader<'s> {
         Ok(*first)
     }
 
-    /// Reads an integer with a prefix of `bits` bits. Also returns its first byte.
+    /// Reads an integer with a prefix of `bits` bits. Returns its first byte, whose other bits are flags, and its value.
     ///
     /// # Errors
     /// If it is truncated, or above 2⁶³.
@@ -48,9 +48,12 @@ impl<'s> Reader<'s> {
         let first = self.byte()?;
         let mask = u8::MAX >> (8 - bits);
         let mut value = u64::from(first & mask);
-        if first & mask < mask {
+        let fits_in_prefix = first & mask < mask;
+        if fits_in_prefix {
             return Ok((first, value));
         }
+
+        // The rest follows in groups of 7 bits, lowest first. The high bit says that another group follows.
         for shift in (0..=MAX_SHIFT).step_by(7) {
             let next = self.byte()?;
             value += u64::from(next & 0x7f) << shift;
@@ -70,7 +73,9 @@ impl<'s> Reader<'s> {
         let (first, length) = self.integer(bits)?;
         let length = usize::try_from(length).map_err(|_| DecodingError)?;
         let bytes = self.rest.split_off(..length).ok_or(DecodingError)?;
-        if first & (1 << bits) != 0 {
+
+        let is_huffman_coded = first & (1 << bits) != 0;
+        if is_huffman_coded {
             return huffman::decode(bytes, |byte| into.push(byte)).ok_or(DecodingError);
         }
         into.extend_from_slice(bytes);
@@ -82,17 +87,20 @@ impl<'s> Reader<'s> {
 #[inline]
 pub fn write_integer(into: &mut Vec<u8>, high: u8, bits: u8, value: usize) {
     let mask = usize::from(u8::MAX >> (8 - bits));
-    let low = |value: usize| u8::try_from(value & 0xff).unwrap_or_default();
+    let low_byte = |value: usize| u8::try_from(value & 0xff).unwrap_or_default();
     if value < mask {
-        return into.push(high | low(value));
+        into.push(high | low_byte(value));
+        return;
     }
-    into.push(high | low(mask));
+
+    // A full prefix says that the rest follows in groups of 7 bits, lowest first.
+    into.push(high | low_byte(mask));
     let mut rest = value - mask;
     while rest >= 0x80 {
-        into.push(low(rest & 0x7f) | 0x80);
+        into.push(low_byte(rest & 0x7f) | 0x80);
         rest >>= 7;
     }
-    into.push(low(rest));
+    into.push(low_byte(rest));
 }
 
 #[cfg(test)]

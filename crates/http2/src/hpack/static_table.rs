@@ -69,15 +69,22 @@ pub(super) const FIELDS: [(&str, &str); 61] = [
     ("www-authenticate", ""),
 ];
 
-/// For each known name, its index or 0.
+/// For each known name, its index in the static table, or 0 if the table lacks it.
 static KNOWN_NAMES: LazyLock<Vec<usize>> =
     LazyLock::new(|| Known::ALL.iter().map(|known| search(known.name().as_bytes())).collect());
 
-/// The first index with this name in any case, or 0.
+/// The first index of the static table with this name, ignoring case, or 0 if there is none. A known name needs no
+/// search.
 pub(super) fn name_index(name: &[u8], known: Option<Known>) -> usize {
-    known.and_then(|known| KNOWN_NAMES.get(known as usize).copied()).unwrap_or_else(|| search(name))
+    if let Some(known) = known
+        && let Some(index) = KNOWN_NAMES.get(known as usize)
+    {
+        return *index;
+    }
+    search(name)
 }
 
 fn search(name: &[u8]) -> usize {
-    FIELDS.iter().position(|(own, _)| own.as_bytes().eq_ignore_ascii_case(name)).map_or(0, |at| at + 1)
+    let position = FIELDS.iter().position(|(entry_name, _)| entry_name.as_bytes().eq_ignore_ascii_case(name));
+    position.map_or(0, |position| position + 1)
 }
