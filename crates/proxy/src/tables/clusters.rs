@@ -51,11 +51,11 @@ struct ClusterVariant {
     shared: VariantState,
 }
 
-/// What those clusters share. It is kept when the policy is edited.
+/// What the clusters of one variant share. It is kept when the policy is edited.
 struct VariantState {
     /// The endpoints and their health.
     set: Arc<EndpointSet>,
-    /// Created for the first policy that is not the default.
+    /// The state of the policy's limits, such as its circuit breaker. Created for the first policy that is not the default.
     counters: Option<Arc<ClusterState>>,
     /// The active health checks, which the clusters' targets keep alive.
     monitors: Weak<Monitors>,
@@ -65,7 +65,7 @@ struct VariantState {
 struct ClusterEntry {
     cluster: Weak<Cluster>,
     protocol: UpstreamProtocol,
-    /// Its latest definition and endpoints in the model.
+    /// The cluster's latest definition in the model, and in `endpoints` its latest endpoints.
     definition: Option<Arc<portcullis_model::Cluster>>,
     endpoints: Option<Arc<Endpoints>>,
     gateway: GatewayTls,
@@ -75,7 +75,7 @@ struct ClusterEntry {
 }
 
 impl Clusters {
-    /// Has new connections look up the address that their client connected to.
+    /// Makes new client connections look up the address that their client connected to.
     pub(super) fn require_local_addresses(&self) {
         self.context.borrow().services.require_local_addresses();
     }
@@ -108,9 +108,9 @@ impl Clusters {
             return;
         }
         context.locality = locality;
-        for ClusterVariant { entries, shared } in
-            self.by_backend.get_mut().values_mut().flat_map(Map::values_mut)
-        {
+
+        let variants = self.by_backend.get_mut().values_mut().flat_map(Map::values_mut);
+        for ClusterVariant { entries, shared } in variants {
             for entry in entries.iter_mut().filter(|entry| entry.is_in(&self.model)) {
                 self.updated.extend(entry.update_targets(shared, context));
             }
@@ -122,9 +122,11 @@ impl Clusters {
         std::mem::take(&mut self.updated).into()
     }
 
-    /// The cluster with this key, for a listener with these TLS settings.
+    /// The cluster with this key, for a listener with these TLS settings. It is created if no rule uses it yet.
     pub(super) fn cluster(&self, key: &ClusterKey, gateway: &GatewayTls) -> Arc<Cluster> {
-        let (mut by_backend, mut context) = (self.by_backend.borrow_mut(), self.context.borrow_mut());
+        let mut by_backend = self.by_backend.borrow_mut();
+        let mut context = self.context.borrow_mut();
+
         let variant = by_backend.entry_ref(&key.endpoints).or_default().entry(key.variant.clone());
         let ClusterVariant { entries, shared } = variant.or_insert_with(|| {
             let set = context.sets.get_or_insert(&key.endpoints, key.variant.as_ref());
@@ -133,11 +135,15 @@ impl Clusters {
                 shared: VariantState { set, counters: None, monitors: Weak::new() },
             }
         });
-        let matches = |entry: &&ClusterEntry| entry.protocol == key.protocol && entry.gateway == *gateway;
-        if let Some(cluster) = entries.iter().filter(matches).find_map(|entry| entry.cluster.upgrade()) {
+
+        let mut matching =
+            entries.iter().filter(|entry| entry.protocol == key.protocol && entry.gateway == *gateway);
+        if let Some(cluster) = matching.find_map(|entry| entry.cluster.upgrade()) {
             return cluster;
         }
-        let cluster = Arc::new(Cluster::new(key.clone(), self.dropped.0.clone(), context.sets.clock()));
+
+        let (on_drop, _) = &self.dropped;
+        let cluster = Arc::new(Cluster::new(key.clone(), on_drop.clone(), context.sets.clock()));
         let mut entry = ClusterEntry {
             cluster: Arc::downgrade(&cluster),
             protocol: key.protocol,
@@ -158,7 +164,10 @@ impl Clusters {
     pub(super) fn update(&mut self, model: &Arc<Model>) {
         self.remove_unused(); // clusters that workers have released need no update
         let old = std::mem::replace(&mut self.model, Arc::clone(model));
-        let (by_backend, context) = (self.by_backend.get_mut(), self.context.get_mut());
+        let by_backend = self.by_backend.get_mut();
+        let context = self.context.get_mut();
+
+        // Clusters whose definition has changed.
         for (key, definition) in model.clusters.changed_since(&old.clusters).iter().map(Arc::as_ref) {
             let variant =
                 by_backend.get_mut(&key.endpoints).and_then(|variants| variants.get_mut(&key.variant));
@@ -169,10 +178,11 @@ impl Clusters {
                 self.updated.extend(entry.update_targets(shared, context));
             }
         }
+
+        // Clusters whose endpoints have changed.
         for (key, endpoints) in model.endpoints.changed_since(&old.endpoints).iter().map(Arc::as_ref) {
-            for ClusterVariant { entries, shared } in
-                by_backend.get_mut(key).into_iter().flat_map(Map::values_mut)
-            {
+            let Some(variants) = by_backend.get_mut(key) else { continue };
+            for ClusterVariant { entries, shared } in variants.values_mut() {
                 for entry in entries.iter_mut().filter(|entry| entry.is_in(model)) {
                     entry.endpoints = Some(Arc::clone(endpoints));
                     self.updated.extend(entry.update_targets(shared, context));
@@ -184,13 +194,15 @@ impl Clusters {
     /// Forgets the clusters that no rule uses any more.
     pub(super) fn remove_unused(&mut self) {
         let by_backend = self.by_backend.get_mut();
-        for ClusterKey { endpoints, variant: name, .. } in self.dropped.1.try_iter() {
+        let (_, dropped_keys) = &self.dropped;
+        for ClusterKey { endpoints, variant: name, .. } in dropped_keys.try_iter() {
             let Some(variants) = by_backend.get_mut(&endpoints) else { continue };
             let Some(ClusterVariant { entries, .. }) = variants.get_mut(&name) else { continue };
             entries.retain(|entry| entry.cluster.strong_count() > 0);
             if !entries.is_empty() {
                 continue;
             }
+
             variants.remove(&name);
             if variants.is_empty() {
                 by_backend.remove(&endpoints);
@@ -201,13 +213,13 @@ impl Clusters {
 }
 
 impl ClusterEntry {
-    /// A cluster that has left the model stays unchanged for its last requests, because new endpoints may use
-    /// another protocol.
+    /// Whether the cluster is still in the model. One that has left it stays unchanged for its last requests, because new
+    /// endpoints may use another protocol.
     fn is_in(&self, model: &Model) -> bool {
         self.definition.as_ref().is_some_and(|definition| model.clusters.contains_key(&definition.key))
     }
 
-    /// Updates the cluster's targets and returns it, if it is still in use.
+    /// Rebuilds the cluster's targets, and returns the cluster. `None` if no rule uses it any more.
     fn update_targets(
         &mut self,
         shared: &mut VariantState,
@@ -218,22 +230,29 @@ impl ClusterEntry {
         Some(cluster)
     }
 
-    /// `None` if TLS cannot be set up.
+    /// Builds the cluster's targets. `None` if its definition or endpoints are missing, or TLS cannot be set up. The
+    /// cluster then gets no targets.
     fn targets(&mut self, shared: &mut VariantState, context: &mut TargetContext) -> Option<ClusterTargets> {
         let definition = Arc::clone(self.definition.as_ref()?);
+
+        // Only a cluster with a policy has counters and connection settings.
         let has_policy = ConnectionSettings::depend_on_host(&definition) || !definition.policy.is_default();
-        let counters = has_policy.then(|| Arc::clone(shared.counters.get_or_insert_default()));
-        let previous = self.settings.take();
-        self.settings = counters
-            .as_ref()
-            .and_then(|counters| ConnectionSettings::update(previous, &definition, &counters.circuit));
+        let counters =
+            if has_policy { Some(Arc::clone(shared.counters.get_or_insert_default())) } else { None };
+        let previous_settings = self.settings.take();
+        if let Some(counters) = &counters {
+            self.settings = ConnectionSettings::update(previous_settings, &definition, &counters.circuit);
+        }
+
         self.update_tls(&definition)?;
         let tls = self.tls.as_ref().map(|(_, client)| Arc::clone(client));
         let template = TargetTemplate { protocol: self.protocol, tls, settings: self.settings.clone() };
+
         // The controller's value applies only if the proxy does not know its own locality.
-        let from_controller =
-            definition.proxy_locality.as_deref().filter(|_| context.locality == Locality::default());
-        let locality = from_controller.unwrap_or(&context.locality);
+        let locality = match definition.proxy_locality.as_deref() {
+            Some(from_controller) if context.locality == Locality::default() => from_controller,
+            _ => &context.locality,
+        };
         let mut targets = if definition.is_dynamic_resolver {
             ClusterTargets::dynamic(&template)
         } else {
@@ -241,36 +260,44 @@ impl ClusterEntry {
             shared.set.update(self.endpoints.as_ref()?, locality);
             context.targets.intern(&shared.set, &template)
         };
+
         let Some(counters) = counters else { return Some(targets) };
         let endpoints = (&targets.used[..], locality.zone.as_deref());
         targets.policy =
             Some(Arc::new(ClusterPolicy::new(&definition, endpoints, &counters, &mut context.retry_windows)));
         targets.monitors = shared.update_monitors(&definition, &targets, context);
+        // A PROXY header names the address that the client connected to.
         if definition.policy.connection.proxy_protocol.is_some() {
             context.services.require_local_addresses();
         }
         Some(targets)
     }
 
-    /// `None` if TLS cannot be set up.
+    /// Builds the TLS client for a definition, unless its TLS settings are unchanged. `None` if TLS cannot be set up, which
+    /// is logged.
     fn update_tls(&mut self, definition: &portcullis_model::Cluster) -> Option<()> {
-        self.tls = match (&definition.tls, self.tls.take()) {
-            (None, _) => None,
-            (Some(tls), Some(known)) if Arc::ptr_eq(&known.0, tls) => Some(known),
-            (Some(tls), _) => {
+        let previous = self.tls.take();
+        let Some(tls) = &definition.tls else { return Some(()) };
+        if previous.as_ref().is_some_and(|(previous_tls, _)| Arc::ptr_eq(previous_tls, tls)) {
+            self.tls = previous;
+            return Some(());
+        }
+
+        match TlsClient::new(tls, self.protocol, &self.gateway) {
+            Ok(client) => self.tls = Some((Arc::clone(tls), Arc::new(client))),
+            Err(error) => {
                 let backend = &definition.key.endpoints;
-                let client = TlsClient::new(tls, self.protocol, &self.gateway).inspect_err(|error| {
-                    tracing::error!(%backend, policy = %tls.origin, %error, "TLS cannot be set up");
-                });
-                Some((Arc::clone(tls), Arc::new(client.ok()?)))
+                tracing::error!(%backend, policy = %tls.origin, %error, "TLS cannot be set up");
+                return None;
             }
-        };
+        }
         Some(())
     }
 }
 
 impl VariantState {
-    /// The variant's health checks, if it needs any. They connect as the cluster that was updated last.
+    /// Updates and returns the variant's active health checks, if it needs any. They connect with the protocol and TLS
+    /// settings of the cluster that was updated last.
     fn update_monitors(
         &mut self,
         definition: &portcullis_model::Cluster,

@@ -21,7 +21,7 @@ pub(crate) struct ExportChannel {
 }
 
 impl ExportChannel {
-    /// `None` if the target's headers do not form a valid request; the error is logged.
+    /// The channel to a collector. `None` if the target's headers do not form a valid request; the error is logged.
     pub(crate) fn open(target: &ExportTarget<'_>, clusters: &Clusters) -> Option<ExportChannel> {
         let origin = &target.cluster.endpoints.origin;
         let headers = target.headers.iter().map(|(name, value)| (name.as_str(), &**value));

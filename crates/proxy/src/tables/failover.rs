@@ -1,7 +1,7 @@
 //! Fallback backends: they get the share of requests that a rule's other backends lack healthy endpoints for.
 //!
-//! Source: Envoy's priority levels. The first has the primary backends, and the others the fallbacks. A level's capacity is
-//! the share of requests that it can take, from 0 to 1.
+//! Source: Envoy's priority levels. The first *level* has the primary backends, and the others the fallbacks. A level's
+//! *capacity* is the share of requests that it can take, from 0 to 1.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -18,7 +18,7 @@ const GOLDEN: u32 = 0x9e37_79b9;
 #[derive(Debug)]
 pub(super) struct Failover {
     pub(super) fallback: Arc<WeightedBackends>,
-    /// Counts the requests that found an unhealthy endpoint.
+    /// Counts the requests that found the primary backends short of healthy endpoints.
     requests: AtomicU32,
 }
 
@@ -33,12 +33,15 @@ impl Failover {
         if primaries.iter().all(|(_, health)| health.is_full) {
             return None;
         }
+
         let fallbacks: SmallVec<[_; 2]> = self.fallback.levels().map(effective_weights).collect();
         let levels = || [&primaries].into_iter().chain(&fallbacks);
+
         // Each request gets a position within the total capacity. Higher priorities take the lower parts.
         let step = self.requests.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN);
+        let fraction = f64::from(step) / (f64::from(u32::MAX) + 1.0);
         let mut remaining = levels().map(|level| capacity(level)).sum::<f64>().min(1.0);
-        let mut position = f64::from(step) / (f64::from(u32::MAX) + 1.0) * remaining;
+        let mut position = fraction * remaining;
         for level in levels() {
             let share = capacity(level).min(remaining);
             if position < share {
@@ -54,17 +57,18 @@ impl Failover {
 /// A backend's part in its priority level.
 #[derive(Clone, Copy)]
 struct BackendHealth {
+    /// The number of endpoints that can take requests.
     available: usize,
+    /// The number of all endpoints.
     endpoints: usize,
-    /// Its weight, scaled by its capacity.
+    /// The backend's weight, scaled by its capacity.
     weight: f64,
+    /// Whether the backend has enough available endpoints to take all of its requests.
     is_full: bool,
 }
 
-type Level<'b> = [(&'b Backend, BackendHealth)];
-
-fn effective_weights(level: &WeightedBackends) -> SmallVec<[(&Backend, BackendHealth); 4]> {
-    let health = |backend: &Backend, weight: u64| {
+impl BackendHealth {
+    fn new(backend: &Backend, weight: u64) -> BackendHealth {
         let (available, endpoints) = match &backend.target {
             CompiledTarget::Cluster(cluster) => cluster.availability(),
             // An invalid backend keeps its share of error responses, as it does without fallbacks.
@@ -72,14 +76,22 @@ fn effective_weights(level: &WeightedBackends) -> SmallVec<[(&Backend, BackendHe
         };
         let capacity = upstream::capacity(available, endpoints);
         BackendHealth { available, endpoints, weight: weight as f64 * capacity, is_full: capacity >= 1.0 }
-    };
-    level.weighted().map(|(backend, weight)| (backend, health(backend, weight))).collect()
+    }
+}
+
+/// The backends of one priority, each with its current health.
+type Level<'b> = [(&'b Backend, BackendHealth)];
+
+/// The backends of a level, with their weights scaled by their current health.
+fn effective_weights(level: &WeightedBackends) -> SmallVec<[(&Backend, BackendHealth); 4]> {
+    level.weighted().map(|(backend, weight)| (backend, BackendHealth::new(backend, weight))).collect()
 }
 
 /// The share of all requests that a level can take.
 fn capacity(level: &Level<'_>) -> f64 {
-    let sum = |count: fn(&BackendHealth) -> usize| level.iter().map(|(_, health)| count(health)).sum();
-    upstream::capacity(sum(|health| health.available), sum(|health| health.endpoints))
+    let available = level.iter().map(|(_, health)| health.available).sum();
+    let endpoints = level.iter().map(|(_, health)| health.endpoints).sum();
+    upstream::capacity(available, endpoints)
 }
 
 /// The backend at a position from 0 to below 1. `None` if none has a healthy endpoint.

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use portcullis_filters::{BackgroundFetch, SharedState, StateKey, StateRegistry};
+use portcullis_model::Retry;
 use tokio::sync::oneshot;
 
 use super::rule::{Backend, CompiledTarget, RoutePolicy};
@@ -24,9 +25,25 @@ impl StateKey for FetcherKey {
     type State = Fetcher;
 }
 
+/// Keeps a background fetch, such as that of a JWKS, running.
 pub(super) struct Fetcher {
+    /// The task, until a worker takes it.
     unstarted: Mutex<Option<FetchTask>>,
+    /// Dropping this sender ends the task.
     _stop: oneshot::Sender<()>,
+}
+
+impl Fetcher {
+    fn new(fetch: &Arc<dyn BackgroundFetch>, backend: &Arc<Backend>, retry: Option<&Retry>) -> Fetcher {
+        let policy = RoutePolicy {
+            request_timeout: Some(fetch.settings().timeout),
+            retry: retry.cloned().map(Box::new),
+            ..RoutePolicy::default()
+        };
+        let (stop, stopped) = oneshot::channel();
+        let task = FetchTask { fetch: Arc::clone(fetch), backend: Arc::clone(backend), policy, stopped };
+        Fetcher { unstarted: Mutex::new(Some(task)), _stop: stop }
+    }
 }
 
 /// A series of fetches for a worker to run.
@@ -38,24 +55,18 @@ pub(crate) struct FetchTask {
     pub(crate) stopped: oneshot::Receiver<()>,
 }
 
-/// The fetchers of a chain.
+/// The fetchers of a chain. Those that another chain already has are shared with it.
 pub(super) fn fetchers(bound: &BoundChain, registry: &StateRegistry) -> Box<[SharedFetcher]> {
-    let fetchers = bound.chain.background_fetches().iter().filter_map(|(service, fetch)| {
-        let backend = bound.service(*service)?;
-        let CompiledTarget::Cluster(cluster) = &backend.target else { return None };
+    let mut fetchers = Vec::new();
+    for (service, fetch) in bound.chain.background_fetches() {
+        let Some(backend) = bound.service(*service) else { continue };
+        let CompiledTarget::Cluster(cluster) = &backend.target else { continue };
+
         let key = FetcherKey { fetch: Arc::as_ptr(fetch).addr(), cluster: Arc::as_ptr(cluster).addr() };
-        Some(registry.get_or_insert(key, || {
-            let policy = RoutePolicy {
-                request_timeout: Some(fetch.settings().timeout),
-                retry: bound.chain.retry(*service).cloned().map(Box::new),
-                ..RoutePolicy::default()
-            };
-            let (stop, stopped) = oneshot::channel();
-            let task = FetchTask { fetch: Arc::clone(fetch), backend: Arc::clone(backend), policy, stopped };
-            Fetcher { unstarted: Mutex::new(Some(task)), _stop: stop }
-        }))
-    });
-    fetchers.collect()
+        fetchers
+            .push(registry.get_or_insert(key, || Fetcher::new(fetch, backend, bound.chain.retry(*service))));
+    }
+    fetchers.into()
 }
 
 impl Config {

@@ -36,14 +36,19 @@ impl Filters {
         gateway: &GatewayTls,
     ) -> Result<Filters, CompileError> {
         let mut filters = filters.into_iter().peekable();
+
+        // A rule that takes its client's address from a header needs a chain for that, even without filters.
         if filters.peek().is_none() && extras.client_header.is_none() {
             return Ok(Filters(None));
         }
+
+        // A gRPC authorization service is told the address that the client connected to.
         let filters = filters.inspect(|filter| {
             if matches!(filter, Filter::Auth(auth) if auth.protocol == AuthProtocol::Grpc) {
                 clusters.require_local_addresses();
             }
         });
+
         let mut bound = BoundChain::new(Chain::new(filters, scope, extras)?, clusters, gateway);
         bound.fetchers = fetchers(&bound, scope.registry);
         Ok(Filters(Some(Box::new(bound))))
@@ -72,10 +77,12 @@ impl Filters {
         self.chain().filter(|bound| bound.chain.has_request_hooks())
     }
 
+    /// The chain's header modifiers, rewrites and mirrors. `None` if the chain is empty.
     pub(crate) fn router(&self) -> Option<&RouterStep> {
         self.chain().map(|bound| bound.chain.router())
     }
 
+    /// Whether the chain replies to CORS preflight requests.
     pub(crate) fn handles_preflight(&self) -> bool {
         self.chain().is_some_and(|bound| bound.chain.handles_preflight())
     }
@@ -108,6 +115,7 @@ impl BoundChain {
         &CHAIN
     }
 
+    /// The backend of one of the services that the chain's filters call.
     pub(crate) fn service(&self, ServiceId(index): ServiceId) -> Option<&Arc<Backend>> {
         self.services.get(index)
     }
@@ -145,6 +153,7 @@ impl ListenerChains {
     }
 }
 
+/// Compiles a listener's filters. The error is the response to all of its requests.
 fn compile_listener(
     listener: &Listener,
     clusters: &Clusters,
@@ -155,12 +164,8 @@ fn compile_listener(
         ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
         ListenerFilters::Fail(failure) => return Err(failure.into()),
     };
-    Filters::compile(
-        &filters,
-        ChainScope { registry, listener, rule: None },
-        &RuleExtras::default(),
-        clusters,
-        &GatewayTls::for_listener(listener),
-    )
-    .map_err(|_| DirectResponse { status: 500, reason: Reason::FilterUnresolved })
+
+    let scope = ChainScope { registry, listener, rule: None };
+    Filters::compile(&filters, scope, &RuleExtras::default(), clusters, &GatewayTls::for_listener(listener))
+        .map_err(|_| DirectResponse { status: 500, reason: Reason::FilterUnresolved })
 }

@@ -12,14 +12,14 @@ use crate::upstream::GatewayTls;
 #[derive(Clone, Default)]
 pub(crate) struct L4Port {
     listeners: ByListener<Arc<L4Listener>>,
-    /// The TCP or UDP listener, which takes all traffic. If there are briefly two, the one that stays must not be
-    /// lost.
+    /// The TCP or UDP listener, which takes all traffic. It is a list because there may briefly be two, and removing one
+    /// must not lose the other.
     catch_all: Vec<Arc<L4Listener>>,
 }
 
 /// A listener with its routes.
 pub(crate) struct L4Listener {
-    /// Without its routes, since connections keep it.
+    /// The listener without its routes, so that a long connection does not keep old routes alive.
     pub(crate) listener: Arc<Listener>,
     routes: L4Table<WeightedBackends>,
 }
@@ -34,26 +34,32 @@ impl L4Port {
         let mut next = self.clone();
         for change in changes {
             let Some(id) = change.id() else { continue };
-            let l4_listener = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none());
-            let served = l4_listener.map(|listener| {
-                let previous = self.listeners.get(id);
-                let previous = previous.filter(|previous| {
-                    GatewayTls::for_listener(&previous.listener) == GatewayTls::for_listener(listener)
-                });
-                let (routes, previous) =
-                    (listener.protocol.l4_routes(), previous.map(|previous| &previous.routes));
-                let routes = L4Table::build(routes, previous, |route| compile(listener, route));
-                Arc::new(L4Listener { listener: Arc::new(listener.without_routes()), routes })
-            });
             next.catch_all.retain(|other| other.listener.id != *id);
-            if l4_listener.is_some_and(|new| {
-                matches!(new.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
-            }) {
-                next.catch_all.extend(served.clone());
+
+            // A listener without an HTTP scheme is an L4 listener.
+            let Some(listener) = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none()) else {
+                next.listeners.set(id, None);
+                continue;
+            };
+
+            let routes =
+                L4Table::build(listener.protocol.l4_routes(), self.reusable_routes(listener), |route| {
+                    compile(listener, route)
+                });
+            let served = Arc::new(L4Listener { listener: Arc::new(listener.without_routes()), routes });
+            if matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_)) {
+                next.catch_all.push(Arc::clone(&served));
             }
-            next.listeners.set(id, served);
+            next.listeners.set(id, Some(served));
         }
         next
+    }
+
+    /// The compiled routes of a listener's previous version, unless its TLS settings for backends have changed.
+    fn reusable_routes(&self, listener: &Listener) -> Option<&L4Table<WeightedBackends>> {
+        let previous = self.listeners.get(&listener.id)?;
+        let has_same_tls = GatewayTls::for_listener(&previous.listener) == GatewayTls::for_listener(listener);
+        if has_same_tls { Some(&previous.routes) } else { None }
     }
 
     /// Whether some listener terminates TLS or passes it through.

@@ -6,7 +6,7 @@ use portcullis_filters::{SharedState, StateKey, StateRegistry};
 use portcullis_model::{Origin, Rule};
 use portcullis_telemetry::{NginxPathKey, NginxPathSeries};
 
-/// Rules with the same labels share their series, across listeners and configurations.
+/// The labels of a series. Rules with the same labels share their series, across listeners and configurations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct NginxPath(pub(crate) NginxPathKey);
 
@@ -19,7 +19,7 @@ impl StateKey for NginxPath {
 pub(crate) struct NginxSeries(Box<[Arc<SharedState<NginxPath>>]>);
 
 impl NginxSeries {
-    /// `None` unless the rule is of an Ingress whose class asks for these metrics.
+    /// The series of a rule. `None` unless the rule is of an Ingress whose class asks for these metrics.
     pub(super) fn compile(rule: &Rule, registry: &StateRegistry) -> Option<NginxSeries> {
         let labels = rule.options.as_ref()?.nginx_metrics.as_ref()?;
         let series = |backend: Option<&Origin>| {
@@ -30,7 +30,7 @@ impl NginxSeries {
         Some(NginxSeries(std::iter::once(None).chain(backends).map(series).collect()))
     }
 
-    /// Those of the backend with this index in [`Rule::backends`].
+    /// The series of the backend with this index in [`Rule::backends`], or with `None` of requests that reach no backend.
     pub(crate) fn of_backend(&self, backend: Option<u32>) -> Option<&SharedState<NginxPath>> {
         self.0.get(backend.map_or(0, |index| index as usize + 1)).map(Arc::as_ref)
     }

@@ -1,8 +1,9 @@
 //! The configuration of one client pod in mesh mode.
 //!
 //! Each pod has a [`Builder`] of its own, and so its own rules and clusters with all their state: endpoint health,
-//! circuit breakers, retry budgets, rate limits and round robin counters. It compiles only the frontends that the pod
-//! has connected to, each as a port with the one listener that serves the pod's namespace.
+//! circuit breakers, retry budgets, rate limits and round robin counters. A *frontend* is a Service's ClusterIP and port.
+//! The builder compiles only the frontends that the pod has connected to, each as a port with the one listener that
+//! serves the pod's namespace.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -35,12 +36,16 @@ pub(crate) struct Frontend {
     last_port: OnceCell<Arc<ServedPort>>,
 }
 
+/// A frontend that the pod has connected to.
 struct UsedFrontend {
     frontend: Rc<Frontend>,
-    /// The port in the mesh's model, and its listener for the pod.
-    source: (Arc<Port>, Arc<Listener>),
-    /// The port in the pod's model.
+    /// The port in the mesh's model.
+    mesh_port: Arc<Port>,
+    /// The listener of `mesh_port` that serves the pod.
+    listener: Arc<Listener>,
+    /// The port in the pod's model, which has only that listener.
     port: Arc<Port>,
+    /// The number of the pod's most recent connection to this frontend.
     last_connection: u64,
 }
 
@@ -53,8 +58,8 @@ pub(crate) struct PodChanges {
 }
 
 impl Frontend {
-    /// Set once the frontend is *retired*: it has lost its listener, or that has another protocol now. Its
-    /// connections drain, and their last requests are served by this port.
+    /// The frontend's last configuration, once it is *retired*: it has lost its listener, or the listener has another
+    /// protocol now. Its connections then drain, and their last requests are served by this port.
     pub(crate) fn last_port(&self) -> Option<&Arc<ServedPort>> {
         self.last_port.get()
     }
@@ -78,7 +83,7 @@ impl PodTables {
         &self.config
     }
 
-    /// Applies a new model of the mesh.
+    /// Applies a new model of the mesh, and retires the frontends that it no longer serves.
     pub(crate) fn update(&mut self, model: Arc<Model>) {
         self.frontends.retain(|address, used| {
             let stays = model.ports.get(address).is_some_and(|port| used.update(port, &self.namespace));
@@ -88,6 +93,7 @@ impl PodTables {
             }
             stays
         });
+
         self.model = model;
         self.build();
     }
@@ -100,6 +106,7 @@ impl PodTables {
             self.frontends.insert(address, used);
             self.build();
         }
+
         let used = self.frontends.get_mut(&address)?;
         self.connections += 1;
         used.last_connection = self.connections;
@@ -117,6 +124,7 @@ impl PodTables {
         }
     }
 
+    /// Compiles a model that has only the pod's frontends as its ports.
     fn build(&mut self) {
         self.config = self.builder.build(Arc::new(Model {
             ports: self.frontends.iter().map(|(address, used)| (*address, Arc::clone(&used.port))).collect(),
@@ -142,7 +150,8 @@ impl UsedFrontend {
         let listener = port.mesh_listener(namespace)?;
         Some(UsedFrontend {
             frontend: Rc::default(),
-            source: (Arc::clone(port), Arc::clone(listener)),
+            mesh_port: Arc::clone(port),
+            listener: Arc::clone(listener),
             port: port_with(listener),
             last_connection: 0,
         })
@@ -150,17 +159,19 @@ impl UsedFrontend {
 
     /// Follows a new version of the port. False if the frontend must be retired.
     fn update(&mut self, port: &Arc<Port>, namespace: &str) -> bool {
-        let (old_port, old_listener) = &self.source;
-        if Arc::ptr_eq(port, old_port) {
+        if Arc::ptr_eq(port, &self.mesh_port) {
             return true;
         }
-        let has_same_protocol =
-            |new: &&Arc<Listener>| new.protocol.as_str() == old_listener.protocol.as_str();
-        let Some(listener) = port.mesh_listener(namespace).filter(has_same_protocol) else { return false };
-        if !Arc::ptr_eq(listener, old_listener) {
+        let Some(listener) = port.mesh_listener(namespace) else { return false };
+        if listener.protocol.as_str() != self.listener.protocol.as_str() {
+            return false;
+        }
+
+        if !Arc::ptr_eq(listener, &self.listener) {
             self.port = port_with(listener);
         }
-        self.source = (Arc::clone(port), Arc::clone(listener));
+        self.mesh_port = Arc::clone(port);
+        self.listener = Arc::clone(listener);
         true
     }
 

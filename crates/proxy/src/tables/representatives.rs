@@ -9,9 +9,21 @@ use std::sync::Arc;
 
 use portcullis_model::{AccessLog, Certificate, Listener, ListenerChange, Port};
 
-/// What distinguishes representatives: protocol, access logs, and the client certificate for their collectors.
-fn kind(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certificate>) {
-    (listener.protocol.as_str(), &listener.access_logs, listener.client_certificate.as_ref().map(Arc::as_ptr))
+/// What distinguishes representatives.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Kind<'l> {
+    protocol: &'l str,
+    access_logs: &'l Arc<[AccessLog]>,
+    /// The certificate with which the logs' collectors are reached, by its address in memory.
+    client_certificate: Option<*const Certificate>,
+}
+
+fn kind(listener: &Listener) -> Kind<'_> {
+    Kind {
+        protocol: listener.protocol.as_str(),
+        access_logs: &listener.access_logs,
+        client_certificate: listener.client_certificate.as_ref().map(Arc::as_ptr),
+    }
 }
 
 /// One listener of each kind in `port`, starting with its first. `previous` is this function's last result, not the
@@ -19,15 +31,19 @@ fn kind(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certific
 ///
 /// All listeners are visited only if the changes add a kind or remove a representative, or if the order is in doubt.
 pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerChange]) -> Port {
-    let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
     // An update does not track the port's order. It is kept only if it still starts with the port's first listener,
     // and the order of the others has no effect.
-    updated(previous, changes)
-        .filter(|representatives| first(representatives) == first(port) && !order_matters(representatives))
-        .unwrap_or_else(|| {
-            let mut seen = BTreeSet::new();
-            Port { listeners: port.listeners.iter().filter(|one| seen.insert(kind(one))).cloned().collect() }
-        })
+    let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
+    if let Some(representatives) = updated(previous, changes)
+        && first(&representatives) == first(port)
+        && !order_matters(&representatives)
+    {
+        return representatives;
+    }
+
+    let mut seen_kinds = BTreeSet::new();
+    let first_of_each_kind = port.listeners.iter().filter(|listener| seen_kinds.insert(kind(listener)));
+    Port { listeners: first_of_each_kind.cloned().collect() }
 }
 
 /// Whether the order of the listeners matters: a collector gets the client certificate of the first listener that
@@ -35,7 +51,9 @@ pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerC
 fn order_matters(representatives: &Port) -> bool {
     let logging =
         representatives.listeners.iter().filter(|representative| !representative.access_logs.is_empty());
-    logging.map(|representative| kind(representative).2).collect::<BTreeSet<_>>().len() > 1
+    let certificates: BTreeSet<_> =
+        logging.map(|representative| kind(representative).client_certificate).collect();
+    certificates.len() > 1
 }
 
 /// The previous representatives with these changes applied. `None` if they add a kind or remove a representative.
@@ -46,19 +64,24 @@ fn updated(previous: &Port, changes: &[ListenerChange]) -> Option<Port> {
         let old_index = old
             .as_ref()
             .and_then(|old| listeners.iter().position(|representative| Arc::ptr_eq(representative, old)));
-        // `Some` if there is a new listener, with the position of its kind's representative if there is one.
-        let new_index = new
-            .as_ref()
-            .map(|new| (listeners.iter().position(|representative| kind(representative) == kind(new)), new));
-        match (old_index, new_index) {
-            // A representative was edited and kept its kind.
-            (Some(old_index), Some((Some(new_index), new))) if old_index == new_index => {
-                listeners.replace(new_index, Arc::clone(new));
+        let Some(new) = new else {
+            if old_index.is_some() {
+                return None; // a representative was removed
             }
-            // No representative is affected, and the new listener, if any, is of a known kind.
-            (None, None | Some((Some(_), _))) => {}
-            // A representative was removed or changed its kind, or a new kind appeared.
-            _ => return None,
+            continue;
+        };
+
+        // A listener of a new kind has no representative.
+        let kind_index = listeners.iter().position(|representative| kind(representative) == kind(new))?;
+        match old_index {
+            // No representative is affected.
+            None => {}
+            // A representative was edited and kept its kind.
+            Some(old_index) if old_index == kind_index => {
+                listeners.replace(kind_index, Arc::clone(new));
+            }
+            // A representative has changed its kind.
+            Some(_) => return None,
         }
     }
     Some(Port { listeners })

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use portcullis_filters::{ChainScope, CompiledRedirect, CompiledResponse, StateRegistry};
 use portcullis_model::{
-    Action, ClusterKey, Failure, FilterKind, Listener, Retry, Rule, Target, WeightedBackend,
+    Action, ClusterKey, Failure, FilterKind, Listener, Redirect, Retry, Rule, Target, WeightedBackend,
 };
 use portcullis_routing::Scheme;
 use smallvec::SmallVec;
@@ -59,9 +59,9 @@ pub(crate) struct DirectResponse {
 pub(crate) struct Backend {
     pub(crate) filters: Filters,
     pub(crate) target: CompiledTarget,
-    /// `None` if nothing is set, as for most.
+    /// The less common settings of forwarding. `None` if none is set, as for most backends.
     pub(crate) options: Option<Box<BackendOptions>>,
-    /// Its position among the backends that its rule names.
+    /// The backend's position among those that its rule names.
     pub(crate) index: u32,
 }
 
@@ -114,6 +114,8 @@ pub(crate) struct RoundRobinOptions {
 struct Count(AtomicU32);
 
 impl CompiledRule {
+    /// Compiles a rule. `registry` has the filters' shared state, and `statistics` the counters of rules. A rule that
+    /// cannot be compiled fails its requests with 500.
     pub(crate) fn compile(
         listener: &Listener,
         rule: &Arc<Rule>,
@@ -135,12 +137,8 @@ impl CompiledRule {
                 !matches!(filter.kind(), FilterKind::LocalRateLimit | FilterKind::GlobalRateLimit)
             });
         }
-        // A rule that fails every request calls no service, but its other filters still apply to the error response.
-        let without_services = || {
-            let local = chain.iter().copied().filter(|filter| filter.clusters().is_empty());
-            Filters::compile(local, scope, &extras, clusters, &gateway).unwrap_or_default()
-        };
-        let action = match &rule.action {
+
+        let mut action = match &rule.action {
             Action::Forward(forward) => CompiledAction::Forward(WeightedBackends::compile(
                 &forward.backends,
                 BackendOptions::for_rule(listener, rule),
@@ -148,29 +146,26 @@ impl CompiledRule {
                 &gateway,
                 round_robin,
             )),
-            Action::Redirect(redirect) => {
-                let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // L4 listeners have no rules
-                let redirect = redirect.with_port_of_host(rule, listener.port, port_offset);
-                match redirect
-                    .and_then(|it| CompiledRedirect::compile(&it, scheme, listener.port, port_offset))
-                {
-                    Ok(redirect) => CompiledAction::Redirect(Box::new(redirect)),
-                    Err(error) => CompiledAction::invalid(rule, &error),
-                }
-            }
+            Action::Redirect(redirect) => CompiledAction::redirect(redirect, listener, rule, port_offset),
             Action::Respond(response) => match CompiledResponse::compile(response) {
                 Ok(response) => CompiledAction::Respond(Box::new(response)),
                 Err(error) => CompiledAction::invalid(rule, &error),
             },
             Action::Fail(failure) => CompiledAction::Fail(failure.into()),
         };
-        let (filters, action) = match action {
-            CompiledAction::Fail(_) => (without_services(), action),
-            _ => match Filters::compile(chain.iter().copied(), scope, &extras, clusters, &gateway) {
-                Ok(filters) => (filters, action),
-                Err(error) => (without_services(), CompiledAction::invalid(rule, &error)),
-            },
-        };
+
+        let mut all_filters = None;
+        if !matches!(action, CompiledAction::Fail(_)) {
+            match Filters::compile(chain.iter().copied(), scope, &extras, clusters, &gateway) {
+                Ok(filters) => all_filters = Some(filters),
+                Err(error) => action = CompiledAction::invalid(rule, &error),
+            }
+        }
+        // A rule that fails every request calls no service, but its other filters still apply to the error response.
+        let filters = all_filters.unwrap_or_else(|| {
+            let without_services = chain.iter().copied().filter(|filter| filter.clusters().is_empty());
+            Filters::compile(without_services, scope, &extras, clusters, &gateway).unwrap_or_default()
+        });
         let policy = RoutePolicy {
             filters,
             request_timeout: rule.timeouts.request,
@@ -193,8 +188,21 @@ impl CompiledRule {
 }
 
 impl CompiledAction {
+    fn redirect(redirect: &Redirect, listener: &Listener, rule: &Rule, port_offset: u16) -> CompiledAction {
+        let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // L4 listeners have no rules
+        let compiled = redirect
+            .with_port_of_host(rule, listener.port, port_offset)
+            .and_then(|redirect| CompiledRedirect::compile(&redirect, scheme, listener.port, port_offset));
+        match compiled {
+            Ok(compiled) => CompiledAction::Redirect(Box::new(compiled)),
+            Err(error) => CompiledAction::invalid(rule, &error),
+        }
+    }
+
+    /// Logs why a rule cannot be compiled, and returns the action that fails its requests.
     fn invalid(rule: &Rule, error: &dyn std::error::Error) -> CompiledAction {
-        let (route, rule) = (&rule.id.route, rule.id.index);
+        let route = &rule.id.route;
+        let rule = rule.id.index;
         tracing::warn!(%route, rule, %error, "invalid rule: its requests get status 500");
         CompiledAction::Fail(DirectResponse::RULE_INVALID)
     }
@@ -211,7 +219,7 @@ impl From<&Failure> for DirectResponse {
 }
 
 impl Backend {
-    /// A cluster, without filters.
+    /// A backend that is just a cluster, without filters or options.
     pub(crate) fn plain(key: &ClusterKey, clusters: &Clusters, gateway: &GatewayTls) -> Backend {
         Backend {
             filters: Filters::default(),
@@ -221,14 +229,16 @@ impl Backend {
         }
     }
 
-    /// Whether an endpoint picker chooses its endpoint. No other filter of a backend has request hooks.
+    /// Whether an endpoint picker chooses the backend's endpoint. No other filter of a backend has request hooks.
     #[inline]
     pub(crate) fn has_picker(&self) -> bool {
         self.filters.request_hooks().is_some()
     }
 
+    /// Compiles the backend at `index` in its rule. If its filters are invalid, its requests fail with 500.
     fn compile(
-        (index, backend): (u32, &WeightedBackend),
+        index: u32,
+        backend: &WeightedBackend,
         options: &BackendOptions,
         clusters: &Clusters,
         gateway: &GatewayTls,
@@ -254,6 +264,7 @@ impl Backend {
 }
 
 impl WeightedBackends {
+    /// Compiles the backends of a rule or L4 route: those of the first priority, with the others as their fallbacks.
     pub(crate) fn compile(
         backends: &[WeightedBackend],
         mut options: BackendOptions,
@@ -261,51 +272,49 @@ impl WeightedBackends {
         gateway: &GatewayTls,
         round_robin: RoundRobinOptions,
     ) -> WeightedBackends {
-        let compile = |level: &[(u32, &WeightedBackend)], options: &BackendOptions| {
-            let compiled = |&(index, one): &(u32, &WeightedBackend)| {
-                (Backend::compile((index, one), options, clusters, gateway), u64::from(one.weight))
-            };
-            let (backends, weights): (Vec<Backend>, Vec<u64>) = level.iter().map(compiled).unzip();
-            let failover = options.fallback.clone().map(Failover::new);
-            let mut compiled = WeightedBackends::new(backends, &weights, failover, round_robin);
-            if level.iter().any(|(_, backend)| backend.picker().is_some()) {
-                compiled.choose_randomly();
-            }
-            compiled
-        };
         let levels = WeightedBackend::levels(backends);
         // Each level refers to the next, so the last is compiled first.
         for level in levels.iter().skip(1).rev() {
-            options.fallback = Some(Arc::new(compile(level, &options)));
+            let fallback = WeightedBackends::compile_level(level, &options, clusters, gateway, round_robin);
+            options.fallback = Some(Arc::new(fallback));
         }
-        compile(levels.first().map_or(&[], Vec::as_slice), &options)
+
+        let primary = levels.first().map_or(&[][..], Vec::as_slice);
+        WeightedBackends::compile_level(primary, &options, clusters, gateway, round_robin)
+    }
+
+    /// Compiles the backends of one priority. Each comes with its index in the rule.
+    fn compile_level(
+        level: &[(u32, &WeightedBackend)],
+        options: &BackendOptions,
+        clusters: &Clusters,
+        gateway: &GatewayTls,
+        round_robin: RoundRobinOptions,
+    ) -> WeightedBackends {
+        let backends = level
+            .iter()
+            .map(|&(index, backend)| Backend::compile(index, backend, options, clusters, gateway))
+            .collect();
+        let weights: Vec<u64> = level.iter().map(|(_, backend)| u64::from(backend.weight)).collect();
+        let failover = options.fallback.clone().map(Failover::new);
+
+        let mut compiled = WeightedBackends::new(backends, &weights, failover, round_robin);
+        if level.iter().any(|(_, backend)| backend.picker().is_some()) {
+            compiled.choose_randomly();
+        }
+        compiled
     }
 
     fn new(
         backends: Vec<Backend>,
         weights: &[u64],
         failover: Option<Failover>,
-        RoundRobinOptions { workers, start }: RoundRobinOptions,
+        options: RoundRobinOptions,
     ) -> WeightedBackends {
-        let divisor = weights.iter().copied().fold(0, gcd).max(1);
-        let mut total = 0;
-        let ends = weights.iter().map(|weight| {
-            total += weight / divisor;
-            total
-        });
-        let ends: Box<[u64]> = ends.collect();
-        let first =
-            |worker: usize| u32::try_from((worker as u64 + u64::from(start)) % total.max(1)).unwrap_or(0);
-        let counts = (0..workers).map(|worker| Count(AtomicU32::new(first(worker))));
         let has_choice = backends.len() > 1 || failover.is_some();
-        let round_robin = || {
-            let counts = counts.collect();
-            Box::new(RoundRobin { ends, total, stride: stride(total), is_random: false, counts, failover })
-        };
-        WeightedBackends {
-            round_robin: has_choice.then(round_robin),
-            backends: backends.into_iter().collect(),
-        }
+        let round_robin =
+            if has_choice { Some(Box::new(RoundRobin::new(weights, failover, options))) } else { None };
+        WeightedBackends { round_robin, backends: backends.into_iter().collect() }
     }
 
     fn choose_randomly(&mut self) {
@@ -316,9 +325,11 @@ impl WeightedBackends {
 
     /// The backends with their relative weights, without fallbacks.
     pub(super) fn weighted(&self) -> impl Iterator<Item = (&Backend, u64)> {
+        // A weight is the length of a backend's range of slots. A single backend has one slot.
         let ends = self.round_robin.as_ref().map_or(&[1][..], |round_robin| &round_robin.ends);
         let starts = [&0].into_iter().chain(ends);
-        self.backends.iter().zip(ends.iter().zip(starts).map(|(end, start)| end - start))
+        let weights = ends.iter().zip(starts).map(|(end, start)| end - start);
+        self.backends.iter().zip(weights)
     }
 
     fn failover(&self) -> Option<&Failover> {
@@ -362,7 +373,27 @@ impl WeightedBackends {
 }
 
 impl RoundRobin {
+    fn new(weights: &[u64], failover: Option<Failover>, options: RoundRobinOptions) -> RoundRobin {
+        // Dividing the weights by their common divisor makes the cycle as short as possible.
+        let divisor = weights.iter().copied().fold(0, gcd).max(1);
+        let mut total = 0;
+        let mut ends = Vec::with_capacity(weights.len());
+        for weight in weights {
+            total += weight / divisor;
+            ends.push(total);
+        }
+
+        // Each worker starts one request further into the cycle than the previous one.
+        let first_number = |worker: usize| (worker as u64 + u64::from(options.start)) % total.max(1);
+        let counts = (0..options.workers)
+            .map(|worker| Count(AtomicU32::new(u32::try_from(first_number(worker)).unwrap_or(0))))
+            .collect();
+        RoundRobin { ends: ends.into(), total, stride: stride(total), is_random: false, counts, failover }
+    }
+
+    /// The index of the backend for a worker's next request.
     fn next(&self, worker: usize) -> usize {
+        // A new `RandomState` has a new key, so its hash of nothing is a random number.
         let position = if self.is_random { RandomState::new().hash_one(()) } else { self.advance(worker) };
         let slot = position % self.total.max(1);
         self.ends.partition_point(|end| *end <= slot)
@@ -372,9 +403,8 @@ impl RoundRobin {
     fn advance(&self, worker: usize) -> u64 {
         let Some(Count(count)) = self.counts.get(worker) else { return 0 };
         let number = u64::from(count.load(Ordering::Relaxed));
-        let following = number + 1;
         // Wrap at the total: an overflow of the counter would repeat some slots.
-        let following = if following >= self.total { 0 } else { following };
+        let following = if number + 1 >= self.total { 0 } else { number + 1 };
         count.store(u32::try_from(following).unwrap_or(0), Ordering::Relaxed); // no other worker writes it
         number * self.stride
     }

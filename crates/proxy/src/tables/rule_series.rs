@@ -11,7 +11,8 @@ use smallvec::SmallVec;
 pub(crate) struct RuleSeries(OnceBox<SmallVec<[SeriesSlot; 2]>>);
 
 impl RuleSeries {
-    /// The slot of the backend with this index in [`Rule::backends`]. `None` if the rule has no such backend.
+    /// The slot of the backend with this index in [`Rule::backends`], or with `None` that of the requests that reach no
+    /// backend. The result is `None` if the rule has no such backend.
     #[inline]
     pub(crate) fn slot(&self, rule: &Rule, backend: Option<u32>) -> Option<&SeriesSlot> {
         let empty_slots = || Box::new((0..=rule.backends().len()).map(|_| SeriesSlot::default()).collect());

@@ -14,10 +14,11 @@ pub(crate) struct RuleTelemetry {
     pub(crate) counters: Option<Arc<SharedState<StatName>>>,
     pub(crate) nginx_series: Option<NginxSeries>,
     pub(crate) tracer: Option<Arc<RuleTracer>>,
-    /// Whether its responses may have command operators.
+    /// Whether the rule's responses may have command operators, such as `%REQ(user-agent)%`.
     pub(crate) has_operators: bool,
-    /// Whether its header modifiers have them.
+    /// Whether the rule's header modifiers have command operators.
     pub(crate) expands_headers: bool,
+    /// The query parameters that carry credentials, and that logs must redact.
     pub(crate) secret_parameters: Option<SecretParameters>,
 }
 
@@ -30,18 +31,20 @@ impl StateKey for StatName {
 }
 
 impl RuleTelemetry {
-    /// `None` if the rule adds nothing.
+    /// The telemetry of a rule. `None` if the rule adds nothing.
     pub(super) fn compile(rule: &Rule, registry: &StateRegistry) -> Option<Box<RuleTelemetry>> {
         let options = rule.options.as_deref();
         let name = options.and_then(|options| options.stat_name.clone()).map(StatName);
         let counters = name.map(|name| registry.get_or_insert(name, RouteCounters::default));
         let tracer = options.and_then(|options| options.tracing.as_ref()).map(RuleTracer::new).map(Arc::new);
+
         let expands_headers = options.is_some_and(|options| options.expands_header_operators);
         let has_operators = expands_headers
             || matches!(rule.action, Action::Respond(_))
             || rule.filter_kinds().contains(FilterKind::ResponseOverride);
         let secret_parameters = SecretParameters::of(rule);
         let nginx_series = NginxSeries::compile(rule, registry);
+
         let is_counted = counters.is_some() || nginx_series.is_some();
         if !is_counted && secret_parameters.is_none() && tracer.is_none() && !has_operators {
             return None;

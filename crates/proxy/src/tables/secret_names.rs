@@ -17,14 +17,19 @@ impl SecretNames {
     pub(super) fn update(&self, changes: &[ListenerChange]) -> SecretNames {
         let mut counts = self.0.clone();
         for ListenerChange { old, new } in changes {
-            for (old, new) in route_lists(old.as_deref()).iter().zip(route_lists(new.as_deref())) {
-                let difference = new.since(old);
-                names(&difference.new).for_each(|name| *counts.entry(name).or_default() += 1);
+            let old_lists = route_lists(old.as_deref());
+            let new_lists = route_lists(new.as_deref());
+            for (old_routes, new_routes) in old_lists.iter().zip(new_lists) {
+                let difference = new_routes.since(old_routes);
+                for name in names(&difference.new) {
+                    *counts.entry(name).or_default() += 1;
+                }
                 for name in names(&difference.gone) {
                     counts.entry(name).and_modify(|count| *count = count.saturating_sub(1));
                 }
             }
         }
+
         counts.retain(|_, count| *count > 0);
         SecretNames(counts)
     }
@@ -32,15 +37,17 @@ impl SecretNames {
     /// The parameters of all these ports. `None` if there are none.
     pub(super) fn union<'p>(ports: impl Iterator<Item = &'p SecretNames>) -> Option<SecretParameters> {
         let names: BTreeSet<Arc<str>> = ports.flat_map(|port| port.0.keys().cloned()).collect();
-        (!names.is_empty()).then_some(SecretParameters::Named(names))
+        if names.is_empty() { None } else { Some(SecretParameters::Named(names)) }
     }
 }
 
+/// A listener's HTTPRoutes and its GRPCRoutes. Both are empty if there is no listener.
 fn route_lists(listener: Option<&Listener>) -> [SharedList<Route>; 2] {
     listener.map(|listener| [listener.routes.clone(), listener.grpc_routes.clone()]).unwrap_or_default()
 }
 
-/// A rule that fails every request names nothing, so that a fault in one route does not change the log of others.
+/// The names of the secret parameters that these routes' rules read. A rule that fails every request treats all
+/// parameters as secret, and is left out, so that a fault in one route does not change the log of others.
 fn names(routes: &[Arc<Route>]) -> impl Iterator<Item = Arc<str>> {
     routes.iter().flat_map(|route| &route.rules).flat_map(|rule| match SecretParameters::of(rule) {
         Some(SecretParameters::Named(names)) => names,
