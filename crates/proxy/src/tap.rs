@@ -17,12 +17,12 @@ use crate::limits::Limits;
 
 /// The taps of a proxy.
 pub(crate) struct Taps {
-    /// Whether `open` has any. It is all that a request reads while nobody taps.
+    /// Whether `open` has any tap. This flag is all that a request reads while nobody taps.
     is_active: AtomicBool,
     open: ArcSwap<Vec<Arc<Tap>>>,
-    /// Set when the proxy stops. Its lock also serializes changes to `open`.
+    /// Why the taps have ended, once the proxy stops. This lock also serializes changes to `open`.
     end: Mutex<Option<TapEnd>>,
-    /// Why this process has no tap.
+    /// Why this process allows no taps, if it does not.
     disabled: OnceLock<&'static str>,
     max_taps: usize,
     queue_bytes: usize,
@@ -50,10 +50,11 @@ struct Tap {
     queue: Mutex<LineQueue>,
 }
 
+/// What a tap's reader has not fetched yet.
 #[derive(Default)]
 struct LineQueue {
     lines: Vec<u8>,
-    /// The lines that did not fit. All are later than those in `lines`.
+    /// The number of lines that did not fit. All of them are later than those in `lines`.
     dropped: u64,
     end: Option<TapEnd>,
     reader: Option<Waker>,
@@ -86,9 +87,12 @@ impl Taps {
         self.disabled.get_or_init(|| explanation);
     }
 
-    /// Fails if this process has no tap.
+    /// Fails if this process allows no taps.
     pub(crate) fn check_enabled(&self) -> Result<(), TapError> {
-        self.disabled.get().map_or(Ok(()), |explanation| Err(TapError::Disabled(explanation)))
+        match self.disabled.get() {
+            Some(explanation) => Err(TapError::Disabled(explanation)),
+            None => Ok(()),
+        }
     }
 
     /// Opens a tap, which gets the requests that start from now on.
@@ -98,12 +102,15 @@ impl Taps {
         if self.open.load().len() >= self.max_taps {
             return Err(TapError::TooMany(self.max_taps));
         }
-        let tap =
-            Arc::new(Tap { filter, queue: Mutex::new(LineQueue { end: *end, ..LineQueue::default() }) });
+
+        // A tap that is opened while the proxy stops ends at once.
+        let queue = LineQueue { end: *end, ..LineQueue::default() };
+        let tap = Arc::new(Tap { filter, queue: Mutex::new(queue) });
         self.replace(self.open.load().iter().chain([&tap]).cloned().collect());
         Ok(Subscription { taps: Arc::clone(self), tap, has_ended: false })
     }
 
+    /// Replaces the list of open taps. The caller holds the lock of `end`.
     fn replace(&self, open: Vec<Arc<Tap>>) {
         self.is_active.store(!open.is_empty(), Ordering::Relaxed);
         self.open.store(Arc::new(open));
@@ -118,14 +125,19 @@ impl Taps {
     ) {
         let backend = backend.map(|backend| (&backend.origin, backend.port));
         let selects = |filter: &TapFilter| filter.matches(entry) && filter.matches_backend(backend);
-        let mut line = None;
+
+        let mut rendered = None;
         for tap in self.open.load().iter().filter(|tap| selects(&tap.filter)) {
             // The line is rendered outside the lock, which other workers wait for.
             let has_room = lock(&tap.queue).lines.len() < self.queue_bytes;
-            let line = has_room.then(|| &*line.get_or_insert_with(&render));
-            tap.update(|queue| match line.filter(|_| queue.lines.len() < self.queue_bytes) {
-                Some(line) => queue.lines.extend_from_slice(line.as_bytes()),
-                None => queue.dropped += 1,
+            let line = if has_room { Some(&*rendered.get_or_insert_with(&render)) } else { None };
+
+            // Another worker may have filled the queue meanwhile.
+            tap.update(|queue| match line {
+                Some(line) if queue.lines.len() < self.queue_bytes => {
+                    queue.lines.extend_from_slice(line.as_bytes());
+                }
+                _ => queue.dropped += 1,
             });
         }
     }
@@ -134,7 +146,9 @@ impl Taps {
     pub(crate) fn end(&self, reason: TapEnd) {
         let mut end = lock(&self.end);
         let reason = *end.get_or_insert(reason);
-        self.open.load().iter().for_each(|tap| tap.update(|queue| queue.end = Some(reason)));
+        for tap in self.open.load().iter() {
+            tap.update(|queue| queue.end = Some(reason));
+        }
     }
 }
 
@@ -145,7 +159,10 @@ impl Tap {
         change(&mut queue);
         let reader = queue.reader.take();
         drop(queue);
-        reader.into_iter().for_each(Waker::wake);
+
+        if let Some(reader) = reader {
+            reader.wake();
+        }
     }
 }
 
@@ -163,8 +180,11 @@ impl Stream for Subscription {
         if self.has_ended {
             return Poll::Ready(None);
         }
+
+        // Take all that is queued, and leave a waker for the next line.
         let empty = LineQueue { reader: Some(cx.waker().clone()), ..LineQueue::default() };
         let LineQueue { mut lines, dropped, end, .. } = std::mem::replace(&mut *lock(&self.tap.queue), empty);
+
         if dropped > 0 {
             lines.extend(format!("{{\"type\":\"dropped\",\"count\":{dropped}}}\n").bytes());
         }

@@ -17,7 +17,7 @@ use crate::tables::{Config, Frontend, PodChanges, PodTables, ServedPort, Sinks};
 pub(crate) struct View {
     snapshot: RefCell<Rc<ConfigSnapshot>>,
     pub(crate) locals: LocalCaches,
-    /// Set for a client pod, which has a configuration of its own.
+    /// Set for a client pod of the mesh, which has a configuration of its own.
     pod: Option<Box<RefCell<PodTables>>>,
 }
 
@@ -29,7 +29,8 @@ pub(crate) struct ConfigSnapshot {
 }
 
 impl View {
-    pub(crate) fn of_pod(tables: PodTables) -> View {
+    /// The view of a client pod of the mesh.
+    pub(crate) fn for_pod(tables: PodTables) -> View {
         View { pod: Some(Box::new(RefCell::new(tables))), ..View::default() }
     }
 
@@ -48,23 +49,26 @@ impl View {
     #[inline(never)]
     fn renew(&self, shared: &ProxyState, generation: u64) {
         // The generation was read first, so a newer configuration stored meanwhile is picked up by the next call.
-        let config = self.pod.as_ref().map_or_else(
-            || shared.config(),
-            |tables| {
+        let config = match &self.pod {
+            None => shared.config(),
+            Some(tables) => {
                 let mut tables = tables.borrow_mut();
                 tables.update(shared.mesh.model.load_full());
                 Arc::clone(tables.config())
-            },
-        );
+            }
+        };
         self.snapshot.replace(Rc::new(ConfigSnapshot { generation, config }));
         self.locals.clear();
     }
 
-    /// Adds a frontend to a pod's configuration. `None` if it has no listener for the pod.
+    /// Adds a frontend, which is a Service's ClusterIP and port, to a pod's configuration for a new connection. `None` if
+    /// the frontend has no listener for the pod, or this is not a pod's view.
     pub(crate) fn connect_frontend(&self, shared: &ProxyState, address: BindAddress) -> Option<Rc<Frontend>> {
         let current = self.current(shared);
         let mut tables = self.pod.as_ref()?.borrow_mut();
         let frontend = tables.connect(address)?;
+
+        // The pod's first connection to a frontend has built a new configuration.
         if !Arc::ptr_eq(&current.config, tables.config()) {
             let config = Arc::clone(tables.config());
             self.snapshot.replace(Rc::new(ConfigSnapshot { generation: current.generation, config }));
@@ -74,8 +78,11 @@ impl View {
 
     /// Brings a pod's configuration up to date, and returns what has changed since the last call.
     pub(crate) fn take_pod_changes(&self, shared: &ProxyState) -> Option<PodChanges> {
-        drop(self.current(shared));
-        Some(self.pod.as_ref()?.borrow_mut().take_changes(Locality::clone(&shared.mesh.locality.load())))
+        drop(self.current(shared)); // renews the configuration if it has changed
+
+        let mut tables = self.pod.as_ref()?.borrow_mut();
+        let locality = Locality::clone(&shared.mesh.locality.load());
+        Some(tables.take_changes(locality))
     }
 }
 

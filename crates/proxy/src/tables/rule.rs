@@ -336,7 +336,7 @@ impl WeightedBackends {
         self.round_robin.as_ref()?.failover.as_ref()
     }
 
-    /// These backends, and then each level of their fallbacks.
+    /// The priority levels: these backends, and then each level of their fallbacks.
     pub(super) fn levels(&self) -> impl Iterator<Item = &WeightedBackends> {
         std::iter::successors(Some(self), |level| Some(&*level.failover()?.fallback))
     }

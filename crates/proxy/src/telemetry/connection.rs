@@ -11,7 +11,7 @@ use super::{SessionRecord, with_exporter};
 use crate::reason::Reason;
 use crate::worker::Worker;
 
-/// The line is written when the connection and its last request have dropped this.
+/// Writes a connection's log line when it is dropped, which is when the connection and its last request have ended.
 pub(crate) struct ConnectionLog {
     worker: Rc<Worker>,
     record: RefCell<Option<SessionRecord>>,
@@ -47,10 +47,12 @@ impl ConnectionLog {
 
     /// Records why the connection was closed before its first request.
     pub(crate) fn on_failure(&self, reason: Reason) {
-        self.record.borrow_mut().iter_mut().for_each(|record| record.reason = reason);
+        if let Some(record) = &mut *self.record.borrow_mut() {
+            record.reason = reason;
+        }
     }
 
-    /// Writes no line, because an L4 listener writes its own.
+    /// Cancels the log line, for a connection of an L4 listener, which writes its own.
     pub(crate) fn cancel(&self) {
         self.record.take();
     }

@@ -39,17 +39,19 @@ fn backend(key: &EndpointsKey, endpoints: &[EndpointStatus]) -> ReportedBackend 
 }
 
 fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
+    // An ejected endpoint shows its ejection instead of the failures that led to it.
+    let is_ejected = status.ejected.is_some();
     ReportedEndpoint {
         address: status.address.to_string(),
         state: match status.state {
             EndpointState::Ready => "ready".to_owned(),
             EndpointState::Draining => "draining".to_owned(),
         },
-        used: status.used && status.ejected.is_none() && !status.unhealthy,
+        used: status.used && !is_ejected && !status.unhealthy,
         ejected_for_seconds: status.ejected,
         slow_start: status.warming,
         unhealthy: status.unhealthy,
-        consecutive_failures: (status.failures > 0 && status.ejected.is_none()).then_some(status.failures),
-        seconds_since_failure: status.seconds_since_failure.filter(|_| status.ejected.is_none()),
+        consecutive_failures: if is_ejected || status.failures == 0 { None } else { Some(status.failures) },
+        seconds_since_failure: if is_ejected { None } else { status.seconds_since_failure },
     }
 }

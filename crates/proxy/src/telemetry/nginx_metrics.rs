@@ -10,7 +10,7 @@ use portcullis_telemetry::NginxMetricSources;
 use crate::shared::ProxyState;
 use crate::tables::NginxPath;
 
-/// What these metrics need beyond the record itself. Heads are measured as HTTP/1.1 writes them.
+/// What the nginx metrics need of a request beyond its record. Heads are measured as HTTP/1.1 writes them.
 pub(super) struct NginxContext {
     pub(super) method: Method,
     pub(super) request_head_bytes: u64,
@@ -38,17 +38,19 @@ impl NginxContext {
     }
 }
 
+/// The size of a head in HTTP/1.1, given the length of its first line.
 fn head_bytes(start_line: usize, fields: &Fields) -> u64 {
     let lines: usize = fields.iter().map(|(name, value, _)| name.len() + value.len() + ": \r\n".len()).sum();
     (start_line + lines + "\r\n".len()) as u64
 }
 
-/// Their part of `/metrics`. Empty unless the class of a served Ingress asks for them.
+/// The nginx metrics' part of `/metrics`. Empty unless the class of a served Ingress asks for them.
 pub(super) fn render(shared: &ProxyState) -> String {
     let paths = shared.statistics.all::<NginxPath>();
     if paths.is_empty() {
         return String::new();
     }
+
     let config = shared.config();
     let mut sources = NginxMetricSources {
         paths: paths.iter().map(|path| (&path.key().0, &***path)).collect(),
@@ -58,6 +60,7 @@ pub(super) fn render(shared: &ProxyState) -> String {
         has_invalid_ingress: false,
         certificates: BTreeMap::new(),
     };
+
     for table in config.ports.values().flat_map(|port| port.table.listeners()) {
         let listener = table.listener();
         for route in listener.routes.iter().filter(|route| route.rules.iter().any(|rule| is_counted(rule))) {
@@ -68,6 +71,7 @@ pub(super) fn render(shared: &ProxyState) -> String {
     sources.encode()
 }
 
+/// Whether a rule's requests are counted in the nginx metrics.
 fn is_counted(rule: &Rule) -> bool {
     rule.options.as_ref().is_some_and(|options| options.nginx_metrics.is_some())
 }
@@ -76,7 +80,8 @@ fn is_invalid(rule: &Rule) -> bool {
     matches!(&rule.action, Action::Fail(failure) if failure.status == 500)
 }
 
-/// Adds the certificates that a route's hosts are served with. Of several for one host, it keeps the first to expire.
+/// Adds the certificates that a route's hosts are served with, by host. The listener's own certificates are also listed
+/// under `_`, nginx's name for the default server. If a host has several, the first to expire is kept.
 fn add_certificates<'c>(all: &mut BTreeMap<String, &'c Certificate>, listener: &'c Listener, route: &Route) {
     let Some(tls) = listener.protocol.tls() else { return };
     let mut add = |host: String, certificate: &'c Certificate| {
@@ -85,14 +90,16 @@ fn add_certificates<'c>(all: &mut BTreeMap<String, &'c Certificate>, listener: &
             *earliest = certificate;
         }
     };
+
     for host in &route.hostnames {
         let name = host.to_string();
         let naming_host = tls.certificates.iter().filter(|certificate| certificate.rank_for(&name).is_some());
-        let of_listener = naming_host.max_by_key(|certificate| certificate.rank_for(&name));
-        if let Some(certificate) = tls.host_certificate(host).or(of_listener) {
+        let listener_certificate = naming_host.max_by_key(|certificate| certificate.rank_for(&name));
+        if let Some(certificate) = tls.host_certificate(host).or(listener_certificate) {
             add(name, certificate);
         }
     }
+
     for certificate in &tls.certificates {
         add("_".to_owned(), certificate);
     }

@@ -1,4 +1,5 @@
-//! Counts the outcomes that belong to no HTTP route, and reports them with all that a traffic report has no place for.
+//! Counts the outcomes that belong to no HTTP route, such as failed handshakes and L4 sessions. Builds the outcome report,
+//! which has them and the other findings that a traffic report has no place for.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -11,12 +12,12 @@ use portcullis_telemetry::{
 use crate::reason::Reason;
 use crate::shared::ProxyState;
 use crate::shared::outcomes::OutcomeSource;
-use crate::tables::{Config, ServedPort};
+use crate::tables::Config;
 use crate::tls::configured_name;
 use crate::worker::Worker;
 
 impl Worker {
-    /// Client pods of the mesh have no ports of their own to count for.
+    /// Counts an outcome. The workers of the mesh's client pods count nothing, because they have no ports of their own.
     pub(crate) fn count_outcome(&self, source: OutcomeSource, outcome: impl Into<Outcome>) {
         if self.pod.is_none() {
             self.shared.outcomes.count(self.index, source, outcome.into());
@@ -41,7 +42,7 @@ impl Worker {
     }
 }
 
-/// A report without its `traffic`.
+/// The outcome report, without its `traffic` field.
 pub(super) fn report(shared: &ProxyState, reading: &TrafficReading) -> OutcomeReport {
     let mut report = read_and_prune(shared);
     reading.add_outcomes(&mut report);
@@ -52,13 +53,16 @@ pub(super) fn report(shared: &ProxyState, reading: &TrafficReading) -> OutcomeRe
         report.unobserved.insert(Unobserved::QuicHandshakes);
     }
 
+    // The keys of all series are copied only if some request has stalled.
     let keys = LazyCell::new(|| shared.traffic.keys());
     for (series, count) in shared.surveys.stalled() {
-        *report.stalled.entry(keys.get(&series).cloned().unwrap_or_default()).or_default() += count;
+        let key = keys.get(&series).cloned().unwrap_or_default();
+        *report.stalled.entry(key).or_default() += count;
     }
 
     for (key, fault) in shared.endpoints.faults() {
-        let backend = Some((key.origin, Some(key.port).filter(|port| *port != 0)));
+        let port = if key.port == 0 { None } else { Some(key.port) };
+        let backend = Some((key.origin, port));
         report.endpoints.push((SeriesKey { backend, ..SeriesKey::default() }, fault));
     }
     report
@@ -71,7 +75,7 @@ fn serves_http3(config: &Config) -> bool {
         .any(|table| table.listener().protocol.tls().is_some())
 }
 
-/// The counts of what is still configured. The others are freed.
+/// Reads the counts of the ports, hosts and routes that are still configured, and frees the counts of all others.
 pub(super) fn read_and_prune(shared: &ProxyState) -> OutcomeReport {
     // The counts are read first, so the configuration is at least as new.
     let sources = shared.outcomes.read();
@@ -80,27 +84,14 @@ pub(super) fn read_and_prune(shared: &ProxyState) -> OutcomeReport {
 
     let mut report = OutcomeReport::default();
     for (source, counts) in sources {
-        let at_port = |address: &BindAddress, mut key: OutcomeKey| {
-            key.port = address.port.checked_add(shared.options.port_offset);
-            key
-        };
-        let of_port =
-            |stage, address| config.ports.get(address).map(|served| key(stage, served.sole_gateway(), None));
         let key = match &source {
-            OutcomeSource::Connection(address) => {
-                of_port(Stage::Connection, address).map(|key| at_port(address, key))
+            OutcomeSource::Connection(address) => port_key(shared, &config, Stage::Connection, address),
+            OutcomeSource::Request(address) => port_key(shared, &config, Stage::Request, address),
+            OutcomeSource::Handshake(address, host) => handshake_key(shared, &config, address, host),
+            OutcomeSource::Session { gateway, route } if sessions.contains(&(gateway, route.as_ref())) => {
+                Some(key(Stage::Session, Some(gateway), route.as_ref()))
             }
-            OutcomeSource::Request(address) => {
-                of_port(Stage::Request, address).map(|key| at_port(address, key))
-            }
-            OutcomeSource::Handshake(address, host) => config
-                .ports
-                .get(address)
-                .and_then(|served| handshake_key(served, host))
-                .map(|key| at_port(address, key)),
-            OutcomeSource::Session { gateway, route } => sessions
-                .contains(&(gateway, route.as_ref()))
-                .then(|| key(Stage::Session, Some(gateway), route.as_ref())),
+            OutcomeSource::Session { .. } => None,
         };
         let Some(key) = key else {
             shared.outcomes.remove(&source);
@@ -117,20 +108,40 @@ fn key(stage: Stage, gateway: Option<&Origin>, route: Option<&Origin>) -> Outcom
     OutcomeKey::new(stage, SeriesKey { gateway: gateway.cloned(), route: route.cloned(), backend: None })
 }
 
-fn handshake_key(served: &ServedPort, host: &str) -> Option<OutcomeKey> {
-    let listener = served.table.listener_for_sni(Some(host))?;
-    let mut key = key(Stage::Handshake, Some(&listener.listener().id.gateway), None);
-    key.host = Some(configured_name(listener, host).filter(|name| name == host)?);
+/// The key of a port's connections or requests. `None` if the port is no longer served.
+fn port_key(shared: &ProxyState, config: &Config, stage: Stage, address: &BindAddress) -> Option<OutcomeKey> {
+    let served = config.ports.get(address)?;
+    let mut key = key(stage, served.sole_gateway(), None);
+    key.port = address.port.checked_add(shared.options.port_offset);
     Some(key)
 }
 
-/// Each Gateway with each of its L4 routes, and with none.
+/// The key of the handshakes for a host. `None` if that is no longer a configured name on the port.
+fn handshake_key(
+    shared: &ProxyState,
+    config: &Config,
+    address: &BindAddress,
+    host: &str,
+) -> Option<OutcomeKey> {
+    let listener = config.ports.get(address)?.table.listener_for_sni(Some(host))?;
+    let name = configured_name(listener, host).filter(|name| name == host)?;
+
+    let mut key = key(Stage::Handshake, Some(&listener.listener().id.gateway), None);
+    key.host = Some(name);
+    key.port = address.port.checked_add(shared.options.port_offset);
+    Some(key)
+}
+
+/// The pairs of Gateway and route that a session can be counted for: each Gateway with each of its L4 routes, and with
+/// no route.
 fn l4_routes(config: &Config) -> BTreeSet<(&Origin, Option<&Origin>)> {
     let mut all = BTreeSet::new();
     for table in config.ports.values().flat_map(|port| port.table.listeners()) {
         let listener = table.listener();
-        let routes = listener.protocol.l4_routes().iter().map(|route| Some(&route.origin));
-        all.extend(routes.chain([None]).map(|route| (&listener.id.gateway, route)));
+        all.insert((&listener.id.gateway, None));
+        for route in listener.protocol.l4_routes() {
+            all.insert((&listener.id.gateway, Some(&route.origin)));
+        }
     }
     all
 }

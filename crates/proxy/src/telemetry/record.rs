@@ -40,7 +40,7 @@ pub(crate) struct Record {
     pub(crate) client: SocketAddr,
     /// A trusted proxy has named a client whose address cannot be read, so `client` is that proxy.
     pub(crate) is_client_unknown: bool,
-    /// The previous two as the listener has set them, while a rule's own header replaces them.
+    /// The listener's values of `client` and `is_client_unknown`, kept while a rule's own header replaces them.
     pub(crate) listener_client: Option<Box<ListenerClient>>,
     pub(crate) version: Version,
     pub(crate) request_id: Vec<u8>,
@@ -61,13 +61,13 @@ pub(crate) struct Record {
     /// 0 until a response has started.
     pub(crate) status: u16,
     pub(crate) reason: Reason,
-    /// It ended with an error that calls for a 5xx status, whichever status the client got.
+    /// The request ended with an error that calls for a 5xx status, whichever status the client got.
     pub(crate) is_server_error: bool,
-    /// It was given up while the backend owed the rest of the response.
+    /// The request was given up while the backend owed the rest of the response.
     pub(crate) has_stalled: bool,
     /// The backend has redirected to the URL that it was sent.
     pub(crate) is_self_redirect: bool,
-    /// From the response's head or trailers.
+    /// The gRPC status, from the response's head or trailers.
     pub(crate) grpc_status: Option<u8>,
     /// Request body bytes.
     pub(crate) received: u64,
@@ -77,7 +77,7 @@ pub(crate) struct Record {
     pub(crate) log_context: Option<Box<LogContext>>,
     /// Present only if somebody was tapping when the request began.
     pub(crate) tap: Option<Box<TapContext>>,
-    /// Present only if its rule is counted in the `nginx_ingress_controller_*` metrics.
+    /// Present only if the request's rule is counted in the `nginx_ingress_controller_*` metrics.
     nginx: Option<Box<NginxContext>>,
     /// A trusted client asked for the debug header.
     pub(crate) wants_debug_header: bool,
@@ -102,6 +102,17 @@ fn rewrites_url(entry: &Entry<CompiledRule>) -> bool {
         .any(|kind| matches!(kind, FilterKind::Rewrite | FilterKind::DynamicRewrite))
 }
 
+/// Hides a rule's credentials in what was captured of a request: the headers that its filters add, and the query
+/// parameters that they read.
+fn redact_credentials_of(entry: &Entry<CompiledRule>, capture: &mut RequestCapture<ExportChannel>) {
+    for name in entry.rule().secret_headers() {
+        capture.replace_for_rule(name, PLACEHOLDER);
+    }
+    let telemetry = entry.compiled().telemetry.as_ref();
+    if let Some(secrets) = telemetry.and_then(|telemetry| telemetry.secret_parameters.as_ref()) {
+        capture.redact(secrets);
+    }
+}
 impl Record {
     pub(crate) fn new(client: SocketAddr, version: Version) -> Record {
         Record {
@@ -143,7 +154,8 @@ impl Record {
         self.count_totals(metrics, self.started.elapsed());
     }
 
-    /// Counts a request, and if it has matched a rule, also by Gateway, route and backend.
+    /// Counts a request, and if it has matched a rule, also by Gateway, route and backend. `skipped` has the filters that
+    /// failed open.
     pub(crate) fn count_routed(
         &self,
         worker: &Worker,
@@ -152,19 +164,25 @@ impl Record {
     ) {
         let elapsed = self.started.elapsed();
         self.count_totals(&worker.metrics, elapsed);
+
         if let Some((listener, entry)) = matched
             && let Some(series) = traffic::series(worker, listener, entry, self.backend)
         {
             let Record { status, received, sent, retries, decisions, .. } = *self;
             let outcome = RequestOutcome { status, elapsed, received, sent, retries, decisions };
-            if self.reason == Reason::Ok && status < 300 && self.grpc_status.is_none() && skipped.is_none() {
+            let is_plain_success =
+                self.reason == Reason::Ok && status < 300 && self.grpc_status.is_none() && skipped.is_none();
+            if is_plain_success {
                 series.count(worker.index, &outcome, None);
             } else {
                 self.count_with_faults(series, entry, worker.index, outcome, skipped);
             }
         }
+
         // After a retry, the time is not that of one endpoint.
-        if let (Some(endpoint), 1) = (&self.endpoint, self.attempts) {
+        if let Some(endpoint) = &self.endpoint
+            && self.attempts == 1
+        {
             endpoint.target.health.durations.record(elapsed);
         }
         if self.nginx.is_some() {
@@ -172,6 +190,7 @@ impl Record {
         }
     }
 
+    /// Counts a request that may have a fault: classifies its outcome, and counts the filters that failed open.
     #[inline(never)]
     fn count_with_faults(
         &self,
@@ -181,12 +200,14 @@ impl Record {
         mut request: RequestOutcome,
         skipped: Option<&SkippedFilters>,
     ) {
-        for filter in skipped.into_iter().flat_map(|skipped| skipped.kinds().iter()) {
-            request.decisions.record_skipped(filter);
-            if let Some(outcome) = Outcome::of_skipped(filter)
-                && let Some(fault) = Fault::of_outcome(outcome, self.status, false)
-            {
-                series.count_fault(worker, fault);
+        if let Some(skipped) = skipped {
+            for filter in skipped.kinds().iter() {
+                request.decisions.record_skipped(filter);
+                if let Some(outcome) = Outcome::of_skipped(filter)
+                    && let Some(fault) = Fault::of_outcome(outcome, self.status, false)
+                {
+                    series.count_fault(worker, fault);
+                }
             }
         }
         if let Some(status) = self.grpc_status {
@@ -194,7 +215,7 @@ impl Record {
         }
 
         let outcome = match (self.reason, self.grpc_status.and_then(Outcome::of_grpc_status)) {
-            (Reason::Ok, Some(of_call)) => of_call,
+            (Reason::Ok, Some(grpc_outcome)) => grpc_outcome,
             (Reason::Ok, None) if self.is_self_redirect && !rewrites_url(entry) => Outcome::RedirectLoop,
             (Reason::Ok, None) => Outcome::of_backend_status(self.status),
             (Reason::AuthDenied, _) => Outcome::of_auth_denial(self.status),
@@ -204,33 +225,42 @@ impl Record {
         series.count(worker, &request, Fault::of_outcome(outcome, self.status, self.is_server_error));
     }
 
+    /// Counts the request in the `nginx_ingress_controller_*` metrics.
     #[inline(never)]
     fn count_as_nginx(&self, worker: &Worker, duration: Duration) {
-        let telemetry = self.rule.as_ref().and_then(|entry| entry.compiled().telemetry.as_ref());
-        let series =
-            telemetry.and_then(|telemetry| telemetry.nginx_series.as_ref()?.of_backend(self.backend));
-        let Some((context, series)) = self.nginx.as_ref().zip(series) else { return };
+        let Some(context) = &self.nginx else { return };
+        let Some(rule_series) = self.rule_telemetry().and_then(|telemetry| telemetry.nginx_series.as_ref())
+        else {
+            return;
+        };
+        let Some(series) = rule_series.for_backend(self.backend) else { return };
+
+        let upstream_duration =
+            context.forwarded.map(|forwarded| duration.saturating_sub(forwarded - self.started));
         let request = NginxRequest {
             method: context.method,
             status: self.status,
             duration,
-            upstream_duration: context
-                .forwarded
-                .map(|forwarded| duration.saturating_sub(forwarded - self.started)),
+            upstream_duration,
             request_bytes: context.request_head_bytes + self.received,
             response_bytes: context.response_head_bytes + self.sent,
         };
         series.count(&series.key().0, &worker.shared.nginx_series, worker.index, &request);
     }
 
+    /// The matched rule's own statistics and tracing, if it has any.
+    #[inline]
+    fn rule_telemetry(&self) -> Option<&RuleTelemetry> {
+        self.rule.as_ref()?.compiled().telemetry.as_deref()
+    }
+
+    /// Counts the request in the worker's totals, and under its rule's `routeStatName` if that has one.
     #[inline]
     fn count_totals(&self, metrics: &WorkerMetrics, elapsed: Duration) {
         metrics.request(self.status, self.version, self.reason, elapsed);
         metrics.bytes_received.add(self.received);
         metrics.bytes_sent.add(self.sent);
-        if let Some(counters) =
-            self.rule.as_ref().and_then(|entry| entry.compiled().telemetry.as_ref()?.counters.as_ref())
-        {
+        if let Some(counters) = self.rule_telemetry().and_then(|telemetry| telemetry.counters.as_ref()) {
             counters.count(self.status);
         }
     }
@@ -249,18 +279,16 @@ impl Record {
         if telemetry.nginx_series.is_some() {
             self.nginx.get_or_insert_with(|| Box::new(NginxContext::new(head)));
         }
+
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
             log_context.capture.apply_rule(tracer, head, scheme.as_str(), &|| worker.random());
+            // The tracer has just captured from the request, which still has the credentials of earlier rules.
             for earlier in &self.earlier_rules {
-                let capture = &mut log_context.capture;
-                earlier.rule().secret_headers().for_each(|name| capture.replace_for_rule(name, PLACEHOLDER));
-                let telemetry = earlier.compiled().telemetry.as_ref();
-                if let Some(secrets) = telemetry.and_then(|telemetry| telemetry.secret_parameters.as_ref()) {
-                    capture.redact(secrets);
-                }
+                redact_credentials_of(earlier, &mut log_context.capture);
             }
             self.refresh_request_id(head);
         }
+
         if let Some(secrets) = &telemetry.secret_parameters {
             self.redact_query(secrets);
         }
@@ -268,8 +296,12 @@ impl Record {
 
     /// Cuts the logged query off at the first credential.
     pub(crate) fn redact_query(&mut self, secrets: &SecretParameters) {
-        self.summary.iter_mut().for_each(|summary| summary.redact(secrets));
-        self.log_context.iter_mut().for_each(|log_context| log_context.capture.redact(secrets));
+        if let Some(summary) = &mut self.summary {
+            summary.redact(secrets);
+        }
+        if let Some(log_context) = &mut self.log_context {
+            log_context.capture.redact(secrets);
+        }
     }
 
     /// Hides the credentials that other rules read from the query, if the request was redirected or matched no rule.
@@ -294,7 +326,9 @@ impl Record {
 
     /// Copies the request ID again, if it is logged, because tracing may have marked it.
     pub(crate) fn refresh_request_id(&mut self, head: &RequestHead) {
-        if let Some(id) = head.fields.known_value(Known::XRequestId).filter(|_| !self.request_id.is_empty()) {
+        if !self.request_id.is_empty()
+            && let Some(id) = head.fields.known_value(Known::XRequestId)
+        {
             id.clone_into(&mut self.request_id);
         }
     }
@@ -315,7 +349,8 @@ impl Record {
     /// Starts to collect what a tap shows.
     #[cold]
     pub(crate) fn start_tap(&mut self, head: &RequestHead) {
-        (self.summary, self.tap) = (Some(RequestSummary::of(head)), Some(Box::default()));
+        self.summary = Some(RequestSummary::of(head));
+        self.tap = Some(Box::default());
     }
 
     /// Records that the last attempt will be retried. `status` is 0 if it got no response.
@@ -335,8 +370,13 @@ impl Record {
 
     /// Forgets the rule and the outcome of a request that is routed again.
     pub(crate) fn restart(&mut self) {
-        (self.rule, self.cluster, self.endpoint, self.reason) = (None, None, None, Reason::Ok);
-        (self.backend, self.expands_headers, self.is_server_error) = (None, false, false);
+        self.rule = None;
+        self.cluster = None;
+        self.endpoint = None;
+        self.backend = None;
+        self.expands_headers = false;
+        self.reason = Reason::Ok;
+        self.is_server_error = false;
     }
 
     /// Prepares the logging of a request that could not be parsed.
@@ -375,29 +415,44 @@ impl Record {
 
     /// Writes the access log lines, and queues the spans and the taps' line.
     pub(crate) fn log(&self, worker: &Worker) {
-        let is_skipped = || {
-            self.rule.iter().flat_map(|entry| &entry.rule().options).any(|options| options.skips_access_log)
-        };
-        if let Some(log) = worker.shared.access_log.as_ref().filter(|_| !is_skipped()) {
+        if let Some(log) = &worker.shared.access_log
+            && !self.skips_access_log()
+        {
             log.write(&self.entry_with_pod(worker));
         }
+
         if let Some(log_context) = &self.log_context {
-            with_exporter(worker, |exporter| match is_skipped() {
-                true => ConfiguredLogs::export_spans(&self.entry(), &log_context.capture, exporter),
-                false => worker.shared.logs.write(&self.entry(), &log_context.capture, exporter),
+            with_exporter(worker, |exporter| {
+                if self.skips_access_log() {
+                    ConfiguredLogs::export_spans(&self.entry(), &log_context.capture, exporter);
+                } else {
+                    worker.shared.logs.write(&self.entry(), &log_context.capture, exporter);
+                }
             });
-            log_context.connection.iter().for_each(|log| log.on_request(self.received, self.sent));
+            if let Some(connection) = &log_context.connection {
+                connection.on_request(self.received, self.sent);
+            }
         }
         if let Some(tap) = &self.tap {
             self.publish(tap, worker);
         }
     }
 
+    /// Whether the request's rule turns its access log off. Its spans are still exported.
+    fn skips_access_log(&self) -> bool {
+        let options = self.rule.as_ref().and_then(|entry| entry.rule().options.as_ref());
+        options.is_some_and(|options| options.skips_access_log)
+    }
+
+    /// Offers the request's line to the open taps.
     #[cold]
     fn publish(&self, tap: &TapContext, worker: &Worker) {
         let entry = self.entry_with_pod(worker);
         let rule = self.rule.as_ref().map(|entry| &**entry.rule());
-        let backend = rule.zip(self.backend).and_then(|(rule, index)| rule.backends().get(index as usize));
+        let backend = match (rule, self.backend) {
+            (Some(rule), Some(index)) => rule.backends().get(index as usize),
+            _ => None,
+        };
         worker.shared.taps.publish(&entry, backend, || tap.line(&entry, rule, backend));
     }
 
@@ -423,6 +478,7 @@ impl Record {
         RequestEntry { client_pod: worker.pod_label(), ..self.entry() }
     }
 
+    /// The request's fields as logs and command operators read them.
     pub(crate) fn entry(&self) -> RequestEntry<'_> {
         RequestEntry {
             started: self.started,
@@ -449,32 +505,32 @@ impl Record {
         self.summary.is_some() || self.log_context.is_some()
     }
 
-    fn listener(&self) -> String {
+    fn listener_name(&self) -> String {
         self.listener.as_ref().map_or_else(|| "-".into(), |listener| listener.id.to_string())
     }
 
-    fn route(&self) -> String {
+    fn route_name(&self) -> String {
         self.rule.as_ref().map_or_else(|| "-".into(), |entry| entry.route().origin.to_string())
     }
 
-    fn rule(&self) -> Option<usize> {
-        self.rule.as_ref().map(|entry| entry.rule().id.index)
-    }
-
+    /// The address of the last endpoint that was tried, or `-`.
     pub(crate) fn endpoint(&self) -> &str {
         self.endpoint.as_ref().map_or("-", |endpoint| &endpoint.target.label)
     }
 
     /// The value of the debug header.
     pub(crate) fn debug_header(&self) -> String {
-        let rule = self.rule().map_or_else(|| "-".to_owned(), |rule| rule.to_string());
+        let rule =
+            self.rule.as_ref().map_or_else(|| "-".to_owned(), |entry| entry.rule().id.index.to_string());
         let id = String::from_utf8_lossy(&self.request_id);
-        let (endpoint, attempts, reason) = (self.endpoint(), self.attempts, self.reason.as_str());
+        let endpoint = self.endpoint();
+        let attempts = self.attempts;
+        let reason = self.reason.as_str();
         format!(
             "listener={}; route={}; rule={rule}; endpoint={endpoint}; attempts={attempts}; reason={reason}; \
              request_id={id}",
-            self.listener(),
-            self.route(),
+            self.listener_name(),
+            self.route_name(),
         )
     }
 }

@@ -9,7 +9,7 @@ use portcullis_telemetry::{
 use super::{outcomes, traffic};
 use crate::shared::ProxyState;
 
-/// A reader that does not keep the proxy alive.
+/// A reader of the proxy's report, which does not keep the proxy alive.
 pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReportReader {
     let shared = Arc::downgrade(shared);
     TrafficReportReader::of_outcomes(move || {
@@ -19,7 +19,7 @@ pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReportReader {
     })
 }
 
-/// The report, with the open requests as the workers last counted them.
+/// The full report, which names the hosts of unmatched requests. Open requests are as the workers last counted them.
 pub(crate) fn with_hosts(shared: &ProxyState) -> OutcomeReport {
     let reading = traffic::reading(shared);
     let mut report = outcomes::report(shared, &reading);
@@ -31,7 +31,8 @@ pub(crate) fn with_hosts(shared: &ProxyState) -> OutcomeReport {
     report
 }
 
-/// The same, with unmatched requests only by Gateway, and without the causes for which endpoints fail.
+/// The report for a reader without authorization: unmatched requests are shown only by Gateway, and the causes for which
+/// endpoints fail are left out.
 pub(crate) fn without_hosts(shared: &ProxyState) -> OutcomeReport {
     let mut report = with_hosts(shared);
     report.traffic.unmatched = shared.unmatched.by_gateway();

@@ -75,8 +75,10 @@ impl SessionRecord {
         }
     }
 
+    /// Counts the session's outcome for its Gateway and route.
     fn count_for_route(&self, worker: &Worker) {
-        // Many servers end a connection with a reset, and a flow can only end by being idle.
+        // These endings are normal once the client has been sent something: many servers end a connection with a reset,
+        // and a UDP flow can only end by being idle.
         let was_served = self.sent > 0
             && matches!(self.reason, Reason::UpstreamReset | Reason::Idle | Reason::ClientClosed);
         let source = OutcomeSource::Session {

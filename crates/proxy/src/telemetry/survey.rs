@@ -1,4 +1,5 @@
-//! A worker's answers to questions about its open requests.
+//! A worker's side of a *survey*: the admin endpoint asks every worker to count its open requests, or to list those that
+//! are waiting. Requests thus need not update shared counters themselves.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,6 +25,7 @@ pub(crate) async fn answer_surveys(worker: Rc<Worker>) {
     let Some(mailbox) = worker.shared.surveys.mailbox(worker.index) else { return };
     loop {
         mailbox.asked().await;
+
         let began = Instant::now();
         mailbox.publish(count(&worker.overload, began).await);
         for (query, reply) in mailbox.take_queries() {
@@ -31,6 +33,7 @@ pub(crate) async fn answer_surveys(worker: Rc<Worker>) {
                 let _ = reply.send(list(&worker.overload, &query).await); // its reader may have left
             }
         }
+
         let took = began.elapsed();
         if took > BRIEF {
             tokio::time::sleep((took * REST_FACTOR).min(MAX_REST)).await;
@@ -38,66 +41,104 @@ pub(crate) async fn answer_surveys(worker: Rc<Worker>) {
     }
 }
 
+/// Counts the worker's open requests by series.
 async fn count(accounts: &OverloadManager, now: Instant) -> OpenCounts {
     let mut counts: HashMap<OpenKey, OpenRequests, foldhash::fast::RandomState> = HashMap::default();
     let mut stalled = std::collections::HashMap::new();
+
     let add = |_: &Origin, request: &RequestProgress| {
         let Some(key) = request.key() else { return };
-        if let (OpenKey::Series(series), Some(since)) = (key, request.silent_since())
-            && now.saturating_duration_since(since) >= OpenRequests::OVERDUE_AFTER
+        if let OpenKey::Series(series) = key
+            && has_stalled(request, now)
         {
             *stalled.entry(*series).or_default() += 1;
         }
-        let wait = request.wait().map(|(_, since)| now.saturating_duration_since(since));
-        let one = OpenRequests {
-            in_flight: 1,
-            waiting: wait.is_some().into(),
-            overdue: (wait >= Some(OpenRequests::OVERDUE_AFTER)).into(),
-            longest_wait: wait.unwrap_or_default(),
-        };
-        match counts.get_mut(key) {
-            Some(sum) => sum.add(&one),
-            None => drop(counts.insert(key.clone(), one)),
+
+        let figures = figures_of(request, now);
+        if let Some(sum) = counts.get_mut(key) {
+            sum.add(&figures);
+        } else {
+            counts.insert(key.clone(), figures);
         }
     };
     accounts.visit_requests(add).await;
+
     OpenCounts { taken: now, requests: counts.into_iter().collect(), stalled }
 }
 
+/// Whether the backend has been silent for too long in the middle of a response.
+fn has_stalled(request: &RequestProgress, now: Instant) -> bool {
+    request
+        .silent_since()
+        .is_some_and(|since| now.saturating_duration_since(since) >= OpenRequests::OVERDUE_AFTER)
+}
+
+/// What one request contributes to the figures of open requests.
+fn figures_of(request: &RequestProgress, now: Instant) -> OpenRequests {
+    let waited = request.wait().map(|(_, since)| now.saturating_duration_since(since));
+    let is_overdue = waited.is_some_and(|waited| waited >= OpenRequests::OVERDUE_AFTER);
+    OpenRequests {
+        in_flight: 1,
+        waiting: waited.is_some().into(),
+        overdue: is_overdue.into(),
+        longest_wait: waited.unwrap_or_default(),
+    }
+}
+
+/// Lists the worker's waiting requests that a query selects.
 async fn list(accounts: &OverloadManager, query: &WaitingQuery) -> WaitingList {
     accounts.collect_details().await;
-    let mut longest = BTreeMap::new();
-    let mut count = 0;
-    let select = |account: &Origin, request: &RequestProgress| {
+
+    let mut selection = Selection::default();
+    accounts.visit_requests(|route, request| selection.offer(route, request, query)).await;
+    WaitingList { longest: selection.longest.into_values().collect(), count: selection.count }
+}
+
+/// The waiting requests that a query has selected so far.
+#[derive(Default)]
+struct Selection {
+    /// The requests that have waited longest, at most `MAX_LISTED`. The key is the start of the wait, and a number that
+    /// makes it unique.
+    longest: BTreeMap<(Instant, usize), WaitingRequest>,
+    /// The number of all selected requests, listed or not.
+    count: usize,
+}
+
+impl Selection {
+    /// Adds a request of `route`, if it is waiting and the query selects it.
+    fn offer(&mut self, route: &Origin, request: &RequestProgress, query: &WaitingQuery) {
+        let Some((wait, since)) = request.wait() else { return };
         // A request without details has only just begun to wait.
-        let (Some((wait, since)), Some(details)) = (request.wait(), &request.details) else { return };
-        let beyond_limit;
-        let key = match known_key(request, query) {
+        let Some(details) = &request.details else { return };
+
+        // A request that has no series of its own is shown with its route alone.
+        let route_only;
+        let key = match series_key(request, query) {
             Some(key) => key,
             None => {
-                beyond_limit = SeriesKey { route: Some(account.clone()), ..SeriesKey::default() };
-                &beyond_limit
+                route_only = SeriesKey { route: Some(route.clone()), ..SeriesKey::default() };
+                &route_only
             }
         };
         if !query.filter.matches_waiting(&details.summary, key) {
             return;
         }
-        count += 1;
-        if longest.len() >= MAX_LISTED {
-            if longest.last_key_value().is_some_and(|((newest, _), _)| since >= *newest) {
+        self.count += 1;
+
+        // In a full list, a request can only replace one that has waited less.
+        if self.longest.len() >= MAX_LISTED {
+            if self.longest.last_key_value().is_some_and(|((newest, _), _)| since >= *newest) {
                 return;
             }
-            longest.pop_last();
+            self.longest.pop_last();
         }
         let listed = WaitingRequest { since, wait, key: key.clone(), details: (**details).clone() };
-        longest.insert((since, count), listed);
-    };
-    accounts.visit_requests(select).await;
-    WaitingList { longest: longest.into_values().collect(), count }
+        self.longest.insert((since, self.count), listed);
+    }
 }
 
-/// `None` for a request beyond the limit on series.
-fn known_key<'k>(request: &'k RequestProgress, query: &'k WaitingQuery) -> Option<&'k SeriesKey> {
+/// The Gateway, route and backend that a request is counted for. `None` for a request beyond the limit on series.
+fn series_key<'k>(request: &'k RequestProgress, query: &'k WaitingQuery) -> Option<&'k SeriesKey> {
     match request.key()? {
         OpenKey::Series(id) => query.series.get(id),
         OpenKey::Filtering(key) => Some(key),

@@ -76,10 +76,12 @@ impl TapContext {
     ) -> String {
         let millis = |at: Instant| (at - entry.started).as_micros() as f64 / 1000.0;
         let outcomes = self.filters.at_end(entry.reason);
+
         let mut access_log = json_fields(entry);
         if let Some(Value::String(target)) = access_log.get_mut("path") {
             target.truncate(shown_length(target, rule));
         }
+
         let line = RequestLine {
             access_log,
             rule_name: rule.and_then(|rule| rule.id.name.as_deref()),
@@ -99,14 +101,17 @@ impl TapContext {
     }
 }
 
-/// How many bytes of a path and query a tap shows. It hides more than the access log, which knows only the credentials
-/// that filters read: backends read others.
+/// How many bytes of a path and query a tap shows. It stops before the value of the first parameter that looks like a
+/// credential. So it hides more than the access log, which knows only the credentials that filters read.
 fn shown_length(target: &str, rule: Option<&Rule>) -> usize {
+    // At first this is the length without any of the query.
     let mut length = SecretParameters::All.loggable_length(target.as_bytes());
-    // Such a request was meant for some other rule or server, whose parameters are not known.
+
+    // A request without a rule, or one that is redirected, was meant for a rule or server whose parameters are not known.
     if rule.is_none_or(|rule| matches!(rule.action, Action::Redirect(_))) {
         return length;
     }
+
     // Some servers also split at `;`, and a value may be a URL with a query of its own.
     for parameter in target.get(length..).unwrap_or_default().split_inclusive(['&', ';', '?']) {
         match parameter.split_once('=') {
@@ -117,6 +122,7 @@ fn shown_length(target: &str, rule: Option<&Rule>) -> usize {
     length
 }
 
+/// Whether a percent-encoded parameter name looks like that of a credential.
 fn is_secret_name(encoded: &str) -> bool {
     form_urlencoded::parse(encoded.as_bytes()).any(|(name, _)| {
         let name = name.to_ascii_lowercase();

@@ -18,13 +18,14 @@ use crate::worker::Worker;
 /// every route.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A reader that does not keep the proxy alive.
+/// A reader of the proxy's traffic figures, which does not keep the proxy alive.
 pub(crate) fn reader(shared: &Arc<ProxyState>) -> TrafficReader {
     let shared = Arc::downgrade(shared);
     TrafficReader::new(move || shared.upgrade().map_or_else(Vec::new, |shared| read(&shared)))
 }
 
-/// The series of a rule's backend. Only the first request reads the listener and the route.
+/// The series of a rule's backend, or with `None` that of the rule's requests that reach no backend. The rule caches
+/// its series, so only its first request builds the key from the listener and the route.
 #[inline]
 pub(crate) fn series<'s>(
     worker: &'s Worker,
@@ -73,6 +74,7 @@ pub(crate) async fn prune_periodically(shared: &ProxyState) {
     }
 }
 
+/// Frees the counts of unmatched requests that are no longer needed, such as those of Gateways that are gone.
 fn prune_unmatched(shared: &ProxyState) {
     let config = shared.config();
     let gateways = LazyCell::new(|| {
@@ -84,30 +86,38 @@ fn prune_unmatched(shared: &ProxyState) {
     shared.unmatched.prune(Instant::now(), |gateway| gateways.contains(gateway));
 }
 
+/// Frees the series whose route, backend or client namespace is gone.
 fn prune(shared: &ProxyState) {
     // The generation is read first, so the configuration is at least as new.
-    shared.traffic.prune(shared.generation(), |keys| {
-        // The series of a client namespace outlast its pods while there is room, or a Job's would never be scraped.
-        let enrolled = shared.traffic.is_full().then(|| shared.mesh.namespaces());
-        let (mut gone, others): (Vec<_>, _) = keys.into_iter().partition(|key| match (key, &enrolled) {
-            (TrafficKey::Route { client_namespace: Some(client), .. }, Some(enrolled)) => {
-                !enrolled.contains(client)
-            }
-            _ => false,
-        });
-        gone.extend(without_configured(others, &shared.config()));
-        gone
+    shared.traffic.prune(shared.generation(), |keys| obsolete_keys(shared, keys));
+}
+
+/// The keys among `keys` whose series can be freed.
+fn obsolete_keys(shared: &ProxyState, keys: Vec<TrafficKey>) -> Vec<TrafficKey> {
+    if !shared.traffic.is_full() {
+        return unconfigured_keys(keys, &shared.config());
+    }
+
+    // The series of a client namespace outlast its pods while there is room, or a Job's would never be scraped. Now the
+    // room is needed.
+    let enrolled = shared.mesh.namespaces();
+    let (mut obsolete, remaining): (Vec<_>, _) = keys.into_iter().partition(|key| {
+        matches!(key, TrafficKey::Route { client_namespace: Some(client), .. } if !enrolled.contains(client))
     });
+    obsolete.extend(unconfigured_keys(remaining, &shared.config()));
+    obsolete
 }
 
 /// The keys whose route is no longer attached to their Gateway, or no longer has their backend.
-fn without_configured(keys: Vec<TrafficKey>, config: &Config) -> Vec<TrafficKey> {
+fn unconfigured_keys(keys: Vec<TrafficKey>, config: &Config) -> Vec<TrafficKey> {
     let mut by_route: HashMap<Origin, Vec<TrafficKey>, foldhash::fast::RandomState> = HashMap::default();
     for key in keys {
         if let TrafficKey::Route { route, .. } = &key {
             by_route.entry(route.clone()).or_default().push(key);
         }
     }
+
+    // Strike out the keys that some listener still serves.
     for table in config.ports.values().flat_map(|port| port.table.listeners()) {
         let listener = table.listener();
         for route in listener.routes.iter().chain(listener.grpc_routes.iter()) {
@@ -122,12 +132,11 @@ fn without_configured(keys: Vec<TrafficKey>, config: &Config) -> Vec<TrafficKey>
 /// Whether a key of this route has this listener's Gateway, and a backend that the route has.
 fn is_served_by(key: &TrafficKey, listener: &Listener, route: &Route) -> bool {
     let TrafficKey::Route { gateway, backend, .. } = key else { return false };
-    let has_backend = |(origin, port): &(Origin, Option<u16>)| {
-        route
-            .rules
-            .iter()
-            .flat_map(|rule| rule.backends())
-            .any(|one| one.origin == *origin && one.port == *port)
-    };
-    *gateway == listener.id.gateway && backend.as_ref().is_none_or(has_backend)
+    if *gateway != listener.id.gateway {
+        return false;
+    }
+
+    let Some((origin, port)) = backend else { return true };
+    let mut route_backends = route.rules.iter().flat_map(|rule| rule.backends());
+    route_backends.any(|backend| backend.origin == *origin && backend.port == *port)
 }

@@ -26,7 +26,7 @@ struct WaitingLine<'r> {
     client_pod: Option<&'r str>,
     method: &'r str,
     authority: &'r str,
-    /// Without the query, which may hold credentials.
+    /// The path without the query, which may hold credentials.
     path: &'r str,
     gateway: Option<String>,
     route: Option<String>,
@@ -44,12 +44,15 @@ struct SummaryLine {
 
 /// The JSON lines of the requests that a filter selects, and a summary.
 pub(crate) async fn lines(shared: &ProxyState, filter: TapFilter) -> String {
+    // Each worker gives one list, or `None` if it has not answered in time.
     let lists = shared.surveys.list(WaitingQuery { filter, series: shared.traffic.keys() }).await;
     let unresponsive_workers = lists.iter().filter(|list| list.is_none()).count();
     let waiting: usize = lists.iter().flatten().map(|list| list.count).sum();
+
     let mut requests: Vec<_> = lists.into_iter().flatten().flat_map(|list| list.longest).collect();
     requests.sort_by_key(|request| request.since);
     requests.truncate(MAX_LISTED);
+
     let now = Instant::now();
     let mut text: String =
         requests.iter().map(|request| json_line(&WaitingLine::new(request, now))).collect();

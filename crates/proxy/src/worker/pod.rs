@@ -38,7 +38,7 @@ impl Worker {
         };
         let pools = Pools::new(&options.limits, Arc::clone(upstream), &options.clock, memory);
         Worker {
-            view: View::of_pod(self.pod_tables(&pod)),
+            view: View::for_pod(self.pod_tables(&pod)),
             pools: pools.in_pod(network, &tasks),
             tasks,
             pod: Some(Box::new(pod)),
