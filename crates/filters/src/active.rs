@@ -22,13 +22,16 @@ use crate::response_override::InternalRedirect;
 #[derive(Default)]
 pub struct ActiveFilters(Option<Box<FilterStates>>);
 
+/// What the filters of one request remember for its response.
 #[derive(Default)]
 pub(crate) struct FilterStates {
+    /// The changes to the response's headers that filters have decided on the request path.
     pub(crate) response_edits: HeaderEdits,
-    /// In chain order.
+    /// The filters that have response hooks for this request, in chain order.
     entries: Vec<Entry>,
-    /// How many entries, from the last, are done with the current head.
+    /// How many entries, counted from the last, are done with the current response head.
     done: usize,
+    /// Whether a head hook has returned `Pending`.
     holds_response: bool,
     received: ReceivedBody,
     /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced
@@ -46,6 +49,7 @@ pub(crate) struct FilterStates {
     redirect: Option<Box<InternalRedirect>>,
 }
 
+/// One filter's state for the request.
 struct Entry {
     state: FilterState,
     body: BodyStage,
@@ -55,11 +59,11 @@ struct Entry {
 #[derive(Default)]
 struct BodyStage {
     filters: BodyFilters,
-    /// The largest chunk that its body hook wants, in bytes. `None` if that hook is not called.
+    /// The largest chunk that the filter's body hook wants, in bytes. `None` if that hook is not called.
     chunk_limit: Option<usize>,
-    /// Whether that hook wants all that has arrived in one chunk.
+    /// Whether the body hook wants all that has arrived in one chunk.
     wants_batches: bool,
-    /// The chunk for which that hook returned `Pending`.
+    /// The chunk for which the body hook returned `Pending`.
     pending: Option<BodyChunk>,
 }
 
@@ -72,7 +76,8 @@ struct ReceivedBody {
     is_wanted: bool,
 }
 
-/// The response body after it has passed these entries.
+/// The response body after it has passed these entries. Each entry pulls its chunks from the entries after it, and the
+/// last from what has been received.
 struct ResponseBody<'b> {
     entries: &'b mut [Entry],
     received: &'b mut ReceivedBody,
@@ -90,7 +95,8 @@ impl ActiveFilters {
         self.0.is_none()
     }
 
-    /// Starts over for the second request of an internal redirect, and writes that to `request`.
+    /// Starts over for the second request of an internal redirect. Restores `request` to how it entered the chain, and
+    /// then rewrites it as the redirect says.
     pub fn follow_redirect(&mut self, redirect: Box<InternalRedirect>, request: &mut RequestHead) {
         if let Some(original) = self.0.take().and_then(|mut states| states.original_request.take()) {
             *request = *original;
@@ -109,10 +115,13 @@ impl ActiveFilters {
     /// Whether the response hooks apply the listener's late response headers, because `filterOrder` has moved those.
     #[must_use]
     pub fn applies_late_headers(&self) -> bool {
-        self.0.as_ref().is_some_and(|states| {
-            let first_applied = if states.stopped { states.overridden_by } else { Some(0) };
-            first_applied.is_some_and(|first| states.has_late_headers(first))
-        })
+        let Some(states) = &self.0 else { return false };
+        if !states.stopped {
+            return states.has_late_headers(0);
+        }
+
+        // The reply of a hook bypasses the hooks. Only an override keeps what the later entries have already applied.
+        states.overridden_by.is_some_and(|index| states.has_late_headers(index))
     }
 
     /// Whether the response replaces one whose headers have already been edited, and has kept them.
@@ -135,8 +144,12 @@ impl ActiveFilters {
     #[inline]
     pub fn poll_interrupted(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
         let Some(states) = &mut self.0 else { return Poll::Pending };
-        let mut polled = states.entries.iter_mut().map(|entry| entry.state.poll_interrupted(cx));
-        polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+        for entry in &mut states.entries {
+            if let Poll::Ready(stop) = entry.state.poll_interrupted(cx) {
+                return Poll::Ready(stop);
+            }
+        }
+        Poll::Pending
     }
 
     /// Applies the header edits that filters decided on the request path.
@@ -158,31 +171,29 @@ impl ActiveFilters {
     ) -> Poll<Result<(), Stop>> {
         let Some(states) = &mut self.0 else { return Poll::Ready(Ok(())) };
         let follows_redirect = states.redirect.is_some();
-        ready!(states.poll_each(|Entry { state, body: stage }, body| {
-            let BodyStage { filters: body_filters, chunk_limit, wants_batches, .. } = stage;
-            state.poll_response_head(
-                cx,
-                &mut Response {
-                    head,
-                    context,
-                    follows_redirect,
-                    framing,
-                    chunk_limit,
-                    wants_batches,
-                    body,
-                    body_filters,
-                },
-            )
-        }))?;
+        let head_hook = |entry: &mut Entry, body: &mut dyn BodySource| {
+            let BodyStage { filters: body_filters, chunk_limit, wants_batches, .. } = &mut entry.body;
+            let mut response = Response {
+                head,
+                context,
+                follows_redirect,
+                framing,
+                chunk_limit,
+                wants_batches,
+                body,
+                body_filters,
+            };
+            entry.state.poll_response_head(cx, &mut response)
+        };
+        ready!(states.poll_each(head_hook))?;
         if let Some(redirect) = &states.redirect {
             if matches!(head.status(), 204 | 304) {
                 head.fields.remove_known(Known::ContentLength);
                 *framing = Framing::Length(0); // the new status implies a body
             }
-            redirect.finish(
-                head,
-                context.is_local && !matches!(context.reason, Reason::DirectResponse | Reason::Redirect),
-            );
+            let is_proxy_error =
+                context.is_local && !matches!(context.reason, Reason::DirectResponse | Reason::Redirect);
+            redirect.finish(head, is_proxy_error);
         }
         states.status = Some(head.status());
         Poll::Ready(Ok(()))
@@ -191,7 +202,8 @@ impl ActiveFilters {
     /// Forgets a response that was not sent, before an error response takes its place.
     pub fn discard_response(&mut self) {
         let Some(states) = &mut self.0 else { return };
-        (states.done, states.received) = (0, ReceivedBody::default());
+        states.done = 0;
+        states.received = ReceivedBody::default();
         for entry in &mut states.entries {
             entry.body = BodyStage::default();
         }
@@ -208,8 +220,8 @@ impl ActiveFilters {
     /// The most bytes of the body that should be read from the backend at once.
     #[must_use]
     pub fn response_chunk_limit(&self) -> usize {
-        let entries = self.0.iter().flat_map(|states| &states.entries);
-        entries.filter_map(|entry| entry.body.chunk_limit).min().unwrap_or(usize::MAX)
+        let Some(states) = &self.0 else { return usize::MAX };
+        states.entries.iter().filter_map(|entry| entry.body.chunk_limit).min().unwrap_or(usize::MAX)
     }
 
     /// Whether a hook that returned `Pending` waits for more of the response body.
@@ -236,15 +248,19 @@ impl ActiveFilters {
             joined.extend_from_slice(&data);
             data = joined.freeze();
         }
-        (received.chunk, received.is_wanted) = (Some(BodyChunk { data, ..BodyChunk::default() }), false);
+        received.chunk = Some(BodyChunk { data, ..BodyChunk::default() });
+        received.is_wanted = false;
     }
 
     /// Supplies the end of the response body. It may directly follow the last bytes.
     pub fn receive_response_end(&mut self, trailers: Option<&Fields>) {
         let received = &mut self.states().received;
         let last = received.chunk.get_or_insert_default();
-        (last.is_last, last.trailers) = (true, trailers.cloned());
-        (received.is_ended, received.is_wanted) = (true, false);
+        last.is_last = true;
+        last.trailers = trailers.cloned();
+
+        received.is_ended = true;
+        received.is_wanted = false;
     }
 
     /// Whether the end of the response body has been supplied. Filters that replace a body do not wait for it.
@@ -267,14 +283,16 @@ impl ActiveFilters {
 }
 
 impl FilterStates {
+    /// Adds a filter that wants to see the response.
     pub(crate) fn push(&mut self, state: FilterState) {
-        // The chain of a recomputed route has the listener's filters again.
+        // The chain of a recomputed route has the listener's late headers again, and they must be applied only once.
         if matches!(state, FilterState::LateHeaders(_)) && self.has_late_headers(0) {
             return;
         }
         self.entries.push(Entry { state, body: BodyStage::default() });
     }
 
+    /// Whether an entry at this index or later applies the listener's late response headers.
     fn has_late_headers(&self, first_entry: usize) -> bool {
         self.entries.iter().skip(first_entry).any(|entry| matches!(entry.state, FilterState::LateHeaders(_)))
     }
@@ -298,19 +316,27 @@ impl FilterStates {
         if self.stopped {
             return Poll::Ready(Ok(()));
         }
+
         while let Some(index) = self.entries.len().checked_sub(self.done + 1)
-            && let Some([entry, entries @ ..]) = self.entries.get_mut(index..)
+            && let Some([entry, later_entries @ ..]) = self.entries.get_mut(index..)
         {
-            let outcome = hook(entry, &mut ResponseBody { entries, received: &mut self.received });
-            self.holds_response |= outcome.is_pending();
-            ready!(outcome).inspect_err(|stop| {
-                self.stopped = true;
-                let is_override =
-                    matches!((&entry.state, stop), (FilterState::ResponseOverride(_), Stop::Reply(_)));
-                self.overridden_by = is_override.then_some(index);
-            })?;
-            self.done += 1;
+            let mut body = ResponseBody { entries: later_entries, received: &mut self.received };
+            match hook(entry, &mut body) {
+                Poll::Ready(Ok(())) => self.done += 1,
+                Poll::Pending => {
+                    self.holds_response = true;
+                    return Poll::Pending;
+                }
+                Poll::Ready(Err(stop)) => {
+                    let is_override =
+                        matches!((&entry.state, &stop), (FilterState::ResponseOverride(_), Stop::Reply(_)));
+                    self.stopped = true;
+                    self.overridden_by = if is_override { Some(index) } else { None };
+                    return Poll::Ready(Err(stop));
+                }
+            }
         }
+
         self.done = 0;
         Poll::Ready(Ok(()))
     }
@@ -321,12 +347,14 @@ impl BodySource for ResponseBody<'_> {
         let [Entry { state, body: stage }, entries @ ..] = &mut *self.entries else {
             return self.received.poll_chunk(cx);
         };
+
         let mut chunk = match stage.pending.take() {
             Some(chunk) => chunk,
             None => {
                 ready!(stage.filters.poll_chunk(cx, &mut ResponseBody { entries, received: self.received }))?
             }
         };
+
         if stage.chunk_limit.is_some() && state.poll_response_body(cx, &mut chunk)?.is_pending() {
             stage.pending = Some(chunk);
             return Poll::Pending;
@@ -338,12 +366,20 @@ impl BodySource for ResponseBody<'_> {
 /// `Pending` registers no waker: the proxy sees `is_wanted`, and waits for the backend.
 impl BodySource for ReceivedBody {
     fn poll_chunk(&mut self, _: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
-        let chunk = self.chunk.take().or_else(|| self.is_ended.then(|| BodyChunk::last(Bytes::new())));
-        self.is_wanted = chunk.is_none();
-        chunk.map_or(Poll::Pending, |chunk| Poll::Ready(Ok(chunk)))
+        let chunk = match self.chunk.take() {
+            Some(chunk) => chunk,
+            None if self.is_ended => BodyChunk::last(Bytes::new()),
+            None => {
+                self.is_wanted = true;
+                return Poll::Pending;
+            }
+        };
+        self.is_wanted = false;
+        Poll::Ready(Ok(chunk))
     }
 }
 
+/// Runs the completion hooks, in reverse chain order.
 impl Drop for FilterStates {
     fn drop(&mut self) {
         for entry in self.entries.iter_mut().rev() {

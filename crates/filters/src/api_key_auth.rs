@@ -26,7 +26,8 @@ const MESSAGE: &str = "Client authentication failed.";
 #[derive(Debug)]
 pub(crate) struct ApiKeyAuthFilter(Arc<SharedState<KeyIndex>>);
 
-/// Names the index of a configuration's keys, which all its rules share.
+/// The key under which the state registry keeps the index of a configuration's API keys. All rules with that
+/// configuration share the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct KeyIndex(Arc<ApiKeyAuthentication>);
 
@@ -58,13 +59,19 @@ impl HttpFilter for ApiKeyAuthFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        let (KeyIndex(config), request) = (self.0.key(), host.request());
+        let KeyIndex(config) = self.0.key();
+        let request = host.request();
+
+        // Only the first source that has a key counts.
         let key = config.sources.iter().find_map(|source| read(request, source));
         let Some(client) = key.and_then(|key| self.0.get(digest(&SHA256, &key).as_ref())) else {
             return Err(LocalReply::error(request, 401, Reason::ApiKeyDenied, MESSAGE).into());
         };
+
         if config.sanitize {
-            config.sources.iter().for_each(|source| remove(request, source));
+            for source in &config.sources {
+                remove(request, source);
+            }
         }
         if let Some(name) = &config.client_id_header {
             set_trusted_header(request, name, Some(client.as_bytes()));
@@ -74,19 +81,30 @@ impl HttpFilter for ApiKeyAuthFilter {
     }
 }
 
-/// The first value of a source, unless it is empty.
+/// The API key in a header, query parameter or cookie: its first value. `None` if that is missing or empty.
 pub(crate) fn read<'r>(request: &'r RequestHead, source: &ApiKeySource) -> Option<Cow<'r, [u8]>> {
     let value: Cow<'r, [u8]> = match source {
         ApiKeySource::Header(name) => {
             let value = request.fields.get(name.as_str().as_bytes())?;
-            let in_other_case =
-                || strip_scheme(value, "Bearer ").filter(|_| name.as_str() == "authorization");
-            value.strip_prefix(b"Bearer ").or_else(in_other_case).unwrap_or(value).into()
+            without_bearer(value, name.as_str()).into()
         }
         ApiKeySource::Query(name) => query_parameter(request, name)?.into(),
         ApiKeySource::Cookie(name) => cookie(request, name)?.into(),
     };
-    Some(value).filter(|value| !value.is_empty())
+    if value.is_empty() { None } else { Some(value) }
+}
+
+/// A header's value without a leading `Bearer `. In `Authorization` that is a scheme, and so may be in any case.
+fn without_bearer<'v>(value: &'v [u8], header_name: &str) -> &'v [u8] {
+    if let Some(key) = value.strip_prefix(b"Bearer ") {
+        return key;
+    }
+    if header_name == "authorization"
+        && let Some(key) = strip_scheme(value, "Bearer ")
+    {
+        return key;
+    }
+    value
 }
 
 fn remove(request: &mut RequestHead, source: &ApiKeySource) {

@@ -14,6 +14,7 @@ pub(crate) fn value(host: &mut impl Host, attribute: &Attribute) -> Option<Attri
     let text = |bytes: &[u8]| AttributeValue::Text(String::from_utf8_lossy(bytes).into_owned());
     let mut client = host.client_address();
     client.set_ip(client.ip().to_canonical());
+
     Some(match attribute {
         Attribute::RequestHeader(name) if &**name == ":scheme" => {
             text(if host.connection().is_tls { b"https" } else { b"http" })
@@ -38,15 +39,15 @@ pub(crate) fn header<'r>(request: &'r RequestHead, name: &str) -> Option<Cow<'r,
         ":method" => Some(request.method_name().into()),
         ":authority" | "host" => request.authority().map(Cow::Borrowed),
         ":path" => Some(request.path_and_query()),
-        // It is hop-by-hop, and so no longer among the fields.
+        // Upgrade is hop-by-hop, and so no longer among the fields.
         "upgrade" => request.upgrade().map(Cow::Borrowed),
         _ => {
             let mut values = request.fields.get_all(name.as_bytes());
-            let first = Cow::Borrowed(values.next()?);
-            Some(values.fold(first, |mut list, next| {
-                list.to_mut().extend(b",".iter().chain(next));
-                list
-            }))
+            let mut joined = Cow::Borrowed(values.next()?);
+            for value in values {
+                joined.to_mut().extend(b",".iter().chain(value));
+            }
+            Some(joined)
         }
     }
 }

@@ -1,5 +1,7 @@
-//! Lets some clients skip the authentication filters of a rule's SecurityPolicy. Their requests lose what a backend trusts to
-//! come from those filters.
+//! Lets some clients skip the authentication filters of a rule's SecurityPolicy.
+//!
+//! Their requests lose the headers and cookies that a backend trusts to come from those filters, so that such a client
+//! cannot forge an identity.
 
 use std::sync::Arc;
 
@@ -15,26 +17,32 @@ pub(crate) struct SkippableFilters {
     clients: SkippingClients,
     /// The callback and logout paths of a skippable OIDC filter.
     unskippable_paths: Vec<Arc<str>>,
-    /// For each filter of the chain. `None` for those that no client skips.
+    /// One item for each filter of the chain. It is `None` for a filter that no client skips.
     filters: Box<[Option<SkippableFilter>]>,
 }
 
+/// What to remove from a request that skips a filter.
 #[derive(Debug)]
 struct SkippableFilter {
+    /// The headers by which the filter would tell the backend who the client is.
     identity_headers: Vec<HeaderName>,
+    /// The filter's configuration if it is OIDC, whose cookies are removed too.
     oidc: Option<Arc<OidcAuthentication>>,
 }
 
 impl SkippableFilters {
-    /// `configs` has the configuration of each filter of the chain that is borrowed from `rule`.
+    /// The skippable filters of a chain. `None` if the rule lets no client skip any.
+    ///
+    /// `configs` has one item for each filter of the chain: its configuration, if that is borrowed from `rule`.
     pub(crate) fn new(
         rule: &Rule,
         extras: &RuleExtras,
         configs: &[Option<&Filter>],
     ) -> Option<Box<SkippableFilters>> {
         let clients = extras.authentication_skip.as_ref()?.clients().clone();
-        let skippable =
-            |config: &Option<&Filter>| config.filter(|it| rule.may_skip(it)).map(SkippableFilter::new);
+        let skippable = |config: &Option<&Filter>| {
+            config.filter(|filter| rule.may_skip(filter)).map(SkippableFilter::new)
+        };
         Some(Box::new(SkippableFilters {
             clients,
             unskippable_paths: rule.unskippable_paths(),
@@ -42,7 +50,8 @@ impl SkippableFilters {
         }))
     }
 
-    /// Whether the request skips the chain's filter at this index. If so, it has lost that filter's headers and cookies.
+    /// Whether the request skips the chain's filter at this index. If so, that filter's headers and cookies are removed
+    /// from the request.
     pub(crate) fn try_skip(&self, index: usize, host: &mut impl Host) -> bool {
         let Some(Some(filter)) = self.filters.get(index) else { return false };
         let address = if host.is_client_unknown() { None } else { Some(host.client_address().ip()) };

@@ -30,7 +30,8 @@ const METADATA_NAMESPACE: &str = "envoy.filters.http.rbac";
 pub(crate) struct AuthorizationFilter {
     config: Arc<AuthorizationRules>,
     geo_ip: GeoIp,
-    /// The namespace that the time of evaluation counts against. `None` without expressions, since the other conditions are cheap.
+    /// The namespace whose CPU share the evaluation counts against. `None` if no rule has an expression, since the other
+    /// conditions are cheap.
     metered_namespace: Option<Arc<str>>,
 }
 
@@ -52,6 +53,7 @@ impl HttpFilter for AuthorizationFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         let records = self.geo_ip.records(host).await?;
+
         let mut action = self.config.default_action;
         let mut cpu = self.metered_namespace.as_ref().map(|namespace| host.budgets().cpu.share(namespace));
         for rule in &self.config.rules {
@@ -69,6 +71,8 @@ impl HttpFilter for AuthorizationFilter {
             }
         }
         let is_allowed = action == AuthorizationAction::Allow;
+
+        // Later filters can read the decision.
         host.metadata().set_deferred(DeferredEntry::Text {
             namespace: METADATA_NAMESPACE,
             key: "enforced_engine_result",
@@ -81,84 +85,122 @@ impl HttpFilter for AuthorizationFilter {
     }
 }
 
+/// Whether a rule has a CEL expression or a regular expression, which can be costly.
 fn has_expression(rule: &AuthorizationRule) -> bool {
     rule.cel.is_some()
         || rule.header_pattern.is_some()
         || rule.path.as_ref().is_some_and(|path| matches!(path.condition, PathMatch::Regex(_)))
 }
 
-/// Whether all conditions but the locations hold. The cheap ones come first.
+/// Whether all of a rule's conditions hold, apart from its locations. The cheap ones come first.
+///
+/// A condition that cannot be decided fails closed: it holds for a rule that denies, and not for one that allows.
 fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
-    let (is_unknown, denies) = (host.is_client_unknown(), rule.action == AuthorizationAction::Deny);
-    let in_networks = match is_unknown && rule.client_networks.is_some() {
-        true => denies,
-        false => rule.matches_client(host.client_address().ip()),
+    let is_client_unknown = host.is_client_unknown();
+    let denies = rule.action == AuthorizationAction::Deny;
+
+    let in_networks = if is_client_unknown && rule.client_networks.is_some() {
+        denies
+    } else {
+        rule.matches_client(host.client_address().ip())
     };
-    in_networks
-        && matches_head(rule, host.request())
-        && rule.jwt.iter().all(|principal| matches_token(principal, denies, host))
-        && rule.cel.iter().all(|expression| {
-            let condition =
-                expression.compiled().ok().filter(|_| !(is_unknown && rule.has_client_expression()));
-            let value = condition.and_then(|it| {
-                it.evaluate_within(CpuLimit::charge_search, |attribute| attributes::value(host, attribute))
-            });
-            value.unwrap_or(denies)
-        })
+    if !in_networks || !matches_head(rule, host.request()) {
+        return false;
+    }
+    if let Some(principal) = &rule.jwt
+        && !matches_token(principal, denies, host)
+    {
+        return false;
+    }
+
+    let Some(expression) = &rule.cel else { return true };
+    let Ok(condition) = expression.compiled() else { return denies };
+    if is_client_unknown && rule.has_client_expression() {
+        return denies;
+    }
+    let value =
+        condition.evaluate_within(CpuLimit::charge_search, |attribute| attributes::value(host, attribute));
+    value.unwrap_or(denies)
 }
 
+/// Whether a rule's conditions on the method, the path and the headers hold.
 fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
     let is_method = |method: &Arc<str>| method.as_bytes().eq_ignore_ascii_case(request.method_name());
-    let text = String::from_utf8_lossy;
-    (rule.methods.is_empty() || rule.methods.iter().any(is_method))
-        && (rule.path.is_none()
-            || rule.matches_path(&text(request.path()), &text(request.query().unwrap_or_default())))
-        && rule.header_pattern.iter().all(|(name, pattern)| {
-            attributes::header(request, name.as_str()).is_some_and(|value| pattern.matches(&value))
-        })
-        && rule.headers.iter().all(|principal| {
-            let header = attributes::header(request, principal.name.as_str());
-            header.is_some_and(|header| principal.matches(&header, rule.action))
-        })
+    if !rule.methods.is_empty() && !rule.methods.iter().any(is_method) {
+        return false;
+    }
+
+    if rule.path.is_some() {
+        let path = String::from_utf8_lossy(request.path());
+        let query = String::from_utf8_lossy(request.query().unwrap_or_default());
+        if !rule.matches_path(&path, &query) {
+            return false;
+        }
+    }
+
+    if let Some((name, pattern)) = &rule.header_pattern {
+        let value = attributes::header(request, name.as_str());
+        if !value.is_some_and(|value| pattern.matches(&value)) {
+            return false;
+        }
+    }
+    rule.headers.iter().all(|principal| {
+        let value = attributes::header(request, principal.name.as_str());
+        value.is_some_and(|value| principal.matches(&value, rule.action))
+    })
 }
 
+/// Whether the JWT that a provider has verified has all scopes and claims of a principal. False if there is no such JWT.
 fn matches_token(principal: &JwtPrincipal, denies: bool, host: &mut impl Host) -> bool {
-    let matches = |payload: &Value| {
-        let has_scope = |scope: &Arc<str>| {
-            let mut lists = JwtPrincipal::SCOPE_CLAIMS.iter().filter_map(|claim| payload.get(claim));
-            lists.any(|list| has_item(list, scope))
-        };
-        principal.scopes.iter().all(has_scope)
+    let matches_payload = |payload: &Value| {
+        principal.scopes.iter().all(|scope| has_scope(payload, scope))
             && principal.claims.iter().all(|claim| has_claim(payload, claim, denies))
     };
-    host.metadata().read_entry(JWT_METADATA_NAMESPACE, &principal.provider, matches).unwrap_or(false)
+    host.metadata().read_entry(JWT_METADATA_NAMESPACE, &principal.provider, matches_payload).unwrap_or(false)
 }
 
-/// A rule that `denies` matches a string and a list alike, or a forgotten `valueType` would let everyone pass.
+/// Whether one of the claims that list a token's scopes has this scope.
+fn has_scope(payload: &Value, scope: &str) -> bool {
+    let mut lists = JwtPrincipal::SCOPE_CLAIMS.iter().filter_map(|claim| payload.get(claim));
+    lists.any(|list| has_item(list, scope))
+}
+
+/// Whether a token's claim is, or lists, one of the condition's values.
 fn has_claim(payload: &Value, condition: &ClaimCondition, denies: bool) -> bool {
     let Some(claim) = condition.path.iter().try_fold(payload, |object, key| object.get(&**key)) else {
         return false;
     };
-    (denies || claim.is_array() == condition.is_list)
-        && condition.values.iter().any(|value| has_item(claim, value) || claim.as_str() == Some(value))
+
+    // A rule that denies matches a string and a list alike, or a forgotten `valueType` would let everyone pass.
+    if !denies && claim.is_array() != condition.is_list {
+        return false;
+    }
+    condition.values.iter().any(|value| has_item(claim, value) || claim.as_str() == Some(value))
 }
 
+/// Whether a JSON value is an array that contains this string.
 fn has_item(list: &Value, text: &str) -> bool {
     list.as_array().is_some_and(|items| items.iter().any(|item| item.as_str() == Some(text)))
 }
 
+/// Whether the client is in one of a rule's locations, or the rule names none. An unknown client fails closed: it is in
+/// the locations of a rule that denies, and not in those of one that allows.
 fn is_in_locations(
     rule: &AuthorizationRule,
     records: &GeoRecords<'_>,
     host: &impl Host,
 ) -> Result<bool, Stop> {
-    if !rule.locations.is_empty() && host.is_client_unknown() {
+    if rule.locations.is_empty() {
+        return Ok(true);
+    }
+    if host.is_client_unknown() {
         return Ok(rule.action == AuthorizationAction::Deny);
     }
+
     for location in &rule.locations {
         if records.is_in(location)? {
             return Ok(true);
         }
     }
-    Ok(rule.locations.is_empty())
+    Ok(false)
 }

@@ -1,7 +1,7 @@
 //! The bandwidth limit filter: holds back each part of a body until its direction's limit has room for it.
 //!
-//! All requests of a rule share one schedule per direction. A part reserves the next free time in it and waits for
-//! that.
+//! All requests of a rule share one schedule per direction. A part of a body reserves the next free time in the schedule,
+//! and waits until then.
 
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
@@ -53,8 +53,10 @@ struct PacedBody {
     timer: Box<dyn Timer>,
     /// The bytes that have passed.
     passed: u64,
-    /// The bytes that have a place in the limiter's schedule, and when the last of them may pass.
-    scheduled: (u64, Instant),
+    /// The bytes that have a place in the limiter's schedule.
+    scheduled: u64,
+    /// When the last of the scheduled bytes may pass.
+    due: Instant,
     /// When the first and the latest bytes came by.
     transfer: Option<(Instant, Instant)>,
     /// The total time that bytes were held back.
@@ -71,16 +73,10 @@ impl HttpFilter for BandwidthFilter {
             let key = LimiterKey { chain: context.scope.key(), direction, bytes_per_second };
             context.scope.registry.get_or_insert(key, || Mutex::new(Instant::now()))
         };
-        let trailer_prefix = |prefix: &str| match prefix {
-            "" => Ok(Arc::from("")),
-            _ => HeaderName::new(prefix)
-                .map(|prefix| format!("{}-", prefix.as_str()).into())
-                .ok_or_else(|| CompileError::HeaderName(prefix.into())),
-        };
         Ok(BandwidthFilter {
             request: config.request.map(|limit| limiter("request", limit)),
             response: config.response.map(|limit| limiter("response", limit)),
-            trailer_prefix: config.trailer_prefix.as_deref().map(trailer_prefix).transpose()?,
+            trailer_prefix: config.trailer_prefix.as_deref().map(trailer_name_prefix).transpose()?,
         })
     }
 
@@ -98,6 +94,14 @@ impl HttpFilter for BandwidthFilter {
     }
 }
 
+/// What the names of the trailers start with: the configured prefix and a hyphen, or nothing if the prefix is empty.
+fn trailer_name_prefix(configured: &str) -> Result<Arc<str>, CompileError> {
+    if configured.is_empty() {
+        return Ok(Arc::from(""));
+    }
+    let name = HeaderName::new(configured).ok_or_else(|| CompileError::HeaderName(configured.into()))?;
+    Ok(format!("{}-", name.as_str()).into())
+}
 impl ResponseHooks for Throttle {
     fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
         self.request.as_mut().map_or(Poll::Ready(()), |body| body.poll_pass(cx, received))
@@ -121,7 +125,9 @@ impl ResponseHooks for Throttle {
         if let Some(body) = &mut self.response {
             ready!(body.poll_pass(cx, body.passed + chunk.data.len() as u64));
         }
-        if let Some(prefix) = self.trailer_prefix.as_ref().filter(|_| chunk.is_last) {
+        if chunk.is_last
+            && let Some(prefix) = &self.trailer_prefix
+        {
             for body in [&self.request, &self.response].into_iter().flatten() {
                 body.add_trailers(prefix, chunk);
             }
@@ -132,10 +138,18 @@ impl ResponseHooks for Throttle {
 
 impl PacedBody {
     fn new(limiter: Arc<Limiter>, timer: Box<dyn Timer>) -> PacedBody {
-        let scheduled = (0, Instant::now());
-        PacedBody { limiter, timer, passed: 0, scheduled, transfer: None, delay: Duration::ZERO }
+        PacedBody {
+            limiter,
+            timer,
+            passed: 0,
+            scheduled: 0,
+            due: Instant::now(),
+            transfer: None,
+            delay: Duration::ZERO,
+        }
     }
 
+    /// The bytes that the limit allows in one `BANDWIDTH_INTERVAL`.
     fn bytes_per_interval(&self) -> u64 {
         self.limiter.key().bytes_per_second / (1000 / u64::from(BANDWIDTH_INTERVAL.subsec_millis()))
     }
@@ -144,25 +158,28 @@ impl PacedBody {
     /// that concurrent bodies take turns, and one that is cancelled leaves no long gap.
     fn poll_pass(&mut self, cx: &mut Context<'_>, total: u64) -> Poll<()> {
         while self.passed < total {
-            let (now, (scheduled, at)) = (Instant::now(), self.scheduled);
-            if at > now {
-                ready!(self.timer.poll_until(cx, at));
+            let now = Instant::now();
+            if self.due > now {
+                ready!(self.timer.poll_until(cx, self.due));
             }
-            self.transfer.get_or_insert((now, now)).1 = now;
+            let (_, latest) = self.transfer.get_or_insert((now, now));
+            *latest = now;
+
             // Everything scheduled so far is now due. If that is not enough, reserve the next part and wait again.
-            if scheduled >= total {
+            if self.scheduled >= total {
                 self.passed = total;
             } else {
-                let bytes = (total - scheduled).min(self.bytes_per_interval());
-                let at = self.schedule(bytes, now);
-                self.delay += at.saturating_duration_since(now);
-                self.scheduled = (scheduled + bytes, at);
+                let bytes = (total - self.scheduled).min(self.bytes_per_interval());
+                self.due = self.schedule(bytes, now);
+                self.delay += self.due.saturating_duration_since(now);
+                self.scheduled += bytes;
             }
         }
         Poll::Ready(())
     }
 
-    /// When these bytes may pass. An idle limit saves up one interval, which also makes up for timers that fire late.
+    /// Reserves the time for these bytes in the shared schedule, and returns when they may pass. An idle limit saves up
+    /// one interval, which also makes up for timers that fire late.
     fn schedule(&self, bytes: u64, now: Instant) -> Instant {
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.limiter.key().bytes_per_second);
         let mut busy_until = lock(&**self.limiter);
@@ -171,10 +188,15 @@ impl PacedBody {
         *busy_until
     }
 
-    /// Reports how long the body took and how long it was held back, if it was.
+    /// Adds trailers that say how long the body took and how long it was held back. Adds none if it was not held back.
     fn add_trailers(&self, prefix: &str, chunk: &mut BodyChunk) {
-        let Some((first, last)) = self.transfer.filter(|_| !self.delay.is_zero()) else { return };
-        let (direction, trailers) = (self.limiter.key().direction, chunk.trailers.get_or_insert_default());
+        if self.delay.is_zero() {
+            return;
+        }
+        let Some((first, last)) = self.transfer else { return };
+
+        let direction = self.limiter.key().direction;
+        let trailers = chunk.trailers.get_or_insert_default();
         for (suffix, time) in [("delay-ms", last - first), ("filter-delay-ms", self.delay)] {
             let name = format!("{prefix}bandwidth-{direction}-{suffix}");
             trailers.set(name.as_bytes(), time.as_millis().to_string().as_bytes());

@@ -37,7 +37,7 @@ pub(crate) struct BasicAuthFilter {
     challenge: Vec<u8>,
 }
 
-/// What a client claims. It has no `Debug`, so that it cannot be logged.
+/// The user name and password that a client has sent. It has no `Debug`, so that it cannot be logged.
 pub(crate) struct Login {
     pub(crate) user: Vec<u8>,
     pub(crate) password: Vec<u8>,
@@ -65,6 +65,7 @@ impl HttpFilter for BasicAuthFilter {
         if !self.passwords.verify(host, &login).await? {
             return Err(self.reject(host.request(), MISMATCH));
         }
+
         if let Some(name) = &self.config.username_header {
             set_trusted_header(host.request(), name, Some(&login.user));
         }
@@ -80,13 +81,15 @@ pub(crate) fn login(request: &RequestHead) -> Result<Login, &'static str> {
     if values.next().is_some() {
         return Err(MALFORMED); // the backend might read the other one
     }
+
     let decoded = BASE64.decode(encoded).map_err(|_| MALFORMED)?;
-    let mut parts = decoded.splitn(2, |byte| *byte == b':').map(<[u8]>::to_vec);
-    let (user, password) = parts.next().zip(parts.next()).ok_or(MALFORMED)?;
-    Ok(Login { user, password })
+    let mut parts = decoded.splitn(2, |byte| *byte == b':');
+    let (Some(user), Some(password)) = (parts.next(), parts.next()) else { return Err(MALFORMED) };
+    Ok(Login { user: user.to_vec(), password: password.to_vec() })
 }
 
 impl BasicAuthFilter {
+    /// A 401 response that asks for credentials.
     fn reject(&self, request: &RequestHead, message: &'static str) -> Stop {
         let mut reply = LocalReply::error(request, 401, Reason::BasicAuthDenied, message);
         reply.headers.push(b"www-authenticate", &self.challenge);

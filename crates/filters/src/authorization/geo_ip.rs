@@ -20,7 +20,7 @@ pub(super) struct GeoIp {
     files: BTreeMap<GeoDatabase, GeoIpDatabase>,
 }
 
-/// The client's records in those databases.
+/// The client's records in the databases that a filter's rules need.
 pub(super) struct GeoRecords<'g> {
     configured: &'g GeoIpDatabases,
     records: Vec<(GeoDatabase, ClientRecord)>,
@@ -36,6 +36,7 @@ impl GeoIp {
         GeoIp { configured: config.geo_ip.clone(), files: files.collect() }
     }
 
+    /// Looks the client up in each database.
     pub(super) async fn records(&self, host: &mut impl Host) -> Result<GeoRecords<'_>, Stop> {
         let mut records = Vec::with_capacity(self.files.len());
         for (database, file) in &self.files {
@@ -46,9 +47,14 @@ impl GeoIp {
 }
 
 impl GeoRecords<'_> {
-    /// Whether the client is in a location. Fails if a record is corrupt.
+    /// Whether the client is in a location, which means that all of its conditions hold. Fails if a record is corrupt.
     pub(super) fn is_in(&self, location: &GeoLocation) -> Result<bool, Stop> {
-        location.iter().try_fold(true, |all, condition| Ok(all && self.holds(condition)?))
+        for condition in location {
+            if !self.holds(condition)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     fn holds(&self, condition: &GeoCondition) -> Result<bool, Stop> {
@@ -65,7 +71,7 @@ impl GeoRecords<'_> {
         })
     }
 
-    /// `None` if the client has no record, or its record lacks the field.
+    /// Reads a field from the database that has it. `None` if the client has no record, or its record lacks the field.
     fn read<'r, T: Deserialize<'r>>(&'r self, field: GeoField) -> Result<Option<T>, Stop> {
         let source = field.source(self.configured);
         let (_, record) =
@@ -74,6 +80,8 @@ impl GeoRecords<'_> {
     }
 }
 
+/// Where a field is in a record.
+///
 /// Source: the record formats of MaxMind's GeoIP2 databases.
 fn path_in_record(field: GeoField) -> &'static [PathElement<'static>] {
     match field {

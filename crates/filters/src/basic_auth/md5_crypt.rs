@@ -16,24 +16,42 @@ pub(super) fn verify(password: &[u8], hash: &str) -> bool {
     verify_slices_are_equal(&actual, expected.as_bytes()).is_ok()
 }
 
-/// `setting` is the prefix and the salt.
+/// The MD5-crypt digest of a password. `setting` is the prefix and the salt. The algorithm prescribes every step.
 fn digest(password: &[u8], setting: &[u8], salt: &[u8]) -> [u8; 16] {
+    // The password and the setting, then as many bytes of an auxiliary digest as the password is long.
     let mut input = [password, setting].concat();
-    input.extend(md5([password, salt, password]).iter().cycle().take(password.len()));
-    let length_bits = (0..usize::BITS).map(|shift| password.len() >> shift).take_while(|rest| *rest > 0);
-    input.extend(length_bits.filter_map(|rest| if rest & 1 == 1 { Some(&0) } else { password.first() }));
-    (0..ROUNDS).fold(md5([&input]), |previous, round| {
-        let (first, last) =
-            if round % 2 == 1 { (password, &previous[..]) } else { (&previous[..], password) };
-        md5([first, if round % 3 > 0 { salt } else { &[] }, if round % 7 > 0 { password } else { &[] }, last])
-    })
+    let auxiliary = md5([password, salt, password]);
+    input.extend(auxiliary.iter().cycle().take(password.len()));
+
+    // For each bit of the password's length, the lowest first: a zero byte if it is set, or else the password's first.
+    let mut length_bits = password.len();
+    while length_bits > 0 {
+        let first_byte = password.first().copied().unwrap_or(0);
+        input.push(if length_bits & 1 == 1 { 0 } else { first_byte });
+        length_bits >>= 1;
+    }
+
+    // The rounds make guessing slow. Each hashes the previous digest with a different mix of password and salt.
+    let mut digest = md5([&input]);
+    for round in 0..ROUNDS {
+        let (first, last) = if round % 2 == 1 { (password, &digest[..]) } else { (&digest[..], password) };
+        let salt_part = if round % 3 > 0 { salt } else { &[] };
+        let password_part = if round % 7 > 0 { password } else { &[] };
+        digest = md5([first, salt_part, password_part, last]);
+    }
+    digest
 }
 
+/// The MD5 digest of the concatenated parts.
 fn md5<const N: usize>(parts: [&[u8]; N]) -> [u8; 16] {
-    parts.into_iter().fold(Md5::new(), Md5::chain_update).finalize().into()
+    let mut hasher = Md5::new();
+    for part in parts {
+        hasher.update(part);
+    }
+    hasher.finalize().into()
 }
 
-/// Six bits for each character, the least significant first.
+/// Encodes a digest in crypt's own variant of Base64: six bits for each character, the least significant first.
 fn encode(digest: [u8; 16]) -> Vec<u8> {
     let bits = u128::from_le_bytes(BYTE_ORDER.map(|index| digest.get(index).copied().unwrap_or(0)));
     (0..u128::BITS)

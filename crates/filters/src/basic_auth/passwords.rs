@@ -1,8 +1,8 @@
 //! Verifies passwords against the hashes of an htpasswd file.
 //!
-//! All hashes but SHA-1 are slow by design, and anyone can make the proxy compute one. So that runs off the workers, once at a
-//! time for each file and a few times at once in all. Guessing at one file then delays the logins of another by one
-//! verification at most, and a user whose password has been verified not at all.
+//! All hashes but SHA-1 are slow by design, and anyone can make the proxy compute one. So they are computed off the
+//! workers: one at a time for each file, and only a few at once in all. Guessing at one file then delays the logins of
+//! another by one verification at most. Accepted passwords are cached, so their users are not delayed at all.
 
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
@@ -29,7 +29,8 @@ pub(super) struct Passwords {
     threads: Arc<SharedState<HashingThreads>>,
 }
 
-/// Names the state of a file, which all its rules share. Any change of the file empties the cache.
+/// The key under which the state registry keeps the state of a file, which all its rules share. Any change of the file
+/// makes a new key, and so empties the cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PasswordFile(Arc<BasicAuthentication>);
 
@@ -48,11 +49,11 @@ struct FileState {
     verified: Box<[OnceLock<Digest>]>,
     /// The places of the requests that wait for `turn`.
     queue: Semaphore,
-    /// One permit.
+    /// Has one permit, so that only one hash of this file is computed at a time.
     turn: Arc<Semaphore>,
 }
 
-/// Names the proxy's permits to compute a slow hash.
+/// The key under which the state registry keeps the whole proxy's permits to compute a slow hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct HashingThreads;
 
@@ -77,6 +78,7 @@ impl Passwords {
     pub(super) async fn verify(&self, host: &mut impl Host, login: &Login) -> Result<bool, Stop> {
         let users = &self.file.key().0.users;
         let index = users.binary_search_by(|user| user.name.expose().as_bytes().cmp(&login.user)).ok();
+
         // An unknown user costs as much as the first one, so that the time does not tell which users exist.
         let Some(user) = users.get(index.unwrap_or(0)) else { return Ok(false) };
         let matches = match &user.hash {
@@ -91,6 +93,8 @@ impl Passwords {
         Ok(matches && index.is_some())
     }
 
+    /// Verifies a password against a slow hash. `actual` is the password's fingerprint, and `cache` is the user's
+    /// slot for it, which an unknown user does not have.
     async fn verify_slowly(
         &self,
         host: &mut impl Host,
@@ -106,23 +110,28 @@ impl Passwords {
         if is_cached() {
             return Ok(true);
         }
+
         let _place = self.file.queue.try_acquire().map_err(|_| OVERFLOW)?;
         let turn = host.wait_for(Arc::clone(&self.file.turn).acquire_owned()).await?;
         if is_cached() {
-            return Ok(true); // a browser sends many requests at once
+            return Ok(true); // a browser sends many requests at once, and an earlier one has been verified meanwhile
         }
         let thread = host.wait_for(Arc::clone(&**self.threads).acquire_owned()).await?;
-        let (hash, password) = (hash.clone(), password.to_vec());
+
         // The work holds the permits, because it goes on if the client disconnects.
+        let hash = hash.clone();
+        let password = password.to_vec();
         let work = move || (has_hash(&password, &hash), turn, thread);
         let (matches, _turn, _thread) = host.run_blocking(work).await?;
-        if let Some(cache) = cache.filter(|_| matches) {
+
+        if matches && let Some(cache) = cache {
             cache.get_or_init(|| actual);
         }
         Ok(matches)
     }
 }
 
+/// Whether `hash` is the hash of this password. It blocks for as long as the hash takes.
 fn has_hash(password: &[u8], hash: &PasswordHash) -> bool {
     match hash {
         PasswordHash::Sha1(hash) => {
@@ -130,13 +139,14 @@ fn has_hash(password: &[u8], hash: &PasswordHash) -> bool {
             verify_slices_are_equal(actual.as_bytes(), hash.expose().as_bytes()).is_ok()
         }
         PasswordHash::Bcrypt(hash) => bcrypt::verify(password, hash.expose()).unwrap_or(false),
+        // The time of the remaining two grows with the password's length.
         _ if password.len() > MAX_CRYPT_PASSWORD_BYTES => false,
         PasswordHash::Md5Crypt(hash) => md5_crypt::verify(password, hash.expose()),
         PasswordHash::ShaCrypt(hash) => ShaCrypt::default().verify_password(password, hash.expose()).is_ok(),
     }
 }
 
-/// What the cache keeps in place of a password. The hash salts it.
+/// What the cache keeps in place of a password: a fast digest, salted with the user's hash.
 fn fingerprint(hash: &SecretText, password: &[u8]) -> Digest {
     digest(&SHA256, &[hash.expose().as_bytes(), password].concat())
 }
