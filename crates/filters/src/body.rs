@@ -46,7 +46,7 @@ impl BodyFilters {
         self.0.push(filter);
     }
 
-    /// Puts a chunk before what is left of the body. A last chunk replaces that.
+    /// Puts a chunk before what is left of the body. If the chunk is a last one, it replaces the rest instead.
     pub fn prepend(&mut self, chunk: BodyChunk) {
         self.push(Box::new(BodyPrefix { ends_body: chunk.is_last, chunk: Some(chunk) }));
     }
@@ -65,6 +65,7 @@ impl BodyFilters {
     }
 }
 
+/// A source after it has passed these filters. The last filter pulls its chunks from those before it.
 struct FilteredBody<'b> {
     filters: &'b mut [Box<dyn BodyFilter>],
     source: &'b mut dyn BodySource,
@@ -79,8 +80,11 @@ impl BodySource for FilteredBody<'_> {
     }
 }
 
+/// The filter that puts one chunk before a body.
 struct BodyPrefix {
+    /// The chunk, until it has been taken.
     chunk: Option<BodyChunk>,
+    /// Whether the chunk is the whole body, so that the source is not read.
     ends_body: bool,
 }
 
@@ -100,16 +104,16 @@ impl BodyFilter for BodyPrefix {
 
 /// What [`BodyBuffer::poll_collect`] has taken of a body.
 pub(crate) enum Collected {
-    /// All of it, without its trailers.
+    /// The whole body, without its trailers.
     Whole(Bytes),
-    /// Its start, up to and including the chunk that did not fit.
+    /// The start of the body, up to and including the chunk that did not fit.
     Start(BodyChunk),
 }
 
 /// Collects a body, up to a limit. Its bytes count against the worker's budget until it is dropped.
 pub struct BodyBuffer {
     data: Vec<u8>,
-    /// In bytes.
+    /// The most bytes to collect.
     limit: usize,
     reservation: Box<dyn Reservation>,
     cpu: CpuShare,
@@ -128,14 +132,14 @@ impl BodyBuffer {
         BodyBuffer { data: Vec::new(), limit, reservation: host.reservation(), cpu: host.cpu_share() }
     }
 
-    /// Its limit, in bytes.
+    /// The buffer's limit, in bytes.
     #[must_use]
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Takes chunks until the body ends or exceeds the limit, and returns them as one. That is the last chunk if it is
-    /// the whole body. It may exceed the limit by what the final chunk added.
+    /// Takes chunks until the body ends or exceeds the limit, and returns them as one chunk. That is marked as the last
+    /// if it is the whole body. It may exceed the limit by what the final chunk added.
     ///
     /// # Errors
     /// Those of the source, and 503 when the worker's budget is spent.
@@ -147,9 +151,12 @@ impl BodyBuffer {
         loop {
             let chunk = ready!(self.cpu.poll_in_turn(cx, |cx| source.poll_chunk(cx)))?;
             self.reserve(chunk.data.len())?;
+
+            // A body that comes in one chunk need not be copied.
             if chunk.is_last && self.data.is_empty() {
                 return Poll::Ready(Ok(chunk));
             }
+
             self.cpu.run(|| self.data.extend_from_slice(&chunk.data));
             if chunk.is_last || self.data.len() > self.limit {
                 return Poll::Ready(Ok(BodyChunk { data: std::mem::take(&mut self.data).into(), ..chunk }));
@@ -157,7 +164,7 @@ impl BodyBuffer {
         }
     }
 
-    /// Like [`Self::poll_fill`], but a spent budget ends the collection instead of the request.
+    /// Collects a body as [`Self::poll_fill`] does, but a spent budget ends only the collection, not the request.
     pub(crate) fn poll_collect(
         &mut self,
         cx: &mut Context<'_>,
@@ -166,6 +173,7 @@ impl BodyBuffer {
         loop {
             let chunk = ready!(self.cpu.poll_in_turn(cx, |cx| source.poll_chunk(cx)))?;
             self.cpu.run(|| self.data.extend_from_slice(&chunk.data));
+
             let fits = self.data.len() <= self.limit && self.reservation.grow(chunk.data.len());
             if !fits {
                 let data = std::mem::take(&mut self.data).into();
@@ -182,7 +190,7 @@ impl BodyBuffer {
         if self.reservation.grow(bytes) { Ok(()) } else { Err(BUFFER_OVERFLOW) }
     }
 
-    /// Forgets what it has collected, as when an error replaces the response.
+    /// Forgets what has been collected, as when an error replaces the response.
     pub fn clear(&mut self) {
         self.data = Vec::new();
     }

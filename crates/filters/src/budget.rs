@@ -60,6 +60,7 @@ pub struct SharedBudget {
     shares: ByNamespace<Budget>,
 }
 
+/// The limit of a budget, and what all of its shares use together.
 struct Pool {
     limit: usize,
     used: Cell<usize>,
@@ -113,7 +114,7 @@ impl Reservation {
         Reservation { budget: Rc::clone(budget), reserved: 0, charge: None }
     }
 
-    /// Makes an empty reservation take permits for whatever it reserves.
+    /// Makes an empty reservation also take permits from a route's account for whatever it reserves.
     #[doc(hidden)]
     #[inline]
     pub fn charge_to(&mut self, charge: Option<Charge>) {
@@ -138,7 +139,7 @@ impl Reservation {
         reservation.grow(amount).then_some(reservation)
     }
 
-    /// The budget that it is a part of.
+    /// The budget that this reservation is a part of.
     #[inline]
     #[must_use]
     pub fn budget(&self) -> &Rc<Budget> {
@@ -195,6 +196,7 @@ impl Reservation {
         self.count(amount);
     }
 
+    /// Sets the reserved amount, and updates what the namespace and the whole budget use.
     #[inline]
     fn count(&mut self, amount: usize) {
         for used in [&self.budget.used, &self.budget.pool.used] {

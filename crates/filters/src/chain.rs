@@ -33,11 +33,15 @@ pub struct Chain {
     /// The configuration of each of a rule's `filters`, to recognize it in the chain of a recomputed route.
     /// `None` for those that the listener implies.
     configs: Box<[Option<RuleFilter>]>,
+    /// The filters that some clients may skip.
     skippable: Option<Box<SkippableFilters>>,
+    /// How the rule finds the client's address, if not as the listener does.
     client_detection: Option<Box<RuleClientDetection>>,
     router: RouterStep,
     services: Services,
+    /// Whether a filter may redirect the request inside the proxy, so that the original request must be kept.
     redirects_internally: bool,
+    /// Whether a filter may have the route recomputed, so that the passed filters must be remembered.
     recomputes_route: bool,
 }
 
@@ -78,7 +82,9 @@ impl Chain {
         scope: ChainScope<'_>,
         extras: &RuleExtras,
     ) -> Result<Chain, CompileError> {
-        let (mut compiled, mut configs, mut router) = (Vec::new(), Vec::new(), RouterStep::default());
+        let mut compiled = Vec::new();
+        let mut configs = Vec::new();
+        let mut router = RouterStep::default();
         let mut context = CompileContext { scope, extras, services: Services::default() };
         for filter in filters {
             match CompiledFilter::compile(filter, &mut context)? {
@@ -89,9 +95,11 @@ impl Chain {
                 None => router.add(filter, &mut context.services)?,
             }
         }
+
         if scope.rule.is_some() && !compiled.is_empty() {
             insert_implied(&mut compiled, &mut configs, scope.listener);
         }
+
         let redirects_internally = compiled.iter().any(CompiledFilter::redirects_internally);
         let recomputes_route = configs.iter().flatten().any(|filter| filter.recomputes_route());
         Ok(Chain {
@@ -106,8 +114,8 @@ impl Chain {
         })
     }
 
-    /// Compiles the filters of a backend. It is selected after the rule's request hooks have run, so only an endpoint
-    /// picker has hooks. The others are of the router's step.
+    /// Compiles the filters of a backend. A backend is selected after the rule's request hooks have run, so only an
+    /// endpoint picker may have hooks. All other filters must belong to the `RouterStep`.
     ///
     /// # Errors
     /// When any other filter needs a hook.
@@ -124,7 +132,7 @@ impl Chain {
         Ok(chain)
     }
 
-    /// Whether its hooks are those of an endpoint picker.
+    /// Whether the chain's only hook is an endpoint picker.
     #[must_use]
     pub fn is_endpoint_picker(&self) -> bool {
         matches!(*self.filters, [CompiledFilter::EndpointPicker(_)])
@@ -144,19 +152,19 @@ impl Chain {
         Chain { filters: [filter].into(), ..Chain::default() }
     }
 
-    /// The clusters that its filters send requests to, indexed by [`ServiceId`].
+    /// The clusters that the chain's filters send requests to, indexed by [`ServiceId`].
     #[must_use]
     pub fn services(&self) -> &[ClusterKey] {
         &self.services.clusters
     }
 
-    /// The retry policy of requests to one of its services.
+    /// The retry policy of requests to one of the chain's services.
     #[must_use]
     pub fn retry(&self, service: ServiceId) -> Option<&Retry> {
         self.services.retries.iter().find(|(other, _)| *other == service).map(|(_, retry)| retry)
     }
 
-    /// The documents that its filters need fetched ahead of requests, each with the service that has it.
+    /// The documents that the chain's filters need fetched ahead of requests, each with the service that has it.
     #[must_use]
     pub fn background_fetches(&self) -> &[(ServiceId, Arc<dyn BackgroundFetch>)] {
         &self.services.fetches
@@ -169,7 +177,7 @@ impl Chain {
         !self.filters.is_empty()
     }
 
-    /// How its rule finds the client, if not as the listener does. The caller applies that before any hook.
+    /// How the chain's rule finds the client, if not as the listener does. The caller applies that before any hook.
     #[inline]
     #[must_use]
     #[doc(hidden)]
@@ -177,7 +185,7 @@ impl Chain {
         self.client_detection.as_deref()
     }
 
-    /// Whether one of its filters replies to CORS preflight requests.
+    /// Whether one of the chain's filters replies to CORS preflight requests.
     #[must_use]
     pub fn handles_preflight(&self) -> bool {
         self.filters.iter().any(CompiledFilter::handles_preflight)
@@ -190,13 +198,14 @@ impl Chain {
         &self.router
     }
 
-    /// Does what [`on_request`](Chain::on_request) would, if no filter needs a host or state for this request. Otherwise
-    /// it returns false and changes nothing.
+    /// The fast path of [`on_request`](Chain::on_request). If no filter needs a host or state for this request, this does
+    /// the same and returns true. Otherwise it returns false and changes nothing.
     pub fn try_on_request(&self, request: &mut RequestHead, client: IpAddr) -> bool {
         let Some((last, earlier)) = self.filters.split_last() else { return true };
         if self.skippable.is_some() {
             return false;
         }
+
         // Only the last may change the request, because a change could not be undone if a later filter needs the host.
         earlier.iter().all(|filter| filter.passes_unchanged(request))
             && last.try_on_request_head(request, client)
@@ -213,6 +222,8 @@ impl Chain {
             // Before any filter adds a credential, which is not meant for the redirect's backend.
             states.original_request = Some(Box::new(host.request().clone()));
         }
+
+        // If a filter changes the route, the new rule's chain skips the filters that the request has passed here.
         let mut passed = Vec::new();
         for (index, filter) in self.filters.iter().enumerate() {
             if let Some(earlier) = self.passed_earlier(index, states) {
@@ -224,16 +235,13 @@ impl Chain {
             {
                 continue;
             }
+
             if self.recomputes_route {
                 host.trusted_headers().start();
             }
             let result = filter.on_request(host, states).await;
             if let Some(kind) = filter.model_kind() {
-                host.on_filter_result(kind, result.as_ref().err());
-                if let Some(outcomes) = host.outcomes() {
-                    let config = self.configs.get(index).and_then(|config| config.as_ref()?.with_rule());
-                    outcomes.push(kind, config, result.is_err());
-                }
+                self.report_result(index, kind, result.as_ref().err(), host);
             }
             if let Err(stop) = result {
                 self.on_local_reply(index, host, states);
@@ -253,13 +261,25 @@ impl Chain {
         Ok(())
     }
 
-    /// This filter, if the request passed it in another rule before its route was recomputed.
+    /// Reports whether the filter at `index` has stopped the request, to the metrics and to any tap.
+    #[inline]
+    fn report_result(&self, index: usize, kind: FilterKind, stop: Option<&Stop>, host: &mut impl Host) {
+        host.on_filter_result(kind, stop);
+        if let Some(outcomes) = host.outcomes() {
+            let config = self.configs.get(index).and_then(|config| config.as_ref()?.with_rule());
+            outcomes.push(kind, config, stop.is_some());
+        }
+    }
+
+    /// The record of the filter at `index`, if the request passed the same filter in another rule before its route was
+    /// recomputed.
     fn passed_earlier<'s>(&self, index: usize, states: &'s FilterStates) -> Option<&'s PassedFilter> {
         let config = self.configs.get(index)?.as_ref()?;
         states.passed.iter().find(|passed| passed.has_config_of(config))
     }
 
-    /// Adds the states of the filter that ended the request, and of those that follow it.
+    /// Lets the filter that ended the request, and those that follow it, add a state for the local reply. So they can
+    /// still change that reply although their request hooks have not completed.
     #[cold]
     fn on_local_reply(&self, ended_at: usize, host: &mut impl Host, states: &mut FilterStates) {
         for (index, filter) in self.filters.iter().enumerate().skip(ended_at) {
@@ -272,7 +292,8 @@ impl Chain {
     }
 }
 
-/// Puts the filters that the listener implies among those of a rule.
+/// Puts the filters that the listener implies among those of a rule, each before the first filter that comes later in the
+/// listener's filter order.
 fn insert_implied(
     compiled: &mut Vec<CompiledFilter>,
     configs: &mut Vec<Option<&Filter>>,
@@ -281,9 +302,10 @@ fn insert_implied(
     let order = FilterOrder::new(&listener.tuning.filter_order);
     let mut implied = implied::filters(listener, &order);
     implied.sort_by_key(|(position, _)| *position);
+
     for (position, filter) in implied {
         let follows =
-            |config: &Option<&Filter>| config.is_some_and(|it| order.position(it.kind()) > position);
+            |config: &Option<&Filter>| config.is_some_and(|filter| order.position(filter.kind()) > position);
         let index = configs.iter().position(follows).unwrap_or(configs.len());
         compiled.insert(index, filter);
         configs.insert(index, None);

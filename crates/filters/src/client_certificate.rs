@@ -1,9 +1,10 @@
 //! mTLS for one host, with the responses and headers of ingress-nginx.
 
 use std::convert::Infallible;
+use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{ClientCertificateCheck, ClientMode, HeaderName, Reason};
+use portcullis_model::{ClientCertificateCheck, ClientMode, HeaderName, Origin, Reason};
 
 use crate::budget::run_limited;
 use crate::chain::CompileError;
@@ -14,6 +15,7 @@ use crate::host::{Host, PresentedCertificate};
 use crate::request_values::set_trusted_header;
 use crate::variables::{self, Variables};
 
+/// The headers that describe the client's certificate to the backend.
 const HEADERS: [&str; 4] =
     ["ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert"];
 
@@ -38,42 +40,37 @@ impl HttpFilter for ClientCertificateFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         let ClientCertificateCheck { secret, mode, subject: pattern, passes_certificate, .. } = &*self.config;
-        let presented = match host.connection().is_tls {
-            true => host.client_certificate(secret).filter(|_| has_same_server_name(host)),
-            false => Some(Default::default()),
-        };
-        let presented = presented.ok_or(Stop::Error { status: 421, reason: Reason::Misdirected })?;
+        let presented = presented_certificate(host, secret)
+            .ok_or(Stop::Error { status: 421, reason: Reason::Misdirected })?;
         let PresentedCertificate { is_verified, subject, issuer, escaped_pem } = &*presented;
-        let verdict = match (is_verified, escaped_pem.is_empty(), mode) {
-            (true, ..) => "SUCCESS",
-            (false, true, ClientMode::VerifyIfGiven | ClientMode::AllowInsecureFallback) => "NONE",
-            (false, false, ClientMode::RequireAny | ClientMode::AllowInsecureFallback) => "FAILED",
+
+        let has_certificate = !escaped_pem.is_empty();
+        let verdict = match mode {
+            _ if *is_verified => "SUCCESS",
+            ClientMode::VerifyIfGiven | ClientMode::AllowInsecureFallback if !has_certificate => "NONE",
+            ClientMode::RequireAny | ClientMode::AllowInsecureFallback if has_certificate => "FAILED",
             _ => return Err(self.rejection(host)?.into()),
         };
+
         if let Some(pattern) = pattern
             && !run_limited(host, &secret.namespace, |_| pattern.matches(subject.as_bytes())).await?
         {
-            return Err(LocalReply::error(
-                host.request(),
-                403,
-                Reason::ClientCertificate,
-                "client certificate unauthorized",
-            )
-            .into());
+            let message = "client certificate unauthorized";
+            return Err(LocalReply::error(host.request(), 403, Reason::ClientCertificate, message).into());
         }
+
+        // In the order of `HEADERS`. An empty value removes the header, which the client may have forged.
         let values = [verdict, subject, issuer, if *passes_certificate { escaped_pem } else { "" }];
         for (name, value) in self.headers.iter().zip(values) {
-            set_trusted_header(
-                host.request(),
-                name,
-                Some(value.as_bytes()).filter(|value| !value.is_empty()),
-            );
+            let value = if value.is_empty() { None } else { Some(value.as_bytes()) };
+            set_trusted_header(host.request(), name, value);
         }
         Ok(Next::Continue)
     }
 }
 
 impl ClientCertificateFilter {
+    /// The response to a client without an acceptable certificate: a redirect to the error page, or else 400.
     fn rejection(&self, host: &mut impl Host) -> Result<LocalReply, Stop> {
         let reason = Reason::ClientCertificate;
         Ok(match &self.config.error_page {
@@ -85,6 +82,17 @@ impl ClientCertificateFilter {
     }
 }
 
+/// What the client presented when its certificate was checked against the CA in `secret`. A plaintext client has
+/// presented nothing. `None` if the TLS handshake did not make this host's check, so that the request is misdirected.
+fn presented_certificate(host: &mut impl Host, secret: &Origin) -> Option<Rc<PresentedCertificate>> {
+    if !host.connection().is_tls {
+        return Some(Rc::default());
+    }
+    let presented = host.client_certificate(secret)?;
+    if has_same_server_name(host) { Some(presented) } else { None }
+}
+
+/// Whether the request's host is the one that the connection's SNI named.
 fn has_same_server_name(host: &mut impl Host) -> bool {
     let name = host.connection().server_name.unwrap_or_default().to_owned();
     variables::host(host.request()).eq_ignore_ascii_case(name.trim_end_matches('.').as_bytes())

@@ -27,17 +27,18 @@ pub(crate) struct CompressionFilter {
     config: Compression,
     /// The codings of `config`, in order of preference.
     codings: Vec<ContentCoding>,
-    /// `None` for the default ones.
+    /// The media types to compress. `None` for the default ones.
     media_types: Option<Arc<[Arc<str>]>>,
     namespace: Arc<str>,
+    /// Whether the backend gets the client's Accept-Encoding, and so may compress by itself.
     forwards_accept_encoding: bool,
 }
 
 /// The filter's state for one request.
 pub(crate) struct Compressor {
-    /// `None` if the client accepts none of the configured codings.
+    /// The encoder of the response body. `None` if the client accepts none of the configured codings.
     body: Option<Box<BodyEncoder>>,
-    /// In bytes.
+    /// The shortest body that is compressed, in bytes.
     min_length: u64,
     media_types: Option<Arc<[Arc<str>]>>,
 }
@@ -71,10 +72,12 @@ impl HttpFilter for CompressionFilter {
         if !self.forwards_accept_encoding {
             headers.remove_known(Known::AcceptEncoding);
         }
+
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
-        let body =
-            selected.map(|it| Box::new(BodyEncoder::new(it.coding, it.options, host, &self.namespace)));
+        let body = selected.map(|compressor| {
+            Box::new(BodyEncoder::new(compressor.coding, compressor.options, host, &self.namespace))
+        });
         Ok(Next::ContinueWith(Compressor {
             body,
             min_length: min_length.into(),
@@ -92,21 +95,22 @@ impl ResponseHooks for Compressor {
         if !self.is_compressible(response) {
             return Poll::Ready(Ok(()));
         }
+
         // Also on uncompressed responses: a cache must know that another client could get a compressed one.
         add_vary(&mut response.head.fields);
-        let has_body = !matches!(response.framing(), Framing::None | Framing::Length(0));
-        let length = if let Framing::Length(length) = response.framing() { Some(length) } else { None };
-        if let Some(body) = self.body.as_mut().filter(|_| has_body)
-            && let Some(coding) = ready!(body.poll_start(cx, length))
-        {
-            let headers = &mut response.head.fields;
-            headers.push_known(Known::ContentEncoding, coding.token().as_bytes());
-            // A strong validator promises identical bytes (RFC 9110 §8.8.1).
-            if let Some(etag) = headers.get(b"etag").filter(|etag| !matches!(etag, [b'W' | b'w', b'/', ..])) {
-                headers.set(b"etag", &[b"W/", etag].concat());
-            }
-            response.filter_body_in_batches();
-        }
+
+        let length = match response.framing() {
+            Framing::None | Framing::Length(0) => return Poll::Ready(Ok(())),
+            Framing::Length(length) => Some(length),
+            _ => None,
+        };
+        let Some(body) = &mut self.body else { return Poll::Ready(Ok(())) };
+        // Without memory for an encoder, the response stays uncompressed.
+        let Some(coding) = ready!(body.poll_start(cx, length)) else { return Poll::Ready(Ok(())) };
+
+        response.head.fields.push_known(Known::ContentEncoding, coding.token().as_bytes());
+        weaken_etag(&mut response.head.fields);
+        response.filter_body_in_batches();
         Poll::Ready(Ok(()))
     }
 
@@ -128,6 +132,7 @@ impl Compressor {
                 .known_value(Known::ContentLength)
                 .and_then(|text| str::from_utf8(text).ok()?.parse().ok()),
         };
+
         response.head.status() != 206 // its Content-Range counts uncompressed bytes
             && length.is_none_or(|length| length >= self.min_length)
             && !headers.has(Known::ContentEncoding)
@@ -145,6 +150,16 @@ impl Compressor {
     }
 }
 
+/// Makes a strong ETag weak, because a strong validator promises identical bytes (RFC 9110 §8.8.1).
+fn weaken_etag(headers: &mut Fields) {
+    let Some(etag) = headers.get(b"etag") else { return };
+    let is_weak = matches!(etag, [b'W' | b'w', b'/', ..]);
+    if !is_weak {
+        headers.set(b"etag", &[b"W/", etag].concat());
+    }
+}
+
+/// Adds `Accept-Encoding` to Vary, unless it is listed already.
 fn add_vary(headers: &mut Fields) {
     let mut values: Vec<&[u8]> = headers.get_all(b"vary").collect();
     let mut names = values.iter().flat_map(|value| value.split(|byte| *byte == b','));

@@ -1,4 +1,5 @@
-//! How a reservation of memory is charged to the pool of the whole process, which the proxy keeps.
+//! How a reservation of memory is charged to the pool of the whole process, which the proxy keeps. A *permit* is the right
+//! of a route to use some of that pool.
 
 use std::rc::Rc;
 
@@ -6,11 +7,11 @@ use std::rc::Rc;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// The request is served without it too: an encoder, a large buffer, a mirror, the copy of a body for a retry.
+    /// The request is served even without the permit: an encoder, a large buffer, a mirror, the copy of a body for a retry.
     Optional,
-    /// The request gets 503 without it.
+    /// The request gets 503 without the permit.
     Required,
-    /// Data that waits for a receiver that does not keep up. The transfer ends without it.
+    /// Data that waits for a receiver that does not keep up. The transfer ends without the permit.
     Buffered,
 }
 
@@ -33,16 +34,16 @@ pub trait MemoryAccount {
 /// The permits that a reservation takes.
 #[doc(hidden)]
 pub struct Charge {
-    /// Whose they are.
+    /// The account of the route that holds the permits.
     pub account: Rc<dyn MemoryAccount>,
-    /// What they are for.
+    /// What the permits are for.
     pub priority: Priority,
     /// The bytes of memory for each reserved byte.
     pub copies: usize,
 }
 
 impl Charge {
-    /// For memory that is not copied.
+    /// A charge for memory that is not copied.
     pub(crate) fn new(account: Rc<dyn MemoryAccount>, priority: Priority) -> Charge {
         Charge { account, priority, copies: 1 }
     }

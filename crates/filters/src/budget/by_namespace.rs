@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use hashbrown::HashMap;
 
-/// Values by namespace. One that nothing else holds may be dropped, so deleted namespaces do not accumulate.
+/// Values by namespace. A value that nothing else holds may be dropped, so deleted namespaces do not accumulate.
 pub struct ByNamespace<T>(RefCell<HashMap<Box<str>, Rc<T>, foldhash::fast::RandomState>>);
 
 impl<T> Default for ByNamespace<T> {
@@ -17,12 +17,15 @@ impl<T> Default for ByNamespace<T> {
 impl<T> ByNamespace<T> {
     /// A namespace's value. `create` is called if it has none.
     pub fn get_or_insert(&self, namespace: &str, create: impl FnOnce() -> T) -> Rc<T> {
-        /// Up to this many are kept anyway, so that their requests allocate nothing.
+        /// Up to this many values are kept even if unused, so that their requests allocate nothing.
         const KEPT: usize = 1000;
+
         let mut values = self.0.borrow_mut();
         if let Some(value) = values.get(namespace) {
             return Rc::clone(value);
         }
+
+        // Clean up only when the map would otherwise grow, which spreads the cost over many insertions.
         if values.len() >= KEPT && values.len() == values.capacity() {
             values.retain(|_, value| Rc::strong_count(value) > 1);
         }

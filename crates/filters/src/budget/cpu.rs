@@ -22,10 +22,12 @@ use crate::{Host, Stop};
 /// The fewest waiting requests of a namespace that a round wakes.
 const MIN_WOKEN: usize = 4;
 
-/// After a piece of work that took this long, its namespace is paused for [`PAUSE`]. An idle worker's rounds take microseconds,
-/// so without that the delayed requests would be delayed again when their backends respond.
+/// After a piece of work that took this long, its namespace is paused for [`PAUSE`]. An idle worker's rounds take only
+/// microseconds, so without a pause the requests that the work has delayed would be delayed again when their backends
+/// respond.
 const LONG_WORK: Duration = Duration::from_millis(8);
-/// It does not grow with the work, whose time may also be that of a thread that the kernel preempted.
+/// The length of that pause. It does not grow with the work, whose measured time may also be that of a thread that the
+/// kernel preempted.
 const PAUSE: Duration = Duration::from_millis(8);
 
 /// A worker's scheduler. The proxy calls [`start_round`](CpuScheduler::start_round) whenever it is
@@ -40,22 +42,29 @@ pub struct CpuScheduler {
 #[derive(Default)]
 struct ThrottledQueues {
     queues: RefCell<Vec<Rc<Queue>>>,
+    /// Notified when a namespace is added.
     added: Notify,
     /// No namespace is ever added, because nothing would start a round.
     is_disabled: bool,
 }
 
+/// The time account and the waiting requests of one namespace.
 #[derive(Default)]
 struct Queue {
     /// The time used, less a slice for each round since.
     used: Cell<Duration>,
+    /// Whether the namespace is among the `ThrottledQueues`, so that its requests have to queue.
     is_throttled: Cell<bool>,
+    /// The end of the pause after long work.
     paused_until: Cell<Option<Instant>>,
+    /// The number of the current round.
     round: Cell<u64>,
     /// The requests that have left the queue in this round.
     admitted: Cell<usize>,
+    /// The position that the next request to queue gets.
     next_position: Cell<u64>,
-    /// By position. A request that is woken holds nothing, so one that is never polled again blocks no other.
+    /// The waiting requests by position. A request that is woken holds nothing, so one that is never polled again blocks
+    /// no other.
     waiting: RefCell<BTreeMap<u64, Waker>>,
 }
 
@@ -63,9 +72,9 @@ struct Queue {
 pub struct CpuShare {
     queue: Rc<Queue>,
     throttled: Rc<ThrottledQueues>,
-    /// Its place in the queue while it waits.
+    /// The request's place in the queue while it waits.
     position: Option<u64>,
-    /// The round in which it last left the queue.
+    /// The round in which the request last left the queue.
     admitted_in: Option<u64>,
 }
 
@@ -99,9 +108,11 @@ impl CpuScheduler {
         }
     }
 
-    /// When the next round is due, if all namespaces that wait are paused. [`throttling`](Self::throttling) ends that wait.
+    /// When the next round is due, if all namespaces that wait are paused. `None` if one can go on now, or none waits.
+    /// [`throttling`](Self::throttling) ends that wait.
     #[must_use]
     pub fn paused_until(&self) -> Option<Instant> {
+        // `None` sorts before any time, so one namespace that is not paused makes the minimum `None`.
         self.throttled.queues.borrow().iter().map(|queue| queue.paused_until.get()).min()?
     }
 
@@ -110,11 +121,12 @@ impl CpuScheduler {
         self.throttled.added.notified().await;
     }
 
-    /// Gives each waiting namespace another time slice.
+    /// Gives each waiting namespace that is not paused another time slice, and forgets those that no longer wait.
     pub fn start_round(&self, now: Instant) {
         self.throttled.queues.borrow_mut().retain(|queue| {
-            queue.paused_until.set(queue.paused_until.get().filter(|end| now < *end));
-            if queue.paused_until.get().is_none() {
+            let is_paused = queue.paused_until.get().is_some_and(|end| now < end);
+            if !is_paused {
+                queue.paused_until.set(None);
                 queue.start_round();
             }
             queue.is_throttled.get()
@@ -122,7 +134,8 @@ impl CpuScheduler {
     }
 }
 
-/// [`CpuScheduler::run_limited`] for a request hook.
+/// Does work for a request hook in a namespace's turn, as [`CpuScheduler::run_limited`] does. Fails with 400 if the work
+/// exceeds the CPU limit.
 pub(crate) async fn run_limited<T>(
     host: &mut impl Host,
     namespace: &str,
@@ -138,16 +151,30 @@ impl Queue {
         self.used.get() < CpuScheduler::TIME_SLICE
     }
 
+    /// Credits a time slice, and wakes some waiting requests if the namespace then has time.
     fn start_round(&self) {
         self.used.set(self.used.get().saturating_sub(CpuScheduler::TIME_SLICE));
         self.round.set(self.round.get() + 1);
-        if self.has_time() {
-            let mut waiting = self.waiting.borrow_mut();
-            self.is_throttled.set(!waiting.is_empty());
-            // Those that find the slice used up were woken for nothing, so the number follows what fitted last time.
-            let woken = (2 * self.admitted.take()).max(MIN_WOKEN);
-            std::iter::from_fn(|| waiting.pop_first()).take(woken).for_each(|(_, waker)| waker.wake());
+        if !self.has_time() {
+            return;
         }
+
+        let mut waiting = self.waiting.borrow_mut();
+        self.is_throttled.set(!waiting.is_empty());
+
+        // Requests that find the slice used up were woken for nothing, so the number follows what fitted last time.
+        let wake_count = (2 * self.admitted.take()).max(MIN_WOKEN);
+        for _ in 0..wake_count {
+            let Some((_, waker)) = waiting.pop_first() else { break };
+            waker.wake();
+        }
+    }
+
+    /// The position at the end of the queue.
+    fn take_position(&self) -> u64 {
+        let position = self.next_position.get();
+        self.next_position.set(position + 1);
+        position
     }
 }
 
@@ -156,16 +183,16 @@ impl CpuShare {
     #[doc(hidden)]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let queue = &*self.queue;
+
         // A request that is still in the queue must stay there. One direction of a transfer may just have queued it, and
         // would never be woken if the other one took it out.
         let was_woken = self.position.is_some_and(|position| !queue.waiting.borrow().contains_key(&position));
-        let has_queued = was_woken || self.admitted_in == Some(queue.round.get());
-        if queue.is_throttled.get() && !(has_queued && queue.has_time()) {
-            let next_position = || queue.next_position.replace(queue.next_position.get() + 1);
-            queue
-                .waiting
-                .borrow_mut()
-                .insert(*self.position.get_or_insert_with(next_position), cx.waker().clone());
+        let has_had_its_wait = was_woken || self.admitted_in == Some(queue.round.get());
+        let may_run = !queue.is_throttled.get() || (has_had_its_wait && queue.has_time());
+        if !may_run {
+            // A request that was woken for nothing keeps its earlier position.
+            let position = *self.position.get_or_insert_with(|| queue.take_position());
+            queue.waiting.borrow_mut().insert(position, cx.waker().clone());
             return Poll::Pending;
         }
         if let Some(position) = self.position.take() {
@@ -193,7 +220,7 @@ impl CpuShare {
         output
     }
 
-    /// Like [`run`](CpuShare::run). `None` if the work exceeds [`CpuLimit::Full`].
+    /// Does work as [`run`](CpuShare::run) does. `None` if the work exceeds [`CpuLimit::Full`].
     pub(crate) fn run_limited<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
         self.run(|| CpuLimit::Full.run(work))
     }
@@ -213,7 +240,7 @@ impl CpuShare {
         poll_fn(|cx| self.poll_in_turn(cx, |cx| future.as_mut().poll(cx))).await
     }
 
-    /// Repeats `slice` in the namespace's turns until it has a result.
+    /// Does long work in pieces: calls `slice` in the namespace's turns until it returns a result.
     pub(crate) fn poll_slices<T>(
         &mut self,
         cx: &mut Context<'_>,
@@ -241,6 +268,7 @@ impl CpuShare {
         }
     }
 
+    /// Counts the time of some work. Long work pauses the namespace instead, and counts as just one slice.
     fn charge(&self, time: Duration) {
         if time >= LONG_WORK {
             self.queue.paused_until.set(Some(Instant::now() + PAUSE));
@@ -254,10 +282,13 @@ impl CpuShare {
     #[doc(hidden)]
     pub fn count(&self, time: Duration) {
         self.queue.used.set(self.queue.used.get() + time);
-        if !self.queue.has_time() && !self.throttled.is_disabled && !self.queue.is_throttled.replace(true) {
-            self.throttled.queues.borrow_mut().push(Rc::clone(&self.queue));
-            self.throttled.added.notify_one();
+        if self.queue.has_time() || self.throttled.is_disabled || self.queue.is_throttled.get() {
+            return;
         }
+
+        self.queue.is_throttled.set(true);
+        self.throttled.queues.borrow_mut().push(Rc::clone(&self.queue));
+        self.throttled.added.notify_one();
     }
 }
 

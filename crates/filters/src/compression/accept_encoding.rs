@@ -6,18 +6,29 @@ use portcullis_model::ContentCoding;
 /// The offered coding with the highest q-value; the earlier offer wins a tie. `None` if the client accepts none of them, prefers
 /// `identity`, or sends no Accept-Encoding.
 pub(super) fn negotiate(headers: &Fields, offered: &[ContentCoding]) -> Option<ContentCoding> {
-    let weight = |token: &str| {
-        let elements =
-            headers.known_values(Known::AcceptEncoding).flat_map(|value| value.split(|byte| *byte == b','));
-        elements
-            .filter_map(parse)
-            .find(|(name, _)| name.eq_ignore_ascii_case(token))
-            .map(|(_, weight)| weight)
-    };
-    let wildcard = weight("*");
-    let weighted = offered.iter().filter_map(|coding| Some((*coding, weight(coding.token()).or(wildcard)?)));
-    let (coding, best) = weighted.reduce(|best, next| if next.1 > best.1 { next } else { best })?;
-    (best > 0.0 && weight("identity").is_none_or(|identity| identity <= best)).then_some(coding)
+    let wildcard = weight_of(headers, "*");
+
+    let mut best: Option<(ContentCoding, f32)> = None;
+    for coding in offered {
+        let Some(weight) = weight_of(headers, coding.token()).or(wildcard) else { continue };
+        if best.is_none_or(|(_, best_weight)| weight > best_weight) {
+            best = Some((*coding, weight));
+        }
+    }
+
+    let (coding, weight) = best?;
+    if weight <= 0.0 || weight_of(headers, "identity").is_some_and(|identity| identity > weight) {
+        return None;
+    }
+    Some(coding)
+}
+
+/// The q-value that Accept-Encoding first gives a coding. `None` if it does not list the coding.
+fn weight_of(headers: &Fields, token: &str) -> Option<f32> {
+    let elements =
+        headers.known_values(Known::AcceptEncoding).flat_map(|value| value.split(|byte| *byte == b','));
+    let (_, weight) = elements.filter_map(parse).find(|(name, _)| name.eq_ignore_ascii_case(token))?;
+    Some(weight)
 }
 
 /// The name and q-value of a list element. `None` if it is malformed.
@@ -26,7 +37,8 @@ fn parse(element: &[u8]) -> Option<(&str, f32)> {
     let Some((name, parameter)) = element.split_once(';') else { return Some((element.trim(), 1.0)) };
     let (key, value) = parameter.split_once('=')?;
     let weight: f32 = value.trim().parse().ok()?;
-    (key.trim().eq_ignore_ascii_case("q") && (0.0..=1.0).contains(&weight)).then_some((name.trim(), weight))
+    let is_valid = key.trim().eq_ignore_ascii_case("q") && (0.0..=1.0).contains(&weight);
+    if is_valid { Some((name.trim(), weight)) } else { None }
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub(super) struct BodyEncoder {
     length: Option<u64>,
     /// `None` until the first chunk, which may be the whole body.
     encoder: Option<Encoder>,
-    /// The result for the start of a chunk that takes several steps.
+    /// The compressed start of a chunk that takes several steps.
     output: Vec<u8>,
 }
 
@@ -47,22 +47,30 @@ impl BodyEncoder {
         length: Option<u64>,
     ) -> Poll<Option<ContentCoding>> {
         ready!(self.cpu.poll_ready(cx));
-        self.memory.set(0); // an error response may replace one that had been started
-        (self.length, self.encoder, self.output) = (length, None, Vec::new());
-        Poll::Ready(
-            self.memory.grow(Encoder::memory(self.coding, self.options, length)).then_some(self.coding),
-        )
+
+        // Start afresh: an error response may replace one that had been started.
+        self.memory.set(0);
+        self.length = length;
+        self.encoder = None;
+        self.output = Vec::new();
+
+        let has_memory = self.memory.grow(Encoder::memory(self.coding, self.options, length));
+        Poll::Ready(has_memory.then_some(self.coding))
     }
 
     /// Compresses a chunk in place. After `Pending` the chunk has only what is left to do. `None` if the encoder fails.
     pub(super) fn poll_encode(&mut self, cx: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Option<()>> {
+        // If the first chunk is the whole body, its length is known after all.
         if self.encoder.is_none() && chunk.is_last {
             self.length = Some(chunk.data.len() as u64);
         }
+
+        // A large chunk takes several steps, so that other namespaces get their turns in between.
         loop {
             ready!(self.cpu.poll_ready(cx));
             let data = chunk.data.split_to(chunk.data.len().min(MAX_COMPRESSION_STEP_BYTES));
-            if self.step(&data, chunk.is_last && chunk.data.is_empty()).is_none() {
+            let ends_body = chunk.is_last && chunk.data.is_empty();
+            if self.step(&data, ends_body).is_none() {
                 return Poll::Ready(None);
             }
             if chunk.data.is_empty() {
@@ -72,10 +80,13 @@ impl BodyEncoder {
         }
     }
 
+    /// Compresses some data and appends the result to `output`. `None` if the encoder fails.
     fn step(&mut self, data: &[u8], is_last: bool) -> Option<()> {
         let compressed = self.cpu.run(|| {
-            let mut encoder =
-                self.encoder.take().or_else(|| Encoder::new(self.coding, self.options, self.length).ok())?;
+            let mut encoder = match self.encoder.take() {
+                Some(encoder) => encoder,
+                None => Encoder::new(self.coding, self.options, self.length).ok()?,
+            };
             if is_last {
                 self.memory.set(0);
                 return encoder.finish(data).ok();
@@ -84,6 +95,8 @@ impl BodyEncoder {
             self.encoder = Some(encoder);
             compressed
         })?;
+
+        // The usual single step is not copied.
         if self.output.is_empty() {
             self.output = compressed;
         } else {
