@@ -15,7 +15,7 @@ pub struct ChainScope<'c> {
     pub registry: &'c StateRegistry,
     /// The listener whose requests pass the chain.
     pub listener: &'c Listener,
-    /// The rule that it belongs to. `None` for the listener's own chain.
+    /// The rule that the chain belongs to. `None` for the listener's own chain.
     pub rule: Option<&'c Arc<Rule>>,
 }
 
@@ -26,7 +26,8 @@ pub(crate) struct ChainKey {
     rule: Option<(Origin, RuleKey)>,
 }
 
-/// A rule with a name keeps its state when other rules are inserted before it.
+/// Identifies a rule within its route: by its name if it has one, so that it keeps its state when other rules are inserted
+/// before it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum RuleKey {
     Name(Arc<str>),
@@ -40,9 +41,11 @@ impl<'c> ChainScope<'c> {
 
     /// The namespace whose budgets the chain uses: the route's, or else the Gateway's.
     pub(crate) fn namespace(&self) -> Arc<str> {
-        Arc::clone(&self.rule_id().map_or(&self.listener.id.gateway, |id| &id.route).namespace)
+        let owner = self.rule_id().map_or(&self.listener.id.gateway, |id| &id.route);
+        Arc::clone(&owner.namespace)
     }
 
+    /// The identity of the chain, which stays the same across configurations.
     pub(crate) fn key(&self) -> ChainKey {
         let rule_key = |id: &RuleId| id.name.clone().map_or(RuleKey::Index(id.index), RuleKey::Name);
         ChainKey {
@@ -64,9 +67,9 @@ pub(crate) struct CompileContext<'c> {
 #[derive(Debug, Default)]
 pub(crate) struct Services {
     pub(crate) clusters: Vec<ClusterKey>,
-    /// The retry policies of the few that have one.
+    /// The retry policies of the few services that have one.
     pub(crate) retries: Vec<(ServiceId, Retry)>,
-    /// What the proxy fetches from some of them ahead of requests.
+    /// The documents that the proxy fetches from some services ahead of requests.
     pub(crate) fetches: Vec<(ServiceId, Arc<dyn BackgroundFetch>)>,
 }
 
@@ -79,7 +82,9 @@ impl Services {
     /// Adds a service whose failed requests [`Host::send`](crate::Host::send) retries.
     pub(crate) fn add_with_retry(&mut self, cluster: &ClusterKey, retry: Option<&Retry>) -> ServiceId {
         let service = self.add(cluster);
-        self.retries.extend(retry.map(|retry| (service, retry.clone())));
+        if let Some(retry) = retry {
+            self.retries.push((service, retry.clone()));
+        }
         service
     }
 }

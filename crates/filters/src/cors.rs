@@ -73,20 +73,24 @@ impl HttpFilter for CorsFilter {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
         let is_preflight = host.is_preflight();
-        let is_allowed = |request: &RequestHead| origin(request).is_some_and(|it| self.config.allows(it));
+        let has_allowed_origin =
+            |request: &RequestHead| origin(request).is_some_and(|origin| self.config.allows(origin));
         let is_allowed = match &self.metered_namespace {
             // Boxed, so that it does not enlarge the future of every request.
             Some(namespace) if origin(host.request()).is_some() => {
-                Box::pin(run_limited(host, namespace, is_allowed)).await?
+                Box::pin(run_limited(host, namespace, has_allowed_origin)).await?
             }
-            _ => is_allowed(host.request()),
+            _ => has_allowed_origin(host.request()),
         };
+
         let request = &*host.request();
         let allowed_origin = if is_allowed { origin(request) } else { None };
         self.add_response_headers(allowed_origin, response_edits);
         if !is_preflight {
             return Ok(Next::Continue);
         }
+
+        // A preflight from an origin that is not allowed gets 200 too, but without the headers that would allow it.
         if allowed_origin.is_some() {
             self.add_preflight_headers(request, response_edits);
         }
@@ -95,6 +99,7 @@ impl HttpFilter for CorsFilter {
 }
 
 impl CorsFilter {
+    /// Adds the CORS headers that every response gets. `allowed_origin` is `None` unless the request's origin is allowed.
     fn add_response_headers(&self, allowed_origin: Option<&[u8]>, edits: &mut HeaderEdits) {
         for name in [ALLOW_ORIGIN, ALLOW_CREDENTIALS, EXPOSE_HEADERS] {
             edits.remove(name); // the filter decides these, not the backend
@@ -103,6 +108,7 @@ impl CorsFilter {
         if !is_wildcard {
             edits.push(Join, VARY, b"Origin"); // caches must not serve one origin's response to another
         }
+
         let Some(origin) = allowed_origin else { return };
         edits.push(Join, ALLOW_ORIGIN, if is_wildcard { b"*" } else { origin });
         if self.config.credentials {
@@ -113,18 +119,16 @@ impl CorsFilter {
         }
     }
 
+    /// Adds the headers that only the response to an allowed preflight gets.
     fn add_preflight_headers(&self, request: &RequestHead, edits: &mut HeaderEdits) {
-        for (name, allowed, requested) in [
-            (ALLOW_METHODS, &self.methods, Known::AccessControlRequestMethod),
-            (ALLOW_HEADERS, &self.request_headers, Known::AccessControlRequestHeaders),
-        ] {
-            let value = match allowed {
-                AllowList::Echo => request.fields.known_value(requested).unwrap_or_default(),
-                AllowList::Fixed(list) => list,
-            };
-            if !value.is_empty() {
-                edits.push(Join, name, value);
-            }
+        let methods = self.methods.value(request, Known::AccessControlRequestMethod);
+        if !methods.is_empty() {
+            edits.push(Join, ALLOW_METHODS, methods);
+        }
+
+        let headers = self.request_headers.value(request, Known::AccessControlRequestHeaders);
+        if !headers.is_empty() {
+            edits.push(Join, ALLOW_HEADERS, headers);
         }
         if let Some(max_age) = &self.max_age {
             edits.push(Join, MAX_AGE, max_age);
@@ -139,6 +143,14 @@ impl AllowList {
             ListOrWildcard::Only(list) => AllowList::Fixed(joined(list.iter().map(text))),
         }
     }
+
+    /// The value of the response header. `requested` is the request header whose value `Echo` repeats.
+    fn value<'v>(&'v self, request: &'v RequestHead, requested: Known) -> &'v [u8] {
+        match self {
+            AllowList::Echo => request.fields.known_value(requested).unwrap_or_default(),
+            AllowList::Fixed(list) => list,
+        }
+    }
 }
 
 fn joined<'a>(names: impl Iterator<Item = &'a str>) -> Box<[u8]> {
@@ -148,5 +160,6 @@ fn joined<'a>(names: impl Iterator<Item = &'a str>) -> Box<[u8]> {
 /// The request's Origin, if it has exactly one.
 fn origin(request: &RequestHead) -> Option<&[u8]> {
     let mut origins = request.fields.known_values(Known::Origin);
-    origins.next().filter(|_| origins.next().is_none())
+    let first = origins.next()?;
+    if origins.next().is_some() { None } else { Some(first) }
 }

@@ -38,6 +38,7 @@ impl HttpFilter for CredentialFilter {
     }
 }
 
+/// Puts the credential into its header. A value that is already there is replaced only if `overwrite` is set.
 pub(crate) fn inject(config: &CredentialInjection, headers: &mut Fields) {
     let action = if config.overwrite { HeaderAction::Set } else { HeaderAction::AddIfAbsent };
     action.apply(headers, config.header.as_str().as_bytes(), config.credential.expose().as_bytes());

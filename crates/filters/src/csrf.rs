@@ -35,6 +35,8 @@ impl HttpFilter for CsrfFilter {
         if self.allows(host.request()) {
             return Ok(Next::Continue);
         }
+
+        // In shadow mode, a share of the requests is only reported instead of denied.
         if self.0.shadow_share.samples(host.random()) {
             let origin = String::from_utf8_lossy(source_host(host.request()).unwrap_or_default());
             tracing::debug!(?origin, "a request from an invalid origin passes in CSRF shadow mode");
@@ -46,13 +48,16 @@ impl HttpFilter for CsrfFilter {
 }
 
 impl CsrfFilter {
+    /// Whether a request is harmless, or comes from its own host or an allowed origin.
     fn allows(&self, request: &RequestHead) -> bool {
         let is_mutating = matches!(request.method_name(), b"POST" | b"PUT" | b"DELETE" | b"PATCH");
-        let is_allowed = |source: &[u8]| {
-            Some(source) == request.authority()
-                || self.0.additional_origins.iter().any(|glob| glob.matches(source))
-        };
-        !is_mutating || source_host(request).is_some_and(is_allowed)
+        if !is_mutating {
+            return true;
+        }
+
+        let Some(source) = source_host(request) else { return false };
+        Some(source) == request.authority()
+            || self.0.additional_origins.iter().any(|glob| glob.matches(source))
     }
 }
 
@@ -63,14 +68,18 @@ pub(crate) fn source_host(request: &RequestHead) -> Option<&[u8]> {
     if origins.next().is_some() {
         return None;
     }
+
     let url = origin.or_else(|| request.fields.get(b"referer"))?;
-    Some(host_and_port(url)).filter(|host| !host.is_empty())
+    let host = host_and_port(url);
+    if host.is_empty() { None } else { Some(host) }
 }
 
-/// As in Envoy, a text that is not a URL, such as `null`, is its own host.
+/// The host and port of a URL, without any user name. As in Envoy, a text that is not a URL, such as `null`, is its own
+/// host.
 fn host_and_port(url: &[u8]) -> &[u8] {
-    let mut parts = url.splitn(2, |byte| *byte == b':');
-    let Some(rest) = parts.nth(1).and_then(|rest| rest.strip_prefix(b"//")) else { return url };
+    let after_scheme = url.splitn(2, |byte| *byte == b':').nth(1);
+    let Some(rest) = after_scheme.and_then(|rest| rest.strip_prefix(b"//")) else { return url };
+
     let authority = rest.split(|byte| matches!(byte, b'/' | b'?' | b'#' | b'\\')).next().unwrap_or_default();
     authority.rsplit(|byte| *byte == b'@').next().unwrap_or_default()
 }

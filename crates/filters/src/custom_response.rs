@@ -37,6 +37,7 @@ impl CompiledResponse {
         if let Some(status) = response.status.filter(|status| !(200..=999).contains(status)) {
             return Err(CompileError::Status(status));
         }
+
         let body = match &response.body {
             None => CompiledBody::Fixed(Bytes::new()),
             Some(ResponseBody::Binary(bytes)) => CompiledBody::Fixed(Bytes::copy_from_slice(bytes)),
@@ -48,8 +49,12 @@ impl CompiledResponse {
                 _ => CompiledBody::Formatted(format.clone()),
             },
         };
-        let (content_type, headers) = (response.content_type.clone(), response.headers.clone());
-        Ok(CompiledResponse { status: response.status, content_type, headers, body })
+        Ok(CompiledResponse {
+            status: response.status,
+            content_type: response.content_type.clone(),
+            headers: response.headers.clone(),
+            body,
+        })
     }
 
     /// The reply as a rule's direct response.
@@ -60,7 +65,8 @@ impl CompiledResponse {
         self.reply(&head, Fields::new(), Reason::DirectResponse, formatter)
     }
 
-    /// The reply in place of `original`, to which the operators refer. It starts with these headers.
+    /// The reply that replaces the response `original`, to which the command operators refer. The reply starts with
+    /// `headers`, and keeps the original status unless another is configured.
     pub(crate) fn reply(
         &self,
         original: &ResponseHead,
@@ -74,6 +80,7 @@ impl CompiledResponse {
             CompiledBody::Fixed(bytes) => bytes.clone(),
             CompiledBody::Formatted(format) => formatter.expand(format, Some(original), "-").into(),
         };
+
         if let Some(content_type) = &self.content_type {
             reply.headers.push_known(Known::ContentType, content_type.as_bytes());
         }

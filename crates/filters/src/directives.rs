@@ -1,4 +1,6 @@
-//! Runs the directives of snippets: `if`, `set`, `rewrite`, `return`, and changes of the response.
+//! Runs the directives of ingress-nginx's snippets: `if`, `set`, `rewrite`, `return`, and changes of the response.
+//!
+//! As in nginx, the `server` block runs first, and then the `location` block. A rewrite may have the request matched again.
 
 mod body_rewrite;
 mod evaluation;
@@ -35,6 +37,7 @@ pub(crate) struct PendingEdits {
     evaluation: Evaluation,
     request: RequestHead,
     cpu: CpuShare,
+    /// The rewrite of the response body, with a CPU share of its own, which it takes along.
     body: Option<(Arc<CompiledBodyRewrite>, CpuShare)>,
 }
 
@@ -56,35 +59,49 @@ impl HttpFilter for DirectivesFilter {
     ) -> Result<Next<Self::State>, Stop> {
         let variables = Variables::new(host);
         self.geo_ip.set(&variables, host).await?;
+
+        // If the target has been rewritten already, the request has come here from another rule, after the server block.
         let server = if variables.is_target_changed() { &[][..] } else { &self.config.server };
         let mut evaluation = Evaluation::new(variables);
         run(&mut evaluation, server, host).await?;
-        let of_server = evaluation.edits.len();
-        let mut is_stale = !server.is_empty() && evaluation.variables.is_target_changed();
+        let server_edit_count = evaluation.edits.len();
+
+        let mut needs_rematch = !server.is_empty() && evaluation.variables.is_target_changed();
         for _ in 0..MAX_REWRITE_CYCLES {
-            evaluation.edits.truncate(of_server);
-            if is_stale {
+            // Only the last pass through the location block changes the response.
+            evaluation.edits.truncate(server_edit_count);
+            if needs_rematch {
                 host.recompute_route();
             }
-            is_stale =
-                !host.has_route_changed()? && run(&mut evaluation, &self.config.location, host).await?;
-            if !is_stale {
-                return Ok(match evaluation.edits.is_empty() && self.body.is_none() {
-                    true => Next::Continue,
-                    false => Next::ContinueWith(Box::new(PendingEdits {
-                        evaluation,
-                        request: host.request().clone(),
-                        cpu: host.cpu_share(),
-                        body: self.body.clone().map(|body| (body, host.cpu_share())),
-                    })),
-                });
+            if host.has_route_changed()? {
+                return Ok(self.finish(evaluation, host));
+            }
+
+            needs_rematch = run(&mut evaluation, &self.config.location, host).await?;
+            if !needs_rematch {
+                return Ok(self.finish(evaluation, host));
             }
         }
         Err(Stop::Error { status: 500, reason: Reason::RouteRecomputation })
     }
 }
 
-/// Runs a block in the turn of the request's namespace.
+impl DirectivesFilter {
+    /// Lets the request go on, and keeps the evaluation if the response is to be changed.
+    fn finish(&self, evaluation: Evaluation, host: &mut impl Host) -> Next<Box<PendingEdits>> {
+        if evaluation.edits.is_empty() && self.body.is_none() {
+            return Next::Continue;
+        }
+        Next::ContinueWith(Box::new(PendingEdits {
+            evaluation,
+            request: host.request().clone(),
+            cpu: host.cpu_share(),
+            body: self.body.clone().map(|body| (body, host.cpu_share())),
+        }))
+    }
+}
+
+/// Runs a block in the turn of the request's namespace. Returns whether the request has to be matched again.
 pub(crate) async fn run(
     evaluation: &mut Evaluation,
     block: &[Directive],
@@ -106,7 +123,8 @@ impl ResponseHooks for Box<PendingEdits> {
     ) -> Poll<Result<(), Stop>> {
         ready!(self.cpu.poll_ready(cx));
         self.evaluation.edit_response(&self.cpu, &self.request, &mut response.head.fields)?;
+
         let Some((body, cpu)) = self.body.take() else { return Poll::Ready(Ok(())) };
-        Poll::Ready(body.apply(response, (&self.evaluation.variables, &self.request), cpu))
+        Poll::Ready(body.apply(response, &self.evaluation.variables, &self.request, cpu))
     }
 }

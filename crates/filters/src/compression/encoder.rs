@@ -13,7 +13,7 @@ use zstd::zstd_safe::{CCtx, CParameter, ErrorCode, InBuffer, OutBuffer, Strategy
 
 use crate::limits::MAX_IDLE_ENCODERS;
 
-/// On HTML, the output is within 0.5 % of level 6, for 5 to 10 % less time.
+/// The default gzip level. On HTML, its output is within 0.5 % of level 6, for 5 to 10 % less time.
 const GZIP_LEVEL: u32 = 5;
 /// 32 KiB, the most that the format allows.
 const GZIP_WINDOW_BITS: u8 = 15;
@@ -26,25 +26,26 @@ const ZSTD_WINDOW_BITS: u32 = 18;
 /// RFC 7932 §9.1: a window has at least 10 bits, and is 16 bytes smaller than they say.
 const BROTLI_MIN_WINDOW_BITS: u32 = 10;
 const BROTLI_WINDOW_GAP: u64 = 16;
-/// With a window of up to 16 bits, the library does not size its hash table by the quality from 5 on, and its default takes
-/// 32 MiB. These are the dimensions that it chooses for larger windows: 1 MiB at quality 5, and 2 MiB at 6.
+/// The size of Brotli's hash table. With a window of up to 16 bits, the library does not size the table by the quality
+/// from 5 on, and its default takes 32 MiB. This and the next value are the dimensions that it chooses for larger windows:
+/// 1 MiB at quality 5, and 2 MiB at 6.
 const BROTLI_BUCKET_BITS: u32 = 14;
 const BROTLI_LAST_DISTANCES: i32 = 4;
 /// The least room for output that an encoder is called with, in bytes.
 const MIN_OUTPUT_BYTES: usize = 256;
-/// The memory of a gzip encoder, and at most that of the others for a short body.
+/// The memory of a gzip encoder. Brotli and Zstandard take at most as much for a short body.
 const MIN_MEMORY_BYTES: usize = 400 << 10;
 /// The memory of a Brotli or Zstandard encoder with the full window.
 const MAX_BROTLI_MEMORY_BYTES: usize = 1280 << 10;
 const MAX_ZSTD_MEMORY_BYTES: usize = 1792 << 10;
-/// What they take beyond the minimum for each byte of a shorter body. Their tables grow in powers of two.
+/// What Brotli and Zstandard take beyond the minimum for each byte of a shorter body. Their tables grow in powers of two.
 const MEMORY_PER_BODY_BYTE: usize = 12;
-/// At most that of one whose settings are the highest that [`EncoderOptions`] allows.
+/// The most memory of an encoder with the highest settings that [`EncoderOptions`] allows.
 const MAX_TUNED_MEMORY_BYTES: usize = 6 << 20;
 
 type BrotliState = BrotliEncoderStateStruct<StandardAlloc>;
 
-// Encoders whose stream has ended. Brotli's cannot be reset.
+// Encoders whose stream has ended, kept for later responses. Brotli's cannot be reset, so they are not kept.
 thread_local! {
     static IDLE_GZIP: RefCell<Vec<flate2::Compress>> = const { RefCell::new(Vec::new()) };
     static IDLE_ZSTD: RefCell<Vec<CCtx<'static>>> = const { RefCell::new(Vec::new()) };
@@ -63,7 +64,8 @@ enum Codec {
 }
 
 impl Encoder {
-    /// `length` is that of the whole body, if it is known. A short body needs a smaller window and smaller tables.
+    /// An encoder for one body. `length` is that of the whole body, if it is known. A short body needs a smaller window
+    /// and smaller tables.
     pub(super) fn new(
         coding: ContentCoding,
         options: EncoderOptions,
@@ -103,12 +105,14 @@ impl Encoder {
 
     /// Compresses a chunk and flushes, so that a streamed response is not held back.
     pub(super) fn compress(&mut self, data: &[u8]) -> io::Result<Vec<u8>> {
-        self.encode(data, false)
+        let is_last = false;
+        self.encode(data, is_last)
     }
 
     /// Compresses the last chunk and ends the stream.
     pub(super) fn finish(mut self, data: &[u8]) -> io::Result<Vec<u8>> {
-        let output = self.encode(data, true)?;
+        let is_last = true;
+        let output = self.encode(data, is_last)?;
         match self.codec {
             Codec::Gzip(encoder) if self.is_reusable => IDLE_GZIP.with_borrow_mut(|idle| keep(idle, encoder)),
             Codec::Zstd(encoder) if self.is_reusable => IDLE_ZSTD.with_borrow_mut(|idle| keep(idle, encoder)),
@@ -117,6 +121,7 @@ impl Encoder {
         Ok(output)
     }
 
+    /// Calls the codec until it has written everything, and enlarges the output in between.
     fn encode(&mut self, mut data: &[u8], is_last: bool) -> io::Result<Vec<u8>> {
         // Text shrinks to less than half.
         let mut output = Vec::with_capacity(data.len() / 2 + MIN_OUTPUT_BYTES);
@@ -152,17 +157,21 @@ fn idle_gzip() -> Option<flate2::Compress> {
     Some(encoder)
 }
 
-/// The ranges are those beyond which the library panics.
+/// A new gzip encoder. The level and the window are clamped to the ranges beyond which the library panics.
 fn new_gzip(options: EncoderOptions) -> flate2::Compress {
     let level = options.level.map_or(GZIP_LEVEL, |level| level.min(9).into());
     let window_bits = options.window_bits.unwrap_or(GZIP_WINDOW_BITS).clamp(9, GZIP_WINDOW_BITS);
     flate2::Compress::new_gzip(flate2::Compression::new(level), window_bits)
 }
 
+/// A new Brotli encoder, whose window is no larger than a body of this length needs.
 fn new_brotli(options: EncoderOptions, length: Option<u64>) -> Box<BrotliState> {
-    let most_bits = options.window_bits.map_or(BROTLI_WINDOW_BITS, u32::from);
-    let needed = length.and_then(|length| length.checked_add(BROTLI_WINDOW_GAP)?.checked_next_power_of_two());
-    let bits = needed.map_or(most_bits, u64::ilog2).min(most_bits).max(BROTLI_MIN_WINDOW_BITS);
+    let max_bits = options.window_bits.map_or(BROTLI_WINDOW_BITS, u32::from);
+    let needed_window =
+        length.and_then(|length| length.checked_add(BROTLI_WINDOW_GAP)?.checked_next_power_of_two());
+    let needed_bits = needed_window.map_or(max_bits, u64::ilog2);
+    let bits = needed_bits.min(max_bits).max(BROTLI_MIN_WINDOW_BITS);
+
     let mut encoder = Box::new(BrotliState::new(StandardAlloc::default()));
     let params = &mut encoder.params;
     params.quality = options.level.unwrap_or(BROTLI_QUALITY).into();
@@ -210,8 +219,8 @@ fn zstd_error(code: ErrorCode) -> io::Error {
     io::Error::other(zstd::zstd_safe::get_error_name(code))
 }
 
-// Each step takes from `input` and fills the spare capacity of `output`. It returns whether all has been written.
-
+/// Calls the encoder once: takes from `input`, and fills the spare capacity of `output`. Returns whether all has been
+/// written.
 fn step_gzip(
     encoder: &mut flate2::Compress,
     input: &mut &[u8],
@@ -222,13 +231,16 @@ fn step_gzip(
     let flush = if is_last { FlushCompress::Finish } else { FlushCompress::Sync };
     let status = encoder.compress_vec(input, output, flush)?;
     *input = input.get((encoder.total_in() - before) as usize..).unwrap_or_default();
-    Ok(if is_last {
-        status == Status::StreamEnd
-    } else {
-        input.is_empty() && output.len() < output.capacity()
-    })
+
+    if is_last {
+        return Ok(status == Status::StreamEnd);
+    }
+    // If the output is full, more of it may be pending.
+    Ok(input.is_empty() && output.len() < output.capacity())
 }
 
+/// Calls the encoder once: takes from `input`, and fills the spare capacity of `output`. Returns whether all has been
+/// written.
 fn step_brotli(
     encoder: &mut BrotliState,
     input: &mut &[u8],
@@ -236,7 +248,11 @@ fn step_brotli(
     is_last: bool,
 ) -> io::Result<bool> {
     use BrotliEncoderOperation::{BROTLI_OPERATION_FINISH, BROTLI_OPERATION_FLUSH};
-    let (mut read, mut written, mut room) = (0, output.len(), output.capacity() - output.len());
+
+    // The library writes into initialized memory, and reports its progress through these counters.
+    let mut read = 0;
+    let mut written = output.len();
+    let mut room = output.capacity() - output.len();
     output.resize(output.capacity(), 0);
     let succeeded = encoder.compress_stream(
         if is_last { BROTLI_OPERATION_FINISH } else { BROTLI_OPERATION_FLUSH },
@@ -251,13 +267,15 @@ fn step_brotli(
     );
     output.truncate(written);
     *input = input.get(read..).unwrap_or_default();
-    match succeeded {
-        // It stops early only when the output is full.
-        true => Ok(if is_last { encoder.is_finished() } else { room > 0 }),
-        false => Err(io::ErrorKind::InvalidData.into()),
+
+    if !succeeded {
+        return Err(io::ErrorKind::InvalidData.into());
     }
+    // The encoder stops early only when the output is full.
+    Ok(if is_last { encoder.is_finished() } else { room > 0 })
 }
 
+/// Calls the encoder once: takes from `input`, and appends to `output`. Returns whether all has been written.
 fn step_zstd(
     encoder: &mut CCtx<'static>,
     input: &mut &[u8],
@@ -265,9 +283,11 @@ fn step_zstd(
     is_last: bool,
 ) -> io::Result<bool> {
     let directive = if is_last { ZSTD_EndDirective::ZSTD_e_end } else { ZSTD_EndDirective::ZSTD_e_flush };
-    // With room for the worst case, it compresses a last chunk in place of copying it to its own buffers.
+    // With room for the worst case, the library compresses a last chunk directly, without copying it to its own buffers.
     output.reserve(zstd::zstd_safe::compress_bound(input.len()));
-    let (mut source, written) = (InBuffer::around(input), output.len());
+
+    let mut source = InBuffer::around(input);
+    let written = output.len();
     let pending =
         encoder.compress_stream2(&mut OutBuffer::around_pos(output, written), &mut source, directive);
     *input = input.get(source.pos()..).unwrap_or_default();

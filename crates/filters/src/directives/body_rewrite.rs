@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use bytes::{Buf, Bytes};
-use portcullis_http1::{Known, RequestHead};
+use portcullis_http1::{Fields, Known, RequestHead};
 use portcullis_model::BodyRewrite;
 
 use crate::body::{BodyFilter, BodySource};
@@ -30,68 +30,90 @@ impl CompiledBodyRewrite {
         Ok(CompiledBodyRewrite { config: config.clone(), texts })
     }
 
-    /// Passes the body through the replacements, if its type calls for that.
+    /// Passes a response's body through the replacements, if its media type is listed. A partial or compressed body is
+    /// left alone.
     pub(super) fn apply(
         self: Arc<Self>,
         response: &mut Response<'_>,
-        (variables, request): (&Variables, &RequestHead),
+        variables: &Variables,
+        request: &RequestHead,
         cpu: CpuShare,
     ) -> Result<(), Stop> {
         let headers = &mut response.head.fields;
-        let content_type = headers.known_value(Known::ContentType).unwrap_or_default();
-        let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
-        let is_listed =
-            |listed: &Arc<str>| &**listed == "*" || listed.as_bytes().eq_ignore_ascii_case(media_type);
         let is_partial = headers.get(b"content-range").is_some();
-        if is_partial || headers.has(Known::ContentEncoding) || !self.config.media_types.iter().any(is_listed)
-        {
+        if is_partial || headers.has(Known::ContentEncoding) || !self.has_listed_type(headers) {
             return Ok(());
         }
-        // They describe the original bytes.
+
+        // These headers describe the original bytes.
         for name in ["accept-ranges", "content-length", "etag", "last-modified"] {
             headers.remove(name.as_bytes());
         }
+
         let expanded = self.config.replacements.iter().map(|(_, to)| variables.expand(to, request).map(Some));
         let replacer = Replacer { replacements: expanded.collect::<Result<_, _>>()?, rewrite: self };
         response.stream_body(Box::new(RewrittenBody { replacer, cpu, input: BodyChunk::default() }));
         Ok(())
     }
+
+    /// Whether a response's media type is among those to rewrite.
+    fn has_listed_type(&self, headers: &Fields) -> bool {
+        let content_type = headers.known_value(Known::ContentType).unwrap_or_default();
+        let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
+        self.config
+            .media_types
+            .iter()
+            .any(|listed| &**listed == "*" || listed.as_bytes().eq_ignore_ascii_case(media_type))
+    }
 }
 
+/// The replacements for one response, with their variables expanded.
 struct Replacer {
     rewrite: Arc<CompiledBodyRewrite>,
-    /// By text. `None` once it may not be replaced again.
+    /// The replacement of each text. `None` once that text may not be replaced again.
     replacements: Vec<Option<Vec<u8>>>,
 }
 
 impl Replacer {
-    /// How many bytes at the end of the input may be the start of a text.
+    /// How many bytes at the end of the input must be held back, because they may be the start of a text.
     fn undecided(&self, is_last: bool) -> usize {
         let is_done = is_last || self.replacements.iter().all(Option::is_none);
         if is_done { 0 } else { self.rewrite.texts.max_pattern_len().saturating_sub(1) }
     }
 
-    /// Takes from the input, and stops when it has read or written about [`MAX_REWRITE_STEP_BYTES`].
+    /// Takes from the input, and returns that part with its texts replaced. Stops when it has read or written about
+    /// [`MAX_REWRITE_STEP_BYTES`].
     fn step(&mut self, input: &mut Bytes, is_last: bool) -> Bytes {
         let decided = input.len().saturating_sub(self.undecided(is_last));
         if self.replacements.iter().all(Option::is_none) {
             return input.split_to(decided);
         }
-        let (texts, decided) = (&self.rewrite.texts, decided.min(MAX_REWRITE_STEP_BYTES));
+
+        // Only matches that start in the decided part count. The window is longer, so that it has their ends.
+        let texts = &self.rewrite.texts;
+        let decided = decided.min(MAX_REWRITE_STEP_BYTES);
         let window = input.slice(..input.len().min(decided + texts.max_pattern_len()));
-        let (mut output, mut taken) = (Vec::new(), 0);
-        for found in texts.find_iter(&window).take_while(|found| found.start() < decided) {
-            let Some(replacement) = self.replacements.get_mut(found.pattern().as_usize()) else { continue };
-            output.extend_from_slice(window.get(taken..found.start()).unwrap_or_default());
-            output
-                .extend_from_slice(replacement.as_deref().or(window.get(found.range())).unwrap_or_default());
-            replacement.take_if(|_| self.rewrite.config.once);
-            taken = found.end();
+
+        let mut output = Vec::new();
+        let mut taken = 0;
+        for occurrence in texts.find_iter(&window).take_while(|occurrence| occurrence.start() < decided) {
+            let Some(replacement) = self.replacements.get_mut(occurrence.pattern().as_usize()) else {
+                continue;
+            };
+            let original = window.get(occurrence.range()).unwrap_or_default();
+            output.extend_from_slice(window.get(taken..occurrence.start()).unwrap_or_default());
+            output.extend_from_slice(replacement.as_deref().unwrap_or(original));
+            if self.rewrite.config.once {
+                *replacement = None;
+            }
+
+            taken = occurrence.end();
             if output.len() >= MAX_REWRITE_STEP_BYTES {
                 input.advance(taken);
                 return output.into();
             }
         }
+
         output.extend_from_slice(window.get(taken..decided).unwrap_or_default());
         input.advance(taken.max(decided));
         output.into()
@@ -112,16 +134,20 @@ impl BodyFilter for RewrittenBody {
         source: &mut dyn BodySource,
     ) -> Poll<Result<BodyChunk, Stop>> {
         let RewrittenBody { replacer, cpu, input } = self;
-        while !input.is_last && input.data.len() <= replacer.undecided(false) {
+
+        // Read until the input has more than the bytes that must be held back.
+        while !input.is_last && input.data.len() <= replacer.undecided(input.is_last) {
             let next = ready!(source.poll_chunk(cx))?;
             let data =
                 if input.data.is_empty() { next.data } else { [&*input.data, &next.data].concat().into() };
             *input = BodyChunk { data, ..next };
         }
+
         ready!(cpu.poll_ready(cx));
         let data = cpu.run(|| replacer.step(&mut input.data, input.is_last));
         let is_last = input.is_last && input.data.is_empty();
-        Poll::Ready(Ok(BodyChunk { data, is_last, trailers: input.trailers.take_if(|_| is_last) }))
+        let trailers = if is_last { input.trailers.take() } else { None };
+        Poll::Ready(Ok(BodyChunk { data, is_last, trailers }))
     }
 }
 

@@ -13,9 +13,10 @@ use crate::variables::{Variables, normalized_path};
 
 const CPU_LIMIT: Stop = Stop::Error { status: 400, reason: Reason::CpuLimit };
 
+/// The state of one request while nginx directives run for it.
 pub(crate) struct Evaluation {
     pub(crate) variables: Variables,
-    /// Those of the blocks that were entered.
+    /// The response edits of the blocks that were entered.
     pub(super) edits: Vec<ResponseEdit>,
     /// Whether the request has to be matched again.
     is_stale: bool,
@@ -26,7 +27,8 @@ impl Evaluation {
         Evaluation { variables, edits: Vec::new(), is_stale: false }
     }
 
-    /// Returns whether the request has to be matched again. A `return` is an error.
+    /// Runs a block, and returns whether the request has to be matched again. A `return` or a redirect ends the request
+    /// with `Stop::Reply`, which already has the response edits applied.
     pub(crate) fn run(
         &mut self,
         cpu: &CpuShare,
@@ -37,9 +39,11 @@ impl Evaluation {
         if let Err(Stop::Reply(reply)) = &mut outcome {
             self.edit_response(cpu, request, &mut reply.headers)?;
         }
-        outcome.map(|_| std::mem::take(&mut self.is_stale))
+        let _ended_early = outcome?;
+        Ok(std::mem::take(&mut self.is_stale))
     }
 
+    /// Applies the collected edits to a response's headers, within the CPU limit.
     pub(super) fn edit_response(
         &self,
         cpu: &CpuShare,
@@ -51,17 +55,19 @@ impl Evaluation {
             .ok_or(CPU_LIMIT)?
     }
 
+    /// Runs the directives of a block in order. Breaks if a rewrite ends the evaluation.
     fn run_block(&mut self, block: &[Directive], request: &mut RequestHead) -> Result<ControlFlow<()>, Stop> {
-        self.edits.extend(block.iter().filter_map(|directive| match directive {
-            Directive::Response(edit) => Some(edit.clone()),
-            _ => None,
-        }));
+        // A block's response edits apply wherever they stand in it, even after a `return`.
+        for directive in block {
+            if let Directive::Response(edit) = directive {
+                self.edits.push(edit.clone());
+            }
+        }
         for directive in block {
             match directive {
                 Directive::If { value, test, invert, block } => {
-                    if self.passes(value, test, request)? != *invert
-                        && self.run_block(block, request)?.is_break()
-                    {
+                    let is_entered = self.passes(value, test, request)? != *invert;
+                    if is_entered && self.run_block(block, request)?.is_break() {
                         return Ok(ControlFlow::Break(()));
                     }
                 }
@@ -69,12 +75,10 @@ impl Evaluation {
                     self.variables.set(name, &self.variables.expand(value, request)?)?;
                 }
                 Directive::RequestHeader(name, value) => {
-                    let value = self.variables.expand(value, request)?;
-                    set_trusted_header(
-                        request,
-                        name,
-                        Some(value.trim_ascii()).filter(|value| !value.is_empty()),
-                    );
+                    // An empty value removes the header.
+                    let expanded = self.variables.expand(value, request)?;
+                    let trimmed = expanded.trim_ascii();
+                    set_trusted_header(request, name, if trimmed.is_empty() { None } else { Some(trimmed) });
                 }
                 Directive::Rewrite { pattern, target, flag } => {
                     if self.variables.capture(pattern, &normalized_path(request.path()))? {
@@ -93,6 +97,7 @@ impl Evaluation {
         Ok(ControlFlow::Continue(()))
     }
 
+    /// Whether a value passes the test of an `if`. A pattern that matches also sets the capture variables.
     fn passes(&self, value: &Template, test: &ValueTest, request: &RequestHead) -> Result<bool, Stop> {
         let value = self.variables.expand(value, request)?;
         match test {
@@ -102,21 +107,31 @@ impl Evaluation {
         }
     }
 
+    /// Replaces the request's path and query, or redirects the client there if `flag` says so.
     fn rewrite(
         &mut self,
         target: &Template,
         flag: RewriteFlag,
         request: &mut RequestHead,
     ) -> Result<(), Stop> {
+        // As in nginx, the request's query is appended unless the target ends in `?`.
         let mut text = self.variables.expand(target, request)?;
-        let keeps_query = text.pop_if(|last| *last == b'?').is_none();
-        if let Some(query) = request.query().filter(|query| keeps_query && !query.is_empty()) {
+        let keeps_query = text.last() != Some(&b'?');
+        if !keeps_query {
+            text.pop();
+        }
+        if keeps_query
+            && let Some(query) = request.query()
+            && !query.is_empty()
+        {
             text.push(if text.contains(&b'?') { b'&' } else { b'?' });
             text.extend_from_slice(query);
         }
+
         if let RewriteFlag::Redirect(status) = flag {
             return Err(reply(status, text));
         }
+
         let mut target = Vec::new();
         percent_encode(&mut target, &text, |byte| !byte.is_ascii_graphic() || byte == b'#');
         self.variables.keep_target(request)?;
@@ -126,10 +141,12 @@ impl Evaluation {
     }
 }
 
+/// The reply of a `return`. `text` is the location for a redirect status, and otherwise the body.
 fn reply(status: u16, text: Vec<u8>) -> Stop {
     if Directive::REDIRECT_STATUSES.contains(&status) {
         return LocalReply::redirect(status, Reason::Redirect, &text).into();
     }
+
     let mut reply = LocalReply::new(status, Reason::DirectResponse);
     if !text.is_empty() {
         reply.headers.push_known(Known::ContentType, b"text/plain");

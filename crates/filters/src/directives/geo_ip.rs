@@ -13,29 +13,31 @@ use crate::variables::Variables;
 #[derive(Debug)]
 pub(super) struct GeoIpVariables {
     variables: Vec<(GeoIpVariable, GeoIpDatabase)>,
-    /// Whether a directive may decide by them.
+    /// Whether a directive may deny requests by these variables.
     may_protect: bool,
 }
 
 impl GeoIpVariables {
     pub(super) fn new(config: &Directives, registry: &StateRegistry) -> GeoIpVariables {
-        let variables =
-            config.server.iter().chain(&config.location).filter_map(|directive| match directive {
-                Directive::GeoIp(variable) => {
-                    Some((variable.clone(), GeoIpDatabase::new(&variable.database, registry)))
-                }
-                _ => None,
-            });
-        GeoIpVariables { variables: variables.collect(), may_protect: config.may_protect() }
+        let mut variables = Vec::new();
+        for directive in config.server.iter().chain(&config.location) {
+            if let Directive::GeoIp(variable) = directive {
+                variables.push((variable.clone(), GeoIpDatabase::new(&variable.database, registry)));
+            }
+        }
+        GeoIpVariables { variables, may_protect: config.may_protect() }
     }
 
-    /// A client whose address cannot be read may be anywhere, so it gets 403 where its location could keep it out.
+    /// Sets the variables from the client's records. A client whose address cannot be read may be anywhere, so it gets 403
+    /// where its location could keep it out.
     pub(super) async fn set(&self, variables: &Variables, host: &mut impl Host) -> Result<(), Stop> {
         for (GeoIpVariable { name, field, .. }, database) in &self.variables {
             if host.is_client_unknown() {
                 let denied = Stop::Error { status: 403, reason: Reason::ClientIpUnknown };
                 return if self.may_protect { Err(denied) } else { Ok(()) };
             }
+
+            // A field such as `subdivisions.0.iso_code` is a path of keys and array indexes.
             let path: Vec<_> = field.split('.').map(|step| step.parse().map_or(Key(step), Index)).collect();
             let text = match database.record(host).await?.read(&path)? {
                 Some(Value::String(text)) => text,

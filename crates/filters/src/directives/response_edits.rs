@@ -6,7 +6,7 @@ use portcullis_model::{FormatString, Reason, ResponseEdit, Template, ValuePatter
 use crate::filter::Stop;
 use crate::variables::Variables;
 
-/// Applies edits to one response. All together may add [`FormatString::MAX_EXPANSION_BYTES`].
+/// Applies edits to one response. All of them together may add [`FormatString::MAX_EXPANSION_BYTES`].
 pub(super) struct ResponseEditor<'r> {
     variables: &'r Variables,
     request: &'r RequestHead,
@@ -21,7 +21,8 @@ impl<'r> ResponseEditor<'r> {
     pub(super) fn apply(&mut self, edit: &ResponseEdit, headers: &mut Fields) -> Result<(), Stop> {
         match edit {
             ResponseEdit::Set(name, value) | ResponseEdit::Add(name, value) => {
-                let (name, value) = (name.as_str().as_bytes(), self.expand(value)?);
+                let name = name.as_str().as_bytes();
+                let value = self.expand(value)?;
                 if matches!(edit, ResponseEdit::Set(..)) {
                     headers.remove(name);
                 }
@@ -49,6 +50,7 @@ impl<'r> ResponseEditor<'r> {
         }
     }
 
+    /// Expands a template, and counts the result against the limit.
     fn expand(&mut self, template: &Template) -> Result<String, Stop> {
         let text = self.variables.expand(template, self.request)?;
         let left = self.bytes_left.checked_sub(text.len());
@@ -56,16 +58,19 @@ impl<'r> ResponseEditor<'r> {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
+    /// The new value, if `value` matches `from`. A text replaces only the start that it matches, and a regular expression
+    /// replaces the whole value.
     fn replace(&mut self, value: &str, from: &ValuePattern, to: &Template) -> Result<Option<String>, Stop> {
         let kept = match from {
             ValuePattern::Text(start) => value.strip_prefix(&self.expand(start)?),
-            ValuePattern::Matching(pattern) => {
-                self.variables.capture(pattern, value.as_bytes())?.then_some("")
-            }
+            ValuePattern::Matching(pattern) if self.variables.capture(pattern, value.as_bytes())? => Some(""),
+            ValuePattern::Matching(_) => None,
         };
-        kept.map(|kept| Ok(self.expand(to)? + kept)).transpose()
+        let Some(kept) = kept else { return Ok(None) };
+        Ok(Some(self.expand(to)? + kept))
     }
 
+    /// A cookie's new domain, if `domain` matches `from`. A text must match all of it, ignoring case and leading dots.
     fn replace_domain(
         &mut self,
         domain: &str,
@@ -75,7 +80,7 @@ impl<'r> ResponseEditor<'r> {
         let domain = domain.trim_start_matches('.');
         let ValuePattern::Text(name) = from else { return self.replace(domain, from, to) };
         let is_same = domain.eq_ignore_ascii_case(self.expand(name)?.trim_start_matches('.'));
-        is_same.then(|| self.expand(to)).transpose()
+        if is_same { Ok(Some(self.expand(to)?)) } else { Ok(None) }
     }
 }
 
@@ -85,11 +90,15 @@ fn change(
     name: &str,
     mut replace: impl FnMut(&str) -> Result<Option<String>, Stop>,
 ) -> Result<(), Stop> {
-    let replaced = |value: &[u8]| {
-        let new = str::from_utf8(value).map_or(Ok(None), &mut replace)?;
-        Ok(new.map_or_else(|| value.to_vec(), Vec::from))
-    };
-    let values: Vec<Vec<u8>> = headers.get_all(name.as_bytes()).map(replaced).collect::<Result<_, Stop>>()?;
+    let mut values: Vec<Vec<u8>> = Vec::new();
+    for value in headers.get_all(name.as_bytes()) {
+        let replacement = match str::from_utf8(value) {
+            Ok(text) => replace(text)?,
+            Err(_) => None,
+        };
+        values.push(replacement.map_or_else(|| value.to_vec(), Vec::from));
+    }
+
     headers.remove(name.as_bytes());
     for value in values {
         headers.push(name.as_bytes(), &value);
@@ -97,7 +106,8 @@ fn change(
     Ok(())
 }
 
-/// A value of the form `first; name=value; …`, with one attribute replaced.
+/// Takes a value of the form `first; name=value; …`, and replaces the first attribute `name` for which `replace` has a
+/// result. `None` if there is none.
 fn with_attribute(
     text: &str,
     name: &str,
@@ -105,8 +115,8 @@ fn with_attribute(
 ) -> Result<Option<String>, Stop> {
     let mut parts: Vec<String> = text.split(';').map(str::to_owned).collect();
     for part in parts.iter_mut().skip(1) {
-        if let Some((key, value)) =
-            part.split_once('=').filter(|(key, _)| key.trim().eq_ignore_ascii_case(name))
+        let Some((key, value)) = part.split_once('=') else { continue };
+        if key.trim().eq_ignore_ascii_case(name)
             && let Some(value) = replace(value.trim())?
         {
             *part = format!("{key}={value}");
