@@ -22,7 +22,7 @@ use crate::variables::Variables;
 #[derive(Debug)]
 pub(crate) struct ErrorPagesFilter {
     config: Arc<ErrorPages>,
-    /// That of the first page with a service. No rule has a second.
+    /// The service of the first page that has one. No rule has a second.
     service: Option<ServiceId>,
 }
 
@@ -33,8 +33,11 @@ pub(crate) struct PendingErrorPage {
     /// `None` once a page has been chosen.
     variables: Option<Variables>,
     cpu: CpuShare,
+    /// The memory for the body of a fetched page.
     memory: Box<dyn Reservation>,
+    /// Sends the request for a page to the service. `None` if there is no service, or once it has been used.
     sender: Option<SubrequestSender>,
+    /// The page that is being fetched.
     page: Option<PendingSubresponse>,
 }
 
@@ -73,51 +76,57 @@ impl ResponseHooks for Box<PendingErrorPage> {
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
         let status = response.head.status();
-        if self.variables.is_some()
-            && (self.config.intercepts || response.context.is_local)
-            && self.config.page(status).is_some()
-        {
+        let is_undecided = self.variables.is_some();
+        // A backend's response is replaced only with nginx's `proxy_intercept_errors`.
+        let may_replace = self.config.intercepts || response.context.is_local;
+        if is_undecided && may_replace && self.config.page(status).is_some() {
             ready!(self.cpu.poll_ready(cx));
             self.start(status)?;
         }
+
         let Some(pending) = &mut self.page else { return Poll::Ready(Ok(())) };
-        let page = ready!(pending.as_mut().poll(cx));
+        let fetched = ready!(pending.as_mut().poll(cx));
         self.page = None;
-        Poll::Ready(
-            page.map_or(Ok(()), |page| {
-                Err(reply(page, &response.head.fields, response.context.reason).into())
-            }),
-        )
+        Poll::Ready(match fetched {
+            Some(page) => Err(reply(page, &response.head.fields, response.context.reason).into()),
+            None => Ok(()), // the fetch has failed, so the original response is sent
+        })
     }
 }
 
 impl PendingErrorPage {
+    /// Runs the directives of the page for a status, which may reply, or starts to fetch the page from its service.
     fn start(&mut self, status: u16) -> Result<(), Stop> {
-        match (self.config.page(status), self.variables.take()) {
-            (Some(ErrorPage::Directives(block)), Some(variables)) => {
+        let Some(variables) = self.variables.take() else { return Ok(()) };
+        match self.config.page(status) {
+            Some(ErrorPage::Directives(block)) => {
                 Evaluation::new(variables).run(&self.cpu, block, &mut self.request)?;
             }
-            (Some(ErrorPage::Service(_, headers)), Some(variables))
-                if self.memory.grow(ErrorPages::MAX_PAGE_BYTES) =>
-            {
+            Some(ErrorPage::Service(_, headers)) => {
+                if !self.memory.grow(ErrorPages::MAX_PAGE_BYTES) {
+                    return Ok(()); // without memory for the page, the original response is sent
+                }
                 let mut head = bodiless_request("GET", self.request.authority().unwrap_or_default(), b"/")?;
                 head.fields.push(b"x-code", status.to_string().as_bytes());
                 ExpandedHeaders::new(headers, &self.request, &variables)?.apply(&mut head);
                 self.page = self.sender.take().map(|send| send(head, Bytes::new()));
             }
-            _ => {}
+            None => {}
         }
         Ok(())
     }
 }
 
+/// Turns a fetched page into the reply. A few headers of the response that it has `replaced` are kept.
 fn reply(Subresponse { head, body, .. }: Subresponse, replaced: &Fields, reason: Reason) -> LocalReply {
     let mut headers = kept_headers(&head.fields);
-    head.fields
-        .known_values(Known::ContentType)
-        .for_each(|value| headers.push_known(Known::ContentType, value));
+    for value in head.fields.known_values(Known::ContentType) {
+        headers.push_known(Known::ContentType, value);
+    }
     for name in ErrorPages::KEPT_HEADERS.map(str::as_bytes) {
-        replaced.get_all(name).for_each(|value| headers.push(name, value));
+        for value in replaced.get_all(name) {
+            headers.push(name, value);
+        }
     }
     LocalReply { status: head.status(), reason, headers, body }
 }

@@ -48,7 +48,7 @@ pub(crate) struct ExtProcFilter {
     response_attributes: Arc<Attributes>,
 }
 
-/// The state of a request whose response is to be processed. `None` once its head has been.
+/// The state of a request whose response is to be processed. It holds `None` once the response head has been processed.
 pub(crate) struct PendingResponse(Option<Box<ResponseProcessing>>);
 
 struct ResponseProcessing {
@@ -79,11 +79,12 @@ impl HttpFilter for ExtProcFilter {
         _: &mut HeaderEdits,
     ) -> Result<Next<PendingResponse>, Stop> {
         let call = self.new_call(host)?;
-        call.borrow_mut().add_attributes(Direction::Request, self.request_attributes.of_request(host));
+        call.borrow_mut().add_attributes(Direction::Request, self.request_attributes.request_values(host));
         process_request(&call, host).await?;
         Ok(self.pending_response(call, host).map_or(Next::Continue, Next::ContinueWith))
     }
 
+    /// The processor also sees the local replies of earlier filters, in a call of their own, but not its own replies.
     fn on_local_reply(&self, host: &mut impl Host, is_own: bool) -> Option<PendingResponse> {
         if is_own {
             return None;
@@ -118,14 +119,16 @@ async fn process_request(call: &SharedCall, host: &mut impl Host) -> Result<(), 
 }
 
 impl PendingResponse {
-    /// `None` if the processor wants nothing of the response. The call then ends with the request's body.
+    /// The state for processing the response. `None` if the processor wants nothing of the response; the call then ends
+    /// with the request's body.
     fn new(call: SharedCall, attributes: Option<&Arc<Attributes>>, host: &mut impl Host) -> Option<Self> {
         if !call.borrow().wants(Direction::Response) {
             return None;
         }
         if let Some(attributes) = attributes {
-            call.borrow_mut().add_attributes(Direction::Response, attributes.of_request(host));
+            call.borrow_mut().add_attributes(Direction::Response, attributes.request_values(host));
         }
+
         let head = HeadProcessing::new(Direction::Response, host);
         let processing = ResponseProcessing { call, head, attributes: attributes.cloned(), is_local: None };
         Some(PendingResponse(Some(Box::new(processing))))
@@ -151,18 +154,19 @@ impl ResponseHooks for PendingResponse {
 }
 
 impl ResponseProcessing {
+    /// Ready when the response head may be sent on.
     fn poll(&mut self, cx: &mut Context<'_>, response: &mut Response<'_>) -> Poll<Result<(), Stop>> {
-        match self.is_local.replace(response.context.is_local) {
-            None => {
-                if let Some(attributes) = &self.attributes {
-                    self.call
-                        .borrow_mut()
-                        .add_attributes(Direction::Response, attributes.of_response(response));
-                }
-            }
-            // An error replaces the response that was held back. The protocol has no place for a second one.
-            Some(was_local) if was_local != response.context.is_local => return Poll::Ready(Ok(())),
-            Some(_) => {}
+        let was_local = self.is_local;
+        self.is_local = Some(response.context.is_local);
+
+        // An error has replaced the response that was held back. The protocol has no place for a second one.
+        if was_local.is_some_and(|was_local| was_local != response.context.is_local) {
+            return Poll::Ready(Ok(()));
+        }
+
+        let is_first_poll = was_local.is_none();
+        if is_first_poll && let Some(attributes) = &self.attributes {
+            self.call.borrow_mut().add_attributes(Direction::Response, attributes.response_values(response));
         }
         self.head.poll(cx, &self.call, response)
     }

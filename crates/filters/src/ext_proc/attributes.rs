@@ -11,9 +11,11 @@ use serde_json::{Map, Value};
 use crate::filter::Response;
 use crate::host::Host;
 
+/// The attributes that are configured for one direction, each with its name.
 #[derive(Debug)]
 pub(super) struct Attributes(Vec<(Arc<str>, ValueSource)>);
 
+/// Where the value of an attribute comes from.
 #[derive(Debug)]
 enum ValueSource {
     Constant(String),
@@ -22,19 +24,21 @@ enum ValueSource {
     RequestSize,
     /// A command operator, which is expanded for the response.
     Text(FormatString),
-    /// The same, for a number that follows the last colon, if there is one.
+    /// A command operator that gives a number, or an address whose port after the last colon is the number.
     Number(FormatString),
 }
 
 impl Attributes {
-    /// Leaves out those that the native proxy lacks. Resolution warns about them.
+    /// The attributes that a direction's options name. Those that the native proxy lacks are left out, and resolution
+    /// warns about them.
     pub(super) fn new(options: Option<&ProcessingOptions>, rule: Option<&RuleId>) -> Attributes {
-        let names = options.into_iter().flat_map(|options| &options.attributes);
-        Attributes(names.filter_map(|name| Some((Arc::clone(name), ValueSource::new(name, rule)?))).collect())
+        let Some(options) = options else { return Attributes(Vec::new()) };
+        let with_source = |name: &Arc<str>| Some((Arc::clone(name), ValueSource::new(name, rule)?));
+        Attributes(options.attributes.iter().filter_map(with_source).collect())
     }
 
-    /// Those that are known before the request is forwarded.
-    pub(super) fn of_request(&self, host: &mut impl Host) -> Map<String, Value> {
+    /// The values of the attributes that are known before the request is forwarded.
+    pub(super) fn request_values(&self, host: &mut impl Host) -> Map<String, Value> {
         self.values(|source| match source {
             ValueSource::Constant(text) => Some(text.as_str().into()),
             ValueSource::Request(attribute) => match crate::attributes::value(host, attribute)? {
@@ -51,27 +55,32 @@ impl Attributes {
         })
     }
 
-    /// The others.
-    pub(super) fn of_response(&self, response: &Response<'_>) -> Map<String, Value> {
+    /// The values of the attributes that are known only once there is a response.
+    pub(super) fn response_values(&self, response: &Response<'_>) -> Map<String, Value> {
         let expand =
             |format: &FormatString| response.context.formatter.expand(format, Some(&*response.head), "");
         self.values(|source| match source {
             ValueSource::Text(format) => {
-                Some(expand(format)).filter(|text| !text.is_empty()).map(Value::from)
+                let text = expand(format);
+                if text.is_empty() { None } else { Some(Value::from(text)) }
             }
             ValueSource::Number(format) => {
-                expand(format).rsplit(':').next()?.parse::<u64>().ok().map(Value::from)
+                let text = expand(format);
+                let number: u64 = text.rsplit(':').next()?.parse().ok()?;
+                Some(Value::from(number))
             }
             ValueSource::Constant(_) | ValueSource::Request(_) | ValueSource::RequestSize => None,
         })
     }
 
+    /// The attributes by name, without those for which `value` has none.
     fn values(&self, mut value: impl FnMut(&ValueSource) -> Option<Value>) -> Map<String, Value> {
         self.0.iter().filter_map(|(name, source)| Some((name.to_string(), value(source)?))).collect()
     }
 }
 
 impl ValueSource {
+    /// The source of the attribute with this name. `None` if the native proxy lacks it.
     fn new(name: &str, rule: Option<&RuleId>) -> Option<ValueSource> {
         let operator = |text| FormatString::new(text).ok();
         Some(match Attribute::named(name)? {

@@ -18,8 +18,8 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::processing_
 use envoy_types::pb::envoy::service::ext_proc::v3::processing_request::Request;
 use envoy_types::pb::envoy::service::ext_proc::v3::processing_response::Response;
 use envoy_types::pb::envoy::service::ext_proc::v3::{
-    CommonResponse, HeaderMutation, HttpBody, HttpHeaders, HttpTrailers, ProcessingRequest,
-    ProcessingResponse, ProtocolConfiguration,
+    CommonResponse, HeaderMutation, HttpBody, HttpHeaders, HttpTrailers, ImmediateResponse,
+    ProcessingRequest, ProcessingResponse, ProtocolConfiguration,
 };
 use portcullis_model::{ExternalProcessor, FilterKind, ProcessingOptions, Reason};
 use prost::Message;
@@ -69,11 +69,14 @@ pub(super) struct ProcessorCall {
     duplex_timeout: Duration,
     /// `None` once the call has ended.
     stream: Option<Box<dyn StreamingCall>>,
+    /// Whether any message has been sent. The first one also carries the protocol's configuration.
     has_sent: bool,
     /// The start of the processor's next messages.
     input: BytesMut,
-    /// The most bytes that `input` and a decoded message have taken, and their part of the budget for bodies.
-    reserved: (usize, Box<dyn Reservation>),
+    /// The most bytes that `input` and a decoded message have taken.
+    reserved_bytes: usize,
+    /// The part of the budget for bodies that covers `reserved_bytes`.
+    reservation: Box<dyn Reservation>,
     cpu: CpuShare,
     /// The largest message of the processor, in bytes.
     message_limit: usize,
@@ -82,25 +85,28 @@ pub(super) struct ProcessorCall {
     metadata: MetadataAccess,
     /// The request's Content-Type, if it is a gRPC call.
     grpc_content_type: Option<Bytes>,
-    /// Only with `failOpen`.
+    /// Where to note that the processor was skipped. `Some` only with `failOpen`.
     skipped: Option<SkippedFilters>,
     has_failed_open: bool,
 }
 
+/// The state of a call for the request, or for the response.
 struct DirectionState {
     mode: SendMode,
-    /// For the next message.
+    /// The attributes to send with the next message.
     attributes: Map<String, Value>,
     /// Whether the processor may send a reply.
     expects_reply: bool,
     /// The replies that were read while the other direction waited for one, and their encoded sizes.
     replies: VecDeque<(Reply, usize)>,
+    /// The sum of those sizes.
     reply_bytes: usize,
     /// Whether the processor has been sent a head that has not been replied to.
     is_head_pending: bool,
-    /// Only for a picker.
+    /// The part of the body that has been sent and not returned. It is tracked only for a picker.
     outstanding: Option<OutstandingBody>,
     timer: Box<dyn Timer>,
+    /// When the current wait for the processor times out. `None` if nothing waits.
     deadline: Option<Instant>,
 }
 
@@ -116,6 +122,7 @@ impl ProcessorCall {
         let failed =
             Stop::Error { status: config.status_on_error, reason: role.reason(Reason::ExtProcFailed) };
         let head = grpc::call(&config.authority, METHOD, []).map_err(|_| failed)?;
+
         let mut call = ProcessorCall {
             config: Arc::clone(config),
             role,
@@ -123,7 +130,8 @@ impl ProcessorCall {
             stream: Some(host.streaming_call(service, head)),
             has_sent: false,
             input: BytesMut::new(),
-            reserved: (0, host.reservation()),
+            reserved_bytes: 0,
+            reservation: host.reservation(),
             cpu,
             message_limit: host.buffer_limit().saturating_mul(2).max(MIN_PROCESSOR_MESSAGE_LIMIT),
             request: DirectionState::new(config.request.as_ref(), host.timer()),
@@ -133,10 +141,12 @@ impl ProcessorCall {
             skipped: config.fail_open.then(|| host.skipped_filters()),
             has_failed_open: false,
         };
+
         if role == Role::Picker {
             call.duplex_timeout = host.picker_timeout().unwrap_or(DUPLEX_TIMEOUT).min(DUPLEX_TIMEOUT);
-            call.request.outstanding =
-                Some(OutstandingBody::new(config.fail_open.then(|| host.reservation())));
+            // A copy of the request body is needed only to go on without a picker that fails.
+            let copy_reservation = config.fail_open.then(|| host.reservation());
+            call.request.outstanding = Some(OutstandingBody::new(copy_reservation));
             // A picker that does not want the response ends the call, which may cross with the response's start.
             call.response.outstanding = Some(OutstandingBody::new(Some(host.reservation())));
         }
@@ -159,9 +169,8 @@ impl ProcessorCall {
     pub(super) fn release_input(&mut self) {
         if self.input.is_empty() && !self.has_replies() {
             self.input = BytesMut::new();
-            let (reserved, reservation) = &mut self.reserved;
-            *reserved = 0;
-            reservation.release();
+            self.reserved_bytes = 0;
+            self.reservation.release();
         }
     }
 
@@ -169,15 +178,18 @@ impl ProcessorCall {
         &self.config
     }
 
-    /// What is still to be sent of a direction.
+    /// Which parts of a direction the processor is to be sent. None of them, once the call has ended.
     pub(super) fn mode(&self, direction: Direction) -> SendMode {
+        if self.stream.is_none() {
+            return SendMode::default();
+        }
         match direction {
-            _ if self.stream.is_none() => SendMode::default(),
             Direction::Request => self.request.mode,
             Direction::Response => self.response.mode,
         }
     }
 
+    /// Whether the processor is to be sent any part of a direction.
     pub(super) fn wants(&self, direction: Direction) -> bool {
         self.mode(direction) != SendMode::default()
     }
@@ -189,48 +201,64 @@ impl ProcessorCall {
     pub(super) fn send_headers(&mut self, direction: Direction, headers: HeaderMap, end_of_stream: bool) {
         let headers = HttpHeaders { headers: Some(headers), end_of_stream, ..HttpHeaders::default() };
         self.state(direction).is_head_pending = true;
-        self.send(direction, headers, [Request::RequestHeaders, Request::ResponseHeaders]);
+        let part = match direction {
+            Direction::Request => Request::RequestHeaders(headers),
+            Direction::Response => Request::ResponseHeaders(headers),
+        };
+        self.send(direction, part);
     }
 
     pub(super) fn send_body(&mut self, direction: Direction, data: &[u8], end_of_stream: bool) {
         let body = HttpBody { body: data.to_vec(), end_of_stream, ..HttpBody::default() };
-        self.send(direction, body, [Request::RequestBody, Request::ResponseBody]);
+        let part = match direction {
+            Direction::Request => Request::RequestBody(body),
+            Direction::Response => Request::ResponseBody(body),
+        };
+        self.send(direction, part);
     }
 
     pub(super) fn send_trailers(&mut self, direction: Direction, trailers: HeaderMap) {
         let trailers = HttpTrailers { trailers: Some(trailers) };
-        self.send(direction, trailers, [Request::RequestTrailers, Request::ResponseTrailers]);
+        let part = match direction {
+            Direction::Request => Request::RequestTrailers(trailers),
+            Direction::Response => Request::ResponseTrailers(trailers),
+        };
+        self.send(direction, part);
     }
 
-    fn send<P>(&mut self, direction: Direction, part: P, [of_request, of_response]: [fn(P) -> Request; 2]) {
+    /// Sends one part of a request or response, with the direction's pending attributes and the metadata.
+    fn send(&mut self, direction: Direction, part: Request) {
         let state = self.state(direction);
         state.expects_reply = true;
         state.deadline = None;
-        let attributes = Some(std::mem::take(&mut state.attributes)).filter(|values| !values.is_empty());
-        let is_first = !std::mem::replace(&mut self.has_sent, true);
-        let request = if direction == Direction::Request { of_request(part) } else { of_response(part) };
-        let metadata_context =
-            self.has_metadata(&request).then(|| self.metadata.read(&self.config.accessible_namespaces));
-        let message = ProcessingRequest {
-            request: Some(request),
-            attributes: attributes.iter().map(|values| (FILTER_NAME.to_owned(), to_struct(values))).collect(),
-            metadata_context,
-            observability_mode: self.config.shadow_mode,
-            protocol_config: is_first.then(|| ProtocolConfiguration {
+        let attributes = std::mem::take(&mut state.attributes);
+
+        let mut message =
+            ProcessingRequest { observability_mode: self.config.shadow_mode, ..ProcessingRequest::default() };
+        if self.carries_metadata(&part) {
+            message.metadata_context = Some(self.metadata.read(&self.config.accessible_namespaces));
+        }
+        if !attributes.is_empty() {
+            message.attributes.insert(FILTER_NAME.to_owned(), to_struct(&attributes));
+        }
+        if !self.has_sent {
+            self.has_sent = true;
+            message.protocol_config = Some(ProtocolConfiguration {
                 request_body_mode: encode_body_mode(self.request.mode.body).into(),
                 response_body_mode: encode_body_mode(self.response.mode.body).into(),
                 ..ProtocolConfiguration::default()
-            }),
-            ..ProcessingRequest::default()
-        };
+            });
+        }
+        message.request = Some(part);
         if let Some(stream) = &mut self.stream {
             stream.send(grpc::framed(&message));
         }
     }
 
-    /// A picker's metadata does not change within a body, and would be larger than most tokens.
-    fn has_metadata(&self, request: &Request) -> bool {
-        match request {
+    /// Whether the message for a part carries the metadata. For a picker, only the last chunk of a body does: the
+    /// metadata does not change within a body, and would be larger than most chunks, which are single tokens.
+    fn carries_metadata(&self, part: &Request) -> bool {
+        match part {
             Request::RequestBody(body) | Request::ResponseBody(body) => {
                 body.end_of_stream || self.role != Role::Picker
             }
@@ -243,13 +271,13 @@ impl ProcessorCall {
         self.stream.as_mut().map_or(Poll::Ready(()), |stream| stream.poll_ready(cx))
     }
 
-    /// The same for shadow mode: it discards the processor's messages, and gives up on a slow one.
+    /// Ready when an observer, which is a processor in shadow mode, has taken most of what was sent. An observer that
+    /// takes too long is given up on.
     pub(super) fn poll_observer_ready(&mut self, cx: &mut Context<'_>, direction: Direction) -> Poll<()> {
-        while self
-            .stream
-            .as_mut()
-            .is_some_and(|stream| matches!(stream.poll_receive(cx), Poll::Ready(Ok(Some(_)))))
-        {}
+        if let Some(stream) = &mut self.stream {
+            // An observer's messages are read only to be discarded.
+            while let Poll::Ready(Ok(Some(_))) = stream.poll_receive(cx) {}
+        }
         if self.poll_ready(cx).is_pending() {
             let timeout = self.config.message_timeout;
             ready!(self.state(direction).poll_timeout(cx, timeout));
@@ -273,15 +301,16 @@ impl ProcessorCall {
             if self.stream.is_none() {
                 return Poll::Ready(Ok(None));
             }
-            if self.request.is_backlogged()
-                || self.response.is_backlogged()
-                || self.poll_message(cx)?.is_pending()
-            {
+
+            // No more is read while either direction has too many replies that it has not taken.
+            let is_backlogged = self.request.is_backlogged() || self.response.is_backlogged();
+            if is_backlogged || self.poll_message(cx)?.is_pending() {
                 let Some(timeout) = timeout else { return Poll::Pending };
                 ready!(self.state(direction).poll_timeout(cx, timeout));
                 self.fail_without_reply(Reason::ExtProcTimeout)?;
             } else if self.state(direction).replies.is_empty() && self.has_replies() {
-                cx.waker().wake_by_ref(); // the other direction may already have been polled
+                // The message was for the other direction, which may already have been polled.
+                cx.waker().wake_by_ref();
             }
         }
     }
@@ -310,7 +339,8 @@ impl ProcessorCall {
         self.has_failed_open
     }
 
-    /// Like [`Self::fail`], unless the proxy's overload is the cause: other requests must not make this one skip the processor.
+    /// Ends the call as [`Self::fail`] does, when the processor has not replied. If the proxy's overload is the cause, the
+    /// request fails even with `failOpen`: other requests must not be able to make this one skip the processor.
     fn fail_without_reply(&mut self, reason: Reason) -> Result<(), Stop> {
         if self.stream.as_ref().is_some_and(|stream| stream.is_shed()) {
             self.abort(Reason::Overloaded);
@@ -343,20 +373,20 @@ impl ProcessorCall {
         !self.request.replies.is_empty() || !self.response.replies.is_empty()
     }
 
-    /// Ready when it has handled a message, or the end of the call.
+    /// Reads from the processor. Ready when one message has been handled, or the call has ended.
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Stop>> {
         while let Some(stream) = &mut self.stream {
             match grpc::next_frame(&self.input, self.message_limit) {
-                Ok(Some((message, length))) => {
-                    let (fields, start) = (field_bytes(message), length - message.len());
-                    return Poll::Ready(match ready!(self.poll_decode(cx, start..length, fields))? {
-                        Some(message) => {
-                            self.input.advance(length);
-                            self.on_message(message, length)
-                        }
-                        None => self.fail(Reason::ExtProcFailed),
-                    });
+                Ok(Some((encoded, frame_length))) => {
+                    let field_size = field_bytes(encoded);
+                    let range = frame_length - encoded.len()..frame_length;
+                    let Some(message) = ready!(self.poll_decode(cx, range, field_size))? else {
+                        return Poll::Ready(self.fail(Reason::ExtProcFailed));
+                    };
+                    self.input.advance(frame_length);
+                    return Poll::Ready(self.on_message(message, frame_length));
                 }
+                // The input has no whole message yet.
                 Ok(None) => match ready!(stream.poll_receive(cx)) {
                     Ok(Some(data)) => self.receive(&data)?,
                     Ok(None) if self.input.is_empty() => self.stream = None,
@@ -368,83 +398,92 @@ impl ProcessorCall {
         Poll::Ready(Ok(()))
     }
 
-    /// Decodes the message in this part of the input, which has `fields` bytes besides its body. `None` if it is invalid.
+    /// Decodes the message in this range of the input. `field_size` is its size without any body. `None` if the message
+    /// is invalid, or its fields are too large.
     fn poll_decode(
         &mut self,
         cx: &mut Context<'_>,
-        at: Range<usize>,
-        fields: usize,
+        range: Range<usize>,
+        field_size: usize,
     ) -> Poll<Result<Option<ProcessingResponse>, Stop>> {
-        let decode = |input: &[u8]| ProcessingResponse::decode(input.get(at)?).ok();
-        Poll::Ready(Ok(if fields <= FREE_FIELD_BYTES {
-            decode(&self.input)
-        } else if fields <= MAX_PROCESSOR_FIELD_BYTES {
-            ready!(self.cpu.poll_ready(cx));
-            self.reserve(fields * DECODED_FACTOR)?;
-            self.cpu.run(|| decode(&self.input))
-        } else {
-            None
-        }))
-    }
-
-    fn receive(&mut self, data: &[u8]) -> Result<(), Stop> {
-        self.reserve(data.len()).map(|()| self.input.extend_from_slice(data))
-    }
-
-    /// Reserves this much besides the input.
-    /// Without room the request fails even with `failOpen`, or other requests could make it skip the processor.
-    fn reserve(&mut self, bytes: usize) -> Result<(), Stop> {
-        let (reserved, reservation) = &mut self.reserved;
-        let more = (self.input.len() + bytes).saturating_sub(*reserved);
-        if !reservation.grow(more) {
-            self.abort(Reason::BufferOverflow);
-            return Err(BUFFER_OVERFLOW);
+        let decode = |input: &[u8]| ProcessingResponse::decode(input.get(range)?).ok();
+        if field_size <= FREE_FIELD_BYTES {
+            return Poll::Ready(Ok(decode(&self.input)));
         }
-        *reserved += more;
+        if field_size > MAX_PROCESSOR_FIELD_BYTES {
+            return Poll::Ready(Ok(None));
+        }
+
+        // Many fields take time to decode, and far more memory than their encoding, so both are accounted for.
+        ready!(self.cpu.poll_ready(cx));
+        self.reserve(field_size * DECODED_FACTOR)?;
+        Poll::Ready(Ok(self.cpu.run(|| decode(&self.input))))
+    }
+
+    /// Appends data from the processor to the input.
+    fn receive(&mut self, data: &[u8]) -> Result<(), Stop> {
+        self.reserve(data.len())?;
+        self.input.extend_from_slice(data);
         Ok(())
     }
 
+    /// Makes sure that the input and this many more bytes are reserved.
+    ///
+    /// Without room the request fails even with `failOpen`, or other requests could make it skip the processor.
+    fn reserve(&mut self, bytes: usize) -> Result<(), Stop> {
+        let more = (self.input.len() + bytes).saturating_sub(self.reserved_bytes);
+        if !self.reservation.grow(more) {
+            self.abort(Reason::BufferOverflow);
+            return Err(BUFFER_OVERFLOW);
+        }
+        self.reserved_bytes += more;
+        Ok(())
+    }
+
+    /// Handles a message of the processor: stores its metadata, and queues its reply for the direction that it is about.
+    /// `length` is its encoded size.
     fn on_message(&mut self, message: ProcessingResponse, length: usize) -> Result<(), Stop> {
-        use Direction::{Request as OfRequest, Response as OfResponse};
-        if !self
-            .metadata
-            .write(&self.config.writable_namespaces, message.dynamic_metadata.unwrap_or_default())
-        {
+        let written_metadata = message.dynamic_metadata.unwrap_or_default();
+        if !self.metadata.write(&self.config.writable_namespaces, written_metadata) {
             return self.fail(Reason::ExtProcFailed);
         }
+
         let (direction, reply) = match message.response {
-            Some(Response::RequestHeaders(to)) => {
-                (OfRequest, Reply::Headers(to.response.unwrap_or_default()))
+            Some(Response::RequestHeaders(part)) => {
+                (Direction::Request, Reply::Headers(part.response.unwrap_or_default()))
             }
-            Some(Response::ResponseHeaders(to)) => {
-                (OfResponse, Reply::Headers(to.response.unwrap_or_default()))
+            Some(Response::ResponseHeaders(part)) => {
+                (Direction::Response, Reply::Headers(part.response.unwrap_or_default()))
             }
-            Some(Response::RequestBody(to)) => (OfRequest, Reply::Body(to.response.unwrap_or_default())),
-            Some(Response::ResponseBody(to)) => (OfResponse, Reply::Body(to.response.unwrap_or_default())),
-            Some(Response::RequestTrailers(to)) => {
-                (OfRequest, Reply::Trailers(to.header_mutation.unwrap_or_default()))
+            Some(Response::RequestBody(part)) => {
+                (Direction::Request, Reply::Body(part.response.unwrap_or_default()))
             }
-            Some(Response::ResponseTrailers(to)) => {
-                (OfResponse, Reply::Trailers(to.header_mutation.unwrap_or_default()))
+            Some(Response::ResponseBody(part)) => {
+                (Direction::Response, Reply::Body(part.response.unwrap_or_default()))
             }
-            Some(Response::ImmediateResponse(response)) => {
-                self.stream = None;
-                let reply = mutation::immediate_reply(response, self.grpc_content_type.as_deref());
-                let Ok(reply) = reply else { return Err(self.reject(Reason::ExtProcFailed)) };
-                return Err(LocalReply { reason: self.role.reason(reply.reason), ..reply }.into());
+            Some(Response::RequestTrailers(part)) => {
+                (Direction::Request, Reply::Trailers(part.header_mutation.unwrap_or_default()))
             }
+            Some(Response::ResponseTrailers(part)) => {
+                (Direction::Response, Reply::Trailers(part.header_mutation.unwrap_or_default()))
+            }
+            Some(Response::ImmediateResponse(response)) => return Err(self.on_immediate_response(response)),
             // Envoy ignores a request for more time unless `max_message_timeout` is set, which no policy can do.
             None if message.override_message_timeout.is_some() => return Ok(()),
             None | Some(Response::StreamedImmediateResponse(_)) => return self.fail(Reason::ExtProcFailed),
         };
+
+        // Each message gets one reply, except in full-duplex mode, where it may get any number.
         let state = self.state(direction);
-        let is_duplex = state.mode.is_duplex();
-        if !std::mem::replace(&mut state.expects_reply, is_duplex) {
+        let was_expected = state.expects_reply;
+        state.expects_reply = state.mode.is_duplex();
+        if !was_expected {
             return self.fail(Reason::ExtProcFailed);
         }
         if let (Reply::Headers(_), Some(mode)) = (&reply, message.mode_override) {
             self.override_mode(direction, mode);
         }
+
         let state = self.state(direction);
         state.is_head_pending = false;
         state.reply_bytes += length;
@@ -452,12 +491,21 @@ impl ProcessorCall {
         Ok(())
     }
 
+    /// Ends the call, and returns the processor's own response to the client.
+    fn on_immediate_response(&mut self, response: ImmediateResponse) -> Stop {
+        self.stream = None;
+        match mutation::immediate_reply(response, self.grpc_content_type.as_deref()) {
+            Ok(reply) => LocalReply { reason: self.role.reason(reply.reason), ..reply }.into(),
+            Err(_) => self.reject(Reason::ExtProcFailed),
+        }
+    }
     /// Changes what is sent from now on. A body that is already being sent keeps its mode.
     fn override_mode(&mut self, after: Direction, mode: ProcessingMode) {
         if !self.config.allow_mode_override || self.request.mode.is_duplex() || self.response.mode.is_duplex()
         {
             return;
         }
+
         if after == Direction::Request {
             self.request.mode.change(
                 HeaderSendMode::Default,
@@ -498,22 +546,25 @@ impl DirectionState {
         }
     }
 
+    /// Takes the oldest queued reply, which ends the current wait.
     fn take_reply(&mut self, cx: &Context<'_>) -> Option<Reply> {
         if self.is_backlogged() {
             cx.waker().wake_by_ref(); // the other direction has stopped reading
         }
         let (reply, length) = self.replies.pop_front()?;
-        (self.reply_bytes, self.deadline) = (self.reply_bytes - length, None);
+        self.reply_bytes -= length;
+        self.deadline = None;
         Some(reply)
     }
 
-    /// Only a full-duplex body can have more than one reply waiting.
+    /// Whether so many replies are queued that no more should be read. Only a full-duplex body can have more than one.
     fn is_backlogged(&self) -> bool {
         self.replies.len() > 1 && self.reply_bytes > PROCESSOR_BACKLOG_BYTES
     }
 
     /// Ready when `timeout` has passed since the first call after the last message or reply.
     fn poll_timeout(&mut self, cx: &mut Context<'_>, timeout: Duration) -> Poll<()> {
-        self.timer.poll_until(cx, *self.deadline.get_or_insert_with(|| Instant::now() + timeout))
+        let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + timeout);
+        self.timer.poll_until(cx, deadline)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, ready};
 
-use envoy_types::pb::envoy::service::ext_proc::v3::HeaderMutation;
+use envoy_types::pb::envoy::service::ext_proc::v3::{CommonResponse, HeaderMutation};
 use portcullis_model::Reason;
 
 use super::call::{Direction, ProcessorCall, Reply};
@@ -14,7 +14,7 @@ pub(super) struct ChunkProcessing {
     direction: Direction,
     chunk: BodyChunk,
     awaited: ExpectedReply,
-    /// From the reply to the data. It applies only if the head is still held back.
+    /// The header changes in the reply to the data. They apply only if the head is still held back.
     header_mutation: HeaderMutation,
 }
 
@@ -26,7 +26,7 @@ enum ExpectedReply {
 }
 
 impl ChunkProcessing {
-    /// Sends the first message, if there is any.
+    /// Sends the chunk's data if `sends_data` is set and there is any, or else its trailers if the processor wants those.
     pub(super) fn start(
         call: &mut ProcessorCall,
         direction: Direction,
@@ -36,7 +36,8 @@ impl ChunkProcessing {
         let header_mutation = HeaderMutation::default();
         let mut processing =
             ChunkProcessing { direction, chunk, awaited: ExpectedReply::Body, header_mutation };
-        if !(sends_data && send_data(call, direction, &processing.chunk)) {
+        let has_sent_data = sends_data && send_data(call, direction, &processing.chunk);
+        if !has_sent_data {
             processing.send_trailers(call);
         }
         processing
@@ -56,13 +57,11 @@ impl ChunkProcessing {
         Poll::Ready(Ok((std::mem::take(&mut self.chunk), std::mem::take(&mut self.header_mutation))))
     }
 
+    /// Applies a reply to the chunk. A reply of another kind than the awaited one is a failure of the processor.
     fn on_reply(&mut self, reply: Reply, call: &mut ProcessorCall) -> Result<(), Stop> {
-        let applied = match (std::mem::replace(&mut self.awaited, ExpectedReply::Nothing), reply) {
-            (ExpectedReply::Body, Reply::Body(response)) => replacement(response.body_mutation).map(|data| {
-                self.chunk.data = data.unwrap_or_else(|| self.chunk.data.clone());
-                self.header_mutation = response.header_mutation.unwrap_or_default();
-                self.send_trailers(call);
-            }),
+        let awaited = std::mem::replace(&mut self.awaited, ExpectedReply::Nothing);
+        let applied = match (awaited, reply) {
+            (ExpectedReply::Body, Reply::Body(response)) => self.on_body_reply(response, call),
             (ExpectedReply::Trailers, Reply::Trailers(mutation)) => {
                 mutate_headers(&mutation, self.chunk.trailers.get_or_insert_default())
             }
@@ -71,6 +70,21 @@ impl ChunkProcessing {
         applied.map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed))
     }
 
+    /// Applies the reply to the data, and goes on to the trailers.
+    fn on_body_reply(
+        &mut self,
+        response: CommonResponse,
+        call: &mut ProcessorCall,
+    ) -> Result<(), InvalidMutation> {
+        if let Some(data) = replacement(response.body_mutation)? {
+            self.chunk.data = data;
+        }
+        self.header_mutation = response.header_mutation.unwrap_or_default();
+        self.send_trailers(call);
+        Ok(())
+    }
+
+    /// Sends the chunk's trailers if it has any and the processor wants them, and notes which reply is awaited.
     fn send_trailers(&mut self, call: &mut ProcessorCall) {
         let is_sent = call.mode(self.direction).trailers && send_trailers(call, self.direction, &self.chunk);
         self.awaited = if is_sent { ExpectedReply::Trailers } else { ExpectedReply::Nothing };
@@ -89,6 +103,9 @@ pub(super) fn send_data(call: &mut ProcessorCall, direction: Direction, chunk: &
 
 /// Sends a chunk's trailers. False if it has none.
 pub(super) fn send_trailers(call: &mut ProcessorCall, direction: Direction, chunk: &BodyChunk) -> bool {
-    let trailers = chunk.trailers.as_ref().filter(|trailers| !trailers.is_empty());
-    trailers.inspect(|trailers| call.send_trailers(direction, header_map(Vec::new(), trailers))).is_some()
+    let Some(trailers) = chunk.trailers.as_ref().filter(|trailers| !trailers.is_empty()) else {
+        return false;
+    };
+    call.send_trailers(direction, header_map(Vec::new(), trailers));
+    true
 }

@@ -17,6 +17,7 @@ use crate::filter::{BodyChunk, Stop};
 use crate::host::Host;
 use crate::limits::SMALL_STREAMED_BODY_BYTES;
 
+/// The state machine that processes one head.
 pub(super) struct HeadProcessing {
     direction: Direction,
     step: Step,
@@ -27,9 +28,9 @@ enum Step {
     Start,
     /// Waiting for the reply to the headers.
     Headers,
-    /// The same, while the body is sent too: a full-duplex processor may want all of it before it replies.
+    /// Waiting for the reply to the headers while the body is sent too: a full-duplex processor may want all of it first.
     DuplexHeaders(DuplexSender),
-    /// Collecting the body. The flag allows the part beyond the buffer to pass unprocessed.
+    /// Collecting the body. With `is_partial`, the part beyond the buffer may pass unprocessed.
     Buffering {
         is_partial: bool,
     },
@@ -59,8 +60,13 @@ impl HeadProcessing {
         shared: &SharedCall,
         message: &mut impl HttpMessage,
     ) -> Poll<Result<(), Stop>> {
-        let (direction, buffer) = (self.direction, &mut self.buffer);
-        let mut context = StepContext { direction, shared, call: &mut shared.borrow_mut(), message, buffer };
+        let mut context = StepContext {
+            direction: self.direction,
+            shared,
+            call: &mut shared.borrow_mut(),
+            message,
+            buffer: &mut self.buffer,
+        };
         loop {
             self.step = match &mut self.step {
                 Step::Start => context.start()?,
@@ -75,16 +81,20 @@ impl HeadProcessing {
 }
 
 impl<M: HttpMessage> StepContext<'_, M> {
+    /// Sends the headers, if the processor wants them. Each step returns the next.
     fn start(&mut self) -> Result<Step, Stop> {
-        let (mode, has_body) = (self.call.mode(self.direction), self.has_body());
+        let mode = self.call.mode(self.direction);
+        let has_body = self.has_body();
         if !mode.headers {
             return self.start_body();
         }
         self.call.send_headers(self.direction, self.message.headers(), !has_body);
+
+        // In shadow mode the processor only observes, so nothing waits for a reply.
         if self.call.config().shadow_mode {
             if has_body && mode.body.is_some() {
-                self.message
-                    .stream_body(Box::new(ObservedBody::new(Rc::clone(self.shared), self.direction)))?;
+                let body = ObservedBody::new(Rc::clone(self.shared), self.direction);
+                self.message.stream_body(Box::new(body))?;
             }
             return Ok(Step::Done);
         }
@@ -92,10 +102,12 @@ impl<M: HttpMessage> StepContext<'_, M> {
         Ok(if is_duplex { Step::DuplexHeaders(DuplexSender::new(self.direction)) } else { Step::Headers })
     }
 
+    /// Waits for the reply to the headers, and applies it.
     fn poll_headers(&mut self, cx: &mut Context<'_>) -> Poll<Result<Step, Stop>> {
         // As in Envoy, the message timeout does not apply in full-duplex mode.
         let is_duplex = self.call.mode(self.direction).is_duplex();
         let timeout = if is_duplex { self.call.duplex_timeout() } else { self.call.config().message_timeout };
+
         Poll::Ready(match ready!(self.call.poll_reply(cx, self.direction, Some(timeout)))? {
             Some(Reply::Headers(response)) => match self.apply(response)? {
                 ResponseStatus::Continue => self.start_body(),
@@ -106,7 +118,8 @@ impl<M: HttpMessage> StepContext<'_, M> {
         })
     }
 
-    /// The body has left for the processor, so it has to pass a [`DuplexBody`] even if the call has ended.
+    /// Waits for the reply to the headers while it sends the body. Some of the body has then left for the processor, so
+    /// it has to pass a [`DuplexBody`] even if the call has ended.
     fn poll_duplex_headers(
         &mut self,
         cx: &mut Context<'_>,
@@ -126,11 +139,14 @@ impl<M: HttpMessage> StepContext<'_, M> {
     /// Applies a reply to the headers.
     fn apply(&mut self, response: CommonResponse) -> Result<ResponseStatus, Stop> {
         let status = response.status();
-        let body = response.body_mutation.filter(|_| status == ResponseStatus::ContinueAndReplace);
+        // The reply to the headers may replace the body only with this status.
+        let body_mutation =
+            if status == ResponseStatus::ContinueAndReplace { response.body_mutation } else { None };
         let mut mutation = response.header_mutation.unwrap_or_default();
         self.call.role().restrict(&mut mutation);
+
         let body = mutate_headers(&mutation, self.message)
-            .and_then(|()| replacement(body))
+            .and_then(|()| replacement(body_mutation))
             .map_err(|InvalidMutation| self.call.reject(Reason::ExtProcFailed))?;
         if let Some(body) = body {
             self.message.set_body(BodyChunk::last(body))?;
@@ -138,14 +154,18 @@ impl<M: HttpMessage> StepContext<'_, M> {
         Ok(status)
     }
 
+    /// Starts on the body, as its mode says. Only a buffered body holds the head back any longer.
     fn start_body(&mut self) -> Result<Step, Stop> {
-        // Envoy usually has a small body by now, and then lets the reply to it change the head.
-        let small = SMALL_STREAMED_BODY_BYTES.min(self.buffer.limit()) as u64;
-        let is_small = self.message.body_length().is_some_and(|length| length <= small);
+        if !self.has_body() {
+            return Ok(Step::Done);
+        }
+
+        // A small streamed body is buffered too. Envoy usually has it by now, and then lets its reply change the head.
+        let small_limit = SMALL_STREAMED_BODY_BYTES.min(self.buffer.limit()) as u64;
+        let is_small = self.message.body_length().is_some_and(|length| length <= small_limit);
         match self.call.mode(self.direction).body {
-            _ if !self.has_body() => {}
-            None => self.stream(false)?,
-            Some(BodySendMode::Streamed) if !is_small => self.stream(true)?,
+            None => self.stream_trailers()?,
+            Some(BodySendMode::Streamed) if !is_small => self.stream_data()?,
             Some(BodySendMode::Streamed | BodySendMode::Buffered) => {
                 return Ok(Step::Buffering { is_partial: false });
             }
@@ -158,15 +178,20 @@ impl<M: HttpMessage> StepContext<'_, M> {
         Ok(Step::Done)
     }
 
+    /// Collects the body, and sends it to the processor.
     fn poll_buffer(&mut self, cx: &mut Context<'_>, is_partial: bool) -> Poll<Result<Step, Stop>> {
         let chunk = ready!(self.buffer.poll_fill(cx, self.message))?;
         if !chunk.is_last && !is_partial {
             let status = if self.direction == Direction::Request { 413 } else { 500 };
             return Poll::Ready(Err(Stop::Error { status, reason: Reason::BodyTooLarge }));
         }
-        Poll::Ready(Ok(Step::Body(Box::new(ChunkProcessing::start(self.call, self.direction, chunk, true)))))
+
+        let sends_data = true;
+        let processing = ChunkProcessing::start(self.call, self.direction, chunk, sends_data);
+        Poll::Ready(Ok(Step::Body(Box::new(processing))))
     }
 
+    /// Waits for the replies to the buffered body, and applies them to the body and the head.
     fn poll_body(
         &mut self,
         cx: &mut Context<'_>,
@@ -177,17 +202,29 @@ impl<M: HttpMessage> StepContext<'_, M> {
         self.message.set_body(chunk)?;
         mutate_headers(&mutation, self.message)
             .map_err(|InvalidMutation| self.call.reject(Reason::ExtProcFailed))?;
+
         if !is_whole {
-            self.stream(false)?;
+            self.stream_trailers()?;
         }
         Poll::Ready(Ok(Step::Done))
     }
 
-    /// Has the processor see the rest of the body, or only its trailers, if it wants those.
-    fn stream(&mut self, sends_data: bool) -> Result<(), Stop> {
-        if !sends_data && !self.call.mode(self.direction).trailers {
+    /// Has the processor see the rest of the body while it streams, and then its trailers if it wants those.
+    fn stream_data(&mut self) -> Result<(), Stop> {
+        let sends_data = true;
+        self.message.stream_body(Box::new(StreamedBody::new(
+            Rc::clone(self.shared),
+            self.direction,
+            sends_data,
+        )))
+    }
+
+    /// Lets the rest of the body pass unprocessed, and has the processor see the trailers if it wants those.
+    fn stream_trailers(&mut self) -> Result<(), Stop> {
+        if !self.call.mode(self.direction).trailers {
             return Ok(());
         }
+        let sends_data = false;
         self.message.stream_body(Box::new(StreamedBody::new(
             Rc::clone(self.shared),
             self.direction,

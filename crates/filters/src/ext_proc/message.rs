@@ -12,6 +12,7 @@ use crate::filter::{BodyChunk, Response, Stop};
 use crate::host::Host;
 use crate::request_values::set_target;
 
+/// A request or a response, as external processing reads and changes it.
 pub(super) trait HttpMessage: BodySource + MutableHeaders {
     /// The headers and pseudo-headers, as the processor is sent them.
     fn headers(&mut self) -> HeaderMap;
@@ -19,8 +20,10 @@ pub(super) trait HttpMessage: BodySource + MutableHeaders {
     /// The length of the body, if it is known.
     fn body_length(&mut self) -> Option<u64>;
 
+    /// Replaces the body with a last chunk, or puts any other chunk before the rest of it.
     fn set_body(&mut self, chunk: BodyChunk) -> Result<(), Stop>;
 
+    /// Passes the body through a filter while it streams.
     fn stream_body(&mut self, filter: Box<dyn BodyFilter>) -> Result<(), Stop>;
 }
 
@@ -44,16 +47,22 @@ fn body_length(framing: Framing) -> Option<u64> {
     }
 }
 
+/// The request of a filter host, as an `HttpMessage`.
 pub(super) struct HostedRequest<'h, H>(pub(super) &'h mut H);
 
 impl<H: Host> HttpMessage for HostedRequest<'_, H> {
     fn headers(&mut self) -> HeaderMap {
         let scheme = entry(":scheme", if self.0.connection().is_tls { b"https" } else { b"http" });
         let request = &*self.0.request();
-        let derived = |name: &str| Some(entry(name, &header(request, name)?));
-        let start =
-            [derived(":authority"), derived(":path"), derived(":method"), Some(scheme), derived("upgrade")];
-        header_map(start.into_iter().flatten().collect(), &request.fields)
+        let from_request = |name: &str| Some(entry(name, &header(request, name)?));
+        let pseudo_headers = [
+            from_request(":authority"),
+            from_request(":path"),
+            from_request(":method"),
+            Some(scheme),
+            from_request("upgrade"),
+        ];
+        header_map(pseudo_headers.into_iter().flatten().collect(), &request.fields)
     }
 
     fn body_length(&mut self) -> Option<u64> {

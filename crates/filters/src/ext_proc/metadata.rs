@@ -24,6 +24,7 @@ impl MetadataAccess {
         MetadataAccess { metadata, sizes: HashMap::new(), total_size: 0 }
     }
 
+    /// The metadata of the namespaces that the processor may read.
     pub(super) fn read(&self, accessible: &[Arc<str>]) -> Metadata {
         let filter_metadata = self.metadata.read(|namespaces| {
             let present =

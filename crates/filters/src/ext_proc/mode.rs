@@ -18,10 +18,13 @@ impl SendMode {
         self.body == Some(BodySendMode::FullDuplexStreamed)
     }
 
-    /// `Default` keeps a setting. A body mode has no such value.
+    /// Applies a processor's override. For headers and trailers, `Default` keeps the setting. A body mode has no such value.
     pub(super) fn change(&mut self, headers: HeaderSendMode, body: ProtoBodyMode, trailers: HeaderSendMode) {
-        for (setting, mode) in [(&mut self.headers, headers), (&mut self.trailers, trailers)] {
-            *setting = mode == HeaderSendMode::Send || (mode == HeaderSendMode::Default && *setting);
+        if headers != HeaderSendMode::Default {
+            self.headers = headers == HeaderSendMode::Send;
+        }
+        if trailers != HeaderSendMode::Default {
+            self.trailers = trailers == HeaderSendMode::Send;
         }
         self.body = match body {
             ProtoBodyMode::None | ProtoBodyMode::Grpc => None,

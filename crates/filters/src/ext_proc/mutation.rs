@@ -41,15 +41,19 @@ pub(super) fn mutate_headers(
     if mutation.remove_headers.len() + mutation.set_headers.len() > MAX_HEADER_MUTATIONS {
         return Err(InvalidMutation);
     }
+
     for name in mutation.remove_headers.iter().filter(|name| !name.starts_with(':')) {
         if let Some(name) = mutable_name(name)? {
             headers.fields().remove(name.as_str().as_bytes());
         }
     }
+
     for option in &mutation.set_headers {
         let Some(header) = &option.header else { continue };
         let value = HeaderValue::new(&header.raw_value).ok_or(InvalidMutation)?;
         let appends = option.append.as_ref().is_some_and(|append| append.value);
+
+        // A pseudo-header can only be replaced.
         if !header.key.starts_with(':') {
             let Some(name) = mutable_name(&header.key)? else { continue };
             let action = if appends { HeaderAction::Append } else { HeaderAction::Set };
@@ -61,11 +65,15 @@ pub(super) fn mutate_headers(
     Ok(())
 }
 
-/// The name, unless it is that of the host, of the framing, or of a header that a proxy uses internally.
+/// Parses a header name. `Ok(None)` if a processor may not change the header: Host, hop-by-hop and framing headers, and
+/// those that a proxy uses internally.
 fn mutable_name(name: &str) -> Result<Option<HeaderName>, InvalidMutation> {
     let name = HeaderName::new(name).ok_or(InvalidMutation)?;
     let is_internal = ["x-envoy", "x-portcullis-"].iter().any(|prefix| name.as_str().starts_with(prefix));
-    Ok((!is_internal && name.as_str() != "host" && !name.is_hop_by_hop_or_framing()).then_some(name))
+    if is_internal || name.as_str() == "host" || name.is_hop_by_hop_or_framing() {
+        return Ok(None);
+    }
+    Ok(Some(name))
 }
 
 /// The bytes that replace those that the processor was sent. `None` if they stay.
@@ -83,11 +91,14 @@ pub(super) fn immediate_reply(
     response: ImmediateResponse,
     grpc_content_type: Option<&[u8]>,
 ) -> Result<LocalReply, InvalidMutation> {
-    let status = response.status.and_then(|status| u16::try_from(status.code).ok());
-    let status = status.filter(|status| (200..=599).contains(status)).unwrap_or(200);
+    let requested_status = response.status.and_then(|status| u16::try_from(status.code).ok());
+    let status = requested_status.filter(|status| (200..=599).contains(status)).unwrap_or(200);
+
     let mut reply = match grpc_content_type {
         Some(content_type) => {
-            let code = response.grpc_status.map_or(grpc::error_status(status).1.into(), |code| code.status);
+            let (_, implied_code) = grpc::error_status(status);
+            let code = response.grpc_status.map_or(implied_code.into(), |code| code.status);
+            // The body becomes `grpc-message`, which is percent-encoded.
             let mut message = Vec::new();
             percent_encode(&mut message, &response.body, |byte| {
                 byte == b'%' || !(b' '..=b'~').contains(&byte)
@@ -96,6 +107,7 @@ pub(super) fn immediate_reply(
         }
         None => LocalReply { body: response.body.into(), ..LocalReply::new(status, Reason::ExtProcResponse) },
     };
+
     mutate_headers(&response.headers.unwrap_or_default(), &mut reply.headers)?;
     if !reply.body.is_empty() && !reply.headers.has(Known::ContentType) {
         reply.headers.push_known(Known::ContentType, b"text/plain");

@@ -14,7 +14,7 @@ const CHUNK_OVERHEAD: usize = 64;
 pub(super) struct OutstandingBody {
     sent_bytes: usize,
     returned_bytes: usize,
-    /// All that was sent. It ends with the first returned byte, because a picker may rewrite the body.
+    /// A copy of all that was sent. It is dropped with the first returned byte, because a picker may rewrite the body.
     copy: Option<BodyCopy>,
 }
 
@@ -24,12 +24,13 @@ struct BodyCopy {
 }
 
 impl OutstandingBody {
-    /// It keeps a copy only if it has a reservation for that.
+    /// A body of which nothing has been sent. A copy is kept only if there is a reservation for it.
     pub(super) fn new(reservation: Option<Box<dyn Reservation>>) -> OutstandingBody {
         let copy = reservation.map(|reservation| BodyCopy { chunks: VecDeque::new(), reservation });
         OutstandingBody { sent_bytes: 0, returned_bytes: 0, copy }
     }
 
+    /// Counts a chunk that was sent to the picker, and adds it to the copy. A copy that does not fit is given up.
     pub(super) fn on_sent(&mut self, data: &Bytes) {
         self.sent_bytes = self.sent_bytes.saturating_add(data.len());
         let Some(copy) = &mut self.copy else { return };
@@ -47,7 +48,7 @@ impl OutstandingBody {
         }
     }
 
-    /// Whether nothing is lost without the picker.
+    /// Whether the body can continue whole without the picker.
     pub(super) fn is_recoverable(&self) -> bool {
         self.copy.is_some() || self.sent_bytes == self.returned_bytes
     }
