@@ -1,5 +1,7 @@
-//! External authorization: a request passes only if a service allows it. The ExternalAuth filter and a SecurityPolicy's `extAuth`
-//! differ in the latter's options, and so in what happens when the check fails.
+//! External authorization: a request passes only if a service allows it.
+//!
+//! This serves both the Gateway API's ExternalAuth filter and a SecurityPolicy's `extAuth`. Only the latter has options,
+//! which among other things decide what happens when the check fails.
 
 mod grpc;
 mod http;
@@ -35,10 +37,13 @@ pub(crate) struct ExternalAuthFilter {
     service: ServiceId,
     protocol: AuthProtocol,
     convention: Convention,
+    /// The request's headers that the service is sent.
     request_headers: Vec<HeaderName>,
-    /// In bytes; 0 if the body is not sent to the service.
+    /// The largest body that is sent to the service, in bytes. 0 if the body is not sent.
     body_limit: usize,
+    /// Whether the headers that an HTTP service returns are removed from the request, instead of being copied to it.
     removes_returned_headers: bool,
+    /// The options of a SecurityPolicy. `None` for the ExternalAuth filter.
     options: Option<Arc<ExtAuthOptions>>,
 }
 
@@ -46,7 +51,7 @@ pub(crate) struct ExternalAuthFilter {
 enum Decision {
     Allow(Mutations),
     Deny(LocalReply),
-    /// It could not decide, which counts as a failed check.
+    /// The service could not decide, which counts as a failed check.
     Error(ServiceError),
 }
 
@@ -63,7 +68,7 @@ struct Mutations {
     removed_headers: Vec<HeaderName>,
     request_headers: Vec<HeaderChange>,
     query: QueryChanges,
-    /// They apply to local replies too.
+    /// The changes to the response's headers. They apply to local replies too.
     response_headers: Vec<HeaderChange>,
     metadata: Option<Struct>,
 }
@@ -87,6 +92,7 @@ impl HttpFilter for ExternalAuthFilter {
         {
             *path_prefix = canonical_path(path_prefix)?.into();
         }
+
         let retry = config.options.as_ref().and_then(|options| options.retry.as_ref());
         let is_forward_auth = context.extras.is_forward_auth(config);
         Ok(ExternalAuthFilter {
@@ -130,23 +136,12 @@ impl ExternalAuthFilter {
         body: Bytes,
     ) -> Result<(), Stop> {
         let subrequest = self.check_request(host, body)?;
-        let mutations = match (self.decide(host, subrequest).await, &self.options) {
-            (Ok(Decision::Allow(mutations)), _) => mutations,
-            (Ok(Decision::Deny(reply)), _) => return Err(reply.into()),
-            (Ok(Decision::Error(_)) | Err(Stop::Error { .. }), Some(options)) if options.fail_open => {
-                fail_open(host, FilterKind::Auth);
-                Mutations::default()
-            }
-            (Ok(Decision::Error(ServiceError { status, headers, body })), options) => {
-                let on_error = options.as_ref().map_or(STATUS_ON_ERROR, |options| options.status_on_error);
-                let status = status.unwrap_or(on_error);
-                return Err(LocalReply { status, reason: Reason::AuthFailed, headers, body }.into());
-            }
-            (Err(Stop::Error { .. }), Some(options)) => return Err(failure(host.request(), options).into()),
-            (Err(stop), _) => return Err(stop),
-        };
+        let decision = self.decide(host, subrequest).await;
+        let mutations = self.enforce(decision, host)?;
+
         if let AuthProtocol::Http { response_headers, .. } = &self.protocol {
-            // Even if the service sets none, because rules and backends trust them to come from it.
+            // The client's values of the listed headers are removed even if the service sets none, because rules and
+            // backends trust these headers to come from the service.
             for name in response_headers.iter().filter(|name| http::is_listable(name)) {
                 set_trusted_header(host.request(), name, None);
                 host.trusted_headers().note([name]);
@@ -155,6 +150,7 @@ impl ExternalAuthFilter {
         mutations.apply(host.request(), response_edits);
         let changed = mutations.request_headers.iter().map(|change| &change.name);
         host.trusted_headers().note(changed.chain(&mutations.removed_headers));
+
         if let Some(metadata) = &mutations.metadata {
             host.metadata().merge(METADATA_NAMESPACE, metadata);
         }
@@ -164,8 +160,34 @@ impl ExternalAuthFilter {
         Ok(())
     }
 
+    /// Turns the result of a check into the changes to an allowed request, or the `Stop` that ends the request.
+    fn enforce(&self, decision: Result<Decision, Stop>, host: &mut impl Host) -> Result<Mutations, Stop> {
+        let has_failed = matches!(decision, Ok(Decision::Error(_)) | Err(Stop::Error { .. }));
+        if has_failed && self.options.as_ref().is_some_and(|options| options.fail_open) {
+            fail_open(host, FilterKind::Auth);
+            return Ok(Mutations::default());
+        }
+
+        match decision {
+            Ok(Decision::Allow(mutations)) => Ok(mutations),
+            Ok(Decision::Deny(reply)) => Err(reply.into()),
+            Ok(Decision::Error(ServiceError { status, headers, body })) => {
+                let on_error =
+                    self.options.as_ref().map_or(STATUS_ON_ERROR, |options| options.status_on_error);
+                let status = status.unwrap_or(on_error);
+                Err(LocalReply { status, reason: Reason::AuthFailed, headers, body }.into())
+            }
+            Err(stop) => match (&stop, &self.options) {
+                (Stop::Error { .. }, Some(options)) => Err(failure(host.request(), options).into()),
+                _ => Err(stop),
+            },
+        }
+    }
+
+    /// Builds the request to the service, in its protocol.
     fn check_request(&self, host: &mut impl Host, body: Bytes) -> Result<Subrequest, Stop> {
-        let (allowed, options) = (&self.request_headers, self.options.as_deref());
+        let allowed = &self.request_headers;
+        let options = self.options.as_deref();
         let built = match &self.protocol {
             AuthProtocol::Http { path_prefix, .. } => {
                 let client = host.client_address().ip();
@@ -179,6 +201,7 @@ impl ExternalAuthFilter {
             }
             AuthProtocol::Grpc => grpc::check_request(host, allowed, &body, options),
         };
+
         let (head, body) = built.map_err(|_| Stop::Error { status: 400, reason: Reason::BadRequest })?;
         let timeout = options.map(|options| options.timeout);
         Ok(Subrequest { service: self.service, head, body, timeout, failure_reason: Reason::AuthFailed })
@@ -188,7 +211,8 @@ impl ExternalAuthFilter {
     async fn decide(&self, host: &mut impl Host, subrequest: Subrequest) -> Result<Decision, Stop> {
         let response = host.send(subrequest).await?;
         let decision = match &self.protocol {
-            // As in Envoy. The ExternalAuth filter passes such a response to the client instead.
+            // With a SecurityPolicy, a 5xx is a failed check, as in Envoy. The ExternalAuth filter passes such a
+            // response to the client instead.
             AuthProtocol::Http { .. } if self.options.is_some() && response.head.status() >= 500 => None,
             AuthProtocol::Http { response_headers, .. } => {
                 let returned = if self.removes_returned_headers {
@@ -212,7 +236,7 @@ fn failure(request: &RequestHead, options: &ExtAuthOptions) -> LocalReply {
 }
 
 impl Decision {
-    /// A status below 300 becomes 403, so that a denial never looks like success.
+    /// A denial with this response. A status below 300 becomes 403, so that a denial never looks like success.
     fn deny(status: u16, headers: Fields, body: Bytes) -> Decision {
         let status = if status < 300 { 403 } else { status };
         Decision::Deny(LocalReply { status, reason: Reason::AuthDenied, headers, body })
@@ -220,6 +244,7 @@ impl Decision {
 }
 
 impl Mutations {
+    /// Changes the request, and notes the changes for its response.
     fn apply(&self, request: &mut RequestHead, response_edits: &mut HeaderEdits) {
         for name in &self.removed_headers {
             request.fields.remove(name.as_str().as_bytes());

@@ -24,7 +24,7 @@ const NAMESPACE: &str = EndpointPicker::METADATA_NAMESPACE;
 pub(crate) struct EndpointPickerFilter {
     config: Arc<ExternalProcessor>,
     service: ServiceId,
-    /// Expands to the endpoint of the last attempt.
+    /// The format that expands to the endpoint of the last attempt, which is reported to the picker.
     served: Option<Arc<FormatString>>,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct EndpointPickerFilter {
 pub(crate) struct PickedRequest {
     response: PendingResponse,
     metadata: DynamicMetadata,
-    /// `None` once the endpoint has been reported.
+    /// The format for the endpoint that served the request. `None` once that has been reported.
     served: Option<Arc<FormatString>>,
 }
 
@@ -59,7 +59,7 @@ impl HttpFilter for EndpointPickerFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<PickedRequest>, Stop> {
-        // Whatever names an endpoint afterwards is the picker's.
+        // Remove any destination from the client or an earlier filter, so that only the picker can name one.
         host.request().fields.remove(EndpointPicker::DESTINATION.as_bytes());
         let metadata = host.metadata();
         metadata.remove(NAMESPACE);
@@ -74,14 +74,20 @@ impl HttpFilter for EndpointPickerFilter {
     }
 }
 
-/// The list in the picker's metadata, or else in the header that it has set. The endpoint receives it in that header.
+/// The endpoints that the picker has listed: in its metadata, or else in the header that it has set. Either way, the
+/// endpoint receives the list in that header.
 fn destinations(host: &mut impl Host, metadata: &DynamicMetadata) -> Vec<SocketAddr> {
     let fields = &mut host.request().fields;
     let name = EndpointPicker::DESTINATION;
-    let written = metadata.read_entry(NAMESPACE, name, |list| HeaderValue::new(list.as_str()?.as_bytes()));
-    if let Some(list) = written.flatten().filter(|list| !list.as_bytes().is_empty()) {
+
+    let from_metadata =
+        metadata.read_entry(NAMESPACE, name, |list| HeaderValue::new(list.as_str()?.as_bytes()));
+    if let Some(list) = from_metadata.flatten()
+        && !list.as_bytes().is_empty()
+    {
         fields.set(name.as_bytes(), list.as_bytes());
     }
+
     let list = fields.get_all(name.as_bytes()).next().and_then(|list| str::from_utf8(list).ok());
     list.map(parse_list).unwrap_or_default()
 }
@@ -102,12 +108,13 @@ impl ResponseHooks for PickedRequest {
         cx: &mut Context<'_>,
         response: &mut Response<'_>,
     ) -> Poll<Result<(), Stop>> {
+        // On the first poll, tell the picker through the metadata which endpoint has served the request.
         if let Some(served) = self.served.take() {
             let endpoint = response.context.formatter.expand(&served, None, "");
             if !endpoint.is_empty() {
                 self.metadata.set(NAMESPACE, EndpointPicker::SERVED, endpoint.into());
             }
-            // Tokens that arrive together share a message.
+            // A model's tokens that arrive together share one message to the picker.
             *response.wants_batches = response.has_body();
         }
         self.response.poll_response_head(cx, response)

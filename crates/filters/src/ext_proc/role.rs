@@ -22,7 +22,8 @@ impl Role {
         }
     }
 
-    /// Drops the changes that it may not make. A picker follows authorization, which has judged the path.
+    /// Drops the changes that this role may not make. A picker may not change the path, because it runs after
+    /// authorization, which has judged that path.
     pub(super) fn restrict(self, mutation: &mut HeaderMutation) {
         if self == Role::Picker {
             let headers = &mut mutation.set_headers;

@@ -1,10 +1,11 @@
-//! The size of a processor's message besides its body, found without decoding it.
+//! Finds the size of a processor's message without its body, before the message is decoded.
 //!
-//! A body is only copied, but two bytes of any other field can become a whole struct.
+//! That size bounds the cost of decoding: a body is only copied, but two bytes of any other field can become a whole
+//! struct.
 
 use prost::decode_length_delimiter as read_varint;
 
-/// The bytes of memory that one encoded byte of those fields may take.
+/// The bytes of memory that one encoded byte outside the body may take once it is decoded.
 pub(super) const DECODED_FACTOR: usize = 64;
 
 /// Fields of up to this many bytes are decoded without counting their memory and time.
@@ -12,25 +13,39 @@ pub(super) const FREE_FIELD_BYTES: usize = 4 << 10;
 
 /// The bytes of an encoded `ProcessingResponse` that are not a body.
 pub(crate) fn field_bytes(message: &[u8]) -> usize {
-    // Fields 1 to 4 are the replies to headers and bodies, and 7 is `immediate_response`. Field 3 of the latter is `body`,
-    // and that of the former's `response` is `body_mutation`.
-    let common_response = field(message, &[1, 2, 3, 4]).and_then(|reply| field(reply, &[1]));
-    let body = common_response.or_else(|| field(message, &[7])).and_then(|response| field(response, &[3]));
+    // The field numbers of `envoy.service.ext_proc.v3`.
+    /// In `ProcessingResponse`: the replies to the headers and the body of a request and of a response.
+    const REPLIES: &[usize] = &[1, 2, 3, 4];
+    /// In `ProcessingResponse`: `immediate_response`.
+    const IMMEDIATE_RESPONSE: &[usize] = &[7];
+    /// In a reply: `response`.
+    const COMMON_RESPONSE: &[usize] = &[1];
+    /// `body_mutation` in a `CommonResponse`, and `body` in an `ImmediateResponse`.
+    const BODY: &[usize] = &[3];
+
+    let common_response = field(message, REPLIES).and_then(|reply| field(reply, COMMON_RESPONSE));
+    let response = common_response.or_else(|| field(message, IMMEDIATE_RESPONSE));
+    let body = response.and_then(|response| field(response, BODY));
     message.len() - body.map_or(0, <[u8]>::len)
 }
 
 /// The first length-delimited field with one of these numbers.
 fn field<'m>(mut message: &'m [u8], numbers: &[usize]) -> Option<&'m [u8]> {
-    /// More than any of these messages defines.
+    /// The most fields that are looked at. It is more than any of these messages defines.
     const MAX_FIELDS: usize = 16;
     const VARINT: usize = 0;
     const LENGTH_DELIMITED: usize = 2;
+
     for _ in 0..MAX_FIELDS {
-        let (key, value) = (read_varint(&mut message).ok()?, read_varint(&mut message).ok()?);
-        match key & 7 {
+        let key = read_varint(&mut message).ok()?;
+        let field_number = key >> 3;
+        let wire_type = key & 7;
+        // For a varint field this is its value, which is thereby skipped.
+        let length = read_varint(&mut message).ok()?;
+        match wire_type {
             VARINT => {}
-            LENGTH_DELIMITED if numbers.contains(&(key >> 3)) => return message.get(..value),
-            LENGTH_DELIMITED => message = message.get(value..)?,
+            LENGTH_DELIMITED if numbers.contains(&field_number) => return message.get(..length),
+            LENGTH_DELIMITED => message = message.get(length..)?,
             _ => return None,
         }
     }

@@ -14,11 +14,11 @@ use crate::body::{BodyFilter, BodySource};
 use crate::filter::{BodyChunk, Stop};
 use crate::limits::MAX_DUPLEX_CHUNK_BYTES;
 
-/// Each chunk waits for the processor's reply, and the next is not read until then.
+/// A body in `Streamed` mode: each chunk waits for the processor's reply, and the next is not read until then.
 pub(super) struct StreamedBody {
     call: SharedCall,
     direction: Direction,
-    /// Otherwise only the trailers are sent.
+    /// Whether the processor is sent the data. Otherwise it is sent only the trailers.
     sends_data: bool,
     processing: Option<ChunkProcessing>,
 }
@@ -43,7 +43,8 @@ impl BodyFilter for StreamedBody {
                 self.processing.insert(ChunkProcessing::start(call, self.direction, chunk, self.sends_data))
             }
         };
-        let (chunk, _) = ready!(processing.poll(cx, call))?;
+        // The head has been sent, so changes to it are ignored.
+        let (chunk, _header_mutation) = ready!(processing.poll(cx, call))?;
         self.processing = None;
         Poll::Ready(Ok(chunk))
     }
@@ -53,7 +54,7 @@ impl BodyFilter for StreamedBody {
     }
 }
 
-/// The processor is sent the body as fast as it reads, and sends back another.
+/// A body in full-duplex mode: the processor is sent the body as fast as it reads, and sends back another.
 pub(super) struct DuplexBody {
     call: SharedCall,
     sender: DuplexSender,
@@ -64,7 +65,7 @@ pub(super) struct DuplexBody {
 pub(super) struct DuplexSender {
     direction: Direction,
     has_sent_end: bool,
-    /// Those that were sent. The reply to them ends the new body.
+    /// The trailers that were sent. The reply to them ends the new body.
     trailers: Option<Fields>,
 }
 
@@ -89,21 +90,29 @@ impl DuplexSender {
             };
             self.send(call, chunk);
         }
-        let timeout = (!waits_for_source).then(|| call.duplex_timeout());
+
+        // A processor that has been sent all there is so far may be waiting for more, so then it has no timeout.
+        let timeout = if waits_for_source { None } else { Some(call.duplex_timeout()) };
         let reply = ready!(call.poll_reply(cx, self.direction, timeout))?;
-        if reply.is_none() && !call.outstanding(self.direction).is_some_and(|body| body.is_recoverable()) {
-            return Poll::Ready(Err(call.reject(Reason::ExtProcFailed)));
+        if reply.is_none() {
+            let is_recoverable = call.outstanding(self.direction).is_some_and(|body| body.is_recoverable());
+            if !is_recoverable {
+                return Poll::Ready(Err(call.reject(Reason::ExtProcFailed)));
+            }
         }
         Poll::Ready(Ok(reply))
     }
 
+    /// Sends a chunk to the processor, with its trailers if it has any.
     fn send(&mut self, call: &mut ProcessorCall, mut chunk: BodyChunk) {
         if let Some(outstanding) = call.outstanding(self.direction) {
             outstanding.on_sent(&chunk.data);
         }
-        // An earlier filter may have buffered the whole body.
+
+        // A large chunk is split. An earlier filter may have buffered the whole body.
         while chunk.data.len() > MAX_DUPLEX_CHUNK_BYTES {
-            call.send_body(self.direction, &chunk.data.split_to(MAX_DUPLEX_CHUNK_BYTES), false);
+            let end_of_stream = false;
+            call.send_body(self.direction, &chunk.data.split_to(MAX_DUPLEX_CHUNK_BYTES), end_of_stream);
         }
         send_data(call, self.direction, &chunk);
         if send_trailers(call, self.direction, &chunk) {
@@ -112,7 +121,25 @@ impl DuplexSender {
         self.has_sent_end = chunk.is_last;
     }
 
-    /// The next chunk after the call has ended: of those that were not returned, and then of the source.
+    /// The chunk of the new body that a reply carries. Fails if the reply is not one of full-duplex mode.
+    fn chunk_of(&mut self, reply: Reply) -> Result<BodyChunk, InvalidMutation> {
+        match reply {
+            Reply::Body(response) => match response.body_mutation.and_then(|mutation| mutation.mutation) {
+                Some(Mutation::StreamedResponse(part)) => {
+                    Ok(BodyChunk { data: part.body.into(), is_last: part.end_of_stream, trailers: None })
+                }
+                _ => Err(InvalidMutation),
+            },
+            Reply::Trailers(mutation) => {
+                let mut trailers = self.trailers.take().unwrap_or_default();
+                mutate_headers(&mutation, &mut trailers)?;
+                Ok(BodyChunk { is_last: true, trailers: Some(trailers), ..BodyChunk::default() })
+            }
+            Reply::Headers(_) => Err(InvalidMutation),
+        }
+    }
+
+    /// The next chunk after the call has ended: first those that were sent and not returned, and then the source's.
     fn poll_unprocessed(
         &mut self,
         cx: &mut Context<'_>,
@@ -146,24 +173,8 @@ impl BodyFilter for DuplexBody {
         let Some(reply) = ready!(self.sender.poll_reply(cx, call, source))? else {
             return self.sender.poll_unprocessed(cx, call, source);
         };
-        let chunk = match reply {
-            Reply::Body(response) => match response.body_mutation.and_then(|mutation| mutation.mutation) {
-                Some(Mutation::StreamedResponse(part)) => {
-                    Ok(BodyChunk { data: part.body.into(), is_last: part.end_of_stream, trailers: None })
-                }
-                _ => Err(InvalidMutation),
-            },
-            Reply::Trailers(mutation) => {
-                let mut trailers = self.sender.trailers.take().unwrap_or_default();
-                mutate_headers(&mutation, &mut trailers).map(|()| BodyChunk {
-                    is_last: true,
-                    trailers: Some(trailers),
-                    ..BodyChunk::default()
-                })
-            }
-            Reply::Headers(_) => Err(InvalidMutation),
-        };
-        let chunk = chunk.map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed))?;
+        let chunk =
+            self.sender.chunk_of(reply).map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed))?;
         if let Some(outstanding) = call.outstanding(self.sender.direction) {
             outstanding.on_returned(chunk.data.len());
         }
@@ -174,7 +185,7 @@ impl BodyFilter for DuplexBody {
     }
 }
 
-/// In shadow mode, the processor is sent a copy of each chunk.
+/// A body in shadow mode: the processor is sent a copy of each chunk, and cannot change it.
 pub(super) struct ObservedBody {
     call: SharedCall,
     direction: Direction,

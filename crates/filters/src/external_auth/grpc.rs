@@ -1,6 +1,7 @@
 //! Authorization over gRPC: `envoy.service.auth.v3.Authorization/Check`.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
@@ -38,12 +39,14 @@ pub(super) fn check_request(
         // Envoy fills either `body` or `raw_body`, depending on its configuration. With both, either kind of service works.
         std::str::from_utf8(body).unwrap_or_default().clone_into(&mut http.body);
     }
+
     let ConnectionIdentities { client_principal, server_principal, destination } = host.identities();
     let mut attributes = AttributeContext {
         source: Some(peer(host.client_address(), client_principal)),
         destination: destination.map(|address| peer(address, server_principal)),
         ..AttributeContext::default()
     };
+
     if let Some(options) = options {
         if allowed_headers.is_empty() {
             add_pseudo_headers(&mut http);
@@ -53,13 +56,15 @@ pub(super) fn check_request(
             extensions.map(|(name, value)| (name.to_string(), value.expose().to_owned())).collect();
         attributes.route_metadata_context = options.route_metadata.as_ref().map(route_metadata);
     }
+
     attributes.request = Some(Request { http: Some(http), time: now() });
     let authority = options.map_or("authorization", |options| &options.authority);
     let head = grpc::call(authority, "/envoy.service.auth.v3.Authorization/Check", [])?;
     Ok((head, grpc::framed(&CheckRequest { attributes: Some(attributes) })))
 }
 
-/// Services that were written for Envoy may read these in place of the fields.
+/// Repeats the method, path, host and scheme as pseudo-headers. Services that were written for Envoy may read these in
+/// place of the message's fields.
 fn add_pseudo_headers(http: &mut HttpRequest) {
     let values = [
         (":authority", &http.host),
@@ -70,6 +75,7 @@ fn add_pseudo_headers(http: &mut HttpRequest) {
     http.headers.extend(values.map(|(name, value)| (name.to_owned(), value.clone())));
 }
 
+/// The route's metadata in the layout that Envoy Gateway gives it.
 fn route_metadata(source: &RouteMetadata) -> core::Metadata {
     let mut resource: Map<String, Value> =
         source.fields.iter().map(|(key, value)| (key.to_string(), Value::from(&**value))).collect();
@@ -96,6 +102,7 @@ fn peer(address: SocketAddr, principal: String) -> Peer {
     Peer { address: Some(address), principal, ..Peer::default() }
 }
 
+/// Describes a request for the Check call. A size of -1 means that the length of the body is unknown.
 fn http_request(request: &RequestHead, allowed_headers: &[HeaderName], body: &Bytes) -> HttpRequest {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let known = |known| text(request.fields.known_value(known).unwrap_or_default());
@@ -128,10 +135,16 @@ fn headers(fields: &Fields, allowed: &[HeaderName]) -> HashMap<String, String> {
         if matches!(name.as_str(), "x-forwarded-method" | "x-forwarded-uri") {
             continue;
         }
-        if allowed.is_empty() || allowed.iter().any(|allowed| allowed.as_str() == name) {
-            let value = String::from_utf8_lossy(value);
-            let join = |earlier: &mut String| *earlier = format!("{earlier},{value}");
-            headers.entry(name).and_modify(join).or_insert_with(|| value.clone().into_owned());
+        if !allowed.is_empty() && !allowed.iter().any(|allowed| allowed.as_str() == name) {
+            continue;
+        }
+
+        let value = String::from_utf8_lossy(value);
+        match headers.entry(name) {
+            Entry::Occupied(mut earlier) => *earlier.get_mut() = format!("{},{value}", earlier.get()),
+            Entry::Vacant(entry) => {
+                entry.insert(value.into_owned());
+            }
         }
     }
     headers
@@ -142,26 +155,29 @@ pub(super) fn decision(response: &Subresponse) -> Option<Decision> {
     let message = grpc::reply(&response.head, &response.trailers, &response.body)?;
     let CheckResponse { status, http_response, dynamic_metadata: metadata } =
         CheckResponse::decode(message).ok()?;
-    let is_ok = status.is_none_or(|status| status.code == 0);
-    match (is_ok, http_response) {
-        (true, Some(HttpResponse::OkResponse(ok))) => {
-            Some(Decision::Allow(Mutations { metadata, ..mutations(&ok)? }))
-        }
-        (true, _) => Some(Decision::Allow(Mutations { metadata, ..Mutations::default() })),
-        (false, Some(HttpResponse::DeniedResponse(denied))) => Some(denial(denied)),
-        (false, Some(HttpResponse::ErrorResponse(error))) => {
-            let status = status_code(&error).filter(|status| *status >= 300);
-            Some(Decision::Error(ServiceError {
-                status,
-                headers: reply_headers(&error),
-                body: error.body.into(),
-            }))
-        }
-        (false, _) => Some(denial(DeniedHttpResponse::default())),
+
+    // The gRPC status in the message decides. `http_response` only has the details.
+    let is_allowed = status.is_none_or(|status| status.code == 0);
+    if is_allowed {
+        let mutations = match http_response {
+            Some(HttpResponse::OkResponse(ok)) => mutations(&ok)?,
+            _ => Mutations::default(),
+        };
+        return Some(Decision::Allow(Mutations { metadata, ..mutations }));
     }
+
+    Some(match http_response {
+        Some(HttpResponse::DeniedResponse(denied)) => denial(denied),
+        Some(HttpResponse::ErrorResponse(error)) => {
+            let status = status_code(&error).filter(|status| *status >= 300);
+            Decision::Error(ServiceError { status, headers: reply_headers(&error), body: error.body.into() })
+        }
+        _ => denial(DeniedHttpResponse::default()),
+    })
 }
 
-/// `None` if a request header is invalid: skipping it would let the client's header of that name pass as the service's.
+/// The changes that the service asks for when it allows a request. `None` if a request header is invalid: skipping it
+/// would let the client's header of that name pass as the service's.
 ///
 /// Source: `OkHttpResponse`. By default, request headers replace existing ones and response headers are appended.
 fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
@@ -169,6 +185,7 @@ fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
     if headers.filter(|header| mutable_name(&header.key).is_some()).any(|header| parse(header).is_none()) {
         return None;
     }
+
     let changes = |options: &[HeaderValueOption], default| {
         options.iter().filter_map(|option| change(option, default)).collect()
     };
@@ -185,6 +202,8 @@ fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
     })
 }
 
+/// The change that an option asks for. `None` if it is invalid, is for a protected header, or has an empty value that is
+/// not to be kept.
 fn change(option: &HeaderValueOption, default: HeaderAction) -> Option<HeaderChange> {
     let (name, value) = parse(option.header.as_ref()?)?;
     if value.as_bytes().is_empty() && !option.keep_empty_value {
@@ -193,6 +212,7 @@ fn change(option: &HeaderValueOption, default: HeaderAction) -> Option<HeaderCha
     mutable_name(name.as_str()).map(|name| HeaderChange { name, value, action: action(option, default) })
 }
 
+/// How an option's value combines with existing ones. `default` applies if the option does not say.
 #[expect(deprecated, reason = "services still send `append`, which takes precedence over `append_action`")]
 fn action(option: &HeaderValueOption, default: HeaderAction) -> HeaderAction {
     match (option.append.as_ref().map(|append| append.value), option.append_action()) {
@@ -212,7 +232,7 @@ fn cleared_name(option: &HeaderValueOption) -> Option<HeaderName> {
     let is_cleared = value.as_bytes().is_empty()
         && !option.keep_empty_value
         && matches!(action(option, HeaderAction::Set), HeaderAction::Set | HeaderAction::SetIfPresent);
-    mutable_name(name.as_str()).filter(|_| is_cleared)
+    if is_cleared { mutable_name(name.as_str()) } else { None }
 }
 
 fn denial(denied: DeniedHttpResponse) -> Decision {
@@ -241,5 +261,5 @@ fn mutable_name(name: &str) -> Option<HeaderName> {
     let is_protected = Known::from_name(name.as_bytes()).is_some_and(|known| {
         KnownSet::NOT_FORWARDED.contains(known) || matches!(known, Known::Host | Known::ContentLength)
     });
-    HeaderName::new(name).filter(|_| !is_protected)
+    if is_protected { None } else { HeaderName::new(name) }
 }

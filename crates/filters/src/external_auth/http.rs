@@ -26,9 +26,9 @@ const NOT_IDENTITY: KnownSet = KnownSet::of(&[
 /// The method of a check, and the statuses that allow the request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Convention {
-    /// Envoy's: the request's own method, and 200.
+    /// Envoy's convention: the check has the request's own method, and only 200 allows.
     ExtAuthz,
-    /// Traefik's and Caddy's: GET, and any 2xx.
+    /// The convention of Traefik and Caddy: the check is a GET, and any 2xx allows.
     ForwardAuth,
 }
 
@@ -51,9 +51,9 @@ impl Convention {
 /// What the headers of the service's response do to an allowed request.
 #[derive(Clone, Copy)]
 pub(super) enum ReturnedHeaders<'a> {
-    /// These replace the request's.
+    /// The listed headers are copied to the request, and replace its own.
     Copy(&'a [HeaderName]),
-    /// None is copied, and the request's headers with the same names are removed.
+    /// No header is copied, and the request's headers with the same names as the returned ones are removed.
     Remove,
 }
 
@@ -76,15 +76,17 @@ pub(super) fn check_request(
     };
     let mut check = RequestHead::new();
     check.start_multiplexed(Version::Http11, pseudo)?;
+
     for name in allowed_headers.iter().map(HeaderName::as_str).chain(["authorization"]) {
         let known = Known::from_name(name.as_bytes());
-        let is_skipped = matches!(known, Some(Known::Host | Known::ContentLength | Known::Expect))
-            || known.is_some_and(|known| KnownSet::NOT_FORWARDED.contains(known))
-            || check.fields.get(name.as_bytes()).is_some();
-        if is_skipped {
+        let is_never_copied = matches!(known, Some(Known::Host | Known::ContentLength | Known::Expect))
+            || known.is_some_and(|known| KnownSet::NOT_FORWARDED.contains(known));
+        // A name may be listed twice.
+        if is_never_copied || check.fields.get(name.as_bytes()).is_some() {
             continue;
         }
-        if let Some(value) = described(request, name, client, allowed_headers) {
+
+        if let Some(value) = generated_value(request, name, client, allowed_headers) {
             check.fields.push(name.as_bytes(), &value);
             continue;
         }
@@ -92,20 +94,24 @@ pub(super) fn check_request(
             check.fields.push(name.as_bytes(), value);
         }
     }
+
     check.fields.push_known(Known::ContentLength, body_length.to_string().as_bytes());
-    check.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)?;
+    let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
+    check.finish_multiplexed(no_limits, false)?;
     Ok(check)
 }
 
-/// The value of a header that describes the request. Services choose their rules by these, so no client may supply one.
-fn described(
+/// The proxy's own value for a header that describes the request. Services choose their rules by these headers, so no
+/// client may supply one. `None` for any other header.
+fn generated_value(
     request: &RequestHead,
     name: &str,
     client: IpAddr,
     allowed_headers: &[HeaderName],
 ) -> Option<Vec<u8>> {
     match name {
-        // Services for Traefik believe the first entry, which the client chooses. Others may count entries from the end.
+        // A service that asks for `X-Forwarded-Uri` was written for Traefik, and believes the first entry of this
+        // header, which the client chooses. Other services may count entries from the end, so they get the whole list.
         "x-forwarded-for" if allowed_headers.iter().any(|other| other.as_str() == "x-forwarded-uri") => {
             Some(client.to_canonical().to_string().into_bytes())
         }
@@ -131,13 +137,11 @@ pub(super) fn decision(
     if !convention.allows(head.status()) {
         return Decision::deny(head.status(), head.fields, body);
     }
+
     let mut mutations = Mutations::default();
     for (name, value, known) in head.fields.iter() {
-        let (Some(name), Some(value)) =
-            (std::str::from_utf8(name).ok().and_then(HeaderName::new), HeaderValue::new(value))
-        else {
-            continue;
-        };
+        let Some(name) = std::str::from_utf8(name).ok().and_then(HeaderName::new) else { continue };
+        let Some(value) = HeaderValue::new(value) else { continue };
         if known == Some(Known::SetCookie) {
             mutations.response_headers.push(HeaderChange {
                 name: name.clone(),
@@ -157,7 +161,7 @@ pub(super) fn decision(
     Decision::Allow(mutations)
 }
 
-/// Whether a backend may take a header with this name for the service's word.
+/// Whether a backend may believe that a header with this name was set by the authorization service.
 fn may_be_identity(name: &HeaderName, known: Option<Known>) -> bool {
     is_listable(name) && !known.is_some_and(|known| NOT_IDENTITY.contains(known))
 }

@@ -8,7 +8,7 @@ use crate::request_values::parameter_name;
 /// Changes to a query: parameters are set first, then removed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct QueryChanges {
-    /// Each replaces the parameters with its name, or is appended.
+    /// Names and values. Each replaces the parameters with its name, or is appended if there are none.
     pub(crate) set: Vec<(String, String)>,
     pub(crate) removed: Vec<String>,
 }
@@ -18,35 +18,35 @@ impl QueryChanges {
         self.set.is_empty() && self.removed.is_empty()
     }
 
-    /// A query that is not UTF-8 is left alone: no rule matches such a request.
+    /// Changes a request's query. A query that is not UTF-8 is left alone: no rule matches such a request.
     pub(crate) fn apply(&self, head: &mut RequestHead) {
         if self.is_empty() {
             return;
         }
         let Ok(query) = std::str::from_utf8(head.query().unwrap_or_default()) else { return };
         let changed = self.changed(query);
-        head.set_query(Some(changed.as_bytes()).filter(|query| !query.is_empty()));
+        head.set_query(if changed.is_empty() { None } else { Some(changed.as_bytes()) });
     }
 
+    /// The query with these changes applied.
     fn changed(&self, query: &str) -> String {
         let mut parts: Vec<String> = match query {
             "" => Vec::new(),
             query => query.split('&').map(str::to_owned).collect(),
         };
+
         for (name, value) in &self.set {
-            let mut new = Some(format!("{}={}", escaped(name, "="), escaped(value, "")));
-            // The first parameter of this name takes the new value and later ones are dropped. With none, append it.
-            parts.retain_mut(|part| match has_name(part, name) {
-                true => new.take().map(|new| *part = new).is_some(),
-                false => true,
-            });
-            parts.extend(new);
+            // The new parameter takes the place of the first one with its name, or else comes last.
+            let position = parts.iter().position(|part| has_name(part, name)).unwrap_or(parts.len());
+            parts.retain(|part| !has_name(part, name));
+            parts.insert(position, format!("{}={}", escaped(name, "="), escaped(value, "")));
         }
         parts.retain(|part| !self.removed.iter().any(|name| has_name(part, name)));
         parts.join("&")
     }
 }
 
+/// Whether a `name=value` part has this name, once both names are decoded.
 fn has_name(part: &str, name: &str) -> bool {
     parameter_name(part).eq(decoded(name))
 }
@@ -64,9 +64,10 @@ fn escaped(text: &str, also: &str) -> String {
             byte if also.as_bytes().contains(byte) => false,
             byte => byte.is_ascii_alphanumeric() || b"-._~!$'()*+,;=:@/?".contains(byte),
         };
-        match is_allowed {
-            true => escaped.push(char::from(*byte)),
-            false => escaped.push_str(&format!("%{byte:02X}")),
+        if is_allowed {
+            escaped.push(char::from(*byte));
+        } else {
+            escaped.push_str(&format!("%{byte:02X}"));
         }
         rest = tail;
     }
