@@ -30,16 +30,21 @@ impl HttpFilter for FaultFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        if let Some(delay) = self.0.delay.filter(|delay| delay.share.samples(host.random())) {
+        if let Some(delay) = self.0.delay
+            && delay.share.samples(host.random())
+        {
             host.sleep(delay.duration).await?;
         }
-        match self.0.abort.filter(|abort| abort.share.samples(host.random())) {
-            Some(abort) => Err(abort_reply(host.request(), abort.status).into()),
-            None => Ok(Next::Continue),
+        if let Some(abort) = self.0.abort
+            && abort.share.samples(host.random())
+        {
+            return Err(abort_reply(host.request(), abort.status).into());
         }
+        Ok(Next::Continue)
     }
 }
 
+/// The response to an aborted request. If a gRPC status is configured and the request is not a gRPC call, it gets 200.
 fn abort_reply(request: &RequestHead, status: AbortStatus) -> LocalReply {
     match status {
         AbortStatus::Http(status) => LocalReply::error(request, status, Reason::FaultAbort, MESSAGE),

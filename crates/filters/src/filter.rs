@@ -18,19 +18,20 @@ use crate::response_override::InternalRedirect;
 
 /// A compiled filter. It is shared by all workers; what it keeps for one request is its `State`.
 pub(crate) trait HttpFilter: Sized {
-    /// Its configuration in the model.
+    /// The filter's configuration in the model.
     type Config;
-    /// Its state for one request, which has the response hooks. [`Infallible`] if it needs none.
+    /// The filter's state for one request, which has the response hooks. [`Infallible`] if it needs none.
     type State: ResponseHooks;
 
-    /// Whether it replies to CORS preflight requests, which are then routed as the actual request would be: by
+    /// Whether the filter replies to CORS preflight requests, which are then routed as the actual request would be: by
     /// `Access-Control-Request-Method` and `Access-Control-Request-Headers`.
     const HANDLES_PREFLIGHT: bool = false;
 
     /// Does all the work that does not depend on the request.
     fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError>;
 
-    /// Whether its response hook may return [`Stop::Redirect`], for which the chain keeps a copy of the request head.
+    /// Whether the filter's response hook may return [`Stop::Redirect`], for which the chain keeps a copy of the request
+    /// head.
     fn redirects_internally(&self) -> bool {
         false
     }
@@ -42,20 +43,22 @@ pub(crate) trait HttpFilter: Sized {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop>;
 
-    /// Whether [`on_request_head`](Self::on_request_head) would return [`Next::Continue`] and have no other effect.
-    /// `false` is always correct: the hook then runs. A filter whose decisions are counted in metrics must keep that.
+    /// Whether [`on_request_head`](Self::on_request_head) would return [`Next::Continue`] and have no other effect, so that
+    /// the chain can skip it.
+    ///
+    /// `false` is always correct: the hook then runs. A filter whose decisions are counted in metrics must return `false`.
     fn passes_unchanged(&self, _request: &RequestHead) -> bool {
         false
     }
 
-    /// Like [`passes_unchanged`](Self::passes_unchanged), but it may also make the hook's changes to the request. If it
-    /// returns `false`, it has made none.
+    /// Does what the request hook would, if that needs no host and lets the request go on. Unlike
+    /// [`passes_unchanged`](Self::passes_unchanged), it may change the request. If it returns `false`, it has changed nothing.
     fn try_on_request_head(&self, request: &mut RequestHead, _client: IpAddr) -> bool {
         self.passes_unchanged(request)
     }
 
-    /// Called in place of the request hooks, or after them, if this or an earlier filter ends the request. Returns the
-    /// state whose response hooks see that reply, as all of Envoy's filters do. `is_own`: this filter ended it.
+    /// Called when this or an earlier filter ends the request. Returns a state whose response hooks are to see the local
+    /// reply, as all of Envoy's filters do. `is_own` says that this filter itself has ended the request.
     fn on_local_reply(&self, _host: &mut impl Host, _is_own: bool) -> Option<Self::State> {
         None
     }
@@ -73,12 +76,12 @@ pub(crate) trait HttpFilter: Sized {
 
 /// How a request continues after a filter has seen its head.
 pub(crate) enum Next<S> {
-    /// With the next filter.
+    /// The request goes on to the next filter.
     Continue,
-    /// With the next filter; this state's hooks are called for the response.
+    /// The request goes on to the next filter, and this state's hooks are called for the response.
     ContinueWith(S),
-    /// With this filter's body hook, once the body has arrived. A body of more than this many bytes is rejected with
-    /// 413.
+    /// The request goes on to this filter's body hook, once the body has arrived. A body of more than this many bytes is
+    /// rejected with 413.
     BufferBody(usize),
 }
 
@@ -133,7 +136,7 @@ pub struct ResponseContext<'r> {
 pub(crate) struct Response<'r> {
     pub(crate) head: &'r mut ResponseHead,
     pub(crate) context: ResponseContext<'r>,
-    /// Whether it is the response to an internal redirect.
+    /// Whether this is the response to an internal redirect.
     pub(crate) follows_redirect: bool,
     pub(crate) framing: &'r mut Framing,
     /// The largest chunk that this filter's body hook wants, in bytes. `None` if the hook is not called.
@@ -142,11 +145,11 @@ pub(crate) struct Response<'r> {
     pub(crate) wants_batches: &'r mut bool,
     /// The body, as the filters nearer to the backend leave it.
     pub(crate) body: &'r mut dyn BodySource,
-    /// What this filter does to it.
+    /// What this filter does to the body.
     pub(crate) body_filters: &'r mut BodyFilters,
 }
 
-/// What a hook takes, it must put back with [`Response::set_body`] or send from a [`BodyFilter`].
+/// Yields the response body. What a hook takes, it must put back with [`Response::set_body`] or send from a [`BodyFilter`].
 impl BodySource for Response<'_> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
         if !self.has_body() {
@@ -170,8 +173,8 @@ impl Response<'_> {
         }
     }
 
-    /// Like [`filter_body`](Response::filter_body), for a hook that costs less with few, large chunks. The proxy joins
-    /// what has already arrived, and never waits for more.
+    /// Passes the body through the body hook as [`filter_body`](Response::filter_body) does, for a hook that costs less
+    /// with few, large chunks. The proxy joins what has already arrived, and never waits for more.
     pub(crate) fn filter_body_in_batches(&mut self) {
         self.filter_body();
         *self.wants_batches = self.has_body();
@@ -182,13 +185,14 @@ impl Response<'_> {
         if self.framing() == Framing::Tunnel {
             return;
         }
-        match [self.head.status(), status].map(|status| matches!(status, 204 | 304)) {
-            [true, false] => {
-                self.head.fields.remove_known(Known::ContentLength);
-                *self.framing = Framing::Length(0); // the new status implies a body
-            }
-            [false, true] => self.set_body(BodyChunk::last(Bytes::new())),
-            _ => {}
+
+        let had_body = !matches!(self.head.status(), 204 | 304);
+        let will_have_body = !matches!(status, 204 | 304);
+        if will_have_body && !had_body {
+            self.head.fields.remove_known(Known::ContentLength);
+            *self.framing = Framing::Length(0); // the new status implies a body
+        } else if had_body && !will_have_body {
+            self.set_body(BodyChunk::last(Bytes::new()));
         }
         self.head.set_status(status);
     }
@@ -226,11 +230,12 @@ impl Response<'_> {
         }
     }
 
-    /// Whether it can have a body, which may be empty.
+    /// Whether the response can have a body, which may be empty.
     pub(crate) fn has_body(&self) -> bool {
         !matches!(self.framing(), Framing::None | Framing::Tunnel)
     }
 
+    /// Makes the body's length unknown, so that it is sent in chunks.
     fn remove_length(&mut self) {
         self.head.fields.remove_known(Known::ContentLength);
         *self.framing = Framing::Chunked;
@@ -240,9 +245,9 @@ impl Response<'_> {
 /// A part of a body.
 #[derive(Clone, Debug, Default)]
 pub struct BodyChunk {
-    /// Its bytes, possibly none.
+    /// The chunk's bytes, possibly none.
     pub data: Bytes,
-    /// Whether the body ends with it.
+    /// Whether the body ends with this chunk.
     pub is_last: bool,
     /// The trailers that follow the last chunk.
     pub trailers: Option<Fields>,
@@ -258,8 +263,8 @@ impl BodyChunk {
     /// The Content-Length of a body that starts with this chunk. `None` if more follows, be it only trailers.
     #[must_use]
     pub fn whole_length(&self) -> Option<u64> {
-        (self.is_last && self.trailers.as_ref().is_none_or(Fields::is_empty))
-            .then_some(self.data.len() as u64)
+        let has_trailers = self.trailers.as_ref().is_some_and(|trailers| !trailers.is_empty());
+        if self.is_last && !has_trailers { Some(self.data.len() as u64) } else { None }
     }
 }
 
@@ -275,7 +280,7 @@ pub enum Stop {
         /// The reason code for logs and metrics.
         reason: Reason,
     },
-    /// The response is to be replaced by that to another request. Only a response head hook returns this.
+    /// The response is to be replaced by the response to another request. Only a response head hook returns this.
     Redirect(Box<InternalRedirect>),
     /// The client disconnected or broke the protocol. Only a [`Host`] returns this, and it keeps the details.
     ClientFailed,
@@ -288,9 +293,9 @@ pub struct LocalReply {
     pub status: u16,
     /// The reason code for logs and metrics.
     pub reason: Reason,
-    /// Its headers. The proxy writes Date and Content-Length itself.
+    /// The reply's headers. The proxy writes Date and Content-Length itself.
     pub headers: Fields,
-    /// Its whole body.
+    /// The reply's whole body.
     pub body: Bytes,
 }
 
@@ -315,11 +320,13 @@ impl LocalReply {
         message: &'static str,
     ) -> LocalReply {
         let (_, grpc_status) = grpc::error_status(status);
-        LocalReply::trailers_only(request, grpc_status.into(), reason, message).unwrap_or_else(|| {
-            let mut reply = LocalReply { body: message.into(), ..LocalReply::new(status, reason) };
-            reply.headers.push_known(Known::ContentType, b"text/plain");
-            reply
-        })
+        if let Some(reply) = LocalReply::trailers_only(request, grpc_status.into(), reason, message) {
+            return reply;
+        }
+
+        let mut reply = LocalReply { body: message.into(), ..LocalReply::new(status, reason) };
+        reply.headers.push_known(Known::ContentType, b"text/plain");
+        reply
     }
 
     /// A trailers-only response. `None` unless the request is a gRPC call.

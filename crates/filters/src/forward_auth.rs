@@ -20,7 +20,7 @@ use crate::variables::Variables;
 
 const FAILED: Stop = Stop::Error { status: 500, reason: Reason::AuthFailed };
 const BAD_REQUEST: Stop = Stop::Error { status: 400, reason: Reason::BadRequest };
-/// The headers that do not fit a request to another host without a body.
+/// The headers that are not copied to the check request, because it goes to another host and has no body.
 const NOT_COPIED: KnownSet =
     KnownSet::NOT_FORWARDED.union(KnownSet::of(&[Known::Host, Known::ContentLength, Known::Expect]));
 
@@ -53,9 +53,12 @@ impl HttpFilter for ForwardAuthFilter {
             failure_reason: Reason::AuthFailed,
         };
         let response = match host.send(check).await {
+            Ok(response) => response.head,
             Err(Stop::Error { .. }) => return Err(FAILED),
-            result => result?.head,
+            Err(stop) => return Err(stop),
         };
+
+        // The service's cookies and the variables from its headers apply even if it denies the request.
         for cookie in response.fields.known_values(Known::SetCookie) {
             response_edits.push(HeaderAction::Append, b"set-cookie", cookie);
         }
@@ -65,18 +68,24 @@ impl HttpFilter for ForwardAuthFilter {
         if !(200..300).contains(&response.status()) {
             return Err(self.denial(&response, host.request(), variables)?.into());
         }
+
+        // The listed headers come only from the service: the client's values are removed even if the service sets none.
         for name in &self.config.response_headers {
             set_trusted_header(host.request(), name, None);
             let name = name.as_str().as_bytes();
-            response.fields.get_all(name).for_each(|value| host.request().fields.push(name, value));
+            for value in response.fields.get_all(name) {
+                host.request().fields.push(name, value);
+            }
         }
         Ok(Next::Continue)
     }
 }
 
 impl ForwardAuthFilter {
+    /// The request to the service: the configured URL, with the client's headers and then the configured ones.
     fn check_request(&self, request: &RequestHead, variables: &Variables) -> Result<RequestHead, Stop> {
-        let (expanded, mut target) = (variables.expand(&self.config.target, request)?, Vec::new());
+        let expanded = variables.expand(&self.config.target, request)?;
+        let mut target = Vec::new();
         percent_encode(&mut target, &expanded, |byte| !byte.is_ascii_graphic() || byte == b'#');
         let mut check = bodiless_request(&self.config.method, self.config.authority.as_bytes(), &target)?;
         for (name, value, known) in request.fields.iter() {
@@ -88,6 +97,8 @@ impl ForwardAuthFilter {
         Ok(check)
     }
 
+    /// The response to a request that the service has denied. Any status but 401 and 403 counts as a failure.
+    ///
     /// The service's body is never passed on, so that a route cannot be used to read from any URL.
     fn denial(
         &self,
@@ -102,7 +113,9 @@ impl ForwardAuthFilter {
             (401, None) => {
                 let mut reply = LocalReply::error(request, 401, Reason::AuthDenied, "Unauthorized");
                 let name = b"www-authenticate";
-                response.fields.get_all(name).for_each(|challenge| reply.headers.push(name, challenge));
+                for challenge in response.fields.get_all(name) {
+                    reply.headers.push(name, challenge);
+                }
                 Ok(reply)
             }
             (403, _) => Ok(LocalReply::error(request, 403, Reason::AuthDenied, "Forbidden")),
@@ -113,12 +126,17 @@ impl ForwardAuthFilter {
 
 /// The head of a request to a service.
 pub(crate) fn bodiless_request(method: &str, authority: &[u8], target: &[u8]) -> Result<RequestHead, Stop> {
-    let (authority, path) = (Some(authority), Some(target));
-    let pseudo = PseudoFields { method: method.as_bytes(), scheme: Some(b"http"), authority, path };
+    let pseudo = PseudoFields {
+        method: method.as_bytes(),
+        scheme: Some(b"http"),
+        authority: Some(authority),
+        path: Some(target),
+    };
     let mut head = RequestHead::new();
     head.start_multiplexed(Version::Http11, pseudo).map_err(|_| BAD_REQUEST)?;
     head.fields.push_known(Known::ContentLength, b"0");
-    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)
-        .map_err(|_| BAD_REQUEST)?;
+
+    let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
+    head.finish_multiplexed(no_limits, false).map_err(|_| BAD_REQUEST)?;
     Ok(head)
 }

@@ -1,4 +1,4 @@
-//! MaxMind databases.
+//! MaxMind databases for GeoIP lookups.
 //!
 //! A database is read into memory by the first request that needs it, off the workers' threads, and again when its file
 //! has changed. The last good version stays in use while the file is unreadable. Without one, requests get 500.
@@ -35,7 +35,7 @@ pub(crate) struct ClientRecord {
     client: IpAddr,
 }
 
-/// All rules that name a file share one copy of it.
+/// The key under which the state registry keeps a database, so that all rules that name a file share one copy of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct DatabasePath(Arc<str>);
 
@@ -48,7 +48,7 @@ struct DatabaseFile {
     cached: Mutex<CachedDatabase>,
     /// The version of the file that was last read. It is locked while the file is being read.
     version: Mutex<Option<FileVersion>>,
-    /// Only reports: the next check is the retry.
+    /// Reports failures to read the file as a problem of the process. It schedules nothing: the next check is the retry.
     reading: Mutex<Option<Retry>>,
 }
 
@@ -69,7 +69,8 @@ impl GeoIpDatabase {
         GeoIpDatabase(registry.get_or_insert(DatabasePath(Arc::clone(path)), DatabaseFile::default))
     }
 
-    /// Waits only if it has to check the file, or for the first check.
+    /// The client's record in the current version of the database. This waits only if this request has to check the file,
+    /// or if the first check has not ended yet.
     pub(crate) async fn record(&self, host: &mut impl Host) -> Result<ClientRecord, Stop> {
         if self.0.claim_check() {
             let file = Arc::clone(&self.0);
@@ -78,13 +79,14 @@ impl GeoIpDatabase {
         while !self.0.is_checked() {
             host.sleep(FIRST_CHECK_POLL).await?;
         }
+
         let reader = lock(&self.0.cached).reader.clone().ok_or(FAILED)?;
         Ok(ClientRecord { reader, client: host.client_address().ip().to_canonical() })
     }
 }
 
 impl ClientRecord {
-    /// `None` if the client has no record, or that lacks the field. Fails if it is corrupt.
+    /// Reads a field of the record. `None` if the client has no record, or that lacks the field. Fails if it is corrupt.
     pub(crate) fn read<'r, T: Deserialize<'r>>(
         &'r self,
         field: &[PathElement<'_>],
@@ -98,7 +100,7 @@ impl ClientRecord {
 }
 
 impl DatabaseFile {
-    /// Whether the caller has to [`check`](Self::check) the file. One request does in each interval.
+    /// Whether the caller has to [`check`](Self::check) the file. In each interval, that falls to one request.
     fn claim_check(&self) -> bool {
         let mut cached = lock(&self.cached);
         let is_due = cached.checked_at.is_none_or(|at| at.elapsed() >= GEO_IP_CHECK_INTERVAL);
@@ -112,21 +114,37 @@ impl DatabaseFile {
         lock(&self.cached).is_checked
     }
 
-    /// Reads the file if it has changed.
+    /// Reads the file if it has changed. If that fails, the previous version stays in use.
     fn check(&self, path: &str) {
         let mut version = lock(&self.version);
         let content = read_if_changed(path, &mut version);
         lock(&self.reading).get_or_insert_with(|| Retry::new(Operation::ReadGeoIp, path)).record(&content);
-        let reader = content.ok().flatten().and_then(|content| {
-            let log = |error: &MaxMindDbError| tracing::warn!(path, %error, "cannot read a GeoIP database");
-            Reader::from_source(content).inspect_err(log).ok()
-        });
+
+        let new_reader = match content {
+            Ok(Some(content)) => parse(path, content),
+            Ok(None) | Err(_) => None,
+        };
+
         let mut cached = lock(&self.cached);
-        cached.reader = reader.map(Arc::new).or(cached.reader.take());
+        if let Some(reader) = new_reader {
+            cached.reader = Some(Arc::new(reader));
+        }
         cached.is_checked = true;
     }
 }
 
+/// Parses a database. `None` if it is invalid, which is logged.
+fn parse(path: &str, content: Vec<u8>) -> Option<Reader> {
+    match Reader::from_source(content) {
+        Ok(reader) => Some(reader),
+        Err(error) => {
+            tracing::warn!(path, %error, "cannot read a GeoIP database");
+            None
+        }
+    }
+}
+
+/// Reads a file, and updates `last_read`. `Ok(None)` if the file still has that version.
 fn read_if_changed(path: &str, last_read: &mut Option<FileVersion>) -> io::Result<Option<Vec<u8>>> {
     let metadata = std::fs::metadata(path)?;
     if !metadata.is_file() || metadata.len() > MAX_GEO_IP_BYTES {
@@ -138,6 +156,7 @@ fn read_if_changed(path: &str, last_read: &mut Option<FileVersion>) -> io::Resul
     if *last_read == version {
         return Ok(None);
     }
+
     let mut content = Vec::with_capacity(metadata.len().try_into().unwrap_or_default());
     File::open(path)?.take(metadata.len()).read_to_end(&mut content)?;
     *last_read = version;

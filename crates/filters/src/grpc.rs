@@ -23,6 +23,7 @@ pub const fn error_status(status: u16) -> (u16, u8) {
     const RESOURCE_EXHAUSTED: u8 = 8;
     const UNAVAILABLE: u8 = 14;
     const UNKNOWN: u8 = 2;
+
     match status {
         400 => (200, INTERNAL),
         401 => (200, UNAUTHENTICATED),
@@ -50,16 +51,23 @@ pub fn call<'m>(
     path: &str,
     metadata: impl IntoIterator<Item = (&'m str, &'m str)>,
 ) -> Result<RequestHead, HeadError> {
-    let (authority, path) = (Some(authority.as_bytes()), Some(path.as_bytes()));
+    let pseudo = PseudoFields {
+        method: b"POST",
+        scheme: Some(b"http"),
+        authority: Some(authority.as_bytes()),
+        path: Some(path.as_bytes()),
+    };
     let mut head = RequestHead::new();
-    head.start_multiplexed(
-        Version::Http2,
-        PseudoFields { method: b"POST", scheme: Some(b"http"), authority, path },
-    )?;
+    head.start_multiplexed(Version::Http2, pseudo)?;
+
     head.fields.push_known(Known::ContentType, b"application/grpc");
     head.fields.push_known(Known::Te, b"trailers");
-    metadata.into_iter().for_each(|(name, value)| head.fields.push(name.as_bytes(), value.as_bytes()));
-    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)?;
+    for (name, value) in metadata {
+        head.fields.push(name.as_bytes(), value.as_bytes());
+    }
+
+    let no_limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
+    head.finish_multiplexed(no_limits, false)?;
     Ok(head)
 }
 
@@ -71,7 +79,7 @@ pub fn framed(message: &impl prost::Message) -> Bytes {
     framed.into()
 }
 
-/// Like [`framed`], for a message that is already encoded.
+/// The body of a unary call, as [`framed`] makes it, for a message that is already encoded.
 #[must_use]
 pub fn frame(message: &[u8]) -> Bytes {
     let mut framed = start_frame(message.len());
@@ -103,7 +111,7 @@ pub fn next_message<M: prost::Message + Default>(
     Ok(Some((M::decode(message).map_err(|_| InvalidMessage)?, length)))
 }
 
-/// Like [`next_message`], without decoding it.
+/// The first message of a stream, still encoded, as [`next_message`] finds it.
 pub(crate) fn next_frame(input: &[u8], limit: usize) -> Result<Option<(&[u8], usize)>, InvalidMessage> {
     let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<PREFIX>() else {
         return Ok(None);
@@ -118,11 +126,16 @@ pub(crate) fn next_frame(input: &[u8], limit: usize) -> Result<Option<(&[u8], us
 /// The response message of a unary call. `None` if the call failed.
 #[must_use]
 pub fn reply<'b>(head: &ResponseHead, trailers: &Fields, body: &'b [u8]) -> Option<&'b [u8]> {
-    let status =
-        [&head.fields, trailers].into_iter().find_map(|fields| fields.known_value(Known::GrpcStatus));
-    let ([0, length @ ..], message) = body.split_first_chunk::<PREFIX>()? else { return None };
+    let grpc_status =
+        head.fields.known_value(Known::GrpcStatus).or_else(|| trailers.known_value(Known::GrpcStatus));
+    if head.status() != 200 || grpc_status != Some(b"0") {
+        return None;
+    }
+
+    // The body must be exactly one uncompressed message.
+    let ([is_compressed, length @ ..], message) = body.split_first_chunk::<PREFIX>()?;
     let is_whole = u32::from_be_bytes(*length) as usize == message.len();
-    (head.status() == 200 && status == Some(b"0") && is_whole).then_some(message)
+    if *is_compressed == 0 && is_whole { Some(message) } else { None }
 }
 
 /// The gRPC status in a response's head or trailers.

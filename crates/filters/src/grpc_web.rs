@@ -23,7 +23,7 @@ const TRAILERS_FLAG: u8 = 0x80;
 #[derive(Debug)]
 pub(crate) struct GrpcWebFilter;
 
-/// How a body is sent. That of the response is the filter's state for a request.
+/// How a gRPC-Web body is encoded. The encoding of the response is the filter's state for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WebEncoding {
     Binary,
@@ -37,11 +37,14 @@ pub fn is_grpc_web(request: &RequestHead) -> bool {
 }
 
 impl WebEncoding {
+    /// The encoding that a request's Content-Type or Accept names. `None` if the header is not a gRPC-Web media type.
     fn named_in(request: &RequestHead, header: Known) -> Option<WebEncoding> {
-        let (prefix, rest) =
-            request.fields.known_value(header)?.split_at_checked("application/grpc-web".len())?;
+        const PREFIX: &[u8] = b"application/grpc-web";
+        let (start, rest) = request.fields.known_value(header)?.split_at_checked(PREFIX.len())?;
+        if !start.eq_ignore_ascii_case(PREFIX) {
+            return None;
+        }
         match rest {
-            _ if !prefix.eq_ignore_ascii_case(b"application/grpc-web") => None,
             b"" | b"+proto" => Some(WebEncoding::Binary),
             b"-text" | b"-text+proto" => Some(WebEncoding::Base64),
             _ => None,
@@ -69,19 +72,23 @@ impl HttpFilter for GrpcWebFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<WebEncoding>, Stop> {
-        let Some(sent) = WebEncoding::named_in(host.request(), Known::ContentType) else {
+        let Some(request_encoding) = WebEncoding::named_in(host.request(), Known::ContentType) else {
             return Ok(Next::Continue);
         };
-        if sent == WebEncoding::Base64 {
+        if request_encoding == WebEncoding::Base64 {
             // Browsers cannot stream requests, so the body is a single message.
             let text = host.buffer_body(MAX_GRPC_WEB_TEXT_BYTES).await?;
-            host.replace_body(decode(&text).ok_or(Stop::Error { status: 400, reason: Reason::BadRequest })?)?;
+            let decoded = decode(&text).ok_or(Stop::Error { status: 400, reason: Reason::BadRequest })?;
+            host.replace_body(decoded)?;
         }
+
         let request = host.request();
         request.fields.set(b"content-type", b"application/grpc");
         request.fields.set(b"grpc-accept-encoding", b"identity"); // browsers cannot decompress messages
         request.accept_trailers();
-        Ok(Next::ContinueWith(WebEncoding::named_in(request, Known::Accept).unwrap_or(sent)))
+
+        // The response is encoded as the request was, unless Accept names an encoding.
+        Ok(Next::ContinueWith(WebEncoding::named_in(request, Known::Accept).unwrap_or(request_encoding)))
     }
 }
 
@@ -116,6 +123,7 @@ impl ResponseHooks for WebEncoding {
 
 /// Decodes base64 that may have padding in the middle, wherever its sender flushed.
 fn decode(text: &[u8]) -> Option<Bytes> {
+    // Valid text is a whole number of four-character groups.
     let (groups, []) = text.as_chunks::<4>() else { return None };
     let mut decoded = Vec::with_capacity(groups.len() * 3);
     for segment in groups.split_inclusive(|group| group.ends_with(b"=")) {
@@ -124,11 +132,15 @@ fn decode(text: &[u8]) -> Option<Bytes> {
     Some(decoded.into())
 }
 
+/// Trailers as the last frame of a gRPC-Web body: a flag, a length, and the trailers as HTTP/1 header lines.
 fn trailers_frame(trailers: &Fields) -> Vec<u8> {
-    let lines = trailers
-        .iter()
-        .map(|(name, value, _)| [&name.to_ascii_lowercase()[..], b":", value, b"\r\n"].concat());
-    let block: Vec<u8> = lines.flatten().collect();
+    let mut block = Vec::new();
+    for (name, value, _) in trailers.iter() {
+        block.extend(name.iter().map(u8::to_ascii_lowercase));
+        block.push(b':');
+        block.extend_from_slice(value);
+        block.extend_from_slice(b"\r\n");
+    }
     let length = u32::try_from(block.len()).unwrap_or(u32::MAX).to_be_bytes();
     [&[TRAILERS_FLAG][..], &length, &block].concat()
 }

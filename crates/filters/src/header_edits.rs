@@ -9,13 +9,13 @@ pub(crate) enum HeaderAction {
     Append,
     /// Adds the value to the existing line, after a comma.
     Join,
-    /// Replaces them, or adds the header.
+    /// Replaces the existing headers, or adds the header.
     Set,
     /// Adds the header only if there is none.
     AddIfAbsent,
-    /// Replaces them only if there are any.
+    /// Replaces the existing headers, and does nothing if there are none.
     SetIfPresent,
-    /// Removes them.
+    /// Removes the existing headers.
     Remove,
 }
 
@@ -41,9 +41,17 @@ const INITIAL_TEXT_BYTES: usize = 256;
 /// An ordered list of header changes.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderEdits {
-    /// Each action, with the lengths of its name and value in `text`.
-    actions: Vec<(HeaderAction, usize, usize)>,
+    edits: Vec<Edit>,
+    /// The names and values of all edits, one after the other.
     text: Vec<u8>,
+}
+
+/// An action, with the lengths of its name and value in the text of its list.
+#[derive(Clone, Copy, Debug)]
+struct Edit {
+    action: HeaderAction,
+    name_len: usize,
+    value_len: usize,
 }
 
 impl HeaderEdits {
@@ -51,7 +59,7 @@ impl HeaderEdits {
         if self.is_empty() {
             self.text.reserve(INITIAL_TEXT_BYTES);
         }
-        self.actions.push((action, name.len(), value.len()));
+        self.edits.push(Edit { action, name_len: name.len(), value_len: value.len() });
         self.text.extend_from_slice(name);
         self.text.extend_from_slice(value);
     }
@@ -61,24 +69,26 @@ impl HeaderEdits {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.actions.is_empty()
+        self.edits.is_empty()
     }
 
     pub(crate) fn apply(&self, fields: &mut Fields) {
         let mut text = self.text.as_slice();
-        let mut take = |length| text.split_off(..length).unwrap_or_default();
-        for &(action, name, value) in &self.actions {
-            action.apply(fields, take(name), take(value));
+        for edit in &self.edits {
+            let name = text.split_off(..edit.name_len).unwrap_or_default();
+            let value = text.split_off(..edit.value_len).unwrap_or_default();
+            edit.action.apply(fields, name, value);
         }
     }
 }
 
-/// Joining is equivalent to adding a line (RFC 9110 §5.3), but also works for recipients that read only one line.
-/// Set-Cookie is the exception: it cannot be joined.
+/// Adds a value to a header's line, after a comma. That is equivalent to adding a line (RFC 9110 §5.3), but also works for
+/// recipients that read only one line. Set-Cookie is the exception: it cannot be joined.
 fn join(fields: &mut Fields, name: &[u8], value: &[u8]) {
     if Known::from_name(name) == Some(Known::SetCookie) {
         return fields.push(name, value);
     }
+
     let mut joined = Vec::new();
     for present in fields.get_all(name) {
         joined.extend_from_slice(present);

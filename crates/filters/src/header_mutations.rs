@@ -40,6 +40,7 @@ impl<'m> ExpandedMutations<'m> {
                 }
             }
         }
+
         for name in mutations.remove.iter().filter(|name| is_mutable(name)) {
             edits.remove(name.as_str().as_bytes());
         }
@@ -58,11 +59,8 @@ impl<'m> ExpandedMutations<'m> {
             HeaderMutation::Write(write) if is_mutable(&write.name) => {
                 let value = HeaderValue::new(formatter.expand(&write.value, response, "").as_bytes());
                 if let Some(value) = value.filter(|value| write.keeps_empty || !value.as_bytes().is_empty()) {
-                    expanded.edits.push(
-                        action(write.action),
-                        write.name.as_str().as_bytes(),
-                        value.as_bytes(),
-                    );
+                    let name = write.name.as_str().as_bytes();
+                    expanded.edits.push(action(write.action), name, value.as_bytes());
                 }
             }
             HeaderMutation::Remove(name) if is_mutable(name) => {
@@ -80,12 +78,18 @@ impl<'m> ExpandedMutations<'m> {
         if self.remove_matching.is_empty() {
             return;
         }
+
+        // The names are collected first, because the fields cannot change while they are read.
         let names = fields.iter().filter_map(|(name, ..)| HeaderName::new(str::from_utf8(name).ok()?));
-        let matches =
-            |name: &HeaderName| self.remove_matching.iter().any(|it| it.matches(name.as_str().as_bytes()));
-        for name in names.filter(|name| is_mutable(name) && matches(name)).collect::<Vec<_>>() {
+        let removed: Vec<_> =
+            names.filter(|name| is_mutable(name) && self.is_removed_by_pattern(name)).collect();
+        for name in removed {
             fields.remove(name.as_str().as_bytes());
         }
+    }
+
+    fn is_removed_by_pattern(&self, name: &HeaderName) -> bool {
+        self.remove_matching.iter().any(|pattern| pattern.matches(name.as_str().as_bytes()))
     }
 }
 
@@ -106,7 +110,8 @@ fn action(action: HeaderWriteAction) -> HeaderAction {
     }
 }
 
-/// Host must agree with the authority that is routed by, and framing is the proxy's own.
+/// Whether a configured mutation may change a header. Host must agree with the authority that is routed by, and framing
+/// is the proxy's own.
 pub(crate) fn is_mutable(name: &HeaderName) -> bool {
     name.as_str() != "host" && !name.is_hop_by_hop_or_framing()
 }

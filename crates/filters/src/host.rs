@@ -44,7 +44,8 @@ pub trait Host: BodySource {
         ConnectionIdentities::default()
     }
 
-    /// What the client presented to a host with mTLS of its own. `None` unless it was validated with the CAs of this Secret.
+    /// What the client presented to a hostname with mTLS of its own. `None` unless the handshake validated it with the CAs
+    /// of this Secret.
     fn client_certificate(&self, _secret: &Origin) -> Option<Rc<PresentedCertificate>> {
         None
     }
@@ -62,7 +63,7 @@ pub trait Host: BodySource {
     /// Has the request matched again once this filter is done with it, like Envoy's clearing of the route cache.
     fn recompute_route(&mut self);
 
-    /// Whether the request now belongs to another rule. For the chain, which calls it after each filter.
+    /// Whether the request now belongs to another rule. The chain calls this after each filter.
     ///
     /// # Errors
     /// When the recomputed route is invalid, or there is none.
@@ -78,7 +79,7 @@ pub trait Host: BodySource {
         SkippedFilters::default()
     }
 
-    /// Reports that a filter's request hooks have run, and `stop` if they ended the request. For the chain.
+    /// Reports that a filter's request hooks have run, with `stop` if they ended the request. The chain calls this.
     fn on_filter_result(&mut self, _kind: FilterKind, _stop: Option<&Stop>) {}
 
     /// Whether the proxy is shutting down.
@@ -90,7 +91,7 @@ pub trait Host: BodySource {
     /// A timer for the hooks that are polled.
     fn timer(&self) -> Box<dyn Timer>;
 
-    /// Waits.
+    /// Waits for this long.
     ///
     /// # Errors
     /// When the client disconnects meanwhile.
@@ -124,7 +125,7 @@ pub trait Host: BodySource {
     /// Sends this body to the backend in place of the buffered one.
     ///
     /// # Errors
-    /// When the proxy has no room for it.
+    /// When the proxy has no room for the body.
     fn replace_body(&mut self, body: Bytes) -> Result<(), Stop> {
         self.set_body(BodyChunk::last(body))
     }
@@ -132,7 +133,7 @@ pub trait Host: BodySource {
     /// Puts a chunk before what is left of the request body. A last chunk is the whole body.
     ///
     /// # Errors
-    /// When the proxy has no room for it.
+    /// When the proxy has no room for the chunk.
     fn set_body(&mut self, chunk: BodyChunk) -> Result<(), Stop>;
 
     /// Passes what is left of the request body through a filter, as later filters or the backend read it. Has no
@@ -167,7 +168,7 @@ pub trait Host: BodySource {
     /// Takes a permit for bytes that the request keeps until it ends.
     ///
     /// # Errors
-    /// When its route may not have that much more memory.
+    /// When the request's route may not have that much more memory.
     #[doc(hidden)]
     fn hold_memory(&mut self, _bytes: usize) -> Result<(), Stop> {
         Ok(())
@@ -198,7 +199,7 @@ pub trait Host: BodySource {
     /// Has the request sent to the endpoints that its backend's picker has listed.
     fn set_picked_endpoints(&mut self, _picked: PickedEndpoints) {}
 
-    /// Like [`receive_body`](Host::receive_body), and returns the body in one piece.
+    /// Buffers the whole request body as [`receive_body`](Host::receive_body) does, and returns it in one piece.
     ///
     /// # Errors
     /// When the body exceeds `limit` bytes, or the client fails to send it.
@@ -222,7 +223,7 @@ pub trait Host: BodySource {
 /// The result of an endpoint picker.
 #[derive(Debug)]
 pub struct PickedEndpoints {
-    /// In order of preference. Those outside the pool must be ignored.
+    /// The endpoints, in order of preference. Those outside the pool must be ignored.
     pub addresses: Vec<SocketAddr>,
     /// Whether the request must fail rather than go to another endpoint of the pool.
     pub is_exclusive: bool,
@@ -231,17 +232,17 @@ pub struct PickedEndpoints {
 /// Sends a request with this head and body.
 pub type SubrequestSender = Box<dyn FnOnce(RequestHead, Bytes) -> PendingSubresponse>;
 
-/// The response to it. `None` if the service gives none.
+/// The response to a request that a `SubrequestSender` has sent. `None` if the service gives none.
 pub type PendingSubresponse = Pin<Box<dyn Future<Output = Option<Subresponse>>>>;
 
-/// A client's certificate. All is empty if it presented none.
+/// A client's certificate. All fields are empty if the client presented none.
 #[derive(Debug, Default)]
 pub struct PresentedCertificate {
-    /// Whether it is valid.
+    /// Whether the certificate is valid.
     pub is_verified: bool,
-    /// In the form of RFC 4514.
+    /// The certificate's subject, in the form of RFC 4514.
     pub subject: String,
-    /// In the same form.
+    /// The certificate's issuer, in the form of RFC 4514.
     pub issuer: String,
     /// The certificate in PEM, percent-encoded.
     pub escaped_pem: String,
@@ -254,9 +255,9 @@ pub struct ConnectionInfo<'c> {
     pub port: u16,
     /// The client's address according to the connection, whatever its requests' headers say.
     pub peer: SocketAddr,
-    /// Whether it has TLS.
+    /// Whether the connection has TLS.
     pub is_tls: bool,
-    /// The SNI of its handshake.
+    /// The SNI of the TLS handshake.
     pub server_name: Option<&'c str>,
     /// Whether the client presented a certificate that was verified.
     pub is_mutual_tls: bool,
@@ -309,7 +310,7 @@ pub trait Reservation {
     /// Reserves more bytes. False if the budget has too few left.
     fn grow(&mut self, bytes: usize) -> bool;
 
-    /// Releases all that it has reserved.
+    /// Releases all that has been reserved.
     fn release(&mut self) {}
 }
 
@@ -342,11 +343,11 @@ pub struct ServiceId(pub usize);
 /// A request that a filter sends to a service.
 #[derive(Debug)]
 pub struct Subrequest {
-    /// Its destination.
+    /// The service to send the request to.
     pub service: ServiceId,
-    /// Its head.
+    /// The request's head.
     pub head: RequestHead,
-    /// Its whole body.
+    /// The request's whole body.
     pub body: Bytes,
     /// The time allowed for the response. `None` is the proxy's limit for authorization services.
     pub timeout: Option<Duration>,
@@ -357,10 +358,10 @@ pub struct Subrequest {
 /// The response to a [`Subrequest`].
 #[derive(Debug)]
 pub struct Subresponse {
-    /// Its head.
+    /// The response's head.
     pub head: ResponseHead,
-    /// Its whole body. Empty if it exceeded the proxy's limit.
+    /// The response's whole body. Empty if it exceeded the proxy's limit.
     pub body: Bytes,
-    /// Its trailers.
+    /// The response's trailers.
     pub trailers: Fields,
 }

@@ -7,7 +7,8 @@ use portcullis_model::{FilterKind, Reason};
 use crate::filter::{LocalReply, Stop};
 use crate::host::Host;
 
-/// How a request ends that a filter of this kind has stopped.
+/// Replaces a filter's login challenge by a redirect to HTTPS, if the visitor came by `http://`. Any other `stop` is
+/// returned unchanged.
 #[cold]
 pub(crate) fn redirect_challenge(kind: FilterKind, stop: Stop, host: &mut impl Host) -> Stop {
     let is_challenge =
@@ -20,7 +21,7 @@ pub(crate) fn redirect_challenge(kind: FilterKind, stop: Stop, host: &mut impl H
     let request = &*host.request();
     let mut schemes = request.fields.known_values(Known::XForwardedProto);
     let is_plaintext =
-        schemes.next().is_some_and(|it| it.eq_ignore_ascii_case(b"http")) && schemes.next().is_none();
+        schemes.next().is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"http")) && schemes.next().is_none();
     // Browsers send this header only to secure origins (Fetch Metadata §3). The proxy is then wrong, and a redirect would loop.
     let is_secure_origin = request.fields.get(b"sec-fetch-site").is_some();
     if !is_plaintext || is_secure_origin || !request.path().starts_with(b"/") {
